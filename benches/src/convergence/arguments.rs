@@ -176,6 +176,9 @@ impl Arguments {
         let syncs = syncs.filter_map(|engine| engine.full_syncs(nodes)).max();
         let syncs = syncs.filter(|_| figure == Figure::Idle && !self.quick);
         let times = syncs.map_or(times, |interval| times.with_full_syncs(interval));
+        // As the program `convoke` has for its node: at rest a second one would be woken again and again for a
+        // few packets. Those who are too many to join at once need all cores for that.
+        let one_thread = figure == Figure::Idle && at_once >= nodes;
         // Its nodes join by themselves.
         let at_once = if engine == Engine::BareQuic {
             nodes
@@ -187,6 +190,7 @@ impl Arguments {
             figure,
             nodes,
             at_once,
+            one_thread,
             seed: self.seed.wrapping_add(round),
             times,
             program: None,
@@ -291,6 +295,18 @@ mod tests {
     }
 
     #[test]
+    fn all_engines_have_as_many_threads() {
+        let one_thread = |flags: &str| {
+            let line = "c --nodes 4 --rounds 1 --subjects convoke,bare-quic,go-memberlist ";
+            let given = parse(&(line.to_owned() + flags)).unwrap().experiments();
+            Vec::from_iter(given.iter().map(|given| given.one_thread))
+        };
+        assert_eq!(one_thread("--figures idle"), [true; 3]);
+        assert_eq!(one_thread("--figures idle --at-once 3"), [false; 3]);
+        assert_eq!(one_thread("--figures leave"), [false; 3]);
+    }
+
+    #[test]
     fn the_aims_bring_their_sizes_and_times() {
         let experiments = parse("c --aims --rounds 5").unwrap().experiments();
         let idle = |nodes, engine| {
@@ -351,6 +367,7 @@ mod tests {
             figure: Figure::Crash10,
             nodes: 16,
             at_once: 4,
+            one_thread: true,
             seed: 7,
             times: Times::QUICK,
             program: Some("/convoke".into()),

@@ -187,11 +187,9 @@ pub(super) fn play<S: Subject>(
     outcome
 }
 
-/// A thread for each core. At rest one, as the program `convoke` has for its node: a second one would be woken
-/// again and again for a few packets. Those who are too many to join at once need all of them for that.
 fn runtime(assignment: &Assignment) -> io::Result<Runtime> {
     let mut builder = runtime::Builder::new_multi_thread();
-    if assignment.figure == Figure::Idle && assignment.at_once >= assignment.nodes {
+    if assignment.one_thread {
         builder.worker_threads(1);
     }
     builder.enable_all().build()

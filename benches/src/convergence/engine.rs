@@ -70,7 +70,12 @@ impl Engine {
 
     /// Whether clusters of this size are measured.
     pub(super) fn takes(self, nodes: usize) -> bool {
-        ![Self::ConvokeProcesses, Self::Serf].contains(&self) || nodes <= PROCESSES_MAX
+        !self.has_process_per_node() || nodes <= PROCESSES_MAX
+    }
+
+    /// Whether each node is a process of its own.
+    pub(super) fn has_process_per_node(self) -> bool {
+        matches!(self, Self::ConvokeProcesses | Self::Serf)
     }
 
     /// How often each node of such a cluster exchanges all that it knows with another one, where it does so

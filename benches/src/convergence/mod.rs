@@ -15,7 +15,7 @@
 //! - At rest: 15 s after that, over 25 s; beside an engine that exchanges all it knows now and then, all 30 s
 //!   after it, over whole intervals of that. CPU is the process's, user and system, less that of the thread
 //!   that watches its memory; bytes and packets are the loopback interface's, IP headers included; memory is VmRSS less that
-//!   before the first node.
+//!   before the first node. Nodes that share a process and join at once have one thread, whatever the engine.
 //! - Silence: nftables drops what goes to or comes from the victims (no ICMP, no close), then they end.
 //! - Loss and cuts: nftables drops packets where they arrive. False failures are what nodes say while
 //!   it lasts.

@@ -20,6 +20,8 @@ pub(super) struct Assignment {
     pub(super) nodes: usize,
     /// How many of them join at the same time.
     pub(super) at_once: usize,
+    /// Whether nodes that share a process have one thread, in place of one for each core.
+    pub(super) one_thread: bool,
     /// Decides who leaves, who falls silent, and who is on which side.
     pub(super) seed: u64,
     /// How long it lasts.
@@ -112,12 +114,14 @@ impl Assignment {
         self.engine == Engine::ConvokeProcesses || self.figure == Figure::Kill
     }
 
-    /// What is not as a reader would take it: who does not join at once, and how long it rests.
+    /// What is not as a reader would take it: who does not join at once, how long it rests, and on how many threads.
     pub(super) fn words(&self) -> Option<String> {
         let joins = (self.at_once < self.nodes).then(|| format!("{} join at a time", self.at_once));
         let rests = self.figure == Figure::Idle && self.times.idle != Times::FULL.idle;
         let rests = rests.then(|| format!("it rests for {} s", self.times.idle.as_secs()));
-        let words: Vec<String> = joins.into_iter().chain(rests).collect();
+        let shares = self.one_thread && !self.engine.has_process_per_node();
+        let threads = shares.then(|| "all nodes share one thread".to_owned());
+        let words: Vec<String> = [joins, rests, threads].into_iter().flatten().collect();
         (!words.is_empty()).then(|| words.join("; "))
     }
 
@@ -162,6 +166,7 @@ impl Assignment {
             figure,
             nodes,
             at_once: nodes,
+            one_thread: false,
             seed: 1,
             times: Times::FULL,
             program: None,
@@ -177,6 +182,14 @@ mod tests {
     fn what_a_reader_would_not_expect_is_told() {
         let usual = Assignment::of(Engine::Convoke, Figure::Idle, 64);
         assert_eq!(usual.words(), None);
+        let on_one = |engine| Assignment {
+            engine,
+            one_thread: true,
+            ..usual.clone()
+        };
+        let words = "all nodes share one thread";
+        assert_eq!(on_one(Engine::Foca).words().as_deref(), Some(words));
+        assert_eq!(on_one(Engine::Serf).words(), None);
         let fleet = Assignment {
             at_once: 32,
             times: Times::FLEET,

@@ -102,8 +102,9 @@ impl GoMemberlist {
     ///
     /// # Errors
     /// When it does not start.
-    pub(super) fn new(program: &Path) -> Result<Self, Error> {
+    pub(super) fn new(program: &Path, one_thread: bool) -> Result<Self, Error> {
         let mut child = Command::new(program)
+            .envs(one_thread.then_some(("GOMAXPROCS", "1")))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()

@@ -60,7 +60,7 @@ pub(super) fn measure(ground: &Ground, assignment: &Assignment) -> Result<Outcom
                 .as_deref()
                 .unwrap_or(Path::new("go-memberlist"));
             play(
-                &go_memberlist::GoMemberlist::new(program)?,
+                &go_memberlist::GoMemberlist::new(program, assignment.one_thread)?,
                 ground,
                 assignment,
             )
