@@ -183,6 +183,7 @@ fn reports_have_a_file_each_in_a_folder_that_is_there() {
     let folder = tempfile::tempdir().unwrap();
     for (files, words) in [
         (["--json", "a", "--html", "a"], "name two"),
+        (["--json", "a", "--html", "./a"], "name two"),
         (["--json", "a", "--html", "no/a"], "no such folder"),
     ] {
         let output = bench(folder.path(), &files);

@@ -157,7 +157,9 @@ impl Arguments {
             Figure::Kill => std::slice::from_ref(&self.processes),
             _ => &self.nodes,
         };
-        sizes.iter().copied().map(size).collect()
+        let mut seen = BTreeSet::new();
+        let sizes = sizes.iter().copied().map(size);
+        sizes.filter(|&nodes| seen.insert(nodes)).collect()
     }
 
     fn is_fleet(&self, nodes: usize) -> bool {
@@ -237,9 +239,11 @@ mod tests {
     }
 
     #[test]
-    fn figures_are_taken_in_their_order_and_once() {
+    fn figures_and_sizes_are_taken_in_their_order_and_once() {
         assert_eq!(
-            experiments("c --nodes 16 8 --figures kill,join join --processes 9 --rounds 1 --bench"),
+            experiments(
+                "c --nodes 16 8 16 --figures kill,join join --processes 9 --rounds 1 --bench"
+            ),
             [
                 (Figure::Join, 16, Engine::Convoke),
                 (Figure::Join, 8, Engine::Convoke),

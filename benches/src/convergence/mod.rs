@@ -52,7 +52,7 @@ mod words;
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::path::{self, Path};
+use std::path::{self, Path, PathBuf};
 use std::process::ExitCode;
 use std::thread::available_parallelism;
 
@@ -137,15 +137,20 @@ fn run(arguments: &Arguments) -> Result<(), Error> {
     tell(arguments, &report)?;
     for path in arguments.json.iter().chain(&arguments.html) {
         // Cargo runs a bench in its package's folder, which is not where it was called.
-        let whole = path::absolute(path).unwrap_or_else(|_| path.clone());
-        say(&format!("written: {}", whole.display()));
+        say(&format!("written: {}", absolute(path).display()));
     }
     aim::check(&report.aims)
 }
 
+fn absolute(path: &Path) -> PathBuf {
+    path::absolute(path).unwrap_or_else(|_| path.to_owned())
+}
+
 /// Whether reports can be written. What an earlier run wrote stays until there is something new.
 fn check_files(arguments: &Arguments) -> Result<(), Error> {
-    if arguments.json.is_some() && arguments.json == arguments.html {
+    if let (Some(json), Some(html)) = (&arguments.json, &arguments.html)
+        && absolute(json) == absolute(html)
+    {
         return Err(Error::OneFile);
     }
     for path in arguments.json.iter().chain(&arguments.html) {

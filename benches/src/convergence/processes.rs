@@ -98,7 +98,13 @@ impl Subject for Processes {
         let events = timeout(ANSWER_MAX, node.events()).await;
         let Ok(Some(events)) = events else {
             let words = fs::read_to_string(complaints).unwrap_or_default();
-            return Err(format!("it does not get ready: {}", words.trim()));
+            return Err(match words.trim() {
+                "" => format!(
+                    "it does not get ready, and says nothing: is {} the program convoke?",
+                    self.program.display()
+                ),
+                words => format!("it does not get ready: {words}"),
+            });
         };
         tokio::spawn(hear(events, watcher));
         Ok(node)
