@@ -82,7 +82,7 @@ pub struct Config {
     /// Whether to contact failed members, those that discovery finds as well, and addresses of the
     /// past. Where not, a node that hears nobody gives all others up, as they do it. Default yes.
     pub autoheal: bool,
-    /// Mean time between such contacts. Default 5 s.
+    /// Mean time between such contacts; at rest each may wait up to 2 s more for something else to do. Default 5 s.
     pub heal_interval: Duration,
     /// For how long news also go straight to a member that just came back, and its verdicts are
     /// accusations. Default 3 s.

@@ -59,10 +59,12 @@ pub(crate) enum Timer {
 const LEEWAY: Duration = Duration::from_secs(2);
 
 impl Timer {
-    /// Whether it may wait for something else to do. At rest, to be woken takes far longer than what
+    /// Those that may wait for something else to do. At rest, to be woken takes far longer than what
     /// is done then.
+    const PATIENT: [Self; 3] = [Self::Look, Self::Heal, Self::Sweep];
+
     fn is_patient(self) -> bool {
-        matches!(self, Self::Look | Self::Heal | Self::Sweep)
+        Self::PATIENT.contains(&self)
     }
 
     /// Whether its expiry counts against somebody else, so that a pause of this node's own must
@@ -100,6 +102,19 @@ impl Timers {
     pub(crate) fn set_by(&mut self, timer: Timer, at: Instant) {
         if self.at.get(&timer).is_none_or(|&set| at < set) {
             self.set(timer, at);
+        }
+    }
+
+    /// To be called before somebody new is judged. From then on no timer is patient, and those that have waited
+    /// as they may must not pass for late: that would look like a pause of this node's own.
+    pub(crate) fn end_patience(&mut self, now: Instant) {
+        if self.judging > 0 {
+            return;
+        }
+        for timer in Timer::PATIENT {
+            if let Some(at) = self.at(timer).filter(|&at| at < now) {
+                self.set(timer, now.min(at + LEEWAY));
+            }
         }
     }
 
@@ -228,6 +243,19 @@ mod tests {
         assert_eq!(timers.expire_along(at(20)), None);
         timers.stop(Timer::Suspicion(NodeId(1)));
         assert_eq!(timers.next(), Some(at(10) + LEEWAY));
+    }
+
+    #[test]
+    fn a_timer_whose_patience_ends_is_late_by_no_more_than_before() {
+        for (now, due) in [(5, at(10)), (700, at(700)), (9000, at(10) + LEEWAY)] {
+            let mut timers = Timers::default();
+            timers.set(Timer::Sweep, at(10));
+            timers.end_patience(at(now));
+            timers.set(Timer::Believe(NodeId(1)), at(now + 200));
+            assert_eq!(timers.next(), Some(due));
+            timers.end_patience(at(now + 100));
+            assert_eq!(timers.next(), Some(due), "a pause since then shows");
+        }
     }
 
     #[test]

@@ -317,6 +317,7 @@ impl Engine {
         }
         let new = suspicion.accuse(by, refused);
         let deadline = suspicion.deadline(&self.config, self.roster.present(), flaps);
+        self.timers.end_patience(now);
         self.timers.set_by(Timer::Suspicion(id), deadline.max(now));
         new
     }

@@ -137,6 +137,7 @@ impl Engine {
             self.probe_besides(now, from);
             self.prober.timeout(from, &self.config)
         };
+        self.timers.end_patience(now);
         self.timers.set(Timer::Believe(failed.id), now + time);
     }
 

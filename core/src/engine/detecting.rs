@@ -140,6 +140,7 @@ impl Engine {
             stage: Stage::Direct { rest },
         };
         self.prober.probes.insert(seq, probe);
+        self.timers.end_patience(now);
         self.timers.set(Timer::ProbeStage(seq), now + late);
     }
 

@@ -69,6 +69,7 @@ impl Engine {
         } else {
             timeout
         };
+        self.timers.end_patience(now);
         self.timers.set(Timer::Trial(id), now + patience);
     }
 

@@ -49,6 +49,19 @@ fn a_silent_crash_is_known_by_all_in_less_than_five_seconds_on_average() {
 }
 
 #[test]
+fn a_crash_among_members_at_rest_makes_nobody_think_that_it_stood_still_itself() {
+    for seed in 0..8 {
+        let mut world = World::cluster(seed, 40);
+        world.run_for(s(20) + ms(97) * seed as u32);
+        world.crash(0);
+        world.run_for(s(10));
+        assert!(world.all_hold(0, Health::Failed), "{}", world.describe());
+        let stalls = world.nodes[1..].iter().map(|n| n.engine().stats().stalls);
+        assert_eq!(stalls.sum::<u64>(), 0, "seed {seed}");
+    }
+}
+
+#[test]
 fn a_node_whose_link_to_one_other_is_dead_is_not_even_failed_by_that_one() {
     for seed in 0..4 {
         let mut world = World::cluster(20 + seed, 8);
