@@ -63,6 +63,45 @@ impl Timer {
     /// is done then.
     const PATIENT: [Self; 3] = [Self::Look, Self::Heal, Self::Sweep];
 
+    /// Those that are about no member and no probe.
+    const SINGLE: [Self; 14] = [
+        Self::Probe,
+        Self::Look,
+        Self::Burst,
+        Self::Flush,
+        Self::Gossip,
+        Self::Listen,
+        Self::Compare,
+        Self::Assess,
+        Self::Heal,
+        Self::Return,
+        Self::Mates,
+        Self::Join,
+        Self::Leave,
+        Self::Sweep,
+    ];
+
+    /// Its place among those.
+    fn slot(self) -> Option<usize> {
+        Some(match self {
+            Self::Probe => 0,
+            Self::Look => 1,
+            Self::Burst => 2,
+            Self::Flush => 3,
+            Self::Gossip => 4,
+            Self::Listen => 5,
+            Self::Compare => 6,
+            Self::Assess => 7,
+            Self::Heal => 8,
+            Self::Return => 9,
+            Self::Mates => 10,
+            Self::Join => 11,
+            Self::Leave => 12,
+            Self::Sweep => 13,
+            _ => return None,
+        })
+    }
+
     fn is_patient(self) -> bool {
         Self::PATIENT.contains(&self)
     }
@@ -77,18 +116,24 @@ impl Timer {
     }
 }
 
-/// Deadlines by timer and by time.
+/// All deadlines. Every piece of news moves some of the single ones, so each of those has a slot.
 #[derive(Debug, Default)]
 pub(crate) struct Timers {
+    slots: [Option<Instant>; Timer::SINGLE.len()],
+    others: Agenda,
+}
+
+/// Any number of deadlines, by timer and by time.
+#[derive(Debug, Default)]
+struct Agenda {
     at: BTreeMap<Timer, Instant>,
     order: BTreeSet<(Instant, Timer)>,
     /// How many of them judge.
     judging: usize,
 }
 
-impl Timers {
-    /// Sets a timer, in place of its former deadline.
-    pub(crate) fn set(&mut self, timer: Timer, at: Instant) {
+impl Agenda {
+    fn set(&mut self, timer: Timer, at: Instant) {
         match self.at.insert(timer, at) {
             Some(former) => {
                 self.order.remove(&(former, timer));
@@ -98,9 +143,26 @@ impl Timers {
         self.order.insert((at, timer));
     }
 
+    fn stop(&mut self, timer: Timer) {
+        if let Some(at) = self.at.remove(&timer) {
+            self.order.remove(&(at, timer));
+            self.judging -= usize::from(timer.judges());
+        }
+    }
+}
+
+impl Timers {
+    /// Sets a timer, in place of its former deadline.
+    pub(crate) fn set(&mut self, timer: Timer, at: Instant) {
+        match timer.slot() {
+            Some(slot) => self.slots[slot] = Some(at),
+            None => self.others.set(timer, at),
+        }
+    }
+
     /// Sets a timer unless it is set for an earlier moment.
     pub(crate) fn set_by(&mut self, timer: Timer, at: Instant) {
-        if self.at.get(&timer).is_none_or(|&set| at < set) {
+        if self.at(timer).is_none_or(|set| at < set) {
             self.set(timer, at);
         }
     }
@@ -108,7 +170,7 @@ impl Timers {
     /// To be called before somebody new is judged. From then on no timer is patient, and those that have waited
     /// as they may must not pass for late: that would look like a pause of this node's own.
     pub(crate) fn end_patience(&mut self, now: Instant) {
-        if self.judging > 0 {
+        if self.others.judging > 0 {
             return;
         }
         for timer in Timer::PATIENT {
@@ -120,9 +182,9 @@ impl Timers {
 
     /// Forgets a timer.
     pub(crate) fn stop(&mut self, timer: Timer) {
-        if let Some(at) = self.at.remove(&timer) {
-            self.order.remove(&(at, timer));
-            self.judging -= usize::from(timer.judges());
+        match timer.slot() {
+            Some(slot) => self.slots[slot] = None,
+            None => self.others.stop(timer),
         }
     }
 
@@ -133,41 +195,44 @@ impl Timers {
 
     /// Whether a timer is set.
     pub(crate) fn is_set(&self, timer: Timer) -> bool {
-        self.at.contains_key(&timer)
+        self.at(timer).is_some()
     }
 
     /// When a timer expires, where it is set.
     pub(crate) fn at(&self, timer: Timer) -> Option<Instant> {
-        self.at.get(&timer).copied()
+        match timer.slot() {
+            Some(slot) => self.slots[slot],
+            None => self.others.at.get(&timer).copied(),
+        }
     }
 
     /// How many are set.
     pub(crate) fn len(&self) -> usize {
-        self.at.len()
+        self.slots.iter().flatten().count() + self.others.at.len()
+    }
+
+    /// Those of which one is the next.
+    fn candidates(&self) -> impl Iterator<Item = (Instant, Timer)> {
+        let single = self.slots.iter().zip(&Timer::SINGLE);
+        let single = single.filter_map(|(&at, &timer)| Some((at?, timer)));
+        single.chain(self.others.order.first().copied())
     }
 
     /// By when something has to be done. While anybody is judged no timer is patient: a pause of this
     /// node's own shows in how late the next one is, and must not count against others.
     pub(crate) fn next(&self) -> Option<Instant> {
-        if self.judging > 0 {
-            return self.order.first().map(|&(at, _)| at);
-        }
-        let mut next = None;
-        for &(at, timer) in &self.order {
-            if next.is_some_and(|next| next <= at) {
-                break;
-            }
-            let latest = if timer.is_patient() { at + LEEWAY } else { at };
-            next = Some(next.map_or(latest, |next| latest.min(next)));
-        }
-        next
+        let may_wait = |timer: Timer| timer.is_patient() && self.others.judging == 0;
+        self.candidates().fold(None, |next, (at, timer)| {
+            let latest = if may_wait(timer) { at + LEEWAY } else { at };
+            Some(next.map_or(latest, |next| latest.min(next)))
+        })
     }
 
     /// Takes a patient timer that may expire, unless there is one that has to: that is judged after
     /// everything that waits to be read.
     pub(crate) fn expire_along(&mut self, now: Instant) -> Option<Timer> {
-        let &(at, _) = self.order.first()?;
-        if at > now || self.next()? <= now {
+        let is_due = |timer| self.at(timer).is_some_and(|at| at <= now);
+        if !Timer::PATIENT.into_iter().any(is_due) || self.next()? <= now {
             return None;
         }
         self.expire(now)
@@ -175,10 +240,7 @@ impl Timers {
 
     /// Takes the earliest timer that has expired.
     pub(crate) fn expire(&mut self, now: Instant) -> Option<Timer> {
-        let &(at, timer) = self.order.first()?;
-        if at > now {
-            return None;
-        }
+        let (_, timer) = self.candidates().filter(|&(at, _)| at <= now).min()?;
         self.stop(timer);
         Some(timer)
     }
@@ -186,6 +248,7 @@ impl Timers {
     /// Puts each timer that judges others off, by its own time.
     pub(crate) fn put_off_judgement(&mut self, by: impl Fn(Timer) -> Duration) {
         let judging: Vec<_> = self
+            .others
             .at
             .iter()
             .filter(|(timer, _)| timer.judges())
@@ -218,6 +281,24 @@ mod tests {
         assert_eq!(timers.expire(at(25)), None);
         timers.set_by(Timer::Flush, at(40));
         assert_eq!(timers.next(), Some(at(30)));
+    }
+
+    #[test]
+    fn timers_of_one_moment_expire_in_their_own_order_wherever_they_are_kept() {
+        let mut all = vec![Timer::Trial(NodeId(2)), Timer::RelayNack(SeqNo(1))];
+        all.extend(Timer::SINGLE);
+        let mut timers = Timers::default();
+        all.iter().for_each(|&timer| timers.set(timer, at(10)));
+        assert_eq!(timers.len(), all.len());
+        all.sort();
+        let expired: Vec<_> = std::iter::from_fn(|| timers.expire(at(10))).collect();
+        assert_eq!((expired, timers.next()), (all, None));
+    }
+
+    #[test]
+    fn patient_timers_have_slots_and_those_that_judge_have_none() {
+        assert!(Timer::PATIENT.iter().all(|timer| timer.slot().is_some()));
+        assert!(!Timer::SINGLE.into_iter().any(Timer::judges));
     }
 
     #[test]

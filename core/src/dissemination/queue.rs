@@ -118,9 +118,9 @@ impl Queue {
             ticks: 0,
         };
         self.order.enter(id, queued.place(self.retransmits_max));
-        if let Some(older) = self.rumors.insert(id, queued) {
+        if let (index, Some(older)) = self.rumors.insert_full(id, queued) {
             self.order.leave(older.place(self.retransmits_max));
-            self.rumors[&id].owes = older.owes || older.says_new();
+            self.rumors[index].owes = older.owes || older.says_new();
         }
     }
 

@@ -18,7 +18,6 @@ use crate::time::Instant;
 /// The part of the autoclean time during which an absent member counts in the digest of the
 /// absent: those about to be forgotten are left out, so that forgetting causes no traffic.
 const DIGEST_AGE_DIVISOR: u32 = 2;
-/// All ids.
 /// After every moment.
 pub(super) const NEVER: Instant = Instant::from_micros(u64::MAX);
 
@@ -61,8 +60,10 @@ impl Roster {
     pub(super) fn change<T>(&mut self, id: NodeId, change: impl FnOnce(&mut Self) -> T) -> T {
         let was = self.entry(id);
         let result = change(self);
-        self.line.replace(id, was, self.entry(id));
-        if let Some(member) = self.shelf.get(id).filter(|member| !member.is_present()) {
+        let is = self.entry(id);
+        self.line.replace(id, was, is);
+        let is_present = is.compared.is_some_and(Standing::is_present);
+        if !is_present && let Some(member) = self.shelf.get(id) {
             self.eldest = self.eldest.min(member.since);
             self.eldest_compared = self.eldest_compared.min(member.since);
         }
