@@ -234,7 +234,7 @@ fn membership() -> Vec<Key> {
         key(
             "detector.heal_interval",
             |s| &mut s.engine.heal_interval,
-            "Mean time between contacts to failed members and addresses of the past.",
+            "Mean time between contacts to failed members and addresses of the past; at rest each may wait up to 2 s more.",
         )
         .within(10, HOUR),
         key(
