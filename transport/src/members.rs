@@ -1,13 +1,14 @@
 //! The members of a view: a persistent map that shares with older ones all but what changed.
 //!
-//! What changes most is how somebody is, not who there is. So the members lie in a trie by their
-//! ids, where a change copies a few small nodes and compares no names; and the order of names, in
-//! a tree beside it, changes only where somebody comes or goes.
+//! The members lie in a trie by their ids, where a change copies a few small nodes and compares no
+//! names. Their order by name is found by the first reader who asks for it, and serves all views until
+//! somebody comes or goes: of the views of a storm hardly any is read.
 
 use std::hash::BuildHasherDefault;
+use std::sync::{Arc, OnceLock};
 
 use convoke_core::{IdHasher, NodeId, NodeName};
-use rpds::{HashTrieMapSync, RedBlackTreeSetSync};
+use rpds::HashTrieMapSync;
 
 use crate::view::MemberView;
 
@@ -15,11 +16,11 @@ use crate::view::MemberView;
 /// reference up for each branch in it.
 const BRANCHES_MAX: u8 = 8;
 
-/// Members by id, and their names in order.
+/// Members by id, and their order by name.
 #[derive(Clone, Debug)]
 pub(crate) struct Members {
     by_id: HashTrieMapSync<NodeId, MemberView, BuildHasherDefault<IdHasher>>,
-    names: RedBlackTreeSetSync<NodeName>,
+    order: Arc<OnceLock<Box<[NodeId]>>>,
 }
 
 impl Members {
@@ -27,7 +28,7 @@ impl Members {
         let hasher = BuildHasherDefault::default();
         Self {
             by_id: HashTrieMapSync::new_with_hasher_and_degree_and_ptr_kind(hasher, BRANCHES_MAX),
-            names: RedBlackTreeSetSync::new_sync(),
+            order: Arc::default(),
         }
     }
 
@@ -37,22 +38,35 @@ impl Members {
 
     /// All of them, sorted by name.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &MemberView> {
-        self.names.iter().filter_map(|name| self.get(name))
+        let order = self.order.get().unwrap_or_else(|| {
+            // Outside of the cell, so that no reader waits while another one sorts.
+            let sorted = self.sorted();
+            self.order.get_or_init(|| sorted)
+        });
+        order.iter().filter_map(|id| self.by_id.get(id))
+    }
+
+    fn sorted(&self) -> Box<[NodeId]> {
+        let named = self
+            .by_id
+            .iter()
+            .map(|(&id, member)| (member.name.as_str(), id));
+        let mut named: Vec<_> = named.collect();
+        named.sort_unstable();
+        named.iter().map(|&(_, id)| id).collect()
     }
 
     pub(crate) fn insert(&mut self, member: MemberView) {
-        let (id, known) = (member.name.id(), self.by_id.size());
-        let name = member.name.clone();
-        self.by_id.insert_mut(id, member);
+        let known = self.by_id.size();
+        self.by_id.insert_mut(member.name.id(), member);
         if self.by_id.size() > known {
-            self.names.insert_mut(name);
+            self.order = Arc::default();
         }
     }
 
     pub(crate) fn remove(&mut self, id: NodeId) {
-        if let Some(member) = self.by_id.get(&id) {
-            self.names.remove_mut(&member.name);
-            self.by_id.remove_mut(&id);
+        if self.by_id.remove_mut(&id) {
+            self.order = Arc::default();
         }
     }
 }
@@ -134,6 +148,17 @@ mod tests {
         let now = [Some(MemberState::Failed), None, alive];
         assert_eq!([3, 4, 500].map(|n| state(&members, n)), now);
         assert_eq!((older.iter().count(), members.iter().count()), (500, 500));
+    }
+
+    #[test]
+    fn the_order_that_a_reader_found_hides_nobody_in_another_picture() {
+        let mut members = members(3);
+        let unread = members.clone();
+        members.remove(member(1, Standing::alive).name.id());
+        assert_eq!((members.iter().count(), unread.iter().count()), (2, 3));
+        let read = members.clone();
+        members.insert(member(7, Standing::alive));
+        assert_eq!((read.iter().count(), members.iter().count()), (2, 3));
     }
 
     #[test]

@@ -134,7 +134,8 @@ impl View {
         self.size
     }
 
-    /// All that is known, sorted by name.
+    /// All that is known, sorted by name. The first call after somebody came or was forgotten sorts them,
+    /// some milliseconds for 10,000; [`View::member`] never does.
     pub fn members(&self) -> impl Iterator<Item = &MemberView> {
         self.members.iter()
     }
