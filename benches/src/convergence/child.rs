@@ -149,10 +149,7 @@ fn outcome(assignment: &Assignment) -> Result<Outcome, Error> {
     let mut outcome = match assignment.engine {
         _ if assignment.runs_convoke() => {
             let program = program(assignment.program.as_deref())?;
-            // A join would wait for the disk, and says nothing of memory.
-            if assignment.figure != Figure::Join {
-                have_read_anew(&program);
-            }
+            have_read_anew(&program, assignment.figure);
             play(&Processes::new(program), &ground, assignment)
         }
         Engine::Convoke => play(&Convoke::default(), &ground, assignment),
@@ -261,8 +258,12 @@ pub(super) fn build_program() -> Result<(), Error> {
 }
 
 /// Has the system read a program from the disk again, by what is used of it. Where it was written or read
-/// whole, as after it was linked, the kernel maps more of it into each process: 17 to 18 in place of 15.5 MB.
-fn have_read_anew(program: &Path) {
+/// whole, as after it was linked, the kernel maps more of it into each process: some 2 MB of `convoke`.
+pub(super) fn have_read_anew(program: &Path, figure: Figure) {
+    // A join would wait for the disk, and says nothing of memory.
+    if figure == Figure::Join {
+        return;
+    }
     // Where this fails, the figure for memory is larger, and nothing else is changed.
     if let Ok(file) = File::open(program) {
         let _ = file.sync_all();

@@ -76,7 +76,8 @@ impl Node {
             marked_for_deletion_grace_period: DELETED_KEPT,
             catchup_callback: None,
             extra_liveness_predicate: None,
-            protocol_version: ProtocolVersion::V0,
+            // The latest, which compresses digests.
+            protocol_version: ProtocolVersion::V1,
         };
         let handle = spawn_chitchat(config, Vec::new(), &UdpTransport).await;
         let handle = handle.map_err(|error| error.to_string())?;

@@ -53,7 +53,6 @@ enum Order {
 /// A node as the others know it. Who is found dead comes back with the next life.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Address {
-    number: u16,
     address: SocketAddr,
     life: u16,
 }
@@ -94,7 +93,6 @@ impl Subject for Foca {
     async fn start(&self, watcher: Watcher) -> Result<Node, String> {
         let number = watcher.observer();
         let identity = Address {
-            number: u16::try_from(number).expect("arguments bound the nodes"),
             address: (Ground::address(number), PORT).into(),
             life: 0,
         };
@@ -215,6 +213,10 @@ impl Run {
     }
 
     fn saw(&self, who: &Address, sight: Sight) {
-        self.watcher.saw(usize::from(who.number), sight);
+        if let SocketAddr::V4(address) = who.address {
+            // The addresses of nodes follow each other.
+            let number = address.ip().to_bits() - Ground::address(0).to_bits();
+            self.watcher.saw(number as usize, sight);
+        }
     }
 }

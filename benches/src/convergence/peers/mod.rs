@@ -9,7 +9,7 @@ mod serf;
 
 use std::path::{Path, PathBuf};
 
-use super::child::play;
+use super::child::{have_read_anew, play};
 use super::engine::Engine;
 use super::error::Error;
 use super::ground::Ground;
@@ -65,7 +65,12 @@ pub(super) fn measure(ground: &Ground, assignment: &Assignment) -> Result<Outcom
                 assignment,
             )
         }
-        Engine::Serf => play(&serf::Serf, ground, assignment),
+        Engine::Serf => {
+            if let Some(program) = serf::program() {
+                have_read_anew(&program, assignment.figure);
+            }
+            play(&serf::Serf, ground, assignment)
+        }
         other @ (Engine::Convoke | Engine::ConvokeProcesses | Engine::BareQuic) => {
             Err(Error::NoPeers(other.name()))
         }

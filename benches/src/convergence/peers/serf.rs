@@ -3,6 +3,7 @@
 
 use std::io::{BufRead, BufReader};
 use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
 use std::process::{ChildStdout, Command, Stdio};
 use std::thread;
 use std::time::Duration;
@@ -59,6 +60,13 @@ pub(super) fn find() -> Result<(), Error> {
         package: "serf",
     };
     version.map(drop).map_err(missing)
+}
+
+/// The program's file.
+pub(super) fn program() -> Option<PathBuf> {
+    let folders = std::env::var_os("PATH")?;
+    let mut files = std::env::split_paths(&folders).map(|folder| folder.join("serf"));
+    files.find(|file| file.is_file())
 }
 
 impl Subject for Serf {
