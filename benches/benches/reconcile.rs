@@ -1,23 +1,7 @@
-//! The first step of a comparison, over clusters of several sizes: it walks all that is held. And
-//! whole comparisons of two engines, at the price of what differs.
+//! Comparisons of two engines, at the price of what differs.
 
-use std::hint::black_box;
-
-use convoke_benches::comparison::{apart, compare, items, question};
-use convoke_core::reconcile::opening;
+use convoke_benches::comparison::{apart, compare, question};
 use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-
-fn reconcile(c: &mut Criterion) {
-    let mut group = c.benchmark_group("opening");
-    for members in [100, 1_000, 10_000] {
-        let items = items(members);
-        group.throughput(Throughput::Elements(u64::from(members)));
-        group.bench_function(BenchmarkId::from_parameter(members), |b| {
-            b.iter(|| opening(black_box(items.as_slice())));
-        });
-    }
-    group.finish();
-}
 
 fn differences(c: &mut Criterion) {
     const MEMBERS: u32 = 10_000;
@@ -41,5 +25,5 @@ fn differences(c: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(benches, reconcile, differences);
+criterion_group!(benches, differences);
 criterion_main!(benches);

@@ -9,7 +9,7 @@ use crate::crowd::{CLUSTER, contact, drain, engine, packet, renewed, tell};
 use crate::{life, profile};
 
 /// All that a cluster of so many members holds, in the order of ids.
-pub fn items(members: u32) -> Vec<(NodeId, Standing)> {
+fn items(members: u32) -> Vec<(NodeId, Standing)> {
     let mut items: Vec<_> = (0..members)
         .map(|n| (profile(n).id(), Standing::alive(life())))
         .collect();

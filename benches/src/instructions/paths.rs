@@ -6,11 +6,10 @@ use std::hint::black_box;
 use convoke::LonePublisher;
 use convoke_core::codec::{decode, encode_into};
 use convoke_core::message::{Contact, Message, Packet, Rumor};
-use convoke_core::reconcile::opening;
 use convoke_core::{Class, Engine, Instant};
 use quinn::ClientConfig;
 
-use crate::comparison::{self, apart, items, question};
+use crate::comparison::{self, apart, question};
 use crate::crowd::{contact, drain, engine, flush, informed, news, packet, ping, renewed};
 use crate::pair::Pair;
 use crate::profile;
@@ -58,7 +57,9 @@ pub const PATHS: [Path; 16] = [
     path("publish one change of 10000", 200, |turns| {
         publish(turns, 10_000);
     }),
-    path("begin a comparison", 20, begin_comparison),
+    path("compare, no difference", 1, |_| {
+        compare(0);
+    }),
     path("compare, 1 difference", 1, |_| {
         compare(1);
     }),
@@ -173,13 +174,6 @@ fn publish(turns: u32, members: u32) {
         let id = profile(n * 7 % members).id();
         measured(&mut || publisher.publish(&engine, id));
         drop(held);
-    }
-}
-
-fn begin_comparison(turns: u32) {
-    let items = items(MEMBERS);
-    for _ in 0..turns {
-        measured(&mut || drop(black_box(opening(black_box(items.as_slice())))));
     }
 }
 
