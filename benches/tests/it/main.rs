@@ -1,0 +1,5 @@
+//! Integration tests of the convergence benchmark.
+
+mod convergence;
+#[cfg(feature = "peers")]
+mod peers;

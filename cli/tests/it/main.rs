@@ -1,0 +1,4 @@
+//! Integration tests of the `convoke` program.
+
+mod program;
+mod simulate;

@@ -1,0 +1,8 @@
+//! Integration tests of the engine: codec, precedence, reconciliation and simulated clusters.
+
+mod allocations;
+mod codec;
+mod messages;
+mod precedence;
+mod reconcile;
+mod scenarios;

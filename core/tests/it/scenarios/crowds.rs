@@ -1,0 +1,101 @@
+//! Many nodes on few cores: what one of them spends, all wait for.
+
+use std::time::Duration;
+
+use convoke_core::sim::Machine;
+use convoke_core::{Config, Stats};
+
+use super::World;
+use super::{count_anew, ms, s, settled, sum};
+
+/// So many nodes, all on two cores, join one at once. Also: how long it takes until all know all.
+fn storm(seed: u64, size: usize) -> (World, Option<Duration>) {
+    let mut world = World::new(seed);
+    world.machine = Machine::CROWDED;
+    world.add_many(size);
+    for joiner in 1..size {
+        world.send_join(joiner, 0);
+    }
+    let took = world.run_until(s(60), World::is_converged);
+    (world, took)
+}
+
+fn all(world: &World, of: impl Fn(&Stats) -> u64) -> u64 {
+    let nodes = world.nodes.iter();
+    nodes.map(|node| of(node.engine().stats())).sum()
+}
+
+/// How many handshakes there were.
+fn handshakes(world: &World) -> u64 {
+    sum(world, |(sent, _)| sent.handshakes) / 2
+}
+
+#[test]
+fn a_crowd_that_shares_two_cores_gets_whole_by_few_handshakes() {
+    for (seed, size, within) in [(1, 128, ms(1000)), (2, 256, ms(2000))] {
+        let (world, took) = storm(seed, size);
+        assert!(took.is_some_and(|took| took < within), "{size}: {took:?}");
+        let each = handshakes(&world) as f64 / size as f64;
+        assert!(each <= 4.0, "{size}: {each} handshakes a node");
+    }
+}
+
+#[test]
+fn the_handshakes_of_a_crowd_are_taken_for_nobodys_silence() {
+    for seed in 3..6 {
+        let (mut world, took) = storm(seed, 256);
+        assert!(took.is_some(), "{}", world.describe());
+        world.run_for(s(30));
+        assert!(world.is_converged(), "{}", world.describe());
+        let found = (
+            all(&world, |stats| stats.suspicions),
+            all(&world, |stats| stats.verdicts),
+        );
+        assert_eq!(found, (0, 0), "seed {seed}");
+        // By then all have their ring neighbours.
+        let each = handshakes(&world) / 256;
+        assert!((5..=10).contains(&each), "{each} handshakes a node");
+    }
+}
+
+#[test]
+fn a_crowd_whose_processes_stand_still_while_they_join_gets_whole() {
+    for seed in 0..100 {
+        let mut world = World::new(seed);
+        world.machine = Machine::CROWDED;
+        world.add_many(16);
+        (1..16).for_each(|joiner| world.begin_join(joiner, 0));
+        for part in 0..3 {
+            world.run_for(ms(2 + seed % 20));
+            let stopped: Vec<usize> = (0..16).filter(|number| number % 3 != part).collect();
+            stopped.iter().for_each(|&number| world.pause(number));
+            world.run_for(ms(100 + seed * 7));
+            stopped.iter().for_each(|&number| world.resume(number));
+        }
+        let took = world.run_until(s(5), World::is_converged);
+        assert!(took.is_some(), "seed {seed}: {}", world.describe());
+    }
+}
+
+#[test]
+fn a_host_that_stood_still_with_all_its_members_is_at_rest_at_once() {
+    let size = 1000;
+    let mut world = settled(1, size, Config::lan());
+    // So slow that whoever sends more than it must is late again for it, and suspected.
+    world.machine = Machine {
+        packet: Duration::from_micros(160),
+        ..Machine::CROWDED
+    };
+    world.run_for(s(10));
+    let since = world.now;
+    (0..size).for_each(|number| world.pause(number));
+    world.run_for(ms(2500));
+    (0..size).for_each(|number| world.resume(number));
+    world.run_for(s(2));
+    count_anew(&mut world);
+    world.run_for(s(10));
+    let sent = sum(&world, |(sent, _)| sent.datagrams + sent.reliable);
+    // Of each member a probe a second, and an answer.
+    assert!(sent < 25_000, "{sent}");
+    assert_eq!(world.count("suspected", since), 0);
+}

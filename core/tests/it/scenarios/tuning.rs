@@ -1,0 +1,108 @@
+//! The two knobs of the detector keep their word.
+
+use std::time::Duration;
+
+use convoke_core::Config;
+use convoke_core::config::Tuning;
+use convoke_core::sim::Health;
+
+use super::World;
+use super::{ms, s};
+
+/// Sizes, and of how many seeds each.
+const SIZES: [(usize, u64); 4] = [(3, 12), (8, 12), (32, 8), (128, 3)];
+
+/// A data centre's numbers under these knobs: the preset's own, faster ones, the fastest that
+/// there are, and slower ones.
+fn settings() -> Vec<Config> {
+    let knobs: [(Option<u64>, Option<u64>); 6] = [
+        (Some(5000), Some(3000)),
+        (Some(2500), None),
+        (Some(2500), Some(1600)),
+        (Some(1480), None),
+        (None, Some(6000)),
+        (Some(15_000), Some(10_000)),
+    ];
+    let tuned = |(within, pause): (Option<u64>, Option<u64>)| {
+        let tuning = Tuning {
+            detect_within: within.map(ms),
+            tolerate_pause: pause.map(ms),
+        };
+        Config::lan().tuned(tuning).expect("it is possible")
+    };
+    knobs.into_iter().map(tuned).collect()
+}
+
+/// A cluster at rest, at some moment between two probes.
+fn at_rest(config: &Config, size: usize, seed: u64) -> World {
+    let mut world = World::new(seed);
+    world.config = config.clone();
+    world.grow(size);
+    world.run_for(ms(997 * seed));
+    world
+}
+
+fn each_world(mut look: impl FnMut(&Config, World, usize, &str)) {
+    for config in settings() {
+        let (within, pause) = (config.detect_within(), config.tolerate_pause());
+        for (size, seeds) in SIZES {
+            for seed in 0..seeds {
+                let subject = (seed as usize * 7 + 1) % size;
+                let case = format!("{within:?} {pause:?}, n{subject} of {size}, seed {seed}");
+                look(&config, at_rest(&config, size, seed), subject, &case);
+            }
+        }
+    }
+}
+
+/// In all worlds but one of fifty.
+fn as_a_rule(mut holds: impl FnMut(&Config, World, usize, &str) -> bool) {
+    let (mut worlds, mut exceptions) = (0, Vec::new());
+    each_world(|config, world, subject, case| {
+        worlds += 1;
+        if !holds(config, world, subject, case) {
+            exceptions.push(case.to_owned());
+        }
+    });
+    assert!(
+        exceptions.len() * 50 <= worlds,
+        "{exceptions:#?} of {worlds}"
+    );
+}
+
+#[test]
+fn a_silent_crash_is_known_everywhere_within_the_time_that_was_asked_for_and_never_much_later() {
+    as_a_rule(|config, mut world, victim, case| {
+        world.crash(victim);
+        let within = config.detect_within();
+        let took = world.run_until(within * 3 / 2, |w| w.all_hold(victim, Health::Failed));
+        let took = took.unwrap_or_else(|| panic!("{case}:\n{}", world.describe()));
+        took <= within
+    });
+}
+
+#[test]
+fn a_pause_that_is_tolerated_fails_nobody() {
+    each_world(|config, mut world, sleeper, case| {
+        let since = world.now;
+        pause(&mut world, sleeper, config.tolerate_pause());
+        assert_eq!(world.count("failed", since), 0, "{case}");
+        assert!(world.is_converged(), "{case}:\n{}", world.describe());
+    });
+}
+
+#[test]
+fn a_pause_as_long_as_detection_takes_is_taken_for_a_crash() {
+    as_a_rule(|config, mut world, sleeper, _| {
+        let since = world.now;
+        pause(&mut world, sleeper, config.detect_within());
+        world.count("failed", since) > 0
+    });
+}
+
+fn pause(world: &mut World, sleeper: usize, time: Duration) {
+    world.pause(sleeper);
+    world.run_for(time);
+    world.resume(sleeper);
+    world.run_for(s(10));
+}

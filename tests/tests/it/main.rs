@@ -1,0 +1,24 @@
+//! Integration tests of whole clusters: real processes, networks and discovery services.
+
+mod bad_input;
+mod deploy;
+mod diagnose;
+mod discovery_dns;
+mod discovery_etcd;
+mod discovery_k8s;
+mod discovery_mcast;
+mod discovery_static;
+mod epmd;
+mod failure;
+mod forgetting;
+mod graph;
+mod killed;
+mod names;
+mod network;
+mod operators;
+mod programs;
+mod refusal;
+mod removal;
+mod scale;
+mod tour;
+mod why;

@@ -1,0 +1,127 @@
+//! Links that carry one direction only.
+
+use std::time::Instant;
+
+use convoke_tests::{Cut, Hosts, Status};
+
+use super::figures;
+use super::ground::{Ground, HEALED, HOSTS, SPREAD, lasting, names, rounds};
+
+const LAST: u8 = HOSTS;
+
+/// What the others must show of the last host, which they don't hear or which doesn't hear them.
+fn check_others(seen: &Status) -> Result<(), String> {
+    let lost = seen.stopped_nodes == names([LAST]) && seen.running_nodes == names(1..LAST);
+    (lost && seen.cluster.quorum)
+        .then_some(())
+        .ok_or_else(|| format!("{} shows {seen:#?}", seen.local))
+}
+
+/// What the last host must show of itself.
+fn check_lost(seen: &Status, kind: &str) -> Result<(), String> {
+    let partition = seen.cluster.partition.as_ref();
+    let partition = partition.filter(|partition| partition.kind == kind);
+    let unreachable = partition.map(|partition| &partition.unreachable);
+    (!seen.cluster.quorum && unreachable == Some(&names(1..LAST)))
+        .then_some(())
+        .ok_or_else(|| format!("the lost one shows {seen:#?}"))
+}
+
+/// One that is cut off in one direction: it alone is lost, and it knows what it has, and that it
+/// has no quorum.
+fn play_single(what: &str, cut: &Cut, kind: &str) {
+    let ground = Ground::new();
+    let others: Hosts = 1..=LAST - 1;
+    let sides = [others.clone(), LAST..=LAST];
+    let right = |seen: &Status, side: &Hosts| match *side == others {
+        true => check_others(seen),
+        false => check_lost(seen, kind),
+    };
+    let (mut noticed, mut apart, mut healed) = (Vec::new(), Vec::new(), Vec::new());
+    for _ in 0..rounds() {
+        let marks = ground.mark();
+        ground.network.cut(cut);
+        let began = Instant::now();
+        let (last, spread) = ground.wait_for_verdicts(&sides, began, right);
+        noticed.push(last);
+        apart.push(spread);
+        let rest = lasting(20, 60).saturating_sub(began.elapsed());
+        ground.watch_verdicts(&sides, rest, right);
+        ground.network.mend();
+        healed.push(ground.wait_until_one(Instant::now()));
+        ground.expect_none_failed_among(&others, &marks);
+        ground.expect_healed(&(LAST..=LAST), &marks, kind, 2);
+        ground.expect_castaway(&others, &marks);
+    }
+    figures::tell(&format!("{what}: the right verdict everywhere"), &noticed);
+    figures::expect_each(&format!("{what}: nodes of a side apart"), &apart, SPREAD);
+    figures::expect(&format!("{what}: one cluster again"), &healed, HEALED);
+}
+
+#[test]
+fn one_that_hears_nobody() {
+    play_single(
+        "one hears nobody",
+        &Cut::one_way(&(1..=HOSTS), &(LAST..=LAST)),
+        "isolated",
+    );
+}
+
+#[test]
+fn one_that_nobody_hears() {
+    play_single(
+        "nobody hears one",
+        &Cut::one_way(&(LAST..=LAST), &(1..=HOSTS)),
+        "one-way",
+    );
+}
+
+/// The second side does not hear the first, which hears it and knows so; it has quorum where it is
+/// the larger one.
+fn play_sides(what: &str, sides: &[Hosts; 2]) {
+    let ground = Ground::new();
+    // Whoever hears nothing can't tell it from a cut.
+    let kinds = ["one-way", "cut"];
+    let right = |seen: &Status, side: &Hosts| {
+        let kind = kinds[usize::from(*side == sides[1])];
+        let own = names(side.clone());
+        let lost = names((1..=HOSTS).filter(|n| !side.contains(n)));
+        let members = seen.running_nodes == own && seen.stopped_nodes == lost;
+        let partition = seen.cluster.partition.as_ref();
+        let partition = partition.filter(|partition| partition.kind == kind);
+        let unreachable = partition.map(|partition| &partition.unreachable);
+        let quorum = seen.cluster.quorum == (own.len() > lost.len());
+        let right = members && quorum && unreachable == Some(&lost);
+        right.then_some(()).ok_or_else(|| format!("{seen:#?}"))
+    };
+    let (mut noticed, mut apart, mut healed) = (Vec::new(), Vec::new(), Vec::new());
+    for _ in 0..rounds() {
+        let marks = ground.mark();
+        ground.network.cut(&Cut::one_way(&sides[0], &sides[1]));
+        let began = Instant::now();
+        let (last, spread) = ground.wait_for_verdicts(sides, began, right);
+        noticed.push(last);
+        apart.push(spread);
+        let rest = lasting(20, 60).saturating_sub(began.elapsed());
+        ground.watch_verdicts(sides, rest, right);
+        ground.network.mend();
+        healed.push(ground.wait_until_one(Instant::now()));
+        for (side, kind) in sides.iter().zip(kinds) {
+            ground.expect_none_failed_among(side, &marks);
+            ground.expect_healed(side, &marks, kind, 2);
+        }
+    }
+    figures::tell(&format!("{what}: the right verdict everywhere"), &noticed);
+    figures::expect_each(&format!("{what}: nodes of a side apart"), &apart, SPREAD);
+    figures::expect(&format!("{what}: one cluster again"), &healed, HEALED);
+}
+
+#[test]
+fn a_half_that_does_not_hear_the_other() {
+    play_sides("one half deaf to the other", &[1..=6, 7..=12]);
+}
+
+#[test]
+fn nine_that_do_not_hear_three() {
+    play_sides("nine deaf to three", &[10..=12, 1..=9]);
+}
