@@ -78,6 +78,7 @@ impl Fleet {
         Launch {
             fleet: self.clone(),
             name: name.to_owned(),
+            binary: None,
             env: BTreeMap::new(),
             args: Vec::new(),
             host: None,
@@ -104,7 +105,7 @@ impl Fleet {
 
     /// The `convoke` command of this fleet's user.
     pub fn command(&self, args: &[&str]) -> Command {
-        command(self.folder(), args)
+        command(binary(), self.folder(), args)
     }
 
     /// Runs `convoke` to its end.
@@ -114,8 +115,8 @@ impl Fleet {
 }
 
 /// The environment has nothing but what a user's shell has.
-fn command(home: &Path, args: &[&str]) -> Command {
-    let mut command = Command::new(binary());
+fn command(binary: &Path, home: &Path, args: &[&str]) -> Command {
+    let mut command = Command::new(binary);
     command
         .env_clear()
         .env("PATH", std::env::var_os("PATH").unwrap_or_default())
@@ -164,6 +165,7 @@ fn after_mount(mount: &str, command: &Command) -> Command {
 pub struct Launch {
     fleet: Fleet,
     name: String,
+    binary: Option<PathBuf>,
     env: BTreeMap<String, String>,
     args: Vec<String>,
     host: Option<Host>,
@@ -173,6 +175,12 @@ pub struct Launch {
 }
 
 impl Launch {
+    /// Selects the `convoke` binary for the node and its commands. `None` is the current build.
+    pub fn binary(mut self, path: Option<&Path>) -> Self {
+        self.binary = path.map(Path::to_owned);
+        self
+    }
+
     /// With a variable in its environment.
     pub fn env(mut self, key: &str, value: impl Into<String>) -> Self {
         self.env.insert(key.to_owned(), value.into());
@@ -266,7 +274,8 @@ impl Launch {
 
     /// The `convoke` command on this node's machine, with this node's environment.
     pub fn command(&self, args: &[&str]) -> Command {
-        let mut command = command(&self.home, args);
+        let binary = self.binary.as_deref().unwrap_or_else(|| binary());
+        let mut command = command(binary, &self.home, args);
         command.envs(&self.env);
         command
     }
