@@ -44,7 +44,7 @@ pub(crate) async fn run(
     let settings = &effective.settings;
     let level = logging::start(&settings.log.level.0, settings.log.format)?;
     // Before anybody is told that this node is up: a signal that comes then must find us ready.
-    let mut signals = Signals::listen().context("cannot listen to signals")?;
+    let mut signals = Signals::listen().context("cannot install signal handlers")?;
     let agent = tokio::select! {
         agent = Agent::start(settings, thread) => agent?,
         number = signals.end() => return Err(interrupted(number)),
@@ -65,7 +65,9 @@ pub(crate) async fn run(
                 number = signals.end() => at_once(number),
             }
         }
-        Ended::ByItself => Err(anyhow::anyhow!("the node has ended by itself: see its log")),
+        Ended::ByItself => Err(anyhow::anyhow!(
+            "the node stopped unexpectedly: see its log"
+        )),
     }
 }
 
@@ -145,7 +147,7 @@ impl Agent {
     fn announce(&self, effective: &Effective) {
         let details = &self.details;
         let made = if self.secret_is_new {
-            " (made now: copy it to the other nodes)"
+            " (newly generated: copy it to the other nodes)"
         } else {
             ""
         };
@@ -155,7 +157,7 @@ impl Agent {
             .map_or_else(|| "none".into(), Path::to_string_lossy);
         let discovery = match (&details.discovery.strategy, details.discovery.enabled) {
             (strategy, false) if strategy != "manual" => {
-                format!("{strategy}, disabled since a leave: `convoke cluster discovery enable`")
+                format!("{strategy}, disabled (run `convoke cluster discovery enable` to resume)")
             }
             (strategy, _) => strategy.clone(),
         };
@@ -200,7 +202,8 @@ impl Agent {
                 heard = signals.next() => match heard {
                     Heard::Reload => self.reload(sources, running, level).await,
                     Heard::End(number) => {
-                        info!(signal = number, "leaving: a second signal ends this node at once");
+                        info!(signal = number, "leaving the cluster gracefully; send a second signal to exit \
+                         immediately");
                         return Ended::Signal;
                     }
                 },
@@ -240,7 +243,7 @@ impl Agent {
                 self.tell_reloaded(&running.differing(&effective), &autoclean.print());
             }
             Err(error) => {
-                error!("the configuration is wrong, everything stays as it was: {error:#}");
+                error!("reload failed, keeping the current configuration: {error:#}");
             }
         }
     }
@@ -258,9 +261,7 @@ impl Agent {
                 &["log.level", "cluster.autoclean"],
             ),
         };
-        info!(
-            "the configuration was read again: {taken} are taken over, and autoclean is {autoclean}"
-        );
+        info!("configuration reloaded: applied {taken}; autoclean is {autoclean}");
         // A profile changes many numbers: it stands for them.
         let profile = changed.contains(&"detector.profile");
         let implied =
@@ -283,7 +284,7 @@ impl Agent {
         };
         let ended = async { tokio::join!(node, self.discovery.end()) };
         if tokio::time::timeout(LEAVE_WAIT, ended).await.is_err() {
-            warn!("the goodbye took too long: others will find this node failed");
+            warn!("graceful leave timed out: other members may declare this node failed");
         }
         if let Some(epmd) = &self.epmd {
             epmd.end();
@@ -303,8 +304,9 @@ fn downed(node: &Node) -> String {
     let view = node.view();
     let (present, all) = view.down().map_or((0, 0), |down| (down.present, down.all));
     format!(
-        "downed by cluster.split_brain: {present} of {all} members were on this side of a partition, and cluster.on_down \
-         is \"exit\". Started again, the node comes back to its cluster by itself as soon as it reaches it"
+        "downed by cluster.split_brain: {present} of {all} members were on this side of a \
+         partition, and cluster.on_down is \"exit\". After a restart, the node rejoins \
+         automatically once its cluster is reachable"
     )
 }
 
@@ -371,7 +373,8 @@ async fn refuse_namesake(places: &Places, name: &NodeName, data_dir: &Path) -> a
         Some(Entry { pid, data_dir, .. }) => {
             let data_dir = data_dir.display();
             let message = format!(
-                "{name} runs here already (pid {pid}, data directory {data_dir}): stop that one, or give this node another name"
+                "{name} is already running on this host (pid {pid}, data directory \
+                 {data_dir}): stop it, or choose another name with --node-name"
             );
             Err(Exit::error(Code::Configuration, message))
         }
@@ -389,7 +392,8 @@ fn open(
     let socket = std::path::absolute(places.control_socket(node.name(), data_dir))?;
     let failed = |what: &str, path: &Path, error: io::Error| {
         let message = format!(
-            "cannot {what} {}: {error}: set node.data_dir or XDG_RUNTIME_DIR to a folder that this user may write",
+            "cannot {what} {}: {error}: set node.data_dir or XDG_RUNTIME_DIR to a directory \
+             writable by this user",
             path.display()
         );
         Exit::error(Code::Configuration, message)
@@ -397,12 +401,12 @@ fn open(
     let folder = places.run_dir();
     registry
         .prepare()
-        .map_err(|error| failed("make the folder", &folder, error))?;
+        .map_err(|error| failed("create the directory", &folder, error))?;
     let listener =
         server::bind(&socket).map_err(|error| failed("open the control socket", &socket, error))?;
     let api = tokio::spawn(async move {
         if let Err(error) = axum::serve(listener, server::router(service)).await {
-            error!(%error, "the control socket is closed: commands do not reach this node any more");
+            error!(%error, "control socket closed: commands cannot reach this node until it restarts");
         }
     });
     let entry = Entry {
@@ -425,7 +429,7 @@ fn at_once(number: i32) -> ! {
 }
 
 fn interrupted(number: i32) -> anyhow::Error {
-    anyhow::anyhow!("ended by signal {number} before the node was up")
+    anyhow::anyhow!("interrupted by signal {number} during startup")
 }
 
 /// Tells systemd, where it asked to be told.
@@ -435,6 +439,6 @@ fn notify(states: &[sd_notify::NotifyState<'_>]) {
         return;
     }
     if let Err(error) = sd_notify::notify(states) {
-        warn!(%error, "systemd could not be told");
+        warn!(%error, "cannot notify systemd");
     }
 }

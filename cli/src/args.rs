@@ -12,7 +12,7 @@ use convoke_core::NodeName;
 use crate::config::{Flag, Tag, cli_duration, cli_name, cli_peer};
 pub(crate) use simulate::{NetArg, ProtocolArg, ScenarioArg, SimulateArgs, share, word};
 
-/// Who is in the fleet, on every node of the fleet, without a leader.
+/// Leaderless cluster membership and failure detection: SWIM gossip over QUIC
 #[derive(Clone, Debug, Parser)]
 #[command(
     name = "convoke",
@@ -21,12 +21,13 @@ pub(crate) use simulate::{NetArg, ProtocolArg, ScenarioArg, SimulateArgs, share,
     propagate_version = true
 )]
 #[command(
-    after_help = "Exit codes: 0 done; 1 refused or failed; 2 usage; 3 no such node runs here; \
-    4 a --wait timed out; 78 a configuration error at start; 79 downed by cluster.split_brain; \
-    130 Ctrl-C, but for start and monitor, which it ends as it should."
+    after_help = "Exit codes: 0 success; 1 refused or failed; 2 usage error; 3 node not running on this \
+     host; 4 a --wait-* option timed out; 78 configuration error; 79 downed by \
+     cluster.split_brain; 130 interrupted by Ctrl-C (start and monitor shut down cleanly and \
+     exit 0)."
 )]
 pub(crate) struct Cli {
-    /// The running node to talk to [default: $CONVOKE_NODE_NAME, else the only one]
+    /// Local node to connect to [default: $CONVOKE_NODE_NAME, or the only running node]
     #[arg(long, global = true, value_name = "NAME", display_order = 900)]
     pub(crate) node: Option<String>,
 
@@ -36,53 +37,54 @@ pub(crate) struct Cli {
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run a node in the foreground, until SIGTERM or SIGINT: then it leaves gracefully
+    /// Run a node in the foreground
     ///
-    /// On SIGHUP it reads its configuration again: log level, cluster.autoclean and the seeds of the
-    /// static strategy are taken over, other changes wait for the next start.
+    /// On SIGTERM or SIGINT the node leaves the cluster gracefully and exits. SIGHUP reloads
+    /// log.level, cluster.autoclean and cluster.static.seeds; other changes require a restart.
     Start(Box<StartArgs>),
-    /// Join, leave and look at the cluster
+    /// Join, leave or inspect the cluster
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// List the members
+    /// List cluster members
     Members(MembersArgs),
-    /// Show events as they happen, one line each
+    /// Stream membership, partition and quorum events, one per line
     Monitor {
-        /// One JSON object a line
+        /// Print one JSON object per line
         #[arg(long)]
         json: bool,
     },
-    /// Tell why NODE is held as it is: who accused it, by which path, what its observers found
+    /// Explain the state of NODE: who suspected it, which probes failed, and when
     ///
-    /// Asks this node, NODE itself, its observers and some others, 16 at the most. Each remembers
-    /// the last 32 findings about a member. All times are by this machine's clock.
+    /// Collects failure detector decisions from up to 16 nodes, including the local node, NODE and
+    /// its observers (the members that probe it). Each keeps its last 32 decisions per member.
+    /// Timestamps use this host's clock.
     Why(WhyArgs),
-    /// Find out why NODE can't be reached: name, port, UDP, TLS, secret, cluster name, version
+    /// Check connectivity to NODE: name resolution, port, UDP, TLS, secret, cluster name, version
     ///
-    /// Walks every step from the running node to NODE and tells the first that fails, with its
-    /// fix. Where no node runs here, looks from this host by the configuration that `start` would
-    /// use. Exit code 0: all is well, 1: something fails.
+    /// Runs the checks from the local node and reports the first failure with a suggested fix. If
+    /// no node is running on this host, uses the configuration that `start` would load. Exits 0 if
+    /// all checks pass and 1 if one fails.
     Diagnose(DiagnoseArgs),
-    /// Make the secret that the nodes of a cluster share
+    /// Generate or fingerprint the shared cluster secret
     #[command(subcommand)]
     Secret(SecretCommand),
-    /// Check, show or begin a configuration
+    /// Validate or show the configuration, or print a template
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Show a whole cluster on loopback: join, crash, partition, heal and leave, with a timeline
+    /// Run a demo cluster on loopback through join, crash, partition, heal and leave
     Demo(DemoArgs),
-    /// Show how a large fleet takes a crash, a cut, loss and more: in virtual time, with plots
+    /// Simulate crashes, partitions and packet loss in a large cluster, in virtual time
     Simulate(Box<SimulateArgs>),
     /// Print shell completions
     Completions {
-        /// For which shell
+        /// Shell to generate completions for
         shell: clap_complete::Shell,
     },
     /// Print a manual page
     Man {
-        /// The page of this command, such as `cluster join` [default: of convoke itself]
+        /// Command to document, such as `cluster join` [default: the top-level page]
         command: Vec<String>,
-        /// Write all pages into this folder instead
+        /// Write all pages to this directory instead
         #[arg(long, value_name = "DIR", conflicts_with = "command")]
         out_dir: Option<PathBuf>,
     },
@@ -90,36 +92,36 @@ pub(crate) enum Command {
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
-    /// Join the cluster of NODE
+    /// Join the cluster that NODE belongs to
     Join {
         /// A node name such as convoke2@10.0.0.7, or its address such as 10.0.0.7:4370
         #[arg(value_name = "NODE", value_parser = cli_peer)]
         target: Peer,
     },
-    /// Leave the cluster, and go on alone
+    /// Leave the cluster gracefully and keep running as a single-node cluster
     Leave,
-    /// Remove NODE from the cluster, running or not
+    /// Remove NODE from the cluster, whether or not it is running
     ForceLeave {
-        /// The node's name
+        /// Node name, such as convoke2@10.0.0.7
         #[arg(value_name = "NODE", value_parser = cli_name)]
         target: NodeName,
     },
-    /// The cluster as this node sees it
+    /// Show the local node's view of the cluster
     Status(StatusArgs),
-    /// Discovery at run time
+    /// Control peer discovery on a running node
     Discovery {
-        /// What it is to do
+        /// Action to perform
         action: DiscoveryArg,
     },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum DiscoveryArg {
-    /// Ask the strategy from now on
+    /// Resume automatic discovery
     Enable,
-    /// Ask it no more
+    /// Pause automatic discovery
     Disable,
-    /// Ask it once, now
+    /// Run discovery once and report the state of each seed
     Run,
 }
 
@@ -129,26 +131,26 @@ pub(crate) struct StatusArgs {
     /// Print JSON
     #[arg(long)]
     pub(crate) json: bool,
-    /// Waits until exactly N members run
+    /// Wait until exactly N members are running (alive or suspect)
     #[arg(long, value_name = "N", group = "wait", value_parser = size)]
     pub(crate) wait_size: Option<usize>,
-    /// Waits until all members hold the same view (their fingerprints are one)
+    /// Wait until all running members report the same membership fingerprint
     #[arg(long, group = "wait")]
     pub(crate) wait_converged: bool,
-    /// How long to wait at the most, for what --wait-… names
+    /// Timeout for --wait-size and --wait-converged
     #[arg(long, value_name = "T", default_value = "30s", value_parser = cli_duration, requires = "wait")]
     pub(crate) timeout: Duration,
 }
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct MembersArgs {
-    /// Only members in this state
+    /// List only members in this state
     #[arg(long, value_name = "S")]
     pub(crate) state: Option<StateArg>,
-    /// Only members with this tag (repeatable: with all of them)
+    /// List only members with this tag (repeatable; all must match)
     #[arg(long = "tag", value_name = "K=V")]
     pub(crate) tags: Vec<Tag>,
-    /// The members that were forgotten since this node started
+    /// List the members reaped from the member list since this node started
     #[arg(long, conflicts_with_all = ["state", "tags"])]
     pub(crate) forgotten: bool,
     /// Print JSON
@@ -166,7 +168,7 @@ pub(crate) enum StateArg {
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct WhyArgs {
-    /// The node's name
+    /// Node name, such as convoke2@10.0.0.7
     #[arg(value_name = "NODE", value_parser = cli_name)]
     pub(crate) target: NodeName,
     /// Print JSON
@@ -179,7 +181,7 @@ pub(crate) struct DiagnoseArgs {
     /// A node name such as convoke2@10.0.0.7, or its address such as 10.0.0.7:4370
     #[arg(value_name = "NODE", value_parser = cli_peer)]
     pub(crate) target: Peer,
-    /// Where no node runs here: the configuration file [default: as for start]
+    /// Configuration file to use if no local node is running [default: same as `start`]
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
     /// Print JSON
@@ -189,35 +191,35 @@ pub(crate) struct DiagnoseArgs {
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum SecretCommand {
-    /// Print a new secret, or write it to a file (mode 0600) that must not exist
+    /// Generate a random cluster secret
     Generate {
-        /// The file
+        /// Write the secret to a new file (mode 0600) instead of stdout; never overwrites
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
     },
-    /// Print what tells the secret apart from others, and may be shown to anybody
+    /// Print the secret's fingerprint, which is safe to share and compare across nodes
     Fingerprint {
-        /// The file [default: the one that `start` would use]
+        /// Secret file [default: the file that `start` would use]
         file: Option<PathBuf>,
     },
 }
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
-    /// Check a file, or without one the configuration that `start` would use
+    /// Validate the configuration
     Check {
-        /// The file
+        /// File to validate [default: the file and environment that `start` would use]
         file: Option<PathBuf>,
     },
     /// Show the effective configuration, with the origin of every value
     Show(Box<StartArgs>),
-    /// Print a commented template
+    /// Print a commented configuration template with the default values
     Default,
 }
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct DemoArgs {
-    /// How many nodes
+    /// Number of nodes, 4 to 128
     #[arg(long, value_name = "N", default_value_t = 16, value_parser = clap::value_parser!(u16).range(4..=128))]
     pub(crate) nodes: u16,
 }
@@ -225,53 +227,54 @@ pub(crate) struct DemoArgs {
 /// What `start` takes. Every flag sets a key of the configuration; `--set` sets any of them.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct StartArgs {
-    /// The node's name, name@host; a bare name gets 127.0.0.1 [default: convoke@127.0.0.1]
+    /// Node name, as name@host; the host defaults to 127.0.0.1 [default: convoke@127.0.0.1]
     #[arg(long, value_name = "NAME")]
     pub(crate) node_name: Option<String>,
-    /// How nodes find each other: manual, static, mcast, dns, etcd or k8s
+    /// Discovery strategy: manual, static, mcast, dns, etcd or k8s
     #[arg(long, value_name = "S")]
     pub(crate) discovery: Option<String>,
-    /// A node to find the cluster by (repeatable; means --discovery static)
+    /// Name or address of a seed node (repeatable; implies --discovery static)
     #[arg(long = "seed", value_name = "NODE")]
     pub(crate) seeds: Vec<String>,
-    /// The configuration file [default: $CONVOKE_CONFIG, ./convoke.toml, /etc/convoke/convoke.toml]
+    /// Configuration file [default: $CONVOKE_CONFIG, ./convoke.toml, /etc/convoke/convoke.toml]
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
-    /// Where the node remembers its cluster
+    /// Directory for persistent node state
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<String>,
-    /// The gossip address [default: the host of the name, port 4370 + the number that ends the name]
+    /// Gossip bind address (UDP) [default: the node name's host, port 4370 + the name's numeric
+    /// suffix]
     #[arg(long, value_name = "ADDR")]
     pub(crate) listen: Option<String>,
-    /// The address for calls between nodes [default: likewise, port 5370]
+    /// RPC bind address (UDP) [default: as for --listen, with base port 5370]
     #[arg(long, value_name = "ADDR")]
     pub(crate) rpc_listen: Option<String>,
-    /// The gossip address that others are told (containers, NAT)
+    /// Gossip address advertised to other nodes, for containers and NAT
     #[arg(long, value_name = "ADDR")]
     pub(crate) advertise: Option<String>,
-    /// The cluster's name: nodes of other names are refused
+    /// Cluster name; nodes with a different cluster name are rejected
     #[arg(long, value_name = "NAME")]
     pub(crate) cluster_name: Option<String>,
-    /// The file with the cluster's secret
+    /// File containing the shared cluster secret
     #[arg(long, value_name = "FILE")]
     pub(crate) secret_file: Option<String>,
-    /// What is logged: off, error, warn, info, debug or trace
+    /// Log level: off, error, warn, info, debug or trace
     #[arg(long, value_name = "LEVEL")]
     pub(crate) log_level: Option<String>,
-    /// How it is logged: text or json
+    /// Log format: text or json
     #[arg(long, value_name = "FORMAT")]
     pub(crate) log_format: Option<String>,
-    /// A label that every member sees (repeatable)
+    /// Tag to advertise to all members (repeatable)
     #[arg(long = "tag", value_name = "K=V")]
     pub(crate) tags: Vec<String>,
-    /// Any key of the configuration (repeatable; lists by comma)
+    /// Set any configuration key (repeatable; separate list items with commas)
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = assignment)]
     pub(crate) set: Vec<(String, String)>,
 }
 
 fn size(text: &str) -> Result<usize, String> {
     let size = text.parse().ok().filter(|size| *size > 0);
-    size.ok_or_else(|| "expected a number of members, 1 at least".into())
+    size.ok_or_else(|| "expected a number of members, at least 1".into())
 }
 
 fn assignment(text: &str) -> Result<(String, String), String> {

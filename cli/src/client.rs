@@ -55,12 +55,12 @@ impl Client {
         match running {
             [] => Err(Exit::error(
                 Code::NoNode,
-                "no node runs here: `convoke start` starts one",
+                "no node is running on this host: start one with `convoke start`",
             )),
             [one] => Ok(Self::of(one)),
             several => {
                 let message = format!(
-                    "several nodes run here: choose one with --node: {}",
+                    "several nodes are running on this host: choose one with --node: {}",
                     names(several)
                 );
                 Err(Exit::error(Code::Usage, message))
@@ -86,7 +86,7 @@ impl Client {
             [] => {}
             several => {
                 let message = format!(
-                    "several nodes are named {wanted}: give the whole name: {}",
+                    "several nodes are named {wanted}: pass the full name to --node: {}",
                     names(several)
                 );
                 return Err(Exit::error(Code::Usage, message));
@@ -162,7 +162,7 @@ impl Client {
                 .collect()
                 .await;
             let bytes = body
-                .map_err(|error| anyhow!("{} broke off its answer: {error}", self.name))?
+                .map_err(|error| anyhow!("cannot read the response from {}: {error}", self.name))?
                 .to_bytes();
             Ok((status, bytes))
         };
@@ -181,7 +181,13 @@ impl Client {
     }
 
     async fn send(&self, request: Request<Full<Bytes>>) -> anyhow::Result<Response<Incoming>> {
-        let gone = || format!("{} does not answer on {}", self.name, self.socket.display());
+        let gone = || {
+            format!(
+                "cannot reach {} on control socket {}",
+                self.name,
+                self.socket.display()
+            )
+        };
         let stream = UnixStream::connect(&self.socket).await.with_context(gone)?;
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream))
             .await
@@ -200,7 +206,8 @@ impl Client {
 
     fn silent(&self, wait: Duration) -> anyhow::Error {
         anyhow!(
-            "{} has not answered within {} s: is the process stopped or overloaded?",
+            "{} did not respond within {} s: check whether the process is suspended or \
+             overloaded",
             self.name,
             wait.as_secs()
         )
@@ -208,7 +215,7 @@ impl Client {
 
     fn strange(&self) -> String {
         format!(
-            "{} gave an answer that this version of convoke does not understand",
+            "cannot parse the response from {}: use the same convoke version as the node",
             self.name
         )
     }
@@ -216,10 +223,13 @@ impl Client {
 
 fn not_running(name: &NodeName, running: &[Entry]) -> anyhow::Error {
     let hint = match running {
-        [] => "no node runs here".to_owned(),
-        others => format!("running here: {}", names(others)),
+        [] => "start it with `convoke start`".to_owned(),
+        others => format!("running nodes: {}", names(others)),
     };
-    Exit::error(Code::NoNode, format!("{name} does not run here ({hint})"))
+    Exit::error(
+        Code::NoNode,
+        format!("{name} is not running on this host ({hint})"),
+    )
 }
 
 fn names(entries: &[Entry]) -> String {

@@ -140,7 +140,7 @@ impl PortMap for Epmd {
     }
 
     fn words(&self) -> String {
-        format!("by its epmd, at TCP port {}", self.place.port)
+        format!("from epmd on TCP port {}", self.place.port)
     }
 
     fn is_fixed(&self) -> bool {
@@ -153,7 +153,7 @@ fn known(listed: &[Listed]) -> String {
     let names = listed.iter().take(NAMES_SHOWN);
     let names: Vec<&str> = names.map(|listed| listed.name.as_str()).collect();
     match listed.len().saturating_sub(NAMES_SHOWN) {
-        _ if names.is_empty() => "nobody".to_owned(),
+        _ if names.is_empty() => "none".to_owned(),
         0 => names.join(", "),
         more => format!("{} and {more} more", names.join(", ")),
     }
@@ -171,8 +171,9 @@ fn may_come(error: &EpmdError) -> bool {
 /// What to say of an own host where nobody can be registered.
 fn unregistered(error: &EpmdError) -> String {
     format!(
-        "not registered at epmd, so that others do not find this node by its name: {error}. Start one on this \
-         host (`epmd -daemon`, of Debian's erlang-base), or set node.epmd_embedded = true: it is tried again until then"
+        "not registered with epmd, so peers cannot find this node by name: {error}. Start \
+         epmd on this host (`epmd -daemon`, Debian package erlang-base) or set \
+         node.epmd_embedded = true; registration is retried automatically"
     )
 }
 
@@ -180,11 +181,12 @@ fn unregistered(error: &EpmdError) -> String {
 async fn not_found(error: &EpmdError) -> String {
     match error {
         EpmdError::Unknown { at, .. } => match names(*at, LOOK_UP_PAUSE).await {
-            Ok(listed) => format!("{error}. It knows {}", known(&listed)),
+            Ok(listed) => format!("{error}. Registered names: {}", known(&listed)),
             Err(_) => error.to_string(),
         },
         EpmdError::Unreachable { at, .. } | EpmdError::Timeout { at, .. } => format!(
-            "{error}: start one on that host (`epmd -daemon`, or node.epmd_embedded = true for a node there), and open its TCP port {}",
+            "{error}: start epmd on that host (`epmd -daemon`, or node.epmd_embedded = true \
+             on a node there) and open TCP port {}",
             at.port()
         ),
         other => other.to_string(),

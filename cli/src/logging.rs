@@ -34,7 +34,7 @@ pub(crate) fn start(level: &str, format: LogFormat) -> anyhow::Result<LevelHandl
     tracing_subscriber::registry()
         .with(layer.with_filter(filter))
         .try_init()
-        .context("cannot begin logging")?;
+        .context("cannot initialize logging")?;
     Ok(LevelHandle(handle))
 }
 

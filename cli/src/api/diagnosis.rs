@@ -61,24 +61,25 @@ impl Diagnosis {
     fn conclusion(&self) -> String {
         let node = &self.node;
         match (self.failed(), &self.member) {
-            _ if self.verdict == "myself" => format!("{node} is this node itself."),
+            _ if self.verdict == "myself" => format!("{node} is the local node."),
             (Some(step), member) => {
                 let held = member.as_ref().map_or_else(String::new, |member| {
                     format!(" It is a member, {} since {}.", member.state, member.since)
                 });
                 let fix = step.fix.as_deref().unwrap_or_default();
-                format!("{} fails: {fix}.{held}", step.step)
+                format!("{} check failed: {fix}.{held}", step.step)
             }
             (None, Some(member)) => {
                 let rtt = member.rtt_ms;
                 let rtt = rtt.map_or_else(String::new, |rtt| format!(", round trip {rtt} ms"));
                 format!(
-                    "all is well: {node} is a member, {} since {}{rtt}.",
+                    "all checks passed: {node} is a member, {} since {}{rtt}.",
                     member.state, member.since
                 )
             }
             (None, None) => format!(
-                "all is well: {node} can be reached and is no member of this cluster; `convoke cluster join {node}` joins its own"
+                "all checks passed: {node} is reachable but is not a member of this cluster; \
+                 run `convoke cluster join {node}` to join its cluster"
             ),
         }
     }
@@ -151,7 +152,7 @@ mod tests {
             assert_eq!(diagnosis.verdict, check.as_str());
             let text = diagnosis.to_string();
             assert!(
-                text.ends_with(&format!("{check} fails: mend it.")),
+                text.ends_with(&format!("{check} check failed: mend it.")),
                 "{text}"
             );
         }

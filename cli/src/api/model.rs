@@ -308,7 +308,7 @@ impl fmt::Display for EpmdState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.at {
             Some(at) if self.embedded => {
-                write!(f, "registered at {at}, which this node serves itself")
+                write!(f, "registered at {at} (embedded in this node)")
             }
             Some(at) => write!(f, "registered at {at}"),
             None => f.write_str(self.reason.as_deref().unwrap_or("not registered")),

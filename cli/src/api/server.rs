@@ -277,9 +277,9 @@ fn unheard(node: &Node) -> Option<String> {
     let view = node.view();
     let isolated = |partition: &convoke::Partition| partition.kind == PartitionKind::Isolated;
     let alone = view.size() == 1 || view.partition().is_some_and(isolated);
-    let words = "The removal is noted here, and nobody else is reached to be told of it yet: it is \
-                 told to the first member that is. Do not have this node leave the cluster before \
-                 that, or remove the node by another member too.";
+    let words = "The removal is recorded only on this node, because no other member is reachable. It \
+     will propagate once one is. Keep this node in the cluster until then, or repeat the \
+     force-leave on another member.";
     alone.then(|| words.to_owned())
 }
 
@@ -313,10 +313,8 @@ async fn live(State(service): State<Service>) -> Result<&'static str, Problem> {
     let answer = service.node.force_leave(service.node.name());
     match tokio::time::timeout(LIVENESS_WAIT, answer).await {
         Ok(Err(ForceLeaveError::Cluster(_))) => Ok("ok\n"),
-        Ok(_) => Err(stopped("the node has ended")),
-        Err(_) => Err(stopped(
-            "the engine's loop has not answered within a second",
-        )),
+        Ok(_) => Err(stopped("the node has stopped")),
+        Err(_) => Err(stopped("the membership engine did not respond within 1 s")),
     }
 }
 
@@ -326,7 +324,7 @@ async fn ready(State(service): State<Service>) -> Result<&'static str, Problem> 
         return Err(not_yet("the node is joining or leaving a cluster"));
     }
     if service.node.view().down().is_some() {
-        let reason = "this node is down: its side of a partition gave up (cluster.split_brain)";
+        let reason = "this node is down: cluster.split_brain downed its side of a partition";
         return Err(not_yet(reason));
     }
     match service.node.view().quorum() {
@@ -336,15 +334,11 @@ async fn ready(State(service): State<Service>) -> Result<&'static str, Problem> 
 }
 
 async fn unknown_path() -> Problem {
-    Problem::new(
-        StatusCode::NOT_FOUND,
-        "no-such-path",
-        "the API has no such path",
-    )
+    Problem::new(StatusCode::NOT_FOUND, "no-such-path", "unknown API path")
 }
 
 async fn wrong_method() -> Problem {
-    let detail = "the path is there, but not for this method";
+    let detail = "this path does not support the request method";
     Problem::new(StatusCode::METHOD_NOT_ALLOWED, "wrong-method", detail)
 }
 

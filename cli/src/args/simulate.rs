@@ -16,90 +16,91 @@ const SEEDS_MAX: u64 = 1_000_000;
 #[derive(Clone, Debug, Args)]
 #[command(after_help = AFTER_HELP, allow_negative_numbers = true)]
 pub(crate) struct SimulateArgs {
-    /// What happens to the cluster
+    /// Scenario to simulate
     #[arg(value_name = "SCENARIO")]
     pub(crate) scenario: ScenarioArg,
-    /// How many nodes
+    /// Number of nodes
     #[arg(long, value_name = "N", value_parser = nodes)]
     pub(crate) nodes: usize,
-    /// How many times, each with another seed
+    /// Number of runs, each with a different random seed
     #[arg(long, value_name = "K", default_value_t = 1, value_parser = seeds)]
     pub(crate) seeds: u64,
-    /// The first seed; the others follow
+    /// Random seed of the first run; later runs use consecutive seeds
     #[arg(long, value_name = "S", default_value_t = 1, value_parser = first_seed)]
     pub(crate) first_seed: u64,
-    /// Who keeps the membership
+    /// Membership protocol to simulate
     #[arg(long, value_name = "P", default_value = "convoke")]
     pub(crate) protocol: ProtocolArg,
-    /// The share of packets that every link loses, such as 0.05 or 5% [default: 0; in the scenario loss: 0.1]
+    /// Packet loss rate on every link, such as 0.05 or 5% [default: 0, or 0.1 in the loss scenario]
     #[arg(long, value_name = "P", value_parser = loss)]
     pub(crate) loss: Option<f64>,
-    /// How long packets take. With wan, the detector's wan profile is used, and the baselines take
-    /// memberlist's WAN defaults
+    /// Network latency model. With wan, Convoke uses the wan detector profile and the other
+    /// protocols use memberlist's WAN defaults
     #[arg(long, value_name = "NET", default_value = "lan")]
     pub(crate) net: NetArg,
-    /// A parameter of the scenario, or a key of the detector (repeatable), see below
+    /// Set a scenario parameter or detector key (repeatable; see below)
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = told)]
     pub(crate) set: Vec<(String, String)>,
     /// Print one JSON object
     #[arg(long)]
     pub(crate) json: bool,
-    /// Draw time to know, load and verdicts into this SVG file
+    /// Plot propagation time, network load and member states to this SVG file
     #[arg(long, value_name = "FILE.svg")]
     pub(crate) plot: Option<PathBuf>,
-    /// Begin also where this machine's memory can't hold so many nodes
+    /// Run even if the estimated memory use exceeds this machine's total memory
     #[arg(long)]
     pub(crate) force: bool,
 }
 
 const AFTER_HELP: &str = "\
---set takes what a scenario can be told (in brackets what holds where nothing is said):
-  duration=TIME    how long the disturbance lasts, such as 90s or 5m [loss: 10m; asymmetric, flapping,
-                   anomalies: 2m; partition, churn, steady: 1m]; of a crash, the time over
-                   which its load is measured [until all know]
-  share=SHARE      the share of the members that is hit, such as 0.1 or 10% [mass-crash: 0.1;
-                   churn, each minute: 0.2; asymmetric: 0.01; flapping: one member], or that joins
-                   the others [join-storm: 1]
-  split=PARTS      the sides of a partition, in parts, such as 9:1 or 2:1:1 [partition: 1:1]
-  cut=HOW          how links fail [partition: both, else one-way, pairs or lossy; asymmetric: lossy,
-                   else one-way; flapping: both, else one-way]
-  anomalous=N      how many members stop again and again [anomalies: 1, 16 and 32]
-  stop=TIME        for how long they stop [anomalies: 128ms, 8192ms and 32768ms]
-  run=TIME         for how long they run between two stops [anomalies: 1ms, 64ms and 16384ms]
-  anomaly=HOW      how they stop, io-block or freeze [anomalies: io-block]
-  refused=on       processes are killed on hosts that live, and so refuse [crash, mass-crash: off]
-  cpu=off          packets and handshakes cost no CPU time [all: on]
-  checks=off       no checkers look at every step; they take memory [all: on up to 256 nodes]
-and every key of [detector] in `convoke config default`, with or without its table: suspicion_min=2s.
+Scenario parameters for --set (defaults in brackets):
+  duration=TIME    duration of the fault, such as 90s or 5m [loss: 10m; asymmetric, flapping,
+                   anomalies: 2m; partition, churn, steady: 1m]; for crashes, the period over
+                   which load is measured [until all nodes detect the crash]
+  share=FRACTION   fraction of members affected, such as 0.1 or 10% [mass-crash: 0.1; churn: 0.2
+                   per minute; asymmetric: 0.01; flapping: one member; join-storm: 1]
+  split=RATIO      relative sizes of the sides, such as 9:1 or 2:1:1 [partition: 1:1]
+  cut=MODE         link failure mode. partition: [both], one-way, pairs or lossy;
+                   asymmetric: [lossy] or one-way; flapping: [both] or one-way
+  anomalous=N      number of members that pause repeatedly [anomalies: 1, 16 and 32]
+  stop=TIME        duration of each pause [anomalies: 128ms, 8192ms and 32768ms]
+  run=TIME         interval between pauses [anomalies: 1ms, 64ms and 16384ms]
+  anomaly=MODE     type of pause, io-block or freeze [anomalies: io-block]
+  refused=on|off   hosts of crashed processes reply with port unreachable [crash, mass-crash: off]
+  cpu=on|off       model the CPU cost of packets and handshakes [on]
+  checks=on|off    check invariants at every step; uses more memory [on up to 256 nodes]
 
-The same command gives the same figures and the same trace on every machine. Exit code 1: a run did not
-converge, or broke a rule that must always hold; the seed and the command that replays it are told.
-Ctrl-C prints what the runs that ended came to, and exits with 130.";
+--set also accepts every [detector] key listed by `convoke config default`, with or without the
+`detector.` prefix, such as suspicion_min=2s.
+
+Runs are deterministic: a command gives the same results and trace hash on every machine. If a run
+does not converge or violates an invariant, its seed and a replay command are printed and the exit
+code is 1. Ctrl-C prints the results of the completed runs and exits with 130.";
 
 /// What happens to the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ScenarioArg {
-    /// One member says goodbye
+    /// One member leaves gracefully
     Leave,
-    /// All others, or a share of all, join one node at the same moment
+    /// All other nodes, or a fraction of them, join one node simultaneously
     JoinStorm,
-    /// One member dies without a word
+    /// One member crashes
     Crash,
-    /// A share of the members dies at the same moment
+    /// A fraction of the members crash simultaneously
     MassCrash,
-    /// Some members stop again and again (all of Lifeguard's grid, unless narrowed)
+    /// Some members pause repeatedly (by default, over the Lifeguard parameter grid)
     Anomalies,
-    /// Packets get lost for ten minutes
+    /// Sustained packet loss on every link
     Loss,
-    /// The network falls apart, and is whole again after a while
+    /// The network partitions, then heals
     Partition,
-    /// Some nodes lose most packets, or do not hear and are heard, by turns
+    /// Some nodes have heavy packet loss or intermittent one-way link failures
     Asymmetric,
-    /// Members come and go
+    /// Members join and leave continuously
     Churn,
-    /// Nothing happens
+    /// Steady state with no membership changes
     Steady,
-    /// The links of one member, or of a share, fail and return, over and over
+    /// The links of one or more members fail and recover repeatedly
     Flapping,
     /// All nodes restart within a second
     RestartAll,
@@ -128,9 +129,9 @@ impl ScenarioArg {
 /// A protocol to compare.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ProtocolArg {
-    /// This project's
+    /// Convoke's protocol
     Convoke,
-    /// memberlist's: SWIM with Lifeguard, at its LAN defaults
+    /// SWIM with Lifeguard, using memberlist's defaults
     Lifeguard,
     /// SWIM with suspicion, without Lifeguard, at the same intervals
     Swim,
@@ -150,11 +151,11 @@ impl ProtocolArg {
 /// How long packets take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum NetArg {
-    /// One data centre: 0.25 ms, median
+    /// One data center, 0.25 ms median latency
     Lan,
-    /// Four regions: up to 120 ms one way between them
+    /// Four regions, up to 120 ms one-way latency
     Wan,
-    /// One data centre with a heavy tail: one packet in a hundred takes 10 to 200 ms
+    /// One data center with tail latency (1% of packets take 10 to 200 ms)
     Tail,
 }
 
@@ -208,14 +209,13 @@ fn loss(text: &str) -> Result<f64, String> {
         .filter(|share| *share < 1.0)
         .ok_or_else(|| match text.parse::<f64>() {
             Ok(percent) if 1.0 < percent && percent < 100.0 => format!(
-                "a share is less than 1: write {text}% for {text} of a hundred packets, or {}",
+                "the loss rate must be less than 1: for {text} percent, write {text}% or {}",
                 percent / 100.0
             ),
             _ if share(text) == Some(1.0) => {
-                "no protocol works where every packet is lost: use 0.99, or partition to cut links"
-                    .to_owned()
+                "the loss rate must be below 100%: use 0.99, or the partition scenario".to_owned()
             }
-            _ => "expected a share of packets from 0 to less than 1, such as 0.05 or 5%".to_owned(),
+            _ => "expected a loss rate from 0 to less than 1, such as 0.05 or 5%".to_owned(),
         })
 }
 

@@ -22,7 +22,7 @@ pub(super) fn run(command: &ConfigCommand, out: &mut dyn Write) -> anyhow::Resul
                 .map_or_else(|| "no file".into(), Path::to_string_lossy);
             Ok(writeln!(
                 out,
-                "The configuration is valid ({file}, and the environment)."
+                "The configuration is valid (environment and {file})."
             )?)
         }
         ConfigCommand::Show(args) => {

@@ -25,7 +25,7 @@ pub(super) async fn run(
     let (diagnosis, standpoint) = match wanted.client().await {
         Ok(client) => {
             let details: Details = client.get("/v1/node").await?;
-            let standpoint = format!("seen by {}, at {}", details.name, details.gossip);
+            let standpoint = format!("checked from {} at {}", details.name, details.gossip);
             (ask(&client, &args.target).await?, standpoint)
         }
         // A node that was named is to run.
@@ -43,7 +43,10 @@ pub(super) async fn run(
         None => Ok(()),
         Some(step) => Err(Exit::error(
             Code::Refused,
-            format!("{} can't be reached: {} fails", diagnosis.node, step.step),
+            format!(
+                "cannot reach {}: {} check failed",
+                diagnosis.node, step.step
+            ),
         )),
     }
 }
@@ -92,7 +95,7 @@ async fn look(args: &DiagnoseArgs) -> anyhow::Result<(Diagnosis, String)> {
     let found = convoke::diagnose::diagnose(&options, &args.target).await;
     let found = found.map_err(|error| anyhow!("{error}"))?;
     let standpoint = format!(
-        "seen from this host, where no node runs, by the configuration of {}",
+        "checked from this host (no running node) with the configuration of {}",
         settings.node.name
     );
     Ok((Diagnosis::of(&found, None), standpoint))

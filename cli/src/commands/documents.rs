@@ -28,7 +28,7 @@ pub(super) fn man(
                 .with_context(|| format!("cannot write manual pages to {}", folder.display()))?;
             Ok(writeln!(
                 out,
-                "The manual pages are in {}.",
+                "Wrote the manual pages to {}.",
                 folder.display()
             )?)
         }
@@ -42,8 +42,12 @@ fn page(command: &[String]) -> anyhow::Result<Vec<u8>> {
     found.build();
     for name in command {
         let inner = found.find_subcommand(name).cloned();
-        found =
-            inner.ok_or_else(|| Exit::new(Code::Usage, format!("there is no command {name:?}")))?;
+        found = inner.ok_or_else(|| {
+            Exit::new(
+                Code::Usage,
+                format!("unknown command {name:?}: see `convoke --help`"),
+            )
+        })?;
     }
     let title = found
         .get_display_name()

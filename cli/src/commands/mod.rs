@@ -33,17 +33,18 @@ pub(crate) fn run(cli: Cli) -> anyhow::Result<()> {
     let wanted = Wanted { node: cli.node };
     match cli.command {
         Command::Start(args) => {
-            wanted.refuse("start", "--node-name names the node to start")?;
+            wanted.refuse("start", "use --node-name to name the new node")?;
             let (node, main) = (thread_of_node()?, one_thread()?);
             main.block_on(start::run(&args, node.handle()))
         }
         Command::Demo(args) => {
-            wanted.refuse("demo", "it runs nodes of its own")?;
+            wanted.refuse("demo", "it starts its own nodes")?;
             many_threads()?.block_on(demo::run(&args, out))
         }
         Command::Simulate(args) => {
-            wanted.refuse("simulate", "--nodes says how many nodes are simulated")?;
-            let stop = simulate::Stop::on_interrupt().context("cannot listen to Ctrl-C")?;
+            wanted.refuse("simulate", "use --nodes to set the cluster size")?;
+            let stop =
+                simulate::Stop::on_interrupt().context("cannot install the Ctrl-C handler")?;
             simulate::run(&args, &convoke_core::sim::run, &stop, out)
         }
         Command::Cluster(command) => one_thread()?.block_on(cluster::run(&command, &wanted, out)),
@@ -96,21 +97,21 @@ fn thread_of_node() -> anyhow::Result<Runtime> {
         .thread_name("node")
         .enable_all()
         .build()
-        .context("cannot start a thread")
+        .context("cannot start the node thread")
 }
 
 fn many_threads() -> anyhow::Result<Runtime> {
     runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
-        .context("cannot start threads")
+        .context("cannot start worker threads")
 }
 
 fn one_thread() -> anyhow::Result<Runtime> {
     runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .context("cannot start")
+        .context("cannot start the async runtime")
 }
 
 /// JSON with a line feed at its end.

@@ -15,8 +15,10 @@ const LINE_BYTES_MAX: usize = 16 << 20;
 
 pub(super) async fn run(json: bool, wanted: &Wanted, out: &mut dyn Write) -> anyhow::Result<()> {
     let client = wanted.client().await?;
-    let mut interrupt = signal(SignalKind::interrupt()).context("cannot listen to signals")?;
-    let mut terminate = signal(SignalKind::terminate()).context("cannot listen to signals")?;
+    let mut interrupt =
+        signal(SignalKind::interrupt()).context("cannot install signal handlers")?;
+    let mut terminate =
+        signal(SignalKind::terminate()).context("cannot install signal handlers")?;
     let mut events = Events::new(client.events().await?);
     loop {
         let event = tokio::select! {
@@ -25,7 +27,7 @@ pub(super) async fn run(json: bool, wanted: &Wanted, out: &mut dyn Write) -> any
             _ = terminate.recv() => return Ok(()),
         };
         let Some(event) = event else {
-            bail!("{} has ended", client.name())
+            bail!("{} has stopped", client.name())
         };
         let line = if json {
             event
@@ -83,7 +85,9 @@ impl Lines {
         self.pending.drain(..self.taken);
         self.taken = 0;
         if self.pending.len() + bytes.len() > LINE_BYTES_MAX {
-            return Err(anyhow!("the node sent an event that is too long"));
+            return Err(anyhow!(
+                "the node sent an event that exceeds the size limit"
+            ));
         }
         self.pending.extend_from_slice(bytes);
         Ok(())
@@ -124,8 +128,8 @@ fn human(event: &EventObject) -> String {
         line += &format!("  incarnation {incarnation}");
     }
     match refused {
-        Some(true) => line += "  its port refuses",
-        Some(false) => line += "  it is silent",
+        Some(true) => line += "  port unreachable",
+        Some(false) => line += "  no response",
         None => {}
     }
     line += &of_partition(&event.detail);
@@ -151,13 +155,13 @@ fn of_partition(detail: &Detail) -> String {
         text += &format!("  after {:.1} s", lasted as f64 / 1000.0);
     }
     if let Some(sides) = detail.sides {
-        text += &format!("  of {sides} side{}", if sides == 1 { "" } else { "s" });
+        text += &format!("  {sides} side{}", if sides == 1 { "" } else { "s" });
     }
     if let (Some(policy), Some(present), Some(all)) = (&detail.policy, detail.present, detail.all) {
         text += &format!("  {policy}: {present} of {all} members on this side");
     }
     if let Some(count) = detail.count {
-        text += &format!("  {count} events: this reader was too slow");
+        text += &format!("  {count} events dropped because the monitor fell behind");
     }
     text
 }
@@ -209,7 +213,7 @@ mod tests {
         };
         assert_eq!(
             human(&event),
-            "2026-11-22T17:02:11.120Z  member failed       a@10.0.0.1  incarnation 7  its port refuses"
+            "2026-11-22T17:02:11.120Z  member failed       a@10.0.0.1  incarnation 7  port unreachable"
         );
     }
 }

@@ -40,7 +40,7 @@ fn generate(file: Option<&Path>, out: &mut dyn Write) -> anyhow::Result<()> {
             write(file, &secret).map_err(|error| unwritten(file, &error))?;
             Ok(writeln!(
                 out,
-                "The secret is in {} (mode 0600): copy it to every node.",
+                "Wrote the secret to {} (mode 0600). Copy it to every node.",
                 file.display()
             )?)
         }
@@ -62,7 +62,8 @@ fn unwritten(file: &Path, error: &io::Error) -> anyhow::Error {
     let file = file.display();
     match error.kind() {
         io::ErrorKind::AlreadyExists => anyhow!(
-            "{file} is there already, and may be the only copy of a cluster's secret: name another file, or move that one away"
+            "{file} already exists and may be the only copy of a cluster secret: choose \
+             another file, or move it first"
         ),
         _ => anyhow!("cannot write the secret to {file}: {error}"),
     }
@@ -87,7 +88,7 @@ mod tests {
         );
         let first = Secret::load(&file).unwrap();
         let again = run(&command, &mut Vec::new()).unwrap_err().to_string();
-        assert!(again.contains("name another file"), "{again}");
+        assert!(again.contains("choose another file"), "{again}");
         assert!(Secret::load(&file).unwrap() == first);
     }
 

@@ -79,8 +79,9 @@ fn print(out: &mut dyn Write, status: &Status, details: &Details) -> anyhow::Res
     if let Some(down) = &cluster.down {
         writeln!(
             out,
-            "DOWN:        since {}: split_brain = {:?}, and only {} of {} members were on this side. This node \
-             should serve nobody; it comes up by itself when the partition is over",
+            "DOWN:        since {}: split_brain = {:?}, with {} of {} members on this side. \
+             Do not route traffic to this node; it recovers automatically when the partition \
+             heals",
             down.since, down.policy, down.present, down.all
         )?;
     }
@@ -104,7 +105,7 @@ fn write_discovery(discovery: &DiscoveryState, out: &mut dyn Write) -> io::Resul
         (_, true, None) => match discovery.found {
             Some(1) => writeln!(out, "Discovery:   {strategy}, 1 seed found")?,
             Some(found) => writeln!(out, "Discovery:   {strategy}, {found} seeds found")?,
-            None => writeln!(out, "Discovery:   {strategy}, not answered yet")?,
+            None => writeln!(out, "Discovery:   {strategy}, waiting for the first result")?,
         },
     }
     if let Some(remark) = &discovery.remark {
@@ -113,7 +114,7 @@ fn write_discovery(discovery: &DiscoveryState, out: &mut dyn Write) -> io::Resul
     if let Some(Trouble { reason, since }) = &discovery.unregistered {
         writeln!(
             out,
-            "             others can't find this node by it since {since}: {reason}"
+            "             registration of this node FAILING since {since}: {reason}"
         )?;
     }
     Ok(())
@@ -166,7 +167,7 @@ async fn look(args: &StatusArgs, client: &Client, seen: &mut Seen) -> anyhow::Re
 fn too_late(args: &StatusArgs, seen: &Seen) -> anyhow::Error {
     let mut message = format!("timed out after {:?}", args.timeout);
     match (seen.size, args.wait_size) {
-        (None, _) => message += ": the node did not answer in time",
+        (None, _) => message += ": the node did not respond",
         (Some(size), Some(wanted)) if size != wanted => {
             message += &format!(": {size} running, waiting for {wanted}");
         }
@@ -185,7 +186,7 @@ fn disagreement(answers: &Fingerprints) -> String {
     let say = |node: &&crate::api::model::FingerprintOf| match (&node.fingerprint, &node.error) {
         (Some(fingerprint), _) => format!("{} has {fingerprint}", node.name),
         (None, Some(error)) => format!("{}: {error}", node.name),
-        (None, None) => format!("{} has not answered", node.name),
+        (None, None) => format!("{} did not respond", node.name),
     };
     let said: Vec<String> = nodes.iter().take(NAMED_MAX).map(say).collect();
     let more = nodes.len().saturating_sub(NAMED_MAX);

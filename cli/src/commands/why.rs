@@ -28,7 +28,7 @@ fn print(out: &mut dyn Write, account: &Account) -> anyhow::Result<()> {
     match &account.member {
         Some(member) => writeln!(
             out,
-            "{name} is {} since {}, at incarnation {}.",
+            "{name} has been {} since {} (incarnation {}).",
             member.state, member.since, member.incarnation
         )?,
         None => writeln!(out, "{name} is not in the cluster.")?,
@@ -38,14 +38,17 @@ fn print(out: &mut dyn Write, account: &Account) -> anyhow::Result<()> {
         .iter()
         .partition(|asked| asked.error.is_some());
     let heard: Vec<&NodeName> = heard.into_iter().map(|asked| &asked.name).collect();
-    writeln!(out, "Asked: {}.", list(&heard))?;
+    writeln!(out, "Queried: {}.", list(&heard))?;
     for asked in silent {
         let error = asked.error.as_deref().unwrap_or_default();
-        writeln!(out, "No answer from {}: {error}.", asked.name)?;
+        writeln!(out, "No response from {}: {error}.", asked.name)?;
     }
     writeln!(out)?;
     if account.findings.is_empty() {
-        return Ok(writeln!(out, "Nothing was found about it of late.")?);
+        return Ok(writeln!(
+            out,
+            "No recent failure detector decisions about this node."
+        )?);
     }
     let (hearsay, told): (Vec<&Found>, Vec<&Found>) = account
         .findings
@@ -61,7 +64,7 @@ fn print(out: &mut dyn Write, account: &Account) -> anyhow::Result<()> {
         0 => Ok(()),
         count => Ok(writeln!(
             out,
-            "\nLeft out: when others heard of these accusations, {count} times. --json has all."
+            "\nDuplicate suspicion reports omitted: {count}. Use --json to see all entries."
         )?),
     }
 }
@@ -82,7 +85,7 @@ fn is_hearsay(found: &Found, all: &[Found]) -> bool {
 /// What a finding says, with its node as the subject.
 fn words(found: &Found) -> String {
     let refused = found.refused == Some(true);
-    let by = || named(found.by.as_ref(), "a member that is gone");
+    let by = || named(found.by.as_ref(), "a former member");
     let via = |before: &str| {
         let via = found.via.as_ref();
         via.map_or_else(String::new, |via| format!("{before}{via}"))
@@ -90,50 +93,54 @@ fn words(found: &Found) -> String {
     match found.finding.as_str() {
         "silent" => silent(found),
         "accused" if found.via.is_some() => format!(
-            "heard{} that {} found it failed: too few had confirmed that",
-            via(" by way of "),
+            "learned{} that {} declared it failed; too few confirmations to accept",
+            via(" via "),
             by()
         ),
-        "accused" => format!("heard that {} accuses it{}", by(), at_its_port(refused)),
-        "answered" => "looked for itself, and got an answer".to_owned(),
-        "answered_late" => "got its answer after all, late, and withdrew the accusation".to_owned(),
-        "refuted" => format!("heard it refute, at incarnation {}", found.incarnation),
-        "withdrawn" => "withdrew its accusation: it had heard nobody else either".to_owned(),
+        "accused" => format!("learned that {} suspects it{}", by(), at_its_port(refused)),
+        "answered" => "sent a confirmation probe and received an ack".to_owned(),
+        "answered_late" => "received a late ack and withdrew its suspicion".to_owned(),
+        "refuted" => format!(
+            "received its refutation (incarnation {})",
+            found.incarnation
+        ),
+        "withdrawn" => "withdrew its suspicion: no other member was responding either".to_owned(),
         "convicted" => {
             let accusers: Vec<&NodeName> = found.accusers.iter().flatten().collect();
             format!(
-                "found it failed: accused by {}{}",
+                "declared it failed: suspected by {}{}",
                 list(&accusers),
                 at_its_port(refused)
             )
         }
         "believed" => believed(found),
         "confirmed" => {
-            "tried it, for others hold it as failed: no answer, so it is failed".to_owned()
+            "confirmed the failure reported by other members: no response to a probe".to_owned()
         }
         "moved" => format!(
-            "saw it come back{}, at incarnation {}: it moved, or another process took the name over",
+            "saw it rejoin{} (incarnation {}): its address changed, or another process took \
+             over the name",
             at_address(found),
             found.incarnation
         ),
         "admitted" => format!(
-            "saw it join as a new member, at incarnation {}",
+            "saw it join as a new member (incarnation {})",
             found.incarnation
         ),
-        "returned" => format!("saw it come back, at incarnation {}", found.incarnation),
-        "restarted" => format!("saw it restarted, at incarnation {}", found.incarnation),
-        "left" => "saw it say goodbye".to_owned(),
-        "removed" if found.via.is_none() => "was told to remove it".to_owned(),
-        "removed" => format!("heard that it was removed{}", via(", by way of ")),
-        "forgotten" => "forgot it: it was gone for long".to_owned(),
+        "returned" => format!("saw it rejoin (incarnation {})", found.incarnation),
+        "restarted" => format!("saw it restart (incarnation {})", found.incarnation),
+        "left" => "saw it leave gracefully".to_owned(),
+        "removed" if found.via.is_none() => "removed it by force-leave".to_owned(),
+        "removed" => format!("learned of its removal{}", via(" via ")),
+        "forgotten" => "reaped it from the member list".to_owned(),
         "denied" => match &found.by {
-            Some(by) => format!("heard that {by} accuses it itself, and said that it lives"),
-            None => "heard that it is accused itself, and said that it lives".to_owned(),
+            Some(by) => format!("refuted a suspicion raised by {by}"),
+            None => "refuted a suspicion about itself".to_owned(),
         },
-        "gave_way" => "gave the name up: another process has it, and started earlier".to_owned(),
+        "gave_way" => "gave up its name: an older process has the same name".to_owned(),
         "replaced" => replaced(found),
         "missed" => format!(
-            "remembers it from before its start, and has not met it since: failed{}",
+            "marked it failed: listed in the saved state but not seen since startup{}",
             at_its_port(refused)
         ),
         // Of a later version.
@@ -144,9 +151,9 @@ fn words(found: &Found) -> String {
 fn silent(found: &Found) -> String {
     let refused = at_its_port(found.refused == Some(true));
     let tried = match found.way.as_deref() {
-        Some("probe") => "accuses it: no answer to a datagram and to a stream",
-        Some("knock") => return "was refused at its port, and says so to the others".to_owned(),
-        _ => "looked for itself and accuses it: no answer",
+        Some("probe") => "suspected it: no response to datagram and stream probes",
+        Some("knock") => return "reported its port unreachable to other members".to_owned(),
+        _ => "suspected it: no response to a confirmation probe",
     };
     let helpers = |names: &Option<Vec<NodeName>>, before: &str, after: &str| {
         let names: Vec<&NodeName> = names.iter().flatten().collect();
@@ -157,18 +164,18 @@ fn silent(found: &Found) -> String {
     };
     format!(
         "{tried}{}{}{refused}",
-        helpers(&found.heard_nothing, "", " heard nothing of it either"),
+        helpers(&found.heard_nothing, "", " could not reach it either"),
         helpers(
             &found.said_nothing,
-            "no word from ",
-            ", asked to try as well"
+            "no response from ",
+            " to the indirect probe request"
         ),
     )
 }
 
 fn believed(found: &Found) -> String {
     let count = match found.accusers_count {
-        Some(count) => format!(", accused by {count}"),
+        Some(count) => format!(", suspected by {count}"),
         None => String::new(),
     };
     let refused = at_its_port(found.refused == Some(true));
@@ -176,16 +183,17 @@ fn believed(found: &Found) -> String {
         .via
         .as_ref()
         .filter(|via| found.by.as_ref() != Some(via));
-    let via = via.map_or_else(String::new, |via| format!(", by way of {via}"));
+    let via = via.map_or_else(String::new, |via| format!(" via {via}"));
     match &found.by {
-        Some(by) => format!("took over the verdict of {by}{via}: failed{count}{refused}"),
-        None => format!("took over that it is failed{via}{refused}"),
+        Some(by) => format!("accepted the failure declared by {by}{via}{count}{refused}"),
+        None => format!("accepted a failure declaration{via}{refused}"),
     }
 }
 
 fn replaced(found: &Found) -> String {
     format!(
-        "saw another process{} take the name, though this one had not failed: it moved, or two have one name",
+        "saw another process{} take over the name before it had failed: address change or \
+         name conflict",
         at_address(found)
     )
 }
@@ -196,7 +204,7 @@ fn at_address(found: &Found) -> String {
 }
 
 fn at_its_port(refused: bool) -> &'static str {
-    if refused { "; its port refuses" } else { "" }
+    if refused { "; port unreachable" } else { "" }
 }
 
 fn named(name: Option<&NodeName>, otherwise: &str) -> String {
@@ -223,52 +231,55 @@ mod tests {
         let sentences = [
             (
                 r#""finding":"silent","way":"probe","refused":true,"heard_nothing":["b@h","c@h"],"said_nothing":["d@h"]"#,
-                "accuses it: no answer to a datagram and to a stream; b@h, c@h heard nothing of it either; no word from d@h, asked to try as well; its port refuses",
+                "suspected it: no response to datagram and stream probes; b@h, c@h could not \
+                 reach it either; no response from d@h to the indirect probe request; port \
+                 unreachable",
             ),
             (
                 r#""finding":"silent","way":"trial","refused":false"#,
-                "looked for itself and accuses it: no answer",
+                "suspected it: no response to a confirmation probe",
             ),
             (
                 r#""finding":"accused","by":"b@h","refused":true"#,
-                "heard that b@h accuses it; its port refuses",
+                "learned that b@h suspects it; port unreachable",
             ),
             (
                 r#""finding":"accused","by":"b@h","via":"c@h","refused":false"#,
-                "heard by way of c@h that b@h found it failed: too few had confirmed that",
+                "learned via c@h that b@h declared it failed; too few confirmations to accept",
             ),
             (
                 r#""finding":"accused","refused":false"#,
-                "heard that a member that is gone accuses it",
+                "learned that a former member suspects it",
             ),
             (
                 r#""finding":"convicted","accusers":["a@h","b@h"],"refused":false"#,
-                "found it failed: accused by a@h, b@h",
+                "declared it failed: suspected by a@h, b@h",
             ),
             (
                 r#""finding":"believed","by":"b@h","via":"b@h","accusers_count":3,"refused":false"#,
-                "took over the verdict of b@h: failed, accused by 3",
+                "accepted the failure declared by b@h, suspected by 3",
             ),
             (
                 r#""finding":"believed","by":"b@h","via":"c@h","accusers_count":3,"refused":true"#,
-                "took over the verdict of b@h, by way of c@h: failed, accused by 3; its port refuses",
+                "accepted the failure declared by b@h via c@h, suspected by 3; port unreachable",
             ),
             (
                 r#""finding":"refuted""#,
-                "heard it refute, at incarnation 7",
+                "received its refutation (incarnation 7)",
             ),
-            (r#""finding":"removed""#, "was told to remove it"),
+            (r#""finding":"removed""#, "removed it by force-leave"),
             (
                 r#""finding":"removed","via":"b@h""#,
-                "heard that it was removed, by way of b@h",
+                "learned of its removal via b@h",
             ),
             (
                 r#""finding":"moved","address":"10.0.0.9:4370""#,
-                "saw it come back at 10.0.0.9:4370, at incarnation 7: it moved, or another process took the name over",
+                "saw it rejoin at 10.0.0.9:4370 (incarnation 7): its address changed, or \
+                 another process took over the name",
             ),
             (
                 r#""finding":"admitted""#,
-                "saw it join as a new member, at incarnation 7",
+                "saw it join as a new member (incarnation 7)",
             ),
             (r#""finding":"of_tomorrow""#, "of_tomorrow"),
         ];
@@ -301,9 +312,12 @@ mod tests {
         let mut text = Vec::new();
         print(&mut text, &account).unwrap();
         let text = String::from_utf8(text).unwrap();
-        assert!(text.contains("c@h  heard that d@h accuses it"), "{text}");
-        assert!(!text.contains("heard that a@h"), "{text}");
-        assert!(text.ends_with("2 times. --json has all.\n"), "{text}");
+        assert!(text.contains("c@h  learned that d@h suspects it"), "{text}");
+        assert!(!text.contains("learned that a@h"), "{text}");
+        assert!(
+            text.ends_with("omitted: 2. Use --json to see all entries.\n"),
+            "{text}"
+        );
     }
 
     #[test]
@@ -335,17 +349,17 @@ mod tests {
         };
         assert_eq!(
             text(&account),
-            "x@h is failed since T0, at incarnation 7.\n\
-             Asked: a@h.\n\
-             No answer from b@h: no answer.\n\
+            "x@h has been failed since T0 (incarnation 7).\n\
+             Queried: a@h.\n\
+             No response from b@h: no answer.\n\
              \n\
-             T  a@h  heard it refute, at incarnation 7\n"
+             T  a@h  received its refutation (incarnation 7)\n"
         );
         (account.member, account.findings) = (None, Vec::new());
         let text = text(&account);
         assert!(text.starts_with("x@h is not in the cluster.\n"), "{text}");
         assert!(
-            text.ends_with("Nothing was found about it of late.\n"),
+            text.ends_with("No recent failure detector decisions about this node.\n"),
             "{text}"
         );
     }

@@ -138,7 +138,7 @@ impl Discovery {
         let seeds = seeds.join(", ");
         let notes = vec![
             format!("Discovery ({}) found: [{seeds}]", self.strategy),
-            format!("Asked: {}", self.asked.source()),
+            format!("Source: {}", self.asked.source()),
         ];
         Ok((
             notes,
@@ -151,7 +151,10 @@ impl Discovery {
         self.watch.disable();
         let strategy = self.strategy;
         self.is_configured().then(|| {
-            format!("Discovery ({strategy}) is stopped: `convoke cluster discovery enable` starts it again.")
+            format!(
+                "Discovery ({strategy}) is stopped: run `convoke cluster discovery enable` to \
+                 resume."
+            )
         })
     }
 
@@ -195,7 +198,8 @@ impl Discovery {
     }
 
     fn configured(&self) -> Result<(), String> {
-        let hint = "no discovery strategy is configured (cluster.discovery is manual): set it, and start the node again";
+        let hint = "no discovery strategy is configured (cluster.discovery is manual): set one and \
+         restart the node";
         if self.is_configured() {
             Ok(())
         } else {

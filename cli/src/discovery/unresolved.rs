@@ -20,7 +20,7 @@ impl Unresolved {
         match outcome {
             Ok(()) => {
                 if self.reasons().remove(&seed).is_some() {
-                    info!(%seed, "the seed can be resolved again");
+                    info!(%seed, "seed resolves again");
                 }
             }
             Err(error) => {
@@ -31,7 +31,7 @@ impl Unresolved {
                 let before = reasons.insert(seed.clone(), reason);
                 drop(reasons);
                 if before.is_none() {
-                    warn!(%seed, %error, "the seed is passed over until it can be resolved");
+                    warn!(%seed, %error, "skipping seed until it resolves");
                 }
             }
         }

@@ -165,7 +165,7 @@ fn two_nodes_find_each_other_by_command_and_part_again() {
     home.expect(0, "--node a cluster status --wait-size 1");
     assert_eq!(second.terminate(), 0);
     let (_, err) = home.expect(3, "--node b cluster status");
-    assert!(err.contains("running here: a@127.0.0.1"), "{err}");
+    assert!(err.contains("running nodes: a@127.0.0.1"), "{err}");
 }
 
 #[test]
@@ -207,11 +207,11 @@ fn a_run_of_discovery_tells_who_was_asked_and_of_each_seed_whether_it_answers() 
     let (out, _) = home.expect(0, "--node b cluster discovery run");
     for line in [
         "Discovery (static) found: [".to_owned(),
-        "Asked: the seeds of the configuration\n".to_owned(),
+        "Source: the seeds of the configuration\n".to_owned(),
         format!("  {address}: member\n"),
         format!("  {lost}: unresolvable: the host of {lost} can't be resolved"),
-        format!("  {dead}: does not answer: "),
-        format!("  {other}: answers, and is not let in: it belongs to a cluster named \"others\""),
+        format!("  {dead}: no response: "),
+        format!("  {other}: refused: it belongs to a cluster named \"others\""),
     ] {
         assert!(out.contains(&line), "{line}{out}");
     }
@@ -254,7 +254,7 @@ fn a_configuration_read_again_says_what_waits_and_a_lost_seed_is_told_once() {
     fs::write(&file, &first).expect("ours");
     let writer = fs::File::create(&log).expect("ours");
     let mut node = running_with_log(home.command("start"), writer.into());
-    await_in_log(&log, &["passed over"]);
+    await_in_log(&log, &["skipping seed"]);
     for _ in 0..3 {
         home.expect(0, "cluster discovery run");
     }
@@ -268,7 +268,7 @@ fn a_configuration_read_again_says_what_waits_and_a_lost_seed_is_told_once() {
     let text = await_in_log(
         &log,
         &[
-            "log level, autoclean and seeds are taken over",
+            "applied log level, autoclean and seeds",
             "node.name changed: takes effect at the next start",
             "detector.profile changed: takes effect at the next start",
             "c@no-other-host.invalid",
@@ -284,7 +284,7 @@ fn a_configuration_read_again_says_what_waits_and_a_lost_seed_is_told_once() {
     }
     let told = text
         .lines()
-        .filter(|line| line.contains("no-such-host") && line.contains("passed over"));
+        .filter(|line| line.contains("no-such-host") && line.contains("skipping seed"));
     assert_eq!(told.count(), 1, "{text}");
 }
 
@@ -428,7 +428,7 @@ fn events_are_shown_as_they_happen_until_the_node_ends() {
         .expect("UTF-8");
     assert_eq!(
         (status.code(), err.as_str()),
-        (Some(1), "convoke: a@127.0.0.1 has ended\n")
+        (Some(1), "convoke: a@127.0.0.1 has stopped\n")
     );
     reader.join().expect("the reader ends with its pipe");
 }
@@ -726,7 +726,7 @@ fn usage_errors_and_absent_nodes_have_codes_of_their_own() {
         ("cluster join a@b@c", "no valid host after the '@'"),
         ("cluster join 127.0.0.1:99999", "is no port"),
         ("cluster force-leave 10.0.0.1:4370", "expected a node name"),
-        ("cluster status --wait-size 0", "1 at least"),
+        ("cluster status --wait-size 0", "at least 1"),
         ("cluster status --timeout 1s", "--wait-size"),
     ] {
         let (_, err) = home.expect(2, line);

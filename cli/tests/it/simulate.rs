@@ -112,12 +112,12 @@ fn what_makes_no_sense_is_refused_with_what_would() {
         ("crash --nodes 8 --set suspicion_min=1ms", "out of range"),
         (
             "crash --nodes 8 --protocol swim --set suspicion_min=2s",
-            "numbers of its own",
+            "does not apply to swim",
         ),
         ("partition --nodes 8 --set split=9", "9:1"),
         (
             "crash --nodes 8 --plot none/a.svg",
-            "there is no folder none",
+            "directory none does not exist",
         ),
         ("crash --nodes 8 --plot a.png", ".svg"),
         ("crash --nodes 8 --node a", "does not take --node"),

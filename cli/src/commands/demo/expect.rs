@@ -72,7 +72,7 @@ pub(super) async fn one_fingerprint(actors: &[Actor]) -> anyhow::Result<()> {
         let wait = AGREEMENT_WAIT.as_secs();
         ensure!(
             Instant::now() < deadline,
-            "{} different fingerprints after {wait} s",
+            "views did not converge: {} different fingerprints after {wait} s",
             seen.len()
         );
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -115,7 +115,7 @@ pub(super) fn missing(view: &View, of: &[&NodeName]) -> String {
     match unknown.is_empty() {
         true => String::new(),
         false => format!(
-            ", and not {} ({} members by its count, fingerprint {})",
+            ", missing {} (cluster size {}, fingerprint {})",
             unknown.join(", "),
             view.size(),
             view.fingerprint()

@@ -48,7 +48,7 @@ pub(super) async fn run(args: &DemoArgs, out: &mut dyn Write) -> anyhow::Result<
     };
     tokio::select! {
         ended = tokio::time::timeout(limit, play.perform(args.nodes)) => {
-            ended.unwrap_or_else(|_| bail!("the demonstration took longer than {limit:?}: is this machine overloaded?"))
+            ended.unwrap_or_else(|_| bail!("the demo timed out after {limit:?}: check the system load, or reduce --nodes"))
         }
         _ = tokio::signal::ctrl_c() => bail!("interrupted"),
     }
@@ -103,10 +103,10 @@ impl Play<'_> {
         let apart = clusters.len() == usize::from(nodes);
         ensure!(
             apart,
-            "start: not every node is alone in a cluster of its own"
+            "start: not every node started as a single-node cluster"
         );
         self.record(
-            format!("{nodes} nodes come up, each a cluster of its own"),
+            format!("{nodes} nodes start as single-node clusters"),
             since,
             known,
         )
@@ -133,7 +133,7 @@ impl Play<'_> {
             joined.context("a join panicked")??;
         }
         let what = format!(
-            "{} nodes join {} at once, all know all",
+            "{} nodes join {} concurrently",
             all - 1,
             self.stage.actors[0].name
         );
@@ -157,13 +157,8 @@ impl Play<'_> {
             .with_context(|| format!("{name} cannot leave"))?;
         self.alone(&leaver)?;
         leaver.node.shutdown().await;
-        self.passed(
-            format!("{name} says goodbye and goes on alone"),
-            since,
-            known,
-            &nobody,
-        )
-        .await
+        self.passed(format!("{name} leaves gracefully"), since, known, &nobody)
+            .await
     }
 
     /// Returns the crashed node's number and address.
@@ -181,7 +176,7 @@ impl Play<'_> {
         let fails =
             move |view: &View| is(view, &dead, MemberState::Failed) && view.partition().is_none();
         let known = self.until("crash", since, DETECTION_WAIT, fails).await?;
-        let what = format!("{name} dies without a word and is found failed");
+        let what = format!("{name} crashes and is declared failed");
         self.passed(what, since, known, &|_, member| *member == name)
             .await?;
         Ok((number, address))
@@ -195,13 +190,13 @@ impl Play<'_> {
             .until("rejoin", since, NEWS_WAIT, move |view| all_alive(view, all))
             .await?;
         let name = &self.stage.actors[all - 1].name;
-        let what = format!("{name} starts again and finds back by itself");
+        let what = format!("{name} restarts and rejoins automatically");
         self.passed(what, since, known, &nobody).await
     }
 
     /// Returns how many nodes are on the first side.
     async fn cut(&mut self) -> anyhow::Result<usize> {
-        let since = self.begin("cut");
+        let since = self.begin("partition");
         let all = self.stage.actors.len();
         let size = all.div_ceil(2);
         let names: Vec<NodeName> = self
@@ -214,12 +209,12 @@ impl Play<'_> {
         self.stage.cut_after(size);
         let seen = sides.clone();
         let known = self
-            .until("cut", since, DETECTION_WAIT, move |view| {
+            .until("partition", since, DETECTION_WAIT, move |view| {
                 sees_cut(view, &seen)
             })
             .await?;
         let what = format!(
-            "the network is cut: {} | {}, both sides see it",
+            "the network splits {} | {}; both sides detect it",
             size,
             all - size
         );
@@ -239,7 +234,7 @@ impl Play<'_> {
             move |view: &View| all_alive(view, all) && view.partition().is_none() && view.quorum();
         let known = self.until("heal", since, DETECTION_WAIT, whole).await?;
         let what = format!(
-            "the network is whole, {} and {} nodes grow together",
+            "the network recovers; the sides of {} and {} nodes merge",
             size,
             all - size
         );
@@ -268,12 +263,12 @@ impl Play<'_> {
         let told = until_known(&removed, alone, since, NEWS_WAIT, &mut self.screen).await;
         ensure!(
             told.is_ok(),
-            "force-leave: {name} was not told that it was removed"
+            "force-leave: {name} was not notified of its removal"
         );
         self.alone(&removed[0])?;
         removed[0].node.shutdown().await;
         self.passed(
-            format!("{name} is removed while it runs, and told so"),
+            format!("{name} is removed while running, and is notified"),
             since,
             known,
             &nobody,
@@ -312,7 +307,7 @@ impl Play<'_> {
         known.map_err(|late| {
             let wait = wait.as_secs();
             anyhow::anyhow!(
-                "{step}: {} did not see it within {wait} s: {}",
+                "{step}: {} of the nodes did not observe the change within {wait} s: {}",
                 late.len(),
                 self.sight(&late)
             )
@@ -372,7 +367,7 @@ impl Play<'_> {
                 .find(|member| !may_fail(&actor.name, member));
             if let Some(member) = wrong {
                 bail!(
-                    "{}: {} found {member} failed, which it was not",
+                    "{}: {} falsely declared {member} failed",
                     self.screen.step(),
                     actor.name
                 );
@@ -386,7 +381,7 @@ impl Play<'_> {
         let alone = own.size() == 1 && own.cluster_id() != others.cluster_id();
         ensure!(
             alone,
-            "{} should be alone in a cluster of its own, and sees {}",
+            "{} should be a single-node cluster, but sees {}",
             actor.name,
             summary(&own)
         );

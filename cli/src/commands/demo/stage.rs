@@ -40,7 +40,7 @@ impl Stage {
     /// When there is no place for temporary files.
     pub(super) fn new() -> anyhow::Result<Self> {
         let folder = tempfile::Builder::new().prefix("convoke-demo-").tempdir();
-        let folder = folder.context("cannot make a temporary folder")?;
+        let folder = folder.context("cannot create a temporary directory (check TMPDIR)")?;
         let (network, faults) = FaultyNetwork::new(1);
         let secret = Secret::generate();
         Ok(Self {
@@ -136,7 +136,7 @@ async fn actor(number: u16, options: Options) -> anyhow::Result<(u16, Actor)> {
     let name = options.name.clone();
     let node = Node::start(options)
         .await
-        .with_context(|| format!("{name} does not start"))?;
+        .with_context(|| format!("cannot start {name}"))?;
     let witness = node.subscribe();
     Ok((
         number,

@@ -54,21 +54,22 @@ impl<'a> Screen<'a> {
     pub(super) fn header(&mut self, nodes: u16) -> io::Result<()> {
         let title = self.paint(
             BOLD,
-            &format!("Convoke demo: {nodes} nodes, from first start to last farewell"),
+            &format!("Convoke demo: membership and failure detection with {nodes} nodes"),
         );
         writeln!(self.out, "{title}\n")?;
         let last = (nodes).to_be_bytes();
         let text = format!(
-            "Each node is a real one with its own certificate: QUIC over UDP and mutual TLS 1.3, on the loopback\n\
-             addresses 127.77.0.1 to 127.77.{}.{}. The network is cut in the socket layer. The detector runs on\n\
-             the lan profile as it ships, nothing is tuned for the show. \"first\" and \"all\" say how long it took\n\
-             until the first and until all of those concerned knew, each by its own view of the cluster.\n",
+            "The nodes run in this process on loopback addresses 127.77.0.1 to \
+             127.77.{}.{},\n\
+             using QUIC, mutual TLS 1.3 and the default lan detector profile. The partition\n\
+             is injected at the socket layer. \"first\" and \"all\" are the times until the\n\
+             first node and all affected nodes observed each change.\n",
             last[0], last[1]
         );
         writeln!(self.out, "{text}")?;
         let columns = format!(
             "  {:<12} {:<58} {:>9} {:>9}",
-            "step", "what happens", "first", "all"
+            "step", "event", "first", "all"
         );
         let columns = self.paint(DIM, &columns);
         writeln!(self.out, "{columns}")
@@ -88,7 +89,7 @@ impl<'a> Screen<'a> {
     pub(super) fn progress(&mut self, know: usize, of: usize, elapsed: Duration) {
         if self.live {
             let text = format!(
-                "… {:<12} {know} of {of} know after {:.1} s",
+                "… {:<12} seen by {know} of {of} nodes after {:.1} s",
                 self.step,
                 elapsed.as_secs_f64()
             );
@@ -114,14 +115,14 @@ impl<'a> Screen<'a> {
     pub(super) fn failed(&mut self) -> io::Result<()> {
         self.clear()?;
         let mark = self.paint(RED, "✗");
-        writeln!(self.out, "{mark} {:<12} not as it must be", self.step)
+        writeln!(self.out, "{mark} {:<12} failed", self.step)
     }
 
     /// Everything on one axis, then what to do next.
     pub(super) fn footer(&mut self, rows: &[Row], nodes: usize, total: Duration) -> io::Result<()> {
         let dim = |text: &str| self.paint(DIM, text);
         let legend = format!(
-            "Timeline of {:.1} s: ░ nobody knows yet, ▓ some know, then all",
+            "Timeline ({:.1} s): ░ not yet detected, ▓ propagating",
             total.as_secs_f64()
         );
         let mut text = format!("\n{}\n", dim(&legend));
@@ -130,15 +131,15 @@ impl<'a> Screen<'a> {
         }
         text += &format!("  {:<12} {}\n\n", "", dim(&axis(total)));
         write!(self.out, "{text}")?;
-        let verdict = self.paint(GREEN, "Everything was as it must be:");
+        let verdict = self.paint(GREEN, "All steps passed:");
         writeln!(
             self.out,
-            "{verdict} every step on every node, and at the end {nodes} nodes with one fingerprint.\n\n\
-             What to try next:\n  convoke start                                       a node of your own\n  \
-             convoke start --node-name convoke1@127.0.0.1        another one, in another shell\n  \
+            "{verdict} the remaining {nodes} nodes have the same membership fingerprint.\n\n\
+             What to try next:\n  convoke start                                       start a node\n  \
+             convoke start --node-name convoke1@127.0.0.1        start a second, in another shell\n  \
              convoke --node convoke1 cluster join convoke@127.0.0.1\n  \
-             convoke --node convoke1 monitor                     then kill one, and watch\n  \
-             convoke demo --nodes 64                             the same, larger"
+             convoke --node convoke1 monitor                     watch events as you kill the first\n  \
+             convoke demo --nodes 64                             run a larger demo"
         )
     }
 

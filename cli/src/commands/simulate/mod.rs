@@ -88,13 +88,13 @@ pub(super) fn run(
 /// What Ctrl-C leaves.
 fn interrupted(runs: u64, wanted: u64) -> anyhow::Error {
     let told = match runs {
-        0 => "nothing is told",
-        _ => "the figures are of these",
+        0 => "no results",
+        _ => "results cover the completed runs only",
     };
     let (runs, wanted) = (words::count(runs), words::counted(wanted, "run"));
     Exit::error(
         Code::Interrupted,
-        format!("stopped after {runs} of {wanted}: {told}"),
+        format!("interrupted after {runs} of {wanted}: {told}"),
     )
 }
 
@@ -105,8 +105,8 @@ fn fits(plan: &Plan, total: Option<u64>) -> Result<(), Exit> {
         Some(total) => Err(Exit::new(
             Code::Refused,
             format!(
-                "{} nodes that all know each other take about {} of memory, and this machine has \
-                 {} in all: take fewer, or --force",
+                "simulating {} nodes needs about {} of memory, but this machine has {}: \
+                 reduce --nodes, or pass --force",
                 words::count(plan.setup.nodes as u64),
                 words::bytes(needed as f64),
                 words::bytes(total as f64)
@@ -121,8 +121,8 @@ fn warn(plan: &Plan, room: Option<u64>) {
     let needed = memory::of_world(&plan.setup);
     let short = room.filter(|room| *room < needed).map(|room| {
         format!(
-            "{} nodes that all know each other take about {} of memory, and this machine has {}: \
-             expect it to fail",
+            "simulating {} nodes needs about {} of memory, but only {} is available: the run \
+             may fail",
             words::count(plan.setup.nodes as u64),
             words::bytes(needed as f64),
             words::bytes(room as f64)
@@ -153,7 +153,7 @@ fn verdict(plan: &Plan, figures: &Figures) -> anyhow::Result<()> {
     Err(Exit::error(
         Code::Refused,
         format!(
-            "{wrong} of {} went wrong\n{}{more}",
+            "{wrong} of {} failed\n{}{more}",
             words::counted(figures.runs, "run"),
             told.join("\n")
         ),
@@ -199,15 +199,15 @@ mod tests {
         let error = result.unwrap_err();
         let exit = error.downcast_ref::<Exit>().expect("an exit code");
         assert_eq!(exit.code, Code::Refused);
-        let again = "again: convoke simulate crash --nodes 8 --first-seed";
+        let again = "replay: convoke simulate crash --nodes 8 --first-seed";
         let expected = format!(
-            "2 of 4 runs went wrong\nseed 2: n1 rose from the dead\n  {again} 2\n\
+            "2 of 4 runs failed\nseed 2: n1 rose from the dead\n  {again} 2\n\
              seed 3: did not converge in time\n  {again} 3"
         );
         assert_eq!(exit.message, expected);
         let (out, result) = ran("crash --nodes 8 --seeds 2");
         assert!(
-            out.contains("1 of 2 runs went wrong") && result.is_err(),
+            out.contains("1 of 2 runs failed") && result.is_err(),
             "{out}"
         );
     }
@@ -241,7 +241,7 @@ mod tests {
         assert_eq!(exit.code, Code::Interrupted);
         assert_eq!(
             exit.message,
-            "stopped after 2 of 9 runs: the figures are of these"
+            "interrupted after 2 of 9 runs: results cover the completed runs only"
         );
         let text = String::from_utf8(out).unwrap();
         assert!(text.contains("crash --nodes 5000 --seeds 2\n"), "{text}");
@@ -251,7 +251,7 @@ mod tests {
     fn a_world_that_cannot_fit_is_refused() {
         let plan = plan::tests::plan("crash|--nodes|100000").unwrap();
         let exit = fits(&plan, Some(24 << 30)).unwrap_err();
-        assert!(exit.message.contains("take about 1.2 TB"), "{exit}");
+        assert!(exit.message.contains("needs about 1.2 TB"), "{exit}");
         assert!(fits(&plan, None).is_ok());
     }
 
@@ -263,7 +263,9 @@ mod tests {
         let args = args("crash --nodes 8 --plot /none/such/plot.svg");
         let error = run(&args, &runner, &Stop::default(), &mut Vec::new()).unwrap_err();
         assert!(
-            error.to_string().contains("there is no folder /none/such"),
+            error
+                .to_string()
+                .contains("directory /none/such does not exist"),
             "{error}"
         );
     }

@@ -43,7 +43,8 @@ impl Plan {
             Exit::new(
                 Code::Usage,
                 format!(
-                    "--first-seed: {} seeds from there go beyond {largest}",
+                    "--first-seed: {} consecutive seeds would exceed {largest}: use a lower \
+                     value",
                     args.seeds
                 ),
             )

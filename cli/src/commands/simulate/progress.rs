@@ -25,7 +25,7 @@ impl Bar {
     fn on(target: ProgressDrawTarget, runs: u64, title: &str) -> Self {
         let bar = ProgressBar::with_draw_target(Some(runs * STEPS_PER_RUN), target);
         let style = ProgressStyle::with_template(
-            "{prefix} {wide_bar} {percent:>3} %  {elapsed} gone, {eta} left",
+            "{prefix} {wide_bar} {percent:>3} %  {elapsed} elapsed, {eta} remaining",
         );
         bar.set_style(style.expect("the template is well-formed: a test draws it"));
         bar.set_prefix(title.to_owned());

@@ -79,7 +79,9 @@ impl<'a> Crew<'a> {
                 self.begin(scope, begun)?;
                 (begun, working) = (begun + 1, working + 1);
             }
-            let (index, run) = ended.recv().context("no run is at work")?;
+            let (index, run) = ended
+                .recv()
+                .context("the simulation threads exited unexpectedly")?;
             working -= 1;
             match run {
                 Ok(run) => drop(waiting.insert(index, run)),
@@ -123,7 +125,7 @@ impl<'a> Crew<'a> {
     fn gave_up(&self, index: u64, words: &str) -> anyhow::Error {
         let seed = self.plan.first_seed + index;
         let replay = self.plan.replay(seed);
-        anyhow!("the simulator gave up at seed {seed}: {words}\n  again: {replay}")
+        anyhow!("the simulator panicked at seed {seed}: {words}\n  replay: {replay}")
     }
 }
 
@@ -144,7 +146,7 @@ fn slim(run: Run, index: u64) -> Run {
 fn words(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().copied();
     let text = text.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
-    text.unwrap_or("without a word").to_owned()
+    text.unwrap_or("no panic message").to_owned()
 }
 
 #[cfg(test)]
@@ -240,8 +242,8 @@ mod tests {
         };
         let bar = Bar::new(SEEDS, "crash");
         let error = all(&seeds(), 2, &runner, &bar, &Stop::default(), &mut |_| {}).unwrap_err();
-        let expected = "the simulator gave up at seed 12: the roster forgot itself\n  \
-                        again: convoke simulate crash --nodes 8 --first-seed 12";
+        let expected = "the simulator panicked at seed 12: the roster forgot itself\n  \
+                        replay: convoke simulate crash --nodes 8 --first-seed 12";
         assert_eq!(error.to_string(), expected);
     }
 }

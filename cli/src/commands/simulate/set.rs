@@ -129,16 +129,15 @@ fn detector(key: &str, value: &str, args: &SimulateArgs) -> Result<Flag, Exit> {
         (false, _) => Err(refused(key, &unknown(key))),
         (true, false) => Err(refused(
             key,
-            "it has no meaning in a simulation: --set takes parameters of the scenario and keys of \
-             [detector]",
+            "this key does not apply to simulations: use a scenario parameter or a \
+             [detector] key",
         )),
         (true, true) if args.protocol != crate::args::ProtocolArg::Convoke => {
             let (protocol, _) = crate::args::word(&args.protocol);
             Err(refused(
                 key,
                 &format!(
-                    "it tunes Convoke, and {protocol} has numbers of its own: leave it out, or use \
-                     --protocol convoke"
+                    "this key does not apply to {protocol}: remove it, or use --protocol convoke"
                 ),
             ))
         }
@@ -159,8 +158,8 @@ fn unknown(key: &str) -> String {
         None => {
             let names: Vec<&str> = PARAMETERS.iter().map(|(name, _)| *name).collect();
             format!(
-                "unknown key: a scenario can be told {}; `convoke config default` lists the keys of \
-                 [detector]",
+                "unknown key: the scenario parameters are {}; `convoke config default` lists \
+                 the [detector] keys",
                 names.join(", ")
             )
         }
@@ -175,7 +174,7 @@ fn in_vain(key: &str, scenario: Scenario) -> Option<String> {
     }
     let listen: Vec<String> = listen.iter().map(|scenario| word(*scenario)).collect();
     Some(format!(
-        "--set {key} changes nothing here: it is for {}",
+        "--set {key} has no effect here: it applies to {}",
         listen.join(", ")
     ))
 }
@@ -201,7 +200,7 @@ fn possible(key: &str, params: &Params, scenario: Scenario) -> Result<(), String
             };
             let known: Vec<&str> = cuts.iter().map(|cut| word(*cut)).collect();
             Err(format!(
-                "{} has no links that fail {:?}: expected {} (which is the default){}",
+                "{} does not support {:?}: expected {} (default){}",
                 self::word(scenario),
                 word(cut),
                 known[0],
@@ -223,7 +222,7 @@ fn capped(params: &Params, args: &SimulateArgs) -> Option<String> {
     let all = (args.nodes as f64 * share).round() as usize >= args.nodes;
     all.then(|| {
         format!(
-            "--set share: {} of the {} nodes die, for one has to see it",
+            "--set share: {} of the {} nodes will crash; one must survive as an observer",
             args.nodes - 1,
             args.nodes
         )
@@ -232,7 +231,7 @@ fn capped(params: &Params, args: &SimulateArgs) -> Option<String> {
 
 fn unsplit(params: &Params) -> Option<String> {
     let vain = params.split.is_some() && params.cut == Some(Cut::Pairs);
-    vain.then(|| "--set split changes nothing where single pairs are cut".to_owned())
+    vain.then(|| "--set split has no effect with cut=pairs".to_owned())
 }
 
 /// `MassCrash` is `mass-crash` on the command line.
@@ -264,7 +263,7 @@ fn duration(value: &str) -> Result<Duration, String> {
     let duration = read::<Duration>(value)?;
     if duration.is_zero() || duration > DURATION_MAX {
         return Err(format!(
-            "{:?} is out of range: expected more than nothing, and {} at most",
+            "{:?} is out of range: expected more than 0s and at most {}",
             show_duration(duration),
             show_duration(DURATION_MAX)
         ));
@@ -274,7 +273,7 @@ fn duration(value: &str) -> Result<Duration, String> {
 
 fn of_members(value: &str) -> Result<f64, String> {
     share(value).filter(|share| *share > 0.0).ok_or_else(|| {
-        format!("expected a share of the members such as 0.1 or 10%, found {value:?}")
+        format!("expected a fraction of the members such as 0.1 or 10%, found {value:?}")
     })
 }
 
@@ -283,13 +282,12 @@ fn split(value: &str, nodes: usize) -> Result<Vec<u32>, String> {
         .split(':')
         .map(|part| part.trim().parse().ok().filter(|part| *part > 0))
         .collect();
-    let wrong =
-        || format!("expected the sides in parts, such as 1:1, 9:1 or 2:1:1, found {value:?}");
+    let wrong = || format!("expected a size ratio such as 1:1, 9:1 or 2:1:1, found {value:?}");
     let parts = parts.filter(|parts| parts.len() > 1).ok_or_else(wrong)?;
     let most = nodes.min(SIDES_MAX);
     if parts.len() > most {
         return Err(format!(
-            "{nodes} nodes can't be on {} sides: {most} are the most",
+            "cannot split {nodes} nodes into {} sides: the maximum is {most}",
             parts.len()
         ));
     }
@@ -419,7 +417,7 @@ mod tests {
         assert_eq!(told.params, expected);
         let vain = told.vain.join("\n");
         assert_eq!(told.vain.len(), 4, "{vain}");
-        assert!(vain.contains("--set share changes nothing here: it is for join-storm,"));
+        assert!(vain.contains("--set share has no effect here: it applies to join-storm,"));
     }
 
     #[test]
@@ -453,8 +451,8 @@ mod tests {
                 "did you mean detector.suspicion_min?",
             ),
             ("durration", "2s", "did you mean duration?"),
-            ("colour", "red", "can be told duration, share,"),
-            ("node.name", "a@b", "no meaning in a simulation"),
+            ("colour", "red", "parameters are duration, share,"),
+            ("node.name", "a@b", "does not apply to simulations"),
             (
                 "suspicion_min",
                 "soon",
@@ -463,8 +461,8 @@ mod tests {
             ("suspicion_min", "1ms", "out of range"),
             ("suspicion_min", "1m", "is more than detector.suspicion_max"),
             ("duration", "60", "expected a duration such as \"200ms\""),
-            ("duration", "0s", "more than nothing"),
-            ("duration", "25h", "24h at most"),
+            ("duration", "0s", "more than 0s"),
+            ("duration", "25h", "at most 24h"),
             ("share", "0", "such as 0.1 or 10%"),
             ("share", "2", "such as 0.1 or 10%"),
             ("split", "9", "such as 1:1, 9:1"),
@@ -479,7 +477,7 @@ mod tests {
             assert!(message.contains("--set"), "{key}={value}: {message}");
         }
         let many = vec!["1"; 65].join(":");
-        assert!(wrong("split", &many).contains("64 are the most"));
+        assert!(wrong("split", &many).contains("the maximum is 64"));
     }
 
     #[test]
@@ -491,8 +489,8 @@ mod tests {
         let refusal = cut(ScenarioArg::Asymmetric, "both").unwrap_err();
         assert_eq!(
             refusal.message,
-            "--set cut: asymmetric has no links that fail \"both\": expected lossy (which is the \
-             default) or one-way"
+            "--set cut: asymmetric does not support \"both\": expected lossy (default) or \
+             one-way"
         );
         assert!(cut(ScenarioArg::Flapping, "lossy").is_err());
     }
@@ -504,7 +502,8 @@ mod tests {
             told(&args(ScenarioArg::MassCrash, &set)).unwrap().vain
         };
         assert_eq!(vain("99%"), [""; 0]);
-        let expected = "--set share: 99 of the 100 nodes die, for one has to see it";
+        let expected =
+            "--set share: 99 of the 100 nodes will crash; one must survive as an observer";
         assert_eq!(vain("0.999"), [expected]);
     }
 
@@ -515,7 +514,7 @@ mod tests {
         assert!(told(&args).is_ok());
         args.set = vec![("suspicion_min".into(), "2s".into())];
         let message = told(&args).unwrap_err().message;
-        assert!(message.contains("swim has numbers of its own"), "{message}");
+        assert!(message.contains("does not apply to swim"), "{message}");
     }
 
     #[test]

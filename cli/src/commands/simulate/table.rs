@@ -68,10 +68,14 @@ impl Page {
         };
         let seeds = match plan.seeds {
             1 => format!("seed {}", plan.first_seed),
-            seeds => format!("{} from {}", counted(seeds, "seed"), count(plan.first_seed)),
+            seeds => format!(
+                "{} starting at {}",
+                counted(seeds, "seed"),
+                count(plan.first_seed)
+            ),
         };
         let cluster = format!(
-            "{} nodes of {}, {loss}, {seeds}",
+            "{} nodes running {}, {loss}, {seeds}",
             count(setup.nodes as u64),
             name(setup.protocol),
         );
@@ -85,23 +89,23 @@ impl Page {
         // Some scenarios have no deaths, but members that stop for longer than is tolerated.
         let (suspected, failed, everywhere) = match plan.setup.scenario {
             Scenario::Anomalies => (
-                "from a long stop until one node suspected the stopped one",
-                "until one of the others held it as failed",
-                "until all the others held it as failed",
+                "from a long pause to the first suspicion",
+                "until the first node declared it failed",
+                "until all other nodes declared it failed",
             ),
             _ => (
-                "from a death until one node suspected it",
-                "until one node held it as failed",
-                "until all who live held it as failed",
+                "from a crash to the first suspicion",
+                "until the first node declared it failed",
+                "until all live nodes declared it failed",
             ),
         };
         let known = match plan.setup.scenario {
-            Scenario::JoinStorm | Scenario::RestartAll => "until all views were equal",
-            _ => "from the happening until the last one knew",
+            Scenario::JoinStorm | Scenario::RestartAll => "until all views converged",
+            _ => "from the event until all nodes observed it",
         };
         let healed = match plan.setup.scenario {
-            Scenario::RestartAll => "from the first one's end until one cluster again",
-            _ => "from the disturbance's end until one cluster again",
+            Scenario::RestartAll => "from the first shutdown to reconvergence",
+            _ => "from the end of the fault to reconvergence",
         };
         let never = figures.never(plan.setup.scenario);
         let rows: [(&str, &Distribution, u64, &str); 6] = [
@@ -110,7 +114,7 @@ impl Page {
                 "known by a node",
                 &figures.known,
                 0,
-                "the same, for every node by itself",
+                "the same, measured per node",
             ),
             ("first suspected", &figures.first_suspected, 0, suspected),
             ("first failed", &figures.first_failed, 0, failed),
@@ -156,7 +160,7 @@ impl Page {
 
     fn load(&mut self, plan: &Plan, figures: &Figures) {
         let above_rest = plan.setup.scenario == Scenario::Leave;
-        let head = format!("{:<18} {:>9} {:>9}", "LOAD OF A NODE", "A SECOND", "IN ALL");
+        let head = format!("{:<18} {:>9} {:>9}", "LOAD PER NODE", "PER SEC", "TOTAL");
         self.line(&self.paint(DIM, &head));
         let mut row = |label: &str, rate: String, whole: String, meaning: &str| {
             let meaning = self.paint(DIM, meaning);
@@ -167,8 +171,8 @@ impl Page {
             number(figures.messages_per_node_per_s()),
             number(figures.messages_per_node()),
             match above_rest {
-                true => "sent by the protocol for it, above what it sends at rest",
-                false => "sent by the protocol, on average",
+                true => "protocol messages sent above the idle baseline",
+                false => "mean protocol messages sent",
             },
         );
         row(
@@ -176,8 +180,8 @@ impl Page {
             bytes(figures.bytes_per_node_per_s()),
             bytes(figures.bytes_per_node()),
             match above_rest {
-                true => "the same, with all headers, acknowledgements and handshakes",
-                false => "sent, with all headers, acknowledgements and handshakes",
+                true => "sent above idle, including headers, acks and handshakes",
+                false => "sent, including headers, acks and handshakes",
             },
         );
         let busiest = bytes(figures.bytes_of_busiest as f64);
@@ -186,20 +190,18 @@ impl Page {
             String::new(),
             busiest,
             match above_rest {
-                true => "the most that one node sent, with what it sends at rest",
-                false => "the most that one node sent",
+                true => "sent by the busiest node, including idle traffic",
+                false => "sent by the busiest node",
             },
         );
         self.line("");
     }
 
     fn alarms(&mut self, plan: &Plan, figures: &Figures) {
-        self.line(&self.paint(DIM, "FALSE ALARMS"));
+        self.line(&self.paint(DIM, "FALSE POSITIVES"));
         let false_failures = match plan.setup.scenario {
-            Scenario::Partition => {
-                "verdicts about members that were well, by those who were not cut off"
-            }
-            _ => "verdicts about members that were well, by anybody",
+            Scenario::Partition => "healthy members declared failed by nodes that could reach them",
+            _ => "healthy members declared failed, summed over all nodes",
         };
         let mut row = |label: &str, number: u64, meaning: &str| {
             let meaning = self.paint(DIM, meaning);
@@ -211,36 +213,36 @@ impl Page {
             false_failures,
         );
         row(
-            "members hit",
+            "members affected",
             figures.false_failed_members,
-            "how many members these were about",
+            "distinct members falsely declared failed",
         );
         row(
             "suspicions",
             figures.suspicions,
-            "told, of the dead and of the living",
+            "suspicion events, for both failed and healthy members",
         );
         row(
             "refutations",
             figures.refutations,
-            "those of the suspicions that ended well",
+            "suspicions that were refuted",
         );
         self.line("");
     }
 
     fn footer(&mut self, plan: &Plan, figures: &Figures, effort: Effort) {
         let checked = match plan.setup.params.checks {
-            true => ", and every step was checked",
+            true => "; invariants checked at every step",
             false => "",
         };
         let verdict = match (figures.faulty, figures.runs) {
-            (0, 1) => format!("converged: at the end all held the same members{checked}"),
+            (0, 1) => format!("converged: all nodes agree on the membership{checked}"),
             (0, runs) => format!(
-                "converged: at the end of all {} runs all held the same members{checked}",
+                "converged: all nodes agree on the membership in all {} runs{checked}",
                 count(runs)
             ),
             (faulty, runs) => {
-                format!("{} of {} went wrong", count(faulty), counted(runs, "run"))
+                format!("{} of {} failed", count(faulty), counted(runs, "run"))
             }
         };
         let verdict = self.paint(if figures.faulty == 0 { GREEN } else { RED }, &verdict);
@@ -249,7 +251,7 @@ impl Page {
         let factor = figures.simulated.as_secs_f64() / took;
         let at_a_time = match effort.side_by_side {
             1 => String::new(),
-            several => format!(", {several} at a time"),
+            several => format!(", {several} runs in parallel"),
         };
         self.line(&format!(
             "{} simulated in {}{at_a_time}: {} as fast as real time",
@@ -258,7 +260,7 @@ impl Page {
             times(factor)
         ));
         self.line(&format!(
-            "trace {}, on every machine, of: {}",
+            "trace {}, reproduce with: {}",
             figures.trace_hash(),
             plan.command()
         ));
@@ -269,9 +271,7 @@ impl Page {
 pub(super) fn fault(plan: &Plan, fault: &Fault) -> String {
     let unequal = (!fault.converged).then(|| match fault.differences.is_empty() {
         true => "did not converge in time".to_owned(),
-        false => {
-            "did not converge: at the end not all held the members, and nobody else".to_owned()
-        }
+        false => "did not converge: final views differ from the actual membership".to_owned(),
     });
     let what: Vec<String> = unequal
         .into_iter()
@@ -279,7 +279,7 @@ pub(super) fn fault(plan: &Plan, fault: &Fault) -> String {
         .chain(fault.violations.clone())
         .collect();
     format!(
-        "seed {}: {}\n  again: {}",
+        "seed {}: {}\n  replay: {}",
         fault.seed,
         what.join("\n  "),
         plan.replay(fault.seed)
@@ -339,13 +339,13 @@ mod tests {
     fn a_person_reads_what_happened_how_long_it_took_and_what_it_cost() {
         let text = shown(false);
         for expected in [
-            "crash: one member dies without a word\n",
-            "1,000 nodes of Convoke, 2.5 % loss, 2 seeds from 1\n",
-            "lan network: one data centre: 0.25 ms, median\n",
-            "known by all          4.00 s    4.50 s    4.50 s         2  from the happening",
-            "first suspected       900 ms    900 ms    900 ms         2  from a death",
-            "all 2 runs all held the same members\n",
-            "14.0 s simulated in 500 ms, 2 at a time: 28 times as fast as real time\n",
+            "crash: one member crashes\n",
+            "1,000 nodes running Convoke, 2.5 % loss, 2 seeds starting at 1\n",
+            "lan network: one data center, 0.25 ms median latency\n",
+            "known by all          4.00 s    4.50 s    4.50 s         2  from the event",
+            "first suspected       900 ms    900 ms    900 ms         2  from a crash",
+            "agree on the membership in all 2 runs\n",
+            "14.0 s simulated in 500 ms, 2 runs in parallel: 28 times as fast as real time\n",
             "convoke simulate crash --nodes 1000 --loss 0.025 --seeds 2\n",
         ] {
             assert!(text.contains(expected), "{expected}\n{text}");
@@ -407,9 +407,9 @@ mod tests {
                 violations: vec!["n1 rose from the dead".into()],
             },
         );
-        let expected = "seed 4: did not converge: at the end not all held the members, and nobody \
-                        else\n  node 3, which runs, is held failed by 2 of 7\n  n1 rose from the \
-                        dead\n  again: convoke simulate crash --nodes 8 --first-seed 4";
+        let expected = "seed 4: did not converge: final views differ from the actual membership\n  node 3, \
+         which runs, is held failed by 2 of 7\n  n1 rose from the dead\n  replay: convoke \
+         simulate crash --nodes 8 --first-seed 4";
         assert_eq!(fault, expected);
     }
 

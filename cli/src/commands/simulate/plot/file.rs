@@ -31,16 +31,16 @@ impl Target {
         if !is_svg {
             return Err(refused(
                 path,
-                "plots are SVG: name a file that ends in .svg",
+                "plots are SVG: use a file name that ends in .svg",
             ));
         }
         // A link stays a link: what it points to is replaced.
         let path = match std::fs::canonicalize(path) {
             Ok(path) if path.is_file() => path,
             Ok(path) if path.is_dir() => {
-                return Err(refused(&path, "that is a folder: name a file in it"));
+                return Err(refused(&path, "is a directory: specify a file"));
             }
-            Ok(path) => return Err(refused(&path, "that is no regular file: name another")),
+            Ok(path) => return Err(refused(&path, "not a regular file: choose another path")),
             Err(_) => path.to_path_buf(),
         };
         let room = reserve(folder(&path)).map_err(|error| unwritable(&path, &error))?;
@@ -98,22 +98,23 @@ fn unwritable(path: &Path, error: &io::Error) -> anyhow::Error {
     match error.kind() {
         io::ErrorKind::NotFound => refused(
             path,
-            &format!("there is no folder {folder}: make it, or name another"),
+            &format!("directory {folder} does not exist: create it, or choose another path"),
         ),
-        io::ErrorKind::NotADirectory => {
-            refused(path, &format!("{folder} is no folder: name another"))
-        }
+        io::ErrorKind::NotADirectory => refused(
+            path,
+            &format!("{folder} is not a directory: choose another path"),
+        ),
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Exit::error(
             Code::Refused,
             format!(
-                "--plot {}: no room for it in {folder}: free some, or name another folder",
+                "--plot {}: not enough space in {folder}: free some, or choose another directory",
                 path.display()
             ),
         ),
         _ => Exit::error(
             Code::Refused,
             format!(
-                "--plot {}: {folder} can't be written to: {error}",
+                "--plot {}: cannot write to {folder}: {error}",
                 path.display()
             ),
         ),
@@ -165,10 +166,10 @@ mod tests {
         for (name, expected) in [
             ("a.png", "ends in .svg"),
             ("svg", "ends in .svg"),
-            ("dir.svg", "that is a folder"),
-            ("none/a.svg", "there is no folder"),
-            ("file/a.svg", "is no folder"),
-            ("full.svg", "no regular file"),
+            ("dir.svg", "is a directory"),
+            ("none/a.svg", "does not exist"),
+            ("file/a.svg", "is not a directory"),
+            ("full.svg", "not a regular file"),
         ] {
             let error = Target::new(&folder.path().join(name)).expect_err(name);
             assert!(error.to_string().contains(expected), "{name}: {error}");

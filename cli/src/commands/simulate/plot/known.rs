@@ -36,33 +36,33 @@ impl<'a> Subject<'a> {
     /// None where nothing was to be known.
     pub(super) fn of(figures: &'a Figures, scenario: Scenario) -> Option<Self> {
         let healing = match scenario {
-            Scenario::RestartAll => "time since the first one ended",
-            _ => "time since the disturbance ended",
+            Scenario::RestartAll => "time since the first node stopped",
+            _ => "time since the fault ended",
         };
         let subjects = [
             Self {
                 times: &figures.known,
-                title: "Time until a node knew",
-                across: "time since it happened",
-                up: "nodes that know",
+                title: "Propagation time per node",
+                across: "time since the event",
+                up: "nodes informed",
             },
             Self {
                 times: &figures.healed,
-                title: "Time until one cluster again",
+                title: "Time to heal",
                 across: healing,
-                up: "disturbances",
+                up: "faults",
             },
             Self {
                 times: &figures.known_by_all,
-                title: "Time until all views were equal",
-                across: "time since it began",
+                title: "Convergence time",
+                across: "time since the start",
                 up: "runs",
             },
             Self {
                 times: &figures.failed_everywhere,
-                title: "Time until a dead member is failed everywhere",
-                across: "time since the death",
-                up: "deaths",
+                title: "Time until all nodes detect a failure",
+                across: "time since the failure",
+                up: "failures",
             },
         ];
         subjects.into_iter().find(|subject| subject.times.len() > 0)
@@ -72,9 +72,9 @@ impl<'a> Subject<'a> {
 /// Why there is no curve.
 pub(super) fn nothing(area: &Area<'_>, never: Never) -> anyhow::Result<()> {
     match never {
-        Never { healed: 1.., .. } => warn(area, "It was never one cluster again."),
-        Never { known: 1.., .. } => warn(area, "Nobody ever knew."),
-        _ => ink::nothing(area, "Nothing happened that every node had to learn."),
+        Never { healed: 1.., .. } => warn(area, "The cluster did not heal."),
+        Never { known: 1.., .. } => warn(area, "No node observed the event."),
+        _ => ink::nothing(area, "No membership change to propagate."),
     }
 }
 
@@ -87,7 +87,7 @@ fn warn(area: &Area<'_>, words: &str) -> anyhow::Result<()> {
 pub(super) fn draw(area: &Area<'_>, subject: &Subject<'_>, seeds: u64) -> anyhow::Result<()> {
     let (times, max) = (subject.times, subject.times.max().unwrap_or_default());
     let words = format!(
-        "{} of {}",
+        "{} from {}",
         counted(times.len(), "sample"),
         counted(seeds, "seed")
     );

@@ -22,7 +22,7 @@ pub(super) fn draw(area: &Area<'_>, run: &Run, clock: &Clock, marks: &Marks) -> 
     let words = match rates.is_empty() {
         true => String::new(),
         false => format!(
-            "sent by a node, on average, with all headers; in steps of {}, at most {} a second",
+            "mean bytes sent per node, including headers; {} bins, peak {}/s",
             spoken(width),
             bytes(most)
         ),
@@ -30,7 +30,7 @@ pub(super) fn draw(area: &Area<'_>, run: &Run, clock: &Clock, marks: &Marks) -> 
     heading(area, LEFT, "Load over time", &words)?;
     let (_, area) = area.split_vertically(44);
     let Some(unit) = unit(most) else {
-        return nothing(&area, "Nothing was sent while it was measured.");
+        return nothing(&area, "No traffic during the measurement period.");
     };
     marks.draw_labels(&area)?;
     let (_, area) = area.split_vertically(marks.strip());
@@ -53,7 +53,7 @@ pub(super) fn draw(area: &Area<'_>, run: &Run, clock: &Clock, marks: &Marks) -> 
         .y_labels(5)
         .x_label_formatter(&|number| tick(*number))
         .y_label_formatter(&|number| tick(*number))
-        .y_desc(format!("{}/s of a node", unit.1))
+        .y_desc(format!("{}/s per node", unit.1))
         .draw()?;
     unmeasured(&chart, clock, clock.units(run.load.length()), top)?;
     let end = clock.end().min(clock.units(run.load.length()));

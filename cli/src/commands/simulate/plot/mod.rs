@@ -108,13 +108,13 @@ fn header(area: &Area<'_>, plan: &Plan) -> anyhow::Result<()> {
     let seeds = match plan.seeds {
         1 => format!("seed {}", plan.first_seed),
         seeds => format!(
-            "{} (the panels over time: seed {})",
+            "{} (timelines show seed {})",
             counted(seeds, "seed"),
             plan.first_seed
         ),
     };
     let words = format!(
-        "{} nodes of {}, {} network, {loss}, {seeds}",
+        "{} nodes running {}, {} network, {loss}, {seeds}",
         count(setup.nodes as u64),
         name(setup.protocol),
         plan.net

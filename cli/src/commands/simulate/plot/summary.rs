@@ -13,7 +13,7 @@ const LINE_PIXELS: i32 = 22;
 const COLUMNS: [i32; 3] = [190, 100, 10];
 
 pub(super) fn draw(area: &Area<'_>, figures: &Figures, never: Never) -> anyhow::Result<()> {
-    heading(area, 0, "In figures", "")?;
+    heading(area, 0, "Summary", "")?;
     let right = area.dim_in_pixel().0 as i32 - 10;
     let mut y = 34;
     let small = ending(&letters(SMALL, FAINT));
@@ -57,16 +57,16 @@ pub(super) fn draw(area: &Area<'_>, figures: &Figures, never: Never) -> anyhow::
         line(area, y, label, &numbers)?;
     }
     y += if times.is_empty() { 0 } else { LINE_PIXELS + 8 };
-    area.draw_text("a second", &small, (right + 10 - COLUMNS[1], y))?;
-    area.draw_text("in all", &small, (right + 10 - COLUMNS[2], y))?;
+    area.draw_text("per second", &small, (right + 10 - COLUMNS[1], y))?;
+    area.draw_text("total", &small, (right + 10 - COLUMNS[2], y))?;
     let load = [
         (
-            "messages of a node",
+            "messages per node",
             number(figures.messages_per_node_per_s()),
             number(figures.messages_per_node()),
         ),
         (
-            "bytes of a node",
+            "bytes per node",
             bytes(figures.bytes_per_node_per_s()),
             bytes(figures.bytes_per_node()),
         ),
@@ -77,7 +77,7 @@ pub(super) fn draw(area: &Area<'_>, figures: &Figures, never: Never) -> anyhow::
     }
     y += LINE_PIXELS + 8;
     let alarms = format!(
-        "{} about {}",
+        "{} affecting {}",
         counted(figures.false_failed_events, "false failure"),
         counted(figures.false_failed_members, "member")
     );

@@ -77,12 +77,12 @@ fn a_picture_is_whole_and_has_all_panels() {
     let svg = drawn(LINE, &seen());
     assert_well_formed(&svg);
     for words in [
-        "One member dies without a word",
-        "1,000 nodes of Convoke, lan network, no loss",
-        "Time until a node knew",
-        "time since it happened (s)",
+        "One member crashes",
+        "1,000 nodes running Convoke, lan network, no loss",
+        "Propagation time per node",
+        "time since the event (s)",
         "Load over time",
-        "Who was held as suspect or failed",
+        "Suspected, failed and forgotten members",
         "node 7",
         "999 observers",
         "crash of &lt;7&gt; &amp; ",
@@ -105,9 +105,9 @@ fn runs_in_which_next_to_nothing_happened_can_be_drawn() {
     let nothing = drawn("steady|--nodes|2", &Run::default());
     assert_well_formed(&nothing);
     for words in [
-        "Nothing happened that every node had to learn.",
-        "Nothing was sent while it was measured.",
-        "Nobody was held as suspect or failed.",
+        "No membership change to propagate.",
+        "No traffic during the measurement period.",
+        "No member was suspected or declared failed.",
     ] {
         assert!(nothing.contains(words), "{words}");
     }
@@ -152,10 +152,10 @@ fn a_picture_of_a_failed_run_says_that_it_failed() {
     };
     let svg = drawn("partition|--nodes|16|--protocol|lifeguard", &run);
     assert_well_formed(&svg);
-    for words in ["healed: never (1 of 1)", "It was never one cluster again."] {
+    for words in ["healed: never (1 of 1)", "The cluster did not heal."] {
         assert!(svg.contains(words), "{words}");
     }
-    assert!(!svg.contains("Nothing happened"));
+    assert!(!svg.contains("No membership change"));
 }
 
 #[test]

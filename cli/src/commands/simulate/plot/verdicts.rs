@@ -39,11 +39,11 @@ pub(super) fn draw(
 ) -> anyhow::Result<()> {
     let all = run.notes.len() >= Run::NOTES_MAX;
     let words = match (all, rows.iter().any(|row| row.subjects.0 != row.subjects.1)) {
-        (true, _) => format!("the first {} changes of mind", count(Run::NOTES_MAX as u64)),
-        (false, true) => "every member that was accused, several in a row".to_owned(),
-        (false, false) => "every member that was accused".to_owned(),
+        (true, _) => format!("first {} state changes", count(Run::NOTES_MAX as u64)),
+        (false, true) => "several affected members per row".to_owned(),
+        (false, false) => "one row per affected member".to_owned(),
     };
-    let title = "Who was held as suspect or failed, or was forgotten";
+    let title = "Suspected, failed and forgotten members";
     heading(area, LEFT, title, &words)?;
     legend(area, nodes)?;
     let (_, area) = area.split_vertically(44);
@@ -62,7 +62,7 @@ pub(super) fn draw(
         .x_labels(12)
         .y_labels(0)
         .x_label_formatter(&|number| tick(*number))
-        .x_desc(format!("time since measuring began ({})", clock.unit()))
+        .x_desc(format!("time since measurement start ({})", clock.unit()))
         .draw()?;
     let plane = chart.plotting_area();
     for (index, row) in rows.iter().enumerate() {
@@ -82,7 +82,7 @@ pub(super) fn draw(
     marks.draw_lines(&chart, clock, rows.len().max(1) as f64)?;
     if rows.is_empty() {
         let (plane, _) = area.split_vertically(area.dim_in_pixel().1 as i32 - 46);
-        return nothing(&plane, "Nobody was held as suspect or failed.");
+        return nothing(&plane, "No member was suspected or declared failed.");
     }
     labels(&area, rows)
 }
