@@ -26,14 +26,14 @@ type Fill = fn(&mut Plan, &Scale);
 
 /// Titles of the criteria, and what fills them.
 const CRITERIA: [(u8, &str, Fill); 9] = [
-    (1, "One member says goodbye", leave),
-    (2, "One member dies without a word", crash),
-    (3, "Many die at the same moment", mass_crash),
-    (4, "Slow members: Lifeguard's grids", anomalies),
-    (5, "Bad links", loss),
-    (6, "The network falls apart, and is whole again", partition),
-    (7, "Everybody at once", storm),
-    (8, "At rest", steady),
+    (1, "Graceful leave", leave),
+    (2, "Silent crash", crash),
+    (3, "Mass failure", mass_crash),
+    (4, "Slow members (Lifeguard's experiments)", anomalies),
+    (5, "Packet loss", loss),
+    (6, "Partition recovery", partition),
+    (7, "Concurrent joins and restarts", storm),
+    (8, "Idle load", steady),
     (
         9,
         "Across four regions, round trips of up to 290 ms",
@@ -76,7 +76,7 @@ fn leave(plan: &mut Plan, scale: &Scale) {
         plan.line(1, what, size, lossy, reading::known_p99, target);
     }
     for (size, cells) in cells {
-        let what = "messages a node";
+        let what = "messages per node";
         plan.line(1, what, size, cells, reading::messages, "≤ 5");
     }
 }
@@ -88,7 +88,7 @@ fn crash(plan: &mut Plan, scale: &Scale) {
         .map(|size| (size, plan.side_by_side(&crash(size))));
     let alone = (scale.fatal, plan.convoke_alone(&crash(scale.fatal)));
     for (size, cells) in cells.into_iter().chain([alone]) {
-        let what = "failed everywhere";
+        let what = "detected by all";
         plan.line(2, what, size, cells, reading::failed, "≤ 5 s / < 7 s");
     }
     fast_detection(plan, scale);
@@ -103,28 +103,28 @@ fn fast_detection(plan: &mut Plan, scale: &Scale) {
     };
     for size in scale.fleets {
         let cells = plan.convoke_alone(&fast(Case::new("crash", Scenario::Crash, size)));
-        let what = "with `detect_within = 2.5s`: failed everywhere";
+        let what = "with `detect_within = 2.5s`: detected by all";
         plan.line(2, what, size, cells, reading::failed, "< 2.5 s");
     }
     let size = scale.fleets[0];
     let cells = plan.convoke_alone(&fast(Case::new("steady", Scenario::Steady, size)));
-    let what = "its price: load of a node at rest";
-    plan.line(2, what, size, cells, reading::bytes_per_s, "shown");
+    let what = "at 2.5 s: idle traffic per node";
+    plan.line(2, what, size, cells, reading::bytes_per_s, "–");
     for (name, anomaly) in ANOMALIES {
         let cells = plan.convoke_alone(&fast(slow(scale, name, anomaly)));
-        let what = format!("its price: healthy members declared failed, {name} as in 4");
+        let what = format!("at 2.5 s: healthy members declared failed, {name} as in 4");
         let reading = reading::false_failures_at_well;
-        plan.line(2, what, scale.slow, cells, reading, "shown");
+        plan.line(2, what, scale.slow, cells, reading, "–");
     }
     let size = scale.losing;
     let losing = losing(scale, 5);
     let fast = plan.convoke_alone(&fast(losing.clone()));
-    let what = "its price: suspicions in all, at 5 % loss";
-    plan.line(2, what, size, fast, reading::suspicions, "shown");
-    let what = "its price: false failures, at 5 % loss";
-    plan.line(2, what, size, fast, reading::false_failures, "shown");
+    let what = "at 2.5 s: total suspicions at 5 % loss";
+    plan.line(2, what, size, fast, reading::suspicions, "–");
+    let what = "at 2.5 s: false failures at 5 % loss";
+    plan.line(2, what, size, fast, reading::false_failures, "–");
     let usual = plan.side_by_side(&losing);
-    let what = "for comparison, as shipped: suspicions in all, at 5 % loss";
+    let what = "default settings: total suspicions at 5 % loss";
     plan.line(2, what, size, usual, reading::suspicions, "–");
 }
 
@@ -154,11 +154,11 @@ fn mass_crash(plan: &mut Plan, scale: &Scale) {
         plan.side_by_side(&case.with(params))
     });
     for (cells, (percent, _, target, _)) in cells.into_iter().zip(targets) {
-        let what = format!("{percent} % crash: all of them failed everywhere, max");
+        let what = format!("{percent} % crash: last failure detected by all, max");
         plan.line(3, what, scale.dying, cells, reading::failed_last, target);
     }
     for (cells, (percent, secs, _, target)) in cells.into_iter().zip(targets) {
-        let what = format!("{percent} % crash: load of a node over the {secs} s that it may take");
+        let what = format!("{percent} % crash: traffic per node over {secs} s");
         plan.line(3, what, scale.dying, cells, reading::bytes_per_s, target);
     }
 }
@@ -168,13 +168,13 @@ fn anomalies(plan: &mut Plan, scale: &Scale) {
         ANOMALIES.map(|(name, anomaly)| (name, plan.side_by_side(&slow(scale, name, anomaly))));
     for (name, cells) in cells {
         let what = format!(
-            "{name}: healthy members declared failed (verdicts / those of healthy members / members)"
+            "{name}: healthy members declared failed (events / events at healthy nodes / members affected)"
         );
         let reading = reading::false_failures_at_well;
         plan.line(4, what, scale.slow, cells, reading, "0");
     }
     for (name, cells) in cells {
-        let what = format!("{name}: stops of 32 s failed everywhere");
+        let what = format!("{name}: 32 s pauses detected by all");
         let target = "≤ 5 s / < 7 s";
         plan.line(4, what, scale.slow, cells, reading::failed, target);
     }
@@ -215,9 +215,9 @@ fn loss(plan: &mut Plan, scale: &Scale) {
         plan.line(5, what, scale.losing, cells, reading, "0");
     }
     let bad = [
-        ("1 % of the nodes lose 80 %", Cut::Lossy),
+        ("1 % of the nodes lose 80 % of packets", Cut::Lossy),
         (
-            "1 % of the nodes do not hear, by turns of 20 s",
+            "1 % of the nodes receive nothing in alternate 20 s periods",
             Cut::OneWay,
         ),
     ];
@@ -227,7 +227,7 @@ fn loss(plan: &mut Plan, scale: &Scale) {
             cut: Some(cut),
             ..Params::default()
         }));
-        let what = format!("{name}: false failures of the others");
+        let what = format!("{name}: false failures of other nodes");
         let reading = reading::false_failures;
         plan.line(5, what, scale.unsteady, cells, reading, "0");
     }
@@ -313,7 +313,7 @@ fn healing(name: &str, size: Size, split: &[u32], cut: Cut, time: Duration) -> C
 }
 
 fn healed(plan: &mut Plan, name: &str, size: Size, cells: Cells) {
-    let what = format!("{name}: until one cluster again");
+    let what = format!("{name}: time to merge");
     plan.line(6, what, size, cells, reading::healed, "≤ 1 s / ≤ 5 s");
 }
 
@@ -334,14 +334,14 @@ fn storms(plan: &mut Plan, size: Size, simulate: impl Fn(&mut Plan, &Case) -> Ce
             ..Params::default()
         });
         let cells = simulate(plan, &case);
-        let what = format!("{what}: full views");
+        let what = format!("{what}: convergence");
         plan.line(7, what, size, cells, reading::known, target);
         cells
     });
     let what = "all join one node: sent by the busiest node, max";
     plan.line(7, what, size, cells[0], reading::busiest, "≤ 5 MB");
     let cells = simulate(plan, &Case::new("all restart", Scenario::RestartAll, size));
-    let what = "all restart within a second: full views, from the first one's end";
+    let what = "all restart within a second: convergence after the first stop";
     plan.line(7, what, size, cells, reading::healed, "≤ 3 s");
 }
 
@@ -351,11 +351,11 @@ fn steady(plan: &mut Plan, scale: &Scale) {
         (size, plan.side_by_side(&case))
     });
     for (size, cells) in cells {
-        let what = "bytes of a node, with all headers";
+        let what = "traffic per node, with headers";
         plan.line(8, what, size, cells, reading::bytes_per_s, "≤ 260 B/s");
     }
     for (size, cells) in cells {
-        let what = "messages of a node a second";
+        let what = "messages per node per second";
         plan.line(8, what, size, cells, reading::messages_per_s, "≤ 2.1");
     }
 }
@@ -363,20 +363,15 @@ fn steady(plan: &mut Plan, scale: &Scale) {
 fn regions(plan: &mut Plan, scale: &Scale) {
     let size = scale.regions;
     let lines: [(&str, Scenario, Reading, &str); 3] = [
+        ("leave: known by all", Scenario::Leave, reading::known, "–"),
         (
-            "a leave: known by all",
-            Scenario::Leave,
-            reading::known,
-            "shown",
-        ),
-        (
-            "a crash: failed everywhere",
+            "crash: detected by all",
             Scenario::Crash,
             reading::failed,
             "≤ 12.3 s / < 17 s",
         ),
         (
-            "at rest: bytes of a node, with all headers",
+            "idle traffic per node, with headers",
             Scenario::Steady,
             reading::bytes_per_s,
             "≤ 260 B/s",
