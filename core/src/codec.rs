@@ -58,16 +58,16 @@ pub const CLUSTER_NAME_BYTES_MAX: usize = 255;
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum DecodeError {
     /// There are too many bytes.
-    #[error("the packet has {bytes} bytes, more than {PACKET_BYTES_MAX}")]
+    #[error("packet of {bytes} bytes exceeds the limit of {PACKET_BYTES_MAX}")]
     TooLarge {
         /// How many.
         bytes: usize,
     },
     /// The bytes end inside the header.
-    #[error("the packet ends inside its header")]
+    #[error("truncated packet header")]
     Header,
     /// The sender speaks another version of the format.
-    #[error("the sender speaks wire version {theirs}, this node {WIRE_VERSION}")]
+    #[error("unsupported wire version {theirs}: this node uses version {WIRE_VERSION}")]
     Version {
         /// Which one.
         theirs: u8,
@@ -76,19 +76,19 @@ pub enum DecodeError {
     #[error("the packet has more than {MESSAGES_MAX} messages")]
     TooManyMessages,
     /// The bytes end inside a message.
-    #[error("the packet ends inside a message of kind {kind}")]
+    #[error("truncated message of kind {kind}")]
     Truncated {
         /// The message's kind.
         kind: u8,
     },
     /// A body is not what its kind says.
-    #[error("a message of kind {kind} is malformed")]
+    #[error("malformed message of kind {kind}")]
     Malformed {
         /// The message's kind.
         kind: u8,
     },
     /// A body is well formed, but breaks a limit or a rule that holds for its values.
-    #[error("a message of kind {kind} breaks a rule: {rule}")]
+    #[error("invalid message of kind {kind}: {rule}")]
     Rule {
         /// The message's kind.
         kind: u8,
@@ -362,7 +362,10 @@ impl<'a> Reader<'a> {
         }
         if let Rumor::Absent { standing, .. } = &rumor {
             let absent = matches!(standing.state, State::Failed | State::Left);
-            rule(absent, "an absent member has failed or left")?;
+            rule(
+                absent,
+                "an absent member must be in the failed or left state",
+            )?;
         }
         Ok(rumor)
     }
@@ -409,7 +412,7 @@ impl<'a> Reader<'a> {
         let living = self.list(REFUTATIONS_MAX, |body| {
             let refutation: Refutation = body.take()?;
             let listed = usize::from(refutation.side) < sides.len();
-            rule(listed, "a refutation names a listed side")?;
+            rule(listed, "a refutation must refer to a listed partition side")?;
             Ok(refutation)
         })?;
         Ok(Refutations { sides, living })
@@ -419,7 +422,7 @@ impl<'a> Reader<'a> {
         let (id, standing): (NodeId, Standing) = self.take()?;
         let removal = Standing::removed(standing.life.admission);
         let one_fact = standing.state != State::Removed || standing == removal;
-        rule(one_fact, "a removal names no incarnation")?;
+        rule(one_fact, "a removal must not carry an incarnation")?;
         Ok((id, standing))
     }
 }
@@ -437,6 +440,6 @@ fn check_refusal(refusal: &Refusal) -> Result<(), Fault> {
 fn check_cluster_name(name: &str) -> Result<(), Fault> {
     rule(
         name.len() <= CLUSTER_NAME_BYTES_MAX,
-        "a cluster's name is too long",
+        "the cluster name is too long",
     )
 }

@@ -1,8 +1,11 @@
-//! The membership engine of Convoke: a deterministic state machine without I/O.
+//! Convoke's SWIM gossip membership protocol as a deterministic, sans-I/O state machine.
 //!
-//! Convoke keeps a list of who is in a fleet, on every node of the fleet, without a leader. This
-//! crate decides; it never sends, waits or looks at a clock. A driver (the `convoke` crate, or a
-//! simulation) hands in packets and the time, and carries out what comes back:
+//! Every node keeps the full member list; there is no leader. This crate implements failure
+//! detection, gossip, anti-entropy and partition handling. It never opens a socket, sleeps or reads
+//! a clock. Most applications should use the `convoke` crate, which runs it over QUIC.
+//!
+//! A driver passes packets and the current time to the [`Engine`], then executes each [`Output`]
+//! until the engine returns its next deadline:
 //!
 //! ```
 //! use convoke_core::{ClusterId, Config, Engine, Incarnation, Instance, Instant, Membership, Output, Start};
@@ -23,17 +26,22 @@
 //! let wake_at = loop {
 //!     match engine.poll_output() {
 //!         Output::Timeout(at) => break at,
-//!         output => println!("to do: {output:?}"),
+//!         output => println!("output: {output:?}"),
 //!     }
 //! };
-//! engine.handle_timeout(wake_at.expect("a node always has something to do later"));
+//! engine.handle_timeout(wake_at.expect("a running node always has a timer pending"));
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! Each noun has a file: [`name`], [`member`] (what can be known, and which fact wins),
-//! [`message`] and [`codec`] (what is said, and its bytes), [`reconcile`] (what differs),
-//! [`config`], [`output`], [`stats`], [`case`] (what was found about members, for whoever asks why);
-//! the others are private to the [`engine`].
+//! | Module | Contents |
+//! |---|---|
+//! | [`engine`], [`output`] | The state machine, and the packets, events and deadlines it emits |
+//! | [`config`] | Timers, limits and the `local`, `lan` and `wan` presets |
+//! | [`name`], [`member`] | Node names, member states and the precedence of updates |
+//! | [`message`], [`codec`] | Protocol messages and their wire encoding |
+//! | [`reconcile`] | Anti-entropy between two member lists |
+//! | [`stats`], [`case`] | Counters and the failure detector's decision log |
+//! | `sim` (feature `sim`) | Cluster simulator that runs in virtual time |
 
 mod awareness;
 pub mod case;

@@ -277,16 +277,14 @@ pub struct JoinRefused {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// A live member has the joiner's name.
-    #[error(
-        "a live member at {address} has the same name: stop it, or give this node another name"
-    )]
+    #[error("a live member at {address} has the same name: stop it, or rename the joining node")]
     NameInUse {
         /// Where that member is.
         address: SocketAddr,
     },
     /// The clusters' names differ.
     #[error(
-        "it belongs to a cluster named {theirs:?}, this node is configured for {ours:?}: set the same cluster.name on both"
+        "the target belongs to a cluster named {theirs:?}, but the joining node is configured for {ours:?}: set the same cluster.name on both"
     )]
     ClusterName {
         /// The name at the target.
@@ -295,29 +293,35 @@ pub enum Refusal {
         ours: Arc<str>,
     },
     /// The returning node was removed while it was away.
-    #[error("this node was removed from the cluster by force-leave: join it again explicitly")]
+    #[error(
+        "the joining node was removed from the cluster by force-leave: run `convoke cluster join` on it to rejoin"
+    )]
     Removed {
         /// The admission that ended.
         admission: Admission,
     },
     /// The joiner's cluster is the larger one: the target comes to it.
-    #[error("its cluster is the smaller one, and joins this one")]
+    #[error("the target's cluster is smaller, so the clusters merge in the other direction")]
     SmallerCluster,
     /// The target is leaving its cluster or joining another.
-    #[error("it is leaving or joining a cluster at this moment: try again")]
+    #[error("the target is joining or leaving a cluster: try again")]
     Busy,
     /// The target holds as many members as it may.
-    #[error("the cluster is full: it holds {members_max} members, its limit")]
+    #[error(
+        "the cluster is full: it has reached its limit of {members_max} members (detector.members_max)"
+    )]
     Full {
         /// The limit.
         members_max: u32,
     },
     /// The target left its cluster, or was removed from it.
-    #[error("it left its cluster, or was removed: enable discovery on it, or join it")]
+    #[error(
+        "the target left its cluster or was removed: enable discovery on it, or join it explicitly"
+    )]
     Withdrawn,
     /// The target gave up in a partition: who came to it would serve beside the other side.
     #[error(
-        "it is down: its side of a partition gave up by cluster.split_brain. Join a member of the other side, or wait until the partition is over"
+        "the target was downed by cluster.split_brain: join a member on the surviving side, or wait for the partition to heal"
     )]
     Down,
 }
@@ -348,10 +352,10 @@ impl TryFrom<FixedBits> for Range {
 
     fn try_from(FixedBits(bits, fixed): FixedBits) -> Result<Self, Self::Error> {
         let beyond = 64_u32.checked_sub(bits.into());
-        let beyond = beyond.ok_or("a range fixes 64 bits at the most")?;
+        let beyond = beyond.ok_or("a range prefix must not exceed 64 bits")?;
         let prefix = fixed.checked_shl(beyond).unwrap_or(0);
         if prefix.checked_shr(beyond).unwrap_or(0) != fixed {
-            return Err("a range fixes as many bits as it says");
+            return Err("a range prefix must match its declared length");
         }
         Ok(Self { prefix, bits })
     }

@@ -55,16 +55,16 @@ pub enum Host {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum NameError {
     /// There is no `@`, or nothing before it.
-    #[error(
-        "node name {0:?} has no name before an '@': write name@host, for example convoke@127.0.0.1"
-    )]
+    #[error("invalid node name {0:?}: expected name@host, for example convoke@127.0.0.1")]
     NoLocalPart(String),
     /// A character outside `[A-Za-z0-9_-]` before the `@`, or too many of them.
-    #[error("node name {0:?} is not valid before the '@': use 1 to 64 letters, digits, '_' or '-'")]
+    #[error(
+        "invalid node name {0:?}: the part before the '@' must be 1 to 64 letters, digits, '_' or '-'"
+    )]
     LocalPart(String),
     /// The host is neither an address nor a domain name.
     #[error(
-        "node name {0:?} has no valid host after the '@': use an IPv4 address, an IPv6 address or a domain name"
+        "invalid node name {0:?}: the host after the '@' must be an IPv4 address, an IPv6 address or a domain name"
     )]
     Host(String),
 }
@@ -72,7 +72,7 @@ pub enum NameError {
 /// The number that ends a name is too large to be a port offset.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
-    "node name {name:?} ends in {digits}, beyond the port rule's largest offset, 999: rename the node, or set node.listen and node.rpc_listen"
+    "node name {name:?} ends in {digits}, which exceeds the maximum port offset of 999: rename the node, or set node.listen and node.rpc_listen"
 )]
 pub struct OffsetError {
     /// The whole name.

@@ -242,7 +242,7 @@ pub enum JoinError {
     #[error("already in the cluster")]
     AlreadyInCluster,
     /// A join or a leave is going on.
-    #[error("another join or leave is going on: wait for it to end")]
+    #[error("another join or leave is in progress: wait for it to finish")]
     Busy,
     /// The target refused.
     #[error("refused by {by}: {refusal}")]
@@ -256,11 +256,13 @@ pub enum JoinError {
     #[error("{0}")]
     Unreachable(String),
     /// The target did not answer in time.
-    #[error("no answer within {0:?}")]
+    #[error("no response within {0:?}")]
     Timeout(Duration),
     /// The target let this node in, but the members it named did not tell the rest in time.
     /// This node is in the new cluster.
-    #[error("joined, but did not learn all members within {0:?}: see the status again in a moment")]
+    #[error(
+        "joined, but did not receive the full member list within {0:?}: check the cluster status again shortly"
+    )]
     Incomplete(Duration),
 }
 
@@ -271,7 +273,7 @@ pub enum LeaveError {
     #[error("not in a cluster")]
     NotInCluster,
     /// A join or a leave is going on.
-    #[error("another join or leave is going on: wait for it to end")]
+    #[error("another join or leave is in progress: wait for it to finish")]
     Busy,
 }
 
@@ -279,7 +281,7 @@ pub enum LeaveError {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ForceLeaveError {
     /// The name is this node's own: that is what leave is for.
-    #[error("this node cannot remove itself: leave does that")]
+    #[error("this node cannot remove itself: use leave instead")]
     Myself,
     /// Nobody of that name is known.
     #[error("not in the cluster")]
@@ -288,5 +290,5 @@ pub enum ForceLeaveError {
 
 /// Why tags were not taken.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("tags are too large: keys and values may have {max} bytes in all", max = crate::member::TAGS_BYTES_MAX)]
+#[error("tags are too large: keys and values are limited to {max} bytes in total", max = crate::member::TAGS_BYTES_MAX)]
 pub struct TagsError;

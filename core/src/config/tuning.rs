@@ -1,23 +1,20 @@
-//! Two knobs that operators understand, from which the detector's numbers follow.
+//! Derives the failure detector's timers from a target detection time and a pause tolerance.
 //!
-//! Intuition: after a crash this passes until everybody knows.
+//! The time from a crash until every node knows of it has four parts. T is
+//! [`Config::probe_timeout_min`].
 //!
-//! ```text
-//! crash ── turn ── probe ─────────── verdict ─────────── spread ── known everywhere
-//!          │       │                 │                   └ gossip_interval: half of it to object, half as a margin
-//!          │       │                 └ suspicion_min; the jury takes 3T of it, or of its own time
-//!          │       └ 2T (300 ms at the least): directly, then by helpers and a stream
-//!          └ a turn comes about every probe_interval; 0.4 more for turns that are not quite even
-//! ```
+//! | Phase | Duration |
+//! |---|---|
+//! | Wait for the next probe | 1.4 × `probe_interval`, allowing for unevenly spaced probes |
+//! | Direct probe, then indirect and stream probes | 2T, at least 300 ms |
+//! | Suspicion | `suspicion_min`, at least the 3T of a confirmation probe |
+//! | Dissemination | `gossip_interval`: half for a late refutation, half as a margin |
 //!
-//! T is [`Config::probe_timeout_min`]: what a direct probe waits where round trips are short.
+//! A paused member is suspected after one failed probe and declared failed `suspicion_min` later
+//! unless it refutes. The tolerated pause is therefore `suspicion_min`, which leaves the duration
+//! of the probe for the refutation to propagate.
 //!
-//! A member that stops is suspected after a probe at the soonest and failed `suspicion_min` later,
-//! unless it refutes. So `suspicion_min` is the pause that is tolerated, and the probe's own time
-//! is what the refutation has to get around in.
-//!
-//! T itself is the network's, not the operator's wish, and stays what the profile says: below it
-//! slow nodes start to flap.
+//! T depends on the network and is never derived: lowering it makes slow nodes flap.
 
 use std::time::Duration;
 
@@ -37,59 +34,59 @@ const CUT_WINDOW: u32 = 2;
 /// Derived times are whole multiples of this: nobody wants to read microseconds.
 const STEP: Duration = Duration::from_millis(10);
 
-/// What an operator asks of the detector; what is `None` follows from the rest.
+/// Targets for the failure detector. A target left as `None` follows from the other settings.
 ///
-/// Only [`Config::probe_interval`], [`Config::suspicion_min`] and what is in proportion to them
-/// are derived. A loose `detect_within` beside a `tolerate_pause` changes nothing: the probe
-/// interval never exceeds the profile's.
+/// Only [`Config::probe_interval`], [`Config::suspicion_min`] and the timers proportional to them
+/// are derived. The probe interval never exceeds the preset's, so a generous `detect_within` has no
+/// effect when `tolerate_pause` is also set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tuning {
-    /// A silent crash is known everywhere within this time, typically: in a cluster that was at
-    /// rest, on a network whose round trips are below [`Config::probe_timeout_min`]. Shorter costs
-    /// messages, in proportion to 1 / [`Config::probe_interval`], and, alone, tolerance.
+    /// Typical time until every node knows of a silent crash, in a stable cluster with round trips
+    /// below [`Config::probe_timeout_min`]. A lower value increases probe traffic and, unless
+    /// `tolerate_pause` is set, reduces the pause tolerance.
     pub detect_within: Option<Duration>,
-    /// A member that stops for this long and comes back is not declared failed. Longer costs
-    /// time to detect. Never less than the jury's examination takes.
+    /// Longest pause that a member survives without being declared failed. A higher value slows
+    /// detection. Raised to the duration of a confirmation probe if it is shorter.
     pub tolerate_pause: Option<Duration>,
 }
 
-/// What is asked of the detector cannot be.
+/// The requested targets cannot be met.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TuningError {
-    /// No pause could be tolerated that would make it possible.
+    /// The detection time is too short for any pause tolerance.
     #[error(
-        "{detect_within:?} is too soon: {least:?} is the least where a probe waits {probe_timeout_min:?} for its answer"
+        "{detect_within:?} is too short: the minimum is {least:?} with a probe timeout of {probe_timeout_min:?}"
     )]
     TooSoon {
-        /// What was asked.
+        /// The requested detection time.
         detect_within: Duration,
-        /// The least that is possible.
+        /// The shortest possible detection time.
         least: Duration,
-        /// Why: [`Config::probe_timeout_min`].
+        /// The [`Config::probe_timeout_min`] that determines the minimum.
         probe_timeout_min: Duration,
     },
-    /// Each is possible, both are not.
+    /// Each target can be met alone, but not both together.
     #[error(
-        "{detect_within:?} is too soon to tolerate a pause of {tolerate_pause:?}: that takes {detect_within_min:?} at the least, and {detect_within:?} tolerates a pause of {tolerate_pause_max:?} at the most"
+        "{detect_within:?} is too short to tolerate a pause of {tolerate_pause:?}: raise detect_within to at least {detect_within_min:?}, or lower tolerate_pause to at most {tolerate_pause_max:?}"
     )]
     Contradiction {
-        /// What was asked.
+        /// The requested detection time.
         detect_within: Duration,
-        /// What was asked.
+        /// The requested pause tolerance.
         tolerate_pause: Duration,
-        /// The least time to detect with this tolerance.
+        /// The shortest detection time for the requested pause tolerance.
         detect_within_min: Duration,
-        /// The longest pause with this time to detect.
+        /// The longest pause tolerance for the requested detection time.
         tolerate_pause_max: Duration,
     },
 }
 
 impl Config {
-    /// These numbers, changed so that they keep what is asked. Nothing asked, nothing changed;
-    /// neither does asking for [`Config::detect_within`] and [`Config::tolerate_pause`] of a preset.
+    /// Adjusts the timers to meet `tuning`. An empty `tuning` changes nothing, and neither do a
+    /// preset's own [`Config::detect_within`] and [`Config::tolerate_pause`].
     ///
     /// # Errors
-    /// When it cannot be kept with these probe timeouts.
+    /// The targets cannot be met with the configured probe timeouts.
     pub fn tuned(self, tuning: Tuning) -> Result<Self, TuningError> {
         let asked = tuning.tolerate_pause;
         let pause = asked.map(|pause| pause.max(self.jury_time()));
@@ -117,8 +114,7 @@ impl Config {
         }
     }
 
-    /// How long a silent crash takes to be known everywhere, typically: see
-    /// [`Tuning::detect_within`].
+    /// Typical time until every node knows of a silent crash: see [`Tuning::detect_within`].
     pub fn detect_within(&self) -> Duration {
         let verdict = self.suspicion_min.max(self.jury_time());
         tenths(self.probe_interval, TURN_TENTHS)

@@ -169,13 +169,15 @@ impl<P: Protocol> World<P> {
         };
         let before = held.1.insert(id, now);
         if let Some(before) = before.filter(|before| before.forbids(standing)) {
-            let what = format!("n{observer} went back from {before:?} to {standing:?} about {id}");
+            let what = format!("n{observer} regressed from {before:?} to {standing:?} for {id}");
             self.violate(Invariant::NothingStaleReturns, what);
         }
         let owned = self.checked.owned.get(&(cluster, id));
         let invented = owned.is_some_and(|&owned| standing.life > owned);
         if invented && standing.state != State::Removed {
-            let what = format!("n{observer} holds {standing:?} of {id}, which never got there");
+            let what = format!(
+                "n{observer} records {standing:?} for {id}, which never reached that version"
+            );
             self.violate(Invariant::LivesAreTheirOwners, what);
         }
     }
@@ -194,7 +196,7 @@ impl<P: Protocol> World<P> {
         if let Err(what) = found {
             self.violate(Invariant::SumsAndLimits, format!("n{number}: {what}"));
         } else if process.engine.size() > 1 && self.checked.gone.remove(&number) {
-            let what = format!("n{number} is in a cluster again, and nobody asked it");
+            let what = format!("n{number} rejoined a cluster without a join command");
             self.violate(Invariant::TheGoneStayAway, what);
         }
     }

@@ -27,7 +27,7 @@ impl<P: Protocol> World<P> {
             }
         }
         if wrong.is_empty() {
-            return vec!["all hold the same members, not all at the same incarnation".to_owned()];
+            return vec!["all nodes list the same members, but incarnations differ".to_owned()];
         }
         let tell = |(&subject, held): (&usize, &BTreeMap<Health, usize>)| {
             let others = observers.iter().filter(|&&n| n != subject).count();
@@ -59,15 +59,15 @@ impl<P: Protocol> World<P> {
 
     fn tell_held(&self, subject: usize, held: &BTreeMap<Health, usize>, others: usize) -> String {
         let runs = match self.nodes[subject].is_running() {
-            true => "runs",
-            false => "does not run",
+            true => "is running",
+            false => "is not running",
         };
         let held: Vec<String> = held
             .iter()
             .map(|(health, count)| format!("{} by {count}", word(*health)))
             .collect();
         let held = held.join(", ");
-        format!("node {subject}, which {runs}, is held {held} of {others}")
+        format!("node {subject}, which {runs}, is seen as {held} of {others}")
     }
 }
 
@@ -96,7 +96,7 @@ mod tests {
         world.crash(3);
         assert_eq!(
             world.differences(&[0, 1, 2]),
-            ["node 3, which does not run, is held alive by 3 of 3"]
+            ["node 3, which is not running, is seen as alive by 3 of 3"]
         );
         world.run_for(Duration::from_secs(30));
         assert_eq!(world.differences(&[0, 1, 2]), [""; 0]);
@@ -111,6 +111,9 @@ mod tests {
             (told.len(), told[TOLD_MAX].as_str()),
             (TOLD_MAX + 1, "and 4 more members")
         );
-        assert_eq!(told[0], "node 0, which runs, is held unknown by 9 of 9");
+        assert_eq!(
+            told[0],
+            "node 0, which is running, is seen as unknown by 9 of 9"
+        );
     }
 }

@@ -28,7 +28,7 @@ impl Storm {
         if self.is_broken() {
             return;
         }
-        self.say("all is mended");
+        self.say("all faults cleared");
         let Network {
             loss,
             host_loss,
@@ -70,7 +70,7 @@ impl Storm {
         let mended = self.world.now;
         while !self.is_broken() && !self.is_together() {
             if self.world.now.since(mended) >= CONVERGENCE_MAX {
-                let what = format!("{:?} do not agree", self.inside);
+                let what = format!("{:?} did not converge", self.inside);
                 return self.world.violate(Invariant::TheyFindTogether, what);
             }
             self.pass(Duration::from_millis(10));
@@ -80,7 +80,7 @@ impl Storm {
         }
         let together = self.world.now;
         self.converged_after = Some(together.since(mended));
-        self.say(format!("all are together: {:?}", self.inside));
+        self.say(format!("converged: {:?}", self.inside));
         self.pass(CALM);
         if !self.is_broken() {
             self.judge_calm(together);
@@ -94,7 +94,7 @@ impl Storm {
 
     fn judge_calm(&mut self, since: Instant) {
         if !self.is_together() {
-            let what = format!("{:?} do not agree any more", self.inside);
+            let what = format!("{:?} diverged after converging", self.inside);
             self.world.violate(Invariant::TheyStayTogether, what);
         }
         let is_inside = |failure: &&&WrongFailure| {
@@ -105,7 +105,7 @@ impl Storm {
         let late = self.world.wrong_failures(since + LATE_AFTER);
         let late: Vec<_> = late.iter().filter(is_inside).collect();
         if !late.is_empty() {
-            let what = format!("late verdicts: {late:?}");
+            let what = format!("late failure declarations: {late:?}");
             self.world.violate(Invariant::TheyStayTogether, what);
         }
         let rested = self.world.now;
@@ -133,7 +133,7 @@ impl Storm {
         }
         let size = self.world.nodes[node].engine().size();
         if !self.inside.contains(&node) && size > 1 {
-            let what = format!("n{node}, which is out, holds {size} members");
+            let what = format!("n{node} is outside the cluster but lists {size} members");
             self.world.violate(Invariant::TheGoneStayAway, what);
         }
         self.judge_words(node);
@@ -159,7 +159,9 @@ impl Storm {
             held.is_some_and(|member| member.profile != *said)
         });
         if let Some(other) = misheard {
-            let what = format!("n{other} holds of n{node} what it does not say: {said:?}");
+            let what = format!(
+                "n{other} has a profile of n{node} that differs from the announced one: {said:?}"
+            );
             self.world.violate(Invariant::WordsAreTheirOwners, what);
         }
     }

@@ -58,7 +58,7 @@ impl Storm {
             .world
             .tell(node, |engine, now| engine.join(now, target));
         if let Err(error) = begun {
-            self.say(format!("not begun: {error}"));
+            self.say(format!("not started: {error}"));
             self.joining.remove(&node);
             self.rejoining.remove(&node);
         }
@@ -100,7 +100,7 @@ impl Storm {
             .world
             .tell(by, |engine, now| engine.force_leave(now, &name));
         if let Err(error) = done {
-            self.say(format!("not done: {error}"));
+            self.say(format!("failed: {error}"));
             return;
         }
         self.removers.insert(by);
@@ -111,7 +111,7 @@ impl Storm {
             self.inside.remove(&node);
             self.removed.insert(node, ended);
         } else {
-            self.say(format!("only {ended:?} of n{node} is ended"));
+            self.say(format!("the removal of n{node} applies only to {ended:?}"));
         }
         self.pass(REMOVER_HEARD);
     }

@@ -73,7 +73,7 @@ impl Storm {
             let is_in = self.is_in(node);
             let unmoved = self.world.nodes[node].memory.membership.cluster == joining.cluster;
             if says_in != is_in && (says_in || !unmoved) {
-                let what = format!("n{node}'s join ended with {result:?}, and it is in: {is_in}");
+                let what = format!("n{node}'s join ended with {result:?}; is a member: {is_in}");
                 self.world.violate(Invariant::CommandsEnd, what);
             }
             self.note_joined(node, says_in);
@@ -106,7 +106,9 @@ impl Storm {
         self.rejoining.remove(&node);
         if self.joining.remove(&node).is_some() {
             let is_in = self.is_in(node);
-            self.say(format!("n{node} went down while it joined, in: {is_in}"));
+            self.say(format!(
+                "n{node} stopped while joining; is a member: {is_in}"
+            ));
             self.note_joined(node, is_in);
         }
     }

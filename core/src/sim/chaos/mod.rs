@@ -64,7 +64,7 @@ fn run_with(schedule: &Schedule, config: Config, tamper: impl FnOnce(&mut Storm)
     if let Err(panic) = played {
         let said = panic.downcast_ref::<String>().map(String::as_str);
         let said = said.or(panic.downcast_ref::<&str>().copied());
-        let said = said.unwrap_or("without a word").to_owned();
+        let said = said.unwrap_or("no panic message").to_owned();
         storm.world.violate(Invariant::NothingPanics, said);
     }
     storm.outcome()

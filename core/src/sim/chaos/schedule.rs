@@ -185,7 +185,7 @@ impl fmt::Display for Schedule {
         } = self;
         writeln!(
             f,
-            "seed {seed}: {nodes} nodes, which forget the lost after {forgets_after:?}"
+            "seed {seed}: {nodes} nodes, failed members reaped after {forgets_after:?}"
         )?;
         for (wait, step) in steps {
             writeln!(f, "  after {wait:>9.3?}  {step}")?;
@@ -198,7 +198,7 @@ impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Crash(node) => write!(f, "n{node} crashes with its host"),
-            Self::Kill(node) => write!(f, "n{node} is killed, its host refuses"),
+            Self::Kill(node) => write!(f, "n{node} is killed, its port is closed"),
             Self::Shutdown(node) => write!(f, "n{node} shuts down"),
             Self::Start {
                 node,
@@ -222,36 +222,38 @@ impl fmt::Display for Step {
             }
             Self::Freeze(node) => write!(f, "n{node} is frozen"),
             Self::Block(node) => write!(f, "n{node}'s input and output are blocked"),
-            Self::Suspend(node) => write!(f, "n{node}'s host is suspended, and its clock"),
+            Self::Suspend(node) => write!(f, "n{node}'s host and clock are suspended"),
             Self::Resume(node) => write!(f, "n{node} resumes"),
             Self::Slow(node, factor) => write!(f, "n{node} is {factor} times slower"),
-            Self::Quicken => write!(f, "nobody is slow"),
+            Self::Quicken => write!(f, "all nodes run at normal speed"),
             Self::Jump(node, time) => write!(f, "n{node}'s clock jumps by {time:?}"),
             Self::Drift(node, ppm) => write!(f, "n{node}'s clock runs {ppm:+} ppm"),
             Self::Join { node, by } => write!(f, "n{node} joins n{by}"),
             Self::Leave(node) => write!(f, "n{node} leaves"),
             Self::ForceLeave { node, by } => write!(f, "n{by} removes n{node}"),
-            Self::Cut(groups) => write!(f, "cut into {groups:?}"),
-            Self::CutOneWay(groups) => write!(f, "cut one way, to the first of {groups:?}"),
-            Self::CutPair(a, b) => write!(f, "cut between n{a} and n{b}"),
-            Self::CutLink(from, to) => write!(f, "cut from n{from} to n{to}"),
+            Self::Cut(groups) => write!(f, "partition into {groups:?}"),
+            Self::CutOneWay(groups) => {
+                write!(f, "one-way partition towards the first of {groups:?}")
+            }
+            Self::CutPair(a, b) => write!(f, "link down between n{a} and n{b}"),
+            Self::CutLink(from, to) => write!(f, "link down from n{from} to n{to}"),
             Self::CutDatagrams(a, b) => write!(f, "only streams between n{a} and n{b}"),
-            Self::Mend => write!(f, "all cuts end"),
+            Self::Mend => write!(f, "all partitions heal"),
             Self::Loss(share) => write!(f, "{share} % of packets lost"),
             Self::HostLoss {
                 node,
                 sent,
                 received,
             } => write!(f, "n{node} loses {sent} % sent, {received} % received"),
-            Self::Repeat(share) => write!(f, "{share} % of datagrams twice"),
-            Self::HoldUp(share) => write!(f, "{share} % of packets held up"),
-            Self::Bandwidth(Some(rate)) => write!(f, "{rate} bytes a second for each host"),
-            Self::Bandwidth(None) => write!(f, "any bandwidth"),
-            Self::HostBandwidth(node, Some(rate)) => write!(f, "{rate} bytes a second for n{node}"),
-            Self::HostBandwidth(node, None) => write!(f, "any bandwidth for n{node}"),
-            Self::Backlog(bytes) => write!(f, "{bytes} bytes wait for a narrow link"),
-            Self::Socket(packets) => write!(f, "{packets} packets in a socket"),
-            Self::Travel(net) => write!(f, "packets travel as in {net:?}"),
+            Self::Repeat(share) => write!(f, "{share} % of datagrams duplicated"),
+            Self::HoldUp(share) => write!(f, "{share} % of packets delayed"),
+            Self::Bandwidth(Some(rate)) => write!(f, "each host limited to {rate} bytes/s"),
+            Self::Bandwidth(None) => write!(f, "unlimited bandwidth"),
+            Self::HostBandwidth(node, Some(rate)) => write!(f, "n{node} limited to {rate} bytes/s"),
+            Self::HostBandwidth(node, None) => write!(f, "unlimited bandwidth for n{node}"),
+            Self::Backlog(bytes) => write!(f, "link queues limited to {bytes} bytes"),
+            Self::Socket(packets) => write!(f, "socket buffers limited to {packets} packets"),
+            Self::Travel(net) => write!(f, "latency model {net:?}"),
         }
     }
 }

@@ -140,8 +140,8 @@ impl Storm {
             told.extend(node.events.iter().filter_map(|(at, event)| {
                 let (word, about) = match event {
                     Event::MemberSuspected(about) => ("suspects", about),
-                    Event::MemberRefuted(about) => ("trusts again", about),
-                    Event::MemberFailed { member, .. } => ("has found dead", member),
+                    Event::MemberRefuted(about) => ("no longer suspects", about),
+                    Event::MemberFailed { member, .. } => ("declares failed", member),
                     _ => return None,
                 };
                 Some((*at, format!("{at:>12.3?} n{number} {word} {}", about.name)))
@@ -175,7 +175,7 @@ impl Storm {
             .world
             .tell(node, |engine, now| engine.leave(now, departure));
         if let Err(error) = told {
-            self.say(format!("not begun: {error}"));
+            self.say(format!("not started: {error}"));
             return false;
         }
         self.departing = Some(node);
@@ -188,7 +188,7 @@ impl Storm {
             self.pass(Duration::from_millis(10));
         }
         if !self.is_broken() {
-            let what = format!("the goodbye of n{node}");
+            let what = format!("the graceful leave of n{node}");
             self.world.violate(Invariant::CommandsEnd, what);
         }
         false
@@ -210,7 +210,7 @@ impl Storm {
                 .find(|&&subject| self.world.health(observer, subject) > Health::Suspect);
             if let Some(&subject) = out {
                 let health = self.world.health(observer, subject);
-                let what = format!("n{observer} holds n{subject} as {health:?}");
+                let what = format!("n{observer} sees n{subject} as {health:?}");
                 self.world.violate(Invariant::TheHealthyStayIn, what);
                 return;
             }

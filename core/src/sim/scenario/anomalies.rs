@@ -73,7 +73,7 @@ fn stop_and_go<P: Protocol>(stage: &mut Stage<'_, P>, cell: &Cell, length: Durat
     let anomalous = stage.draw(cell.count);
     stage.world.ledger.unwell = anomalous.iter().copied().collect();
     stage.mark(format!(
-        "{} stop for {:?}, run for {:?}",
+        "{} nodes pause for {:?}, run for {:?}",
         cell.count, cell.stop, cell.run
     ));
     let now = stage.world.now;

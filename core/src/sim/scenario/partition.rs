@@ -22,7 +22,7 @@ pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
     stage.stop_measuring();
     stage.world.network.mend();
     stage.world.network.host_loss.clear();
-    stage.mark("the network is whole");
+    stage.mark("network restored");
     let healed = stage.until(LIMIT, World::is_converged);
     stage.run.healed.extend(healed);
     stage.run.missed += u64::from(healed.is_none());
@@ -38,7 +38,7 @@ fn cut<P: Protocol>(stage: &mut Stage<'_, P>) {
         for pair in nodes.chunks_exact(2).take(pairs) {
             stage.world.network.cut_pair(pair[0], pair[1]);
         }
-        stage.mark(format!("{pairs} pairs are cut"));
+        stage.mark(format!("{pairs} links down"));
         return;
     }
     let parts = stage.params.split.clone().unwrap_or_else(|| vec![1, 1]);
@@ -54,7 +54,7 @@ fn cut<P: Protocol>(stage: &mut Stage<'_, P>) {
         }
         _ => network.cut_into(&sides),
     }
-    stage.mark(format!("cut: {}", sizes.join(" | ")));
+    stage.mark(format!("partition: {}", sizes.join(" | ")));
 }
 
 /// Divides the nodes in the proportion of `parts`, everyone in some side and no side empty.

@@ -31,7 +31,7 @@ pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
             stage.world.kill(number);
         }
     }
-    stage.mark("all run again");
+    stage.mark("all restarted");
     let whole = stage.until(LIMIT, World::is_converged);
     stage.run.known_by_all.extend(whole);
     stage

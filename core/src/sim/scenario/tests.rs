@@ -109,7 +109,7 @@ fn a_run_without_agreement_says_who_is_held_as_what() {
     let run = played(&setup);
     assert!(!run.converged && run.healed.is_empty() && run.missed == 1);
     assert!(
-        run.differences[0].contains("which runs, is held"),
+        run.differences[0].contains("which is running, is seen as"),
         "{:?}",
         run.differences
     );

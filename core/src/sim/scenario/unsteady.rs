@@ -52,8 +52,8 @@ fn begin<P: Protocol>(stage: &mut Stage<'_, P>) -> Vec<usize> {
     let hit = stage.draw(count.clamp(1, stage.nodes - 1));
     stage.world.ledger.unwell = hit.iter().copied().collect();
     stage.mark(match hit.len() {
-        1 => "one node has bad links".to_owned(),
-        count => format!("{count} nodes have bad links"),
+        1 => "one node has degraded links".to_owned(),
+        count => format!("{count} nodes have degraded links"),
     });
     hit
 }
@@ -83,7 +83,7 @@ fn by_turns<P: Protocol>(stage: &mut Stage<'_, P>, hit: &[usize], turn: Duration
 
 fn end<P: Protocol>(stage: &mut Stage<'_, P>) {
     stage.stop_measuring();
-    stage.mark("links are well");
+    stage.mark("links restored");
     let healed = stage.until(RECOVERY, World::is_converged);
     stage.run.healed.extend(healed);
     stage.run.missed += u64::from(healed.is_none());
