@@ -60,10 +60,10 @@ async fn run(callbacks: &Callbacks, call: Call) {
     // In a task of its own: one that panics or blocks must not take the others with it.
     match timeout(CALLBACK_TIMEOUT, tokio::spawn(running)).await {
         Ok(Ok(())) => {}
-        Ok(Err(error)) => tracing::error!(?call, "a callback failed: {error}"),
+        Ok(Err(error)) => tracing::error!(?call, "callback failed: {error}"),
         Err(_) => tracing::warn!(
             ?call,
-            "a callback took longer than {CALLBACK_TIMEOUT:?}: going on without it"
+            "callback timed out after {CALLBACK_TIMEOUT:?}; continuing without it"
         ),
     }
 }

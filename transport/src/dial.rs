@@ -318,7 +318,7 @@ impl Attempt {
             }
             None => {
                 return Err(format!(
-                    "{address} does not answer: is the node running, and is its UDP port open?"
+                    "{address} did not respond: check that the node is running and its UDP port is open"
                 ));
             }
         };
@@ -353,14 +353,14 @@ impl Attempt {
 
     fn connect(&self) -> Result<Connecting, String> {
         let (id, address) = key(&self.target);
-        let endpoints = self.rim.endpoints().ok_or("this node has ended")?;
+        let endpoints = self.rim.endpoints().ok_or("this node has stopped")?;
         let server = id.map_or_else(|| "any.convoke.internal".to_owned(), server_name);
         let local = endpoints.gossip.local_addr();
         let to = as_family_of(local.map_err(|error| error.to_string())?, address);
         let connecting = endpoints
             .gossip
             .connect_with(self.config.clone(), to, &server);
-        connecting.map_err(|error| format!("{address} can't be dialed: {error}"))
+        connecting.map_err(|error| format!("cannot connect to {address}: {error}"))
     }
 
     /// `None`: nobody answered for as long as it was worth.

@@ -219,10 +219,10 @@ impl Driver {
         let node = self.rim.name();
         match (self.seeds.dialed(target, result.is_ok()), result) {
             (Some(seeds::Change::Found), _) => {
-                tracing::info!(%node, seed = %seeds::address(target), "a seed is reached after all");
+                tracing::info!(%node, seed = %seeds::address(target), "seed is now reachable");
             }
             (Some(seeds::Change::Lost), Err(cause)) => {
-                tracing::warn!(%node, "a seed is not reached: {cause}");
+                tracing::warn!(%node, "cannot reach seed: {cause}");
             }
             _ => {}
         }
@@ -384,24 +384,24 @@ impl Driver {
         match signal {
             Signal::Prepare(change) => {
                 if !self.caller.call(Call::Prepare(change)) {
-                    tracing::warn!(%node, "the callbacks hang: going on without them");
+                    tracing::warn!(%node, "callbacks are stalled; continuing without them");
                     self.engine.prepared(self.rim.now());
                 }
             }
             Signal::Resume(change, done) => {
                 if !self.caller.call(Call::Resume(change, done)) {
-                    tracing::warn!(%node, "the callbacks hang: one is left out");
+                    tracing::warn!(%node, "callbacks are stalled; skipping one call");
                 }
             }
             Signal::Down(down) => {
                 if !self.caller.call(Call::Down(down)) {
-                    tracing::warn!(%node, "the callbacks hang: one is left out");
+                    tracing::warn!(%node, "callbacks are stalled; skipping one call");
                 }
             }
             Signal::JoinEnded(result) => {
                 match &result {
                     Ok(()) => tracing::info!(%node, "joined the cluster"),
-                    Err(error) => tracing::warn!(%node, "not joined: {error}"),
+                    Err(error) => tracing::warn!(%node, "join failed: {error}"),
                 }
                 ended.push(Outcome::Join(result));
             }
@@ -414,10 +414,10 @@ impl Driver {
                 self.publisher.on_whole_changed();
             }
             Signal::Removed => {
-                tracing::warn!(%node, "this node was removed from its cluster by force-leave: it goes on alone");
+                tracing::warn!(%node, "this node was removed from its cluster by force-leave and continues as a single-node cluster");
             }
             Signal::NameConflict { winner } => {
-                tracing::error!(%node, "another process at {winner} has this node's name, and started earlier: this one goes on alone. Stop it, or give it another name");
+                tracing::error!(%node, "name conflict: an older process at {winner} has this node's name, so this node continues as a single-node cluster. Stop or rename it");
             }
             Signal::Refused {
                 peer,

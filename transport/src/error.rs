@@ -24,7 +24,7 @@ pub enum StartError {
     Host(ResolveError),
     /// A port is in use.
     #[error(
-        "the {purpose} port {address} is taken: another program uses it, or another node whose name ends in the same number. Stop that one, or set {setting}"
+        "the {purpose} port {address} is in use by another program, or by a node whose name ends in the same number: stop that process, or set {setting}"
     )]
     PortTaken {
         /// What the port is for.
@@ -36,7 +36,7 @@ pub enum StartError {
     },
     /// Every port that the node may take is in use.
     #[error(
-        "the gossip ports {first} to {last} of {host} are all taken: stop a node there, or widen node.dist_listen_min and node.dist_listen_max"
+        "the gossip ports {first} to {last} on {host} are all in use: stop a node, or widen the range from node.dist_listen_min to node.dist_listen_max"
     )]
     PortsTaken {
         /// Where.
@@ -51,7 +51,7 @@ pub enum StartError {
     PortMap(PortError),
     /// Others would be told an address that nobody can reach.
     #[error(
-        "others can't reach {address}: set node.advertise to this machine's own address, or put that into node.name"
+        "other nodes cannot reach {address}: use a routable address of this host in node.advertise or node.name"
     )]
     Unreachable {
         /// The address that would be told.
@@ -59,7 +59,7 @@ pub enum StartError {
     },
     /// An address can't be listened on.
     #[error(
-        "can't listen on {address} for {purpose} ({cause}): set {setting} to an address of this machine"
+        "cannot listen on {address} for {purpose} ({cause}): set {setting} to an address of this machine"
     )]
     Bind {
         /// What the address is for.
@@ -78,7 +78,7 @@ pub enum StartError {
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The node's certificate could not be made.
-    #[error("the node's certificate could not be made: {0}")]
+    #[error("cannot generate the node certificate: {0}")]
     Identity(String),
 }
 
@@ -87,7 +87,7 @@ pub enum StartError {
 #[non_exhaustive]
 pub enum StoreError {
     /// Another process holds it.
-    #[error("the data directory {} is in use by another process{}: stop that one, or set another node.data_dir", dir.display(), .holder.map_or_else(String::new, |pid| format!(" (pid {pid})")))]
+    #[error("the data directory {} is in use by another process{}: stop that process, or change node.data_dir", dir.display(), .holder.map_or_else(String::new, |pid| format!(" (pid {pid})")))]
     InUse {
         /// The directory.
         dir: PathBuf,
@@ -96,7 +96,7 @@ pub enum StoreError {
     },
     /// It belongs to a node of another name.
     #[error(
-        "the data directory {} belongs to the node {found}, not to {wanted}: a node's name is fixed for the life of its data directory. Start it as {found}, or set another node.data_dir for {wanted}", dir.display()
+        "the data directory {} belongs to the node {found}, not to {wanted}, and a node cannot be renamed. Start it as {found}, or use a different node.data_dir for {wanted}", dir.display()
     )]
     OtherName {
         /// The directory.
@@ -108,7 +108,7 @@ pub enum StoreError {
     },
     /// Its node was configured for another cluster name.
     #[error(
-        "the data directory {} was used in a cluster named {found:?}, and cluster.name is now {wanted:?}: set cluster.name back, or remove {} to start without a past", dir.display(), dir.join("state.json").display()
+        "the data directory {} was used in a cluster named {found:?}, but cluster.name is now {wanted:?}: restore cluster.name, or remove {} to start with empty state", dir.display(), dir.join("state.json").display()
     )]
     OtherCluster {
         /// The directory.
@@ -120,7 +120,7 @@ pub enum StoreError {
     },
     /// What is remembered is damaged.
     #[error(
-        "the state file {} is damaged ({cause}): restore it from a backup, or remove it, and the node starts without a past and has to join its cluster again", file.display()
+        "the state file {} is corrupt ({cause}): restore it from a backup, or remove it to start with empty state and then rejoin the cluster", file.display()
     )]
     Corrupt {
         /// The file.
@@ -130,7 +130,7 @@ pub enum StoreError {
     },
     /// It was written by a later version of this software.
     #[error(
-        "the state file {} has format {found}, and this version knows formats up to {known}: run the version that wrote it, or a newer one", file.display()
+        "the state file {} has format {found}, but this version supports formats up to {known}: run the version that wrote it, or a newer one", file.display()
     )]
     Newer {
         /// The file.
@@ -141,7 +141,7 @@ pub enum StoreError {
         known: u32,
     },
     /// It can't be written or read.
-    #[error("can't {action} {} ({cause}): {}", path.display(), mending(cause))]
+    #[error("cannot {action} {} ({cause}): {}", path.display(), mending(cause))]
     Io {
         /// What was tried.
         action: &'static str,
@@ -156,18 +156,16 @@ pub enum StoreError {
 fn mending(cause: &io::Error) -> &'static str {
     match cause.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-            "the disk is full, make room or set another node.data_dir"
+            "the disk is full; free some space or change node.data_dir"
         }
         io::ErrorKind::PermissionDenied => {
-            "give this user the right to write there, or set another node.data_dir"
+            "grant this user write permission, or change node.data_dir"
         }
-        io::ErrorKind::ReadOnlyFilesystem => {
-            "the file system is read-only, set another node.data_dir"
-        }
+        io::ErrorKind::ReadOnlyFilesystem => "the file system is read-only; change node.data_dir",
         io::ErrorKind::NotADirectory | io::ErrorKind::AlreadyExists => {
-            "a file is in the way, move it or set another node.data_dir"
+            "part of the path is a file; move it or change node.data_dir"
         }
-        _ => "mend it, or set another node.data_dir",
+        _ => "fix the error, or change node.data_dir",
     }
 }
 
@@ -181,7 +179,7 @@ pub enum JoinError {
     #[error(transparent)]
     Resolve(#[from] ResolveError),
     /// The node has ended.
-    #[error("the node has ended")]
+    #[error("the node has stopped")]
     Stopped,
 }
 
@@ -199,7 +197,7 @@ pub enum LeaveError {
     #[error(transparent)]
     Cluster(#[from] output::LeaveError),
     /// The node has ended.
-    #[error("the node has ended")]
+    #[error("the node has stopped")]
     Stopped,
 }
 
@@ -210,7 +208,7 @@ pub enum ForceLeaveError {
     #[error(transparent)]
     Cluster(#[from] output::ForceLeaveError),
     /// The node has ended.
-    #[error("the node has ended")]
+    #[error("the node has stopped")]
     Stopped,
 }
 
@@ -221,7 +219,7 @@ pub enum TagsError {
     #[error(transparent)]
     Cluster(#[from] output::TagsError),
     /// The node has ended.
-    #[error("the node has ended")]
+    #[error("the node has stopped")]
     Stopped,
 }
 
@@ -230,7 +228,7 @@ pub enum TagsError {
 #[non_exhaustive]
 pub enum RpcError {
     /// No connection to its RPC port.
-    #[error("{address} can't be reached: {cause}")]
+    #[error("cannot reach {address}: {cause}")]
     Unreachable {
         /// Its RPC address.
         address: SocketAddr,
@@ -238,7 +236,7 @@ pub enum RpcError {
         cause: String,
     },
     /// It took too long.
-    #[error("no answer from {address} within {after:?}")]
+    #[error("no response from {address} within {after:?}")]
     Timeout {
         /// Its RPC address.
         address: SocketAddr,
@@ -246,15 +244,17 @@ pub enum RpcError {
         after: Duration,
     },
     /// It answered something else.
-    #[error("{address} gave an answer that this version does not understand")]
+    #[error(
+        "cannot decode the response from {address}: check that both nodes run compatible versions"
+    )]
     Malformed {
         /// Its RPC address.
         address: SocketAddr,
     },
     /// It is in another cluster by now.
-    #[error("it is in another cluster")]
+    #[error("the peer is in another cluster")]
     OtherCluster,
     /// This node has ended.
-    #[error("the node has ended")]
+    #[error("the node has stopped")]
     Stopped,
 }

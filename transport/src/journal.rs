@@ -86,14 +86,14 @@ async fn keep(
             match write(store.clone(), state).await {
                 Ok(()) => {
                     if std::mem::take(&mut failing) {
-                        tracing::info!("the data directory can be written again");
+                        tracing::info!("the data directory is writable again");
                     }
                     done.send_replace(number);
                     break;
                 }
                 Err(error) => {
                     if !std::mem::replace(&mut failing, true) {
-                        tracing::error!("{error}. The node goes on, and tries again");
+                        tracing::error!("{error}. The node keeps running and will retry");
                     }
                 }
             }

@@ -1,9 +1,9 @@
-//! Cluster membership that programs embed.
+//! Embeddable cluster membership and failure detection: SWIM gossip over QUIC.
 //!
-//! A [`Node`] keeps the list of who is in a fleet, together with the nodes of all other hosts and
-//! without a leader. It runs the engine of [`convoke_core`], which decides, over QUIC with mutual
-//! TLS, which carries. A program starts a node, reads its [`View`] (an immutable picture, without
-//! waiting for anybody), and listens to a [`Subscription`] of what happens:
+//! A [`Node`] maintains the cluster's member list without a leader. It runs the [`convoke_core`]
+//! protocol engine on Tokio and authenticates peers with mutual TLS, using certificates derived
+//! from a shared [`Secret`]. Read the membership from a [`View`], an immutable local snapshot, and
+//! follow changes through a [`Subscription`]:
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -23,9 +23,14 @@
 //! # }
 //! ```
 //!
-//! Who is who: [`node`] is the handle; `driver` is the one task that owns the engine; `pool` and
-//! `link` carry its packets; [`identity`] proves who speaks; `store` remembers over restarts;
-//! [`faults`] breaks the network on purpose.
+//! | Module | Contents |
+//! |---|---|
+//! | [`node`], [`options`] | Starting, configuring and controlling a node |
+//! | [`view`], [`events`], [`stats`] | Membership snapshots, events and counters |
+//! | [`secret`], [`identity`] | The cluster secret and TLS certificates |
+//! | [`peer`], [`port_map`] | Resolving node names to addresses and ports |
+//! | [`diagnose`], [`why`] | Connectivity checks and the failure detector's decision log |
+//! | [`network`], [`faults`] | Custom sockets and fault injection for tests |
 
 mod accept;
 mod alarm;

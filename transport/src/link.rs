@@ -167,7 +167,7 @@ impl Link {
             let cause = match timeout(STREAM_TIMEOUT, link.write(&bytes)).await {
                 Ok(Ok(())) => return,
                 Ok(Err(cause)) => cause,
-                Err(_) => format!("{} does not answer", link.contact.address),
+                Err(_) => format!("{} did not respond", link.contact.address),
             };
             let target = link
                 .dialed
@@ -256,7 +256,7 @@ impl Link {
             Err(error) => {
                 rim.counters.malformed.add();
                 rim.log_limited(self.contact.address, || {
-                    format!("sent bytes that are no packet ({error}): dropped")
+                    format!("sent an invalid packet, which was dropped: {error}")
                 });
                 None
             }

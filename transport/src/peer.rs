@@ -33,7 +33,7 @@ pub enum PeerError {
     Name(#[from] NameError),
     /// It is neither.
     #[error(
-        "{0:?} is neither a node name such as convoke2@10.0.0.7 nor an address such as 10.0.0.7:4999 or [::1]:4999"
+        "invalid peer {0:?}: expected a node name such as convoke2@10.0.0.7, or an address such as 10.0.0.7:4999 or [::1]:4999"
     )]
     Neither(String),
 }
@@ -42,11 +42,11 @@ pub enum PeerError {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ResolveError {
     /// The name gives no port.
-    #[error("{0}; or give the peer's address instead of its name")]
+    #[error("{0}; or use the peer's address instead of its name")]
     Port(#[from] PortError),
     /// The host's name is not known.
     #[error(
-        "the host of {name} can't be resolved ({cause}): check the name, or give the peer's address"
+        "cannot resolve the host of {name} ({cause}): check the name, or use the peer's address"
     )]
     Host {
         /// The peer.
@@ -89,13 +89,13 @@ pub(crate) async fn resolve_host(name: &NodeName, like: IpAddr) -> Result<IpAddr
     };
     let found: Vec<_> = timeout(RESOLVE_TIMEOUT, tokio::net::lookup_host((domain, 0)))
         .await
-        .map_err(|_| failed(format!("no answer within {RESOLVE_TIMEOUT:?}")))?
+        .map_err(|_| failed(format!("no response within {RESOLVE_TIMEOUT:?}")))?
         .map_err(|error| failed(error.to_string()))?
         .map(|address| address.ip())
         .collect();
     let same_family = found.iter().find(|ip| ip.is_ipv4() == like.is_ipv4());
     let ip = same_family.or(found.first()).copied();
-    ip.ok_or_else(|| failed("it has no address".to_owned()))
+    ip.ok_or_else(|| failed("no addresses found".to_owned()))
 }
 
 impl FromStr for Peer {

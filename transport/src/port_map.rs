@@ -82,7 +82,7 @@ impl PortMap for PortRule {
     }
 
     fn words(&self) -> String {
-        format!("by the port rule: {GOSSIP_PORT_BASE} and the number that ends the name")
+        format!("conventional port ({GOSSIP_PORT_BASE} + the name's numeric suffix)")
     }
 
     fn is_fixed(&self) -> bool {

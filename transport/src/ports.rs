@@ -79,7 +79,7 @@ fn bind_rpc(
         Err(StartError::PortTaken { .. }) => {
             let (socket, address) = bind(SocketAddr::new(gossip.ip(), 0))?;
             warnings.push(format!(
-                "the default RPC port {default} is taken: using {} (set node.rpc_listen to choose one)",
+                "the default RPC port {default} is in use: using {} (set node.rpc_listen to choose one)",
                 address.port()
             ));
             Ok((socket, address))

@@ -236,9 +236,9 @@ fn log(node: &NodeName, event: &Event) {
             info!(%node, ?lasted, sides, "partition healed");
         }
         Event::Downed(downed) => {
-            error!(%node, policy = ?downed.policy, present = downed.present, all = downed.all, "this node is down: its side of the partition gives up. It should serve nobody until the partition is over");
+            error!(%node, policy = ?downed.policy, present = downed.present, all = downed.all, "this node is down: cluster.split_brain downed its side of the partition. It should not serve traffic until the partition heals");
         }
-        Event::Restored => info!(%node, "this node is up again: it may serve"),
+        Event::Restored => info!(%node, "this node is up again and can serve traffic"),
         Event::QuorumLost => warn!(%node, "quorum lost"),
         Event::QuorumGained => info!(%node, "quorum gained"),
     }

@@ -38,10 +38,10 @@ pub(crate) fn in_words(error: &ConnectionError) -> String {
             format!("closed the connection: {}", printable(&close.reason))
         }
         ConnectionError::ApplicationClosed(_) => "closed the connection".to_owned(),
-        ConnectionError::VersionMismatch => "speaks another version of QUIC".to_owned(),
-        ConnectionError::Reset => "was restarted, or has ended".to_owned(),
-        ConnectionError::TimedOut => "does not answer".to_owned(),
-        ConnectionError::LocallyClosed => "was closed by this node".to_owned(),
+        ConnectionError::VersionMismatch => "uses an incompatible QUIC version".to_owned(),
+        ConnectionError::Reset => "reset the connection (it restarted or stopped)".to_owned(),
+        ConnectionError::TimedOut => "did not respond".to_owned(),
+        ConnectionError::LocallyClosed => "was disconnected by this node".to_owned(),
         ConnectionError::CidsExhausted => "has too many connections to this node".to_owned(),
     }
 }
@@ -100,19 +100,19 @@ pub(crate) fn is_refusal(error: &ConnectionError) -> bool {
 fn judged_by_us(code: TransportErrorCode, reason: &str) -> String {
     match alert(code) {
         Some(UNKNOWN_CA | DECRYPT_ERROR | BAD_CERTIFICATE | CERTIFICATE_UNKNOWN) => {
-            "was refused: its certificate is not signed by this cluster's secret (another secret?)"
+            "was refused: its certificate is not signed by this cluster's secret (it probably uses a different secret)"
                 .to_owned()
         }
         Some(CERTIFICATE_EXPIRED) => {
-            "was refused: its certificate is not valid now (compare the clocks of both hosts)"
+            "was refused: its certificate is expired or not yet valid (compare the clocks of both hosts)"
                 .to_owned()
         }
-        Some(CERTIFICATE_REQUIRED) => "was refused: it shows no certificate".to_owned(),
+        Some(CERTIFICATE_REQUIRED) => "was refused: it presented no certificate".to_owned(),
         Some(NO_APPLICATION_PROTOCOL) => {
-            "was refused: it speaks another protocol version".to_owned()
+            "was refused: it uses an incompatible protocol version".to_owned()
         }
         _ if code == TransportErrorCode::CONNECTION_REFUSED => {
-            "has too much to do to take a connection".to_owned()
+            "is too busy to accept a connection".to_owned()
         }
         _ => format!("was refused: {code} {reason}"),
     }
@@ -121,18 +121,18 @@ fn judged_by_us(code: TransportErrorCode, reason: &str) -> String {
 fn judged_by_peer(code: TransportErrorCode, reason: &str) -> String {
     match alert(code) {
         Some(UNKNOWN_CA | DECRYPT_ERROR | BAD_CERTIFICATE | CERTIFICATE_UNKNOWN) => {
-            "refused this node's certificate: it holds another secret".to_owned()
+            "refused this node's certificate: it uses a different secret".to_owned()
         }
         Some(CERTIFICATE_EXPIRED) => {
-            "refused this node's certificate as not valid now: compare the clocks of both hosts"
+            "refused this node's certificate as expired or not yet valid: compare the clocks of both hosts"
                 .to_owned()
         }
-        Some(CERTIFICATE_REQUIRED) => "refused this node: it saw no certificate".to_owned(),
+        Some(CERTIFICATE_REQUIRED) => "refused this node: it received no certificate".to_owned(),
         Some(NO_APPLICATION_PROTOCOL) => {
-            "refused this node: it speaks another protocol version".to_owned()
+            "refused this node: it uses an incompatible protocol version".to_owned()
         }
         _ if code == TransportErrorCode::CONNECTION_REFUSED => {
-            "has too much to do to take a connection".to_owned()
+            "is too busy to accept a connection".to_owned()
         }
         _ => format!("refused this node: {code} {reason}"),
     }

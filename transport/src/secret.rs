@@ -32,16 +32,14 @@ pub struct Secret(Zeroizing<[u8; SECRET_BYTES]>);
 pub enum SecretError {
     /// The text is no secret at all.
     #[error(
-        "a secret is 64 hexadecimal digits (256 bits): make one with `convoke secret generate`"
+        "a secret must be 64 hexadecimal digits (256 bits): create one with `convoke secret generate`"
     )]
     Malformed,
     /// The text is a secret that can be guessed.
-    #[error(
-        "the secret is too simple to keep anybody out: make one with `convoke secret generate`"
-    )]
+    #[error("the secret is too weak: create one with `convoke secret generate`")]
     Weak,
     /// The file's content is one of the above.
-    #[error("the secret file {} can't be used: {cause}", path.display())]
+    #[error("invalid secret file {}: {cause}", path.display())]
     Content {
         /// The file.
         path: PathBuf,
@@ -49,7 +47,7 @@ pub enum SecretError {
         cause: Box<SecretError>,
     },
     /// Others may read the file.
-    #[error("the secret file {path} can be read by others (mode {mode:04o}): run `chmod 600 {path}`", path = path.display())]
+    #[error("the secret file {path} is accessible to other users (mode {mode:04o}): run `chmod 600 {path}`", path = path.display())]
     Exposed {
         /// The file.
         path: PathBuf,
@@ -57,13 +55,13 @@ pub enum SecretError {
         mode: u32,
     },
     /// There is no such file.
-    #[error("there is no secret file {path}: copy it from another node, or run `convoke secret generate --out {path}`", path = path.display())]
+    #[error("the secret file {path} does not exist: copy it from another node, or run `convoke secret generate --out {path}`", path = path.display())]
     Missing {
         /// The file.
         path: PathBuf,
     },
     /// The file can't be read or made.
-    #[error("can't {action} the secret file {} ({cause}): mend it, or set security.secret_file", path.display())]
+    #[error("cannot {action} the secret file {} ({cause}): check the path and its permissions, or set security.secret_file", path.display())]
     Io {
         /// What was tried.
         action: &'static str,
@@ -134,7 +132,7 @@ impl Secret {
         let created = Self::generate();
         let made = created.create(path);
         match made.map_err(|cause| SecretError::Io {
-            action: "make",
+            action: "create",
             path: path.into(),
             cause,
         })? {

@@ -58,7 +58,7 @@ impl Store {
         name: &NodeName,
         cluster_name: &str,
     ) -> Result<(Self, Option<Remembered>), StoreError> {
-        make_private(dir).map_err(failed("make the data directory", dir))?;
+        make_private(dir).map_err(failed("create the data directory", dir))?;
         let store = Self {
             dir: dir.to_owned(),
             _lock: lock(dir)?,
@@ -152,7 +152,7 @@ fn make_private(dir: &Path) -> io::Result<()> {
     let ours = [FILE, LOCK].iter().any(|file| dir.join(file).exists());
     if !ours && fs::read_dir(dir)?.next().is_some() {
         return Err(io::Error::other(
-            "the folder has other things in it and is open to other users: name an empty one, or one that does not exist",
+            "the directory contains unrelated files and is accessible to other users: use an empty or new directory",
         ));
     }
     fs::set_permissions(dir, Permissions::from_mode(0o700))
@@ -273,7 +273,7 @@ fn from_bytes(bytes: &[u8]) -> Result<Remembered, Unreadable> {
     }
     let frame: Frame<'_> = serde_json::from_str(text).map_err(|error| damaged(&error))?;
     if checksum(frame.state.get()) != frame.sha256 {
-        return Err(damaged(&"its checksum is wrong"));
+        return Err(damaged(&"checksum mismatch"));
     }
     let content: Content =
         serde_json::from_str(frame.state.get()).map_err(|error| damaged(&error))?;
@@ -434,7 +434,7 @@ mod tests {
         fs::write(&file, b"\0\0\0").unwrap();
         let error = open(dir.path()).unwrap_err().to_string();
         assert!(
-            error.contains("damaged") && error.contains("remove it"),
+            error.contains("corrupt") && error.contains("remove it"),
             "{error}"
         );
         fs::write(&file, r#"{"format": 2, "else": true}"#).unwrap();

@@ -16,10 +16,7 @@ impl Walk<'_> {
         let name = match peer {
             Peer::Name(name) => name,
             Peer::Address(address) => {
-                findings.good(
-                    Check::Name,
-                    "an address was given: there is no name to resolve",
-                );
+                findings.good(Check::Name, "the target is an address; no lookup needed");
                 findings.good(Check::Port, format!("{}, as given", address.port()));
                 return Some(*address);
             }
@@ -32,14 +29,16 @@ impl Walk<'_> {
         let host = match resolve_host(name, local).await {
             Ok(host) => host,
             Err(error) => {
-                let fix = "check the spelling; make the host's name known (DNS, or /etc/hosts of this host); or give the node's address in place of its name";
+                let fix = "check the spelling, add the hostname to DNS or the local /etc/hosts, or use the node's address instead of its name";
                 findings.bad(Check::Name, error.to_string(), fix);
                 return None;
             }
         };
         match name.host() {
-            Host::Ip(ip) => findings.good(Check::Name, format!("{ip} is an address")),
-            Host::Domain(domain) => findings.good(Check::Name, format!("{domain} is {host}")),
+            Host::Ip(ip) => findings.good(Check::Name, format!("{ip} is an IP address")),
+            Host::Domain(domain) => {
+                findings.good(Check::Name, format!("{domain} resolves to {host}"))
+            }
         }
         match self.ports.look_up(name, host).await {
             Ok(port) => {
@@ -49,10 +48,10 @@ impl Walk<'_> {
             Err(error) => {
                 let fix = match error {
                     PortError::Offset(_) => {
-                        "give the address, with the port that the node was configured for (its node.listen)"
+                        "use the node's address, with the port from its node.listen setting"
                     }
                     PortError::Service(_) => {
-                        "mend that, or give the node's address in place of its name (`convoke cluster status` on its host tells it)"
+                        "fix the port lookup, or use the node's address instead of its name (see `convoke cluster status` on its host)"
                     }
                 };
                 findings.bad(Check::Port, error.to_string(), fix);
@@ -72,22 +71,22 @@ impl Walk<'_> {
         let (port, ip) = (known.port(), known.ip());
         match named.resolve(self.local(), self.ports).await {
             Ok(Target::Node(contact)) if contact.address == known => {
-                findings.good(Check::Name, format!("its host is {ip}"));
+                findings.good(Check::Name, format!("resolves to {ip}"));
                 findings.good(Check::Port, format!("{port}, {}", self.ports.words()));
             }
             Ok(Target::Node(Contact { address, .. }) | Target::Address(address)) => {
                 findings.good(
                     Check::Name,
-                    format!("{ip}, as a member; its name leads to {address}"),
+                    format!("{ip}, from the member list; the name resolves to {address}"),
                 );
-                findings.good(Check::Port, format!("{port}, as a member"));
+                findings.good(Check::Port, format!("{port}, from the member list"));
             }
             Err(error) => {
                 findings.good(
                     Check::Name,
-                    format!("{ip}, as a member; its name leads nowhere: {error}"),
+                    format!("{ip}, from the member list; the name does not resolve: {error}"),
                 );
-                findings.good(Check::Port, format!("{port}, as a member"));
+                findings.good(Check::Port, format!("{port}, from the member list"));
             }
         }
     }

@@ -21,8 +21,8 @@ impl Walk<'_> {
         let Some(heard) = heard else {
             findings.bad(
                 Check::Version,
-                "it does not introduce itself: it has too much to do, or is of another version",
-                "try again in a moment; if it stays so, compare `convoke --version` on both hosts",
+                "the peer did not report its version: it is overloaded or runs an incompatible version",
+                "try again; if the problem persists, compare `convoke --version` on both hosts",
             );
             return;
         };
@@ -30,7 +30,7 @@ impl Walk<'_> {
         let theirs = printable(&heard.cluster_name);
         if heard.cluster_name == ours {
             let found = format!(
-                "{ours:?} on both sides ({}, {} running there)",
+                "{ours:?} on both sides (peer's cluster: {}, {} running)",
                 heard.cluster, heard.size
             );
             findings.good(Check::Cluster, found);
@@ -38,9 +38,9 @@ impl Walk<'_> {
             findings.bad(
                 Check::Cluster,
                 format!(
-                    "it belongs to a cluster named {theirs:?}, this node is configured for {ours:?}"
+                    "the peer belongs to a cluster named {theirs:?}, but this node is configured for {ours:?}"
                 ),
-                "set the same cluster.name on both, and start the changed one again",
+                "set the same cluster.name on both nodes and restart the one you changed",
             );
         }
         if heard.protocol.as_bytes() == GOSSIP_ALPN {
@@ -48,7 +48,7 @@ impl Walk<'_> {
             findings.good(
                 Check::Version,
                 format!(
-                    "{version} there, {} here, one protocol ({})",
+                    "peer {version}, local {}, same protocol ({})",
                     env!("CARGO_PKG_VERSION"),
                     heard.protocol
                 ),
@@ -68,13 +68,13 @@ impl Walk<'_> {
         if heard.hailed {
             return findings.good(
                 Check::Return,
-                format!("it reaches this node at {own}, uncalled"),
+                format!("the peer can initiate traffic to this node at {own}"),
             );
         }
         findings.bad(
             Check::Return,
-            format!("it does not reach this node at {own} unless it was called: new packets to UDP port {} are dropped on the way", own.port()),
-            format!("open UDP port {} in the firewall of this host and before it, for packets that nobody here asked for", own.port()),
+            format!("the peer cannot initiate traffic to this node at {own}: unsolicited packets to UDP port {} are dropped", own.port()),
+            format!("open UDP port {} to new inbound traffic in this host's firewall and any upstream firewall", own.port()),
         );
     }
 
@@ -82,11 +82,11 @@ impl Walk<'_> {
         match (heard.namesake, self.advertised) {
             (Some(there), Some(own)) if there != own => findings.bad(
                 Check::Admission,
-                format!("its cluster has a member of this node's name at {there}"),
-                format!("give one of them another name, or stop that one; if it is this node, set node.advertise to {there} or let its cluster find the old one failed"),
+                format!("the peer's cluster already has a member with this node's name at {there}"),
+                format!("rename one of the nodes or stop the other one; if that entry is this node, set node.advertise to {there} or wait until the entry is marked failed"),
             ),
-            (Some(_), _) => findings.good(Check::Admission, "its cluster has this node as a member"),
-            (None, _) => findings.good(Check::Admission, "its cluster has nobody of this node's name"),
+            (Some(_), _) => findings.good(Check::Admission, "this node is a member of the peer's cluster"),
+            (None, _) => findings.good(Check::Admission, "no name conflict in the peer's cluster"),
         }
     }
 }
@@ -96,7 +96,7 @@ pub(super) fn other_version(theirs: &str, findings: &mut Findings) {
     let (theirs, ours) = (printable(theirs), String::from_utf8_lossy(GOSSIP_ALPN));
     findings.bad(
         Check::Version,
-        format!("it speaks another protocol version: {theirs}, and this node {ours}"),
+        format!("protocol version mismatch: the peer uses {theirs}, this node uses {ours}"),
         "run the same version of convoke on both hosts (`convoke --version`)",
     );
 }

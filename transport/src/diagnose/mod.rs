@@ -154,7 +154,7 @@ pub async fn diagnose(options: &Options, peer: &Peer) -> Result<Diagnosis, Strin
     // Whoever is configured for another host than this one still looks from here.
     let endpoint = own.map_or_else(|| bind(Ipv4Addr::UNSPECIFIED.into()), bind);
     let endpoint = endpoint.or_else(|_| bind(Ipv4Addr::UNSPECIFIED.into()));
-    let endpoint = endpoint.map_err(|error| format!("no UDP socket can be had: {error}"))?;
+    let endpoint = endpoint.map_err(|error| format!("cannot open a UDP socket: {error}"))?;
     let walk = Walk {
         identity: &identity,
         cluster_name: &options.cluster_name,

@@ -114,73 +114,71 @@ impl Path {
         let bad = |found: String, fix: String| Outcome::Bad { found, fix };
         match (&self.knocked, self.host) {
             (Knocked::Refused { .. }, _) => bad(
-                format!("{to} refuses: its host is up, and nothing listens at UDP port {port}"),
-                "start the node there; if it runs, compare its gossip address (`convoke cluster status` on its host) with this one, and look whether its firewall rejects".to_owned(),
+                format!("{to} returned port unreachable: the host is up, but nothing is listening on UDP port {port}"),
+                "start the node; if it is running, check its gossip address (`convoke cluster status` on its host) and look for a firewall reject rule".to_owned(),
             ),
             (Knocked::Failed(error), _) => self.unsent(error),
             _ if self.hailed == Hailed::Large => {
                 let own = self.local.port();
                 bad(
-                    format!("the node answers at {to}, but not what comes from this node's own UDP port, {own}"),
-                    format!("a firewall drops that, or the answers: let UDP pass to and from port {own} in those of this host, of the other one and between them"),
+                    format!("the node responds at {to}, but not to packets from this node's UDP port {own}"),
+                    format!("allow UDP to and from port {own} in the firewalls on and between both hosts"),
                 )
             }
             _ if self.hailed == Hailed::Small => bad(
-                format!("the node answers small datagrams at {to}, and none of {INITIAL_BYTES} bytes, with which QUIC begins"),
-                "raise the MTU on the way to it to 1280 at least, as IPv6 and QUIC need; tunnels and VPNs are what to look at".to_owned(),
+                format!("the node at {to} responds to small datagrams, but not to the {INITIAL_BYTES}-byte datagrams of a QUIC handshake"),
+                "raise the path MTU to at least 1280, as IPv6 and QUIC require; check tunnels and VPNs first".to_owned(),
             ),
             (Knocked::Answered, _) => bad(
-                format!("something answers at {to} that does not speak QUIC: another program has UDP port {port}"),
-                format!("`ss -ulpn 'sport = :{port}'` on its host names it: stop that one, or give the node another port (node.listen)"),
+                format!("the response from {to} is not QUIC: another program is using UDP port {port}"),
+                format!("find the program with `ss -ulpn 'sport = :{port}'` on that host and stop it, or move the node to another port (node.listen)"),
             ),
             (Knocked::Silent, Host::Own) => bad(
-                format!("{to} is an address of this host, and what has UDP port {port} says nothing"),
-                format!("`ss -ulpn 'sport = :{port}'` names the program: another one, or a node that hangs. Or a firewall of this host drops what comes"),
+                format!("{to} is a local address, but the process on UDP port {port} does not respond"),
+                format!("run `ss -ulpn 'sport = :{port}'` to look for another program or a hung node, and check this host's firewall"),
             ),
             (Knocked::Silent, Host::Up) => bad(
-                format!("{to} is silent, and its host is up: it answers by TCP"),
-                format!("open UDP port {port} in the firewalls of both hosts and between them, both ways; or another program has that port (`ss -ulpn 'sport = :{port}'` there)"),
+                format!("no UDP response from {to}, but the host is up (it responds over TCP)"),
+                format!("open UDP port {port} in both directions in the firewalls on and between both hosts, or check whether another program is using the port (`ss -ulpn 'sport = :{port}'` on that host)"),
             ),
             (Knocked::Silent, Host::Unreached) => bad(
-                format!("no host has the address {}, or no route leads there", to.ip()),
-                "check the address and the name; start the host; check the routes of both".to_owned(),
+                format!("host {} is unreachable: the address is unused, or there is no route to it", to.ip()),
+                "check the node name and address, that the host is up, and the routes on both hosts".to_owned(),
             ),
             (Knocked::Silent, Host::Silent) => bad(
-                format!("{to} is silent, and so is its host: a firewall drops what is sent, the host is down, or the address is another's"),
-                format!("see whether the host is up and has this address; then open UDP port {port} in the firewalls of both hosts and between them, both ways"),
+                format!("no response from {to} or its host: a firewall is dropping packets, the host is down, or the address is wrong"),
+                format!("check that the host is up and has this address, then open UDP port {port} in both directions in the firewalls on and between both hosts"),
             ),
         }
     }
 
     fn unsent(&self, error: &io::Error) -> Outcome {
-        let (to, found) = (
-            self.to,
-            format!("nothing can be sent to {}: {error}", self.to),
-        );
+        let (to, found) = (self.to, format!("cannot send to {}: {error}", self.to));
         let fix = match error.kind() {
             // A socket on loopback sends nowhere else.
             _ if self.local.ip().is_loopback() && !to.ip().is_loopback() => {
                 let found = format!(
-                    "{found}: this node listens on {}, which no other host reaches",
+                    "{found}: this node listens on {}, which other hosts cannot reach",
                     self.local.ip()
                 );
-                let fix = "name this node for an address of its host that others reach (node.name, node.listen)".to_owned();
+                let fix = "use an address that other hosts can reach in node.name or node.listen"
+                    .to_owned();
                 return Outcome::Bad { found, fix };
             }
             ErrorKind::PermissionDenied => {
                 format!(
-                    "a firewall of this host forbids it: let UDP to port {} out",
+                    "allow outbound UDP to port {} in this host's firewall",
                     to.port()
                 )
             }
             ErrorKind::HostUnreachable => {
-                "no host has that address: check the address and the name, and start the host"
+                "host unreachable: check the node name and address, and that the host is up"
                     .to_owned()
             }
             ErrorKind::NetworkUnreachable => {
-                "no route leads there: check the address, and the routes of this host".to_owned()
+                "network unreachable: check the address and this host's routes".to_owned()
             }
-            _ => "check the address, and the network of this host".to_owned(),
+            _ => "check the address and this host's network configuration".to_owned(),
         };
         Outcome::Bad { found, fix }
     }

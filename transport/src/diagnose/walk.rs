@@ -82,8 +82,8 @@ impl Walk<'_> {
         let Ok(local) = self.endpoint.local_addr() else {
             findings.bad(
                 Check::Udp,
-                "this node has no socket any more",
-                "start it again",
+                "this node's UDP socket is closed",
+                "restart this node",
             );
             return None;
         };
@@ -111,13 +111,13 @@ impl Walk<'_> {
             Some(Shaken::Undialed(error)) => {
                 findings.bad(
                     Check::Udp,
-                    format!("{to} can't be dialed: {error}"),
+                    format!("cannot connect to {to}: {error}"),
                     "check the address",
                 );
                 None
             }
             Some(shaken) => {
-                findings.good(Check::Udp, format!("{to} answers, after {took:.1?}"));
+                findings.good(Check::Udp, format!("{to} responded in {took:.1?}"));
                 Some(shaken)
             }
             None => {
@@ -140,7 +140,7 @@ impl Walk<'_> {
     ) {
         match shaken {
             Shaken::Hands(connection) => {
-                findings.good(Check::Tls, "TLS 1.3 over QUIC, both sides with a certificate");
+                findings.good(Check::Tls, "mutual TLS 1.3 over QUIC");
                 let fingerprint = self.identity.fingerprint();
                 findings.good(Check::Secret, format!("the same on both sides (fingerprint {fingerprint})"));
                 let heard = introduction::hear(&connection).await;
@@ -153,18 +153,18 @@ impl Walk<'_> {
             }
             Shaken::Refused(kind, error) => self.refused(to, kind, &error, findings),
             Shaken::Version(protocol) => {
-                findings.good(Check::Tls, "it speaks QUIC, and is a node");
+                findings.good(Check::Tls, "the peer is a Convoke node and responds over QUIC");
                 other_version(&protocol, findings);
             }
             Shaken::Calls => findings.bad(
                 Check::Tls,
-                format!("{to} is a node's port for calls (node.rpc_listen), not for gossip"),
-                "give the gossip port: the line \"This node\" of `convoke cluster status` on its host has it",
+                format!("{to} is a node's RPC port (node.rpc_listen), not its gossip port"),
+                "use the gossip port, shown in the \"This node\" line of `convoke cluster status` on that host",
             ),
             Shaken::Stranger => findings.bad(
                 Check::Tls,
-                format!("what answers at {to} speaks QUIC, but no version of Convoke's protocol: another program, or a node of a version that this one has never heard of"),
-                format!("`ss -ulpn 'sport = :{}'` on its host names the program; compare `convoke --version` on both hosts", to.port()),
+                format!("{to} supports QUIC but no known Convoke protocol: it is another program or an incompatible version"),
+                format!("identify the program with `ss -ulpn 'sport = :{}'` on that host, and compare `convoke --version` on both hosts", to.port()),
             ),
             Shaken::Undialed(error) => findings.bad(Check::Tls, error, "try again"),
         }
@@ -180,17 +180,17 @@ impl Walk<'_> {
         let words = format!("{to} {}", refusal::in_words(error));
         match kind {
             Refused::Secret => {
-                findings.good(Check::Tls, "it speaks QUIC, and is a node");
+                findings.good(Check::Tls, "the peer is a Convoke node and responds over QUIC");
                 let fingerprint = self.identity.fingerprint();
                 findings.bad(
                     Check::Secret,
-                    format!("another secret than here, where its fingerprint is {fingerprint}: {words}"),
-                    "compare `convoke secret fingerprint` on both hosts; copy the secret file of the one that is right to the other (mode 0600), and start that node again",
+                    format!("the peer uses a different secret (local fingerprint {fingerprint}): {words}"),
+                    "compare `convoke secret fingerprint` on both hosts, copy the correct secret file to the other host (mode 0600), and restart that node",
                 );
             }
-            Refused::Clock => findings.bad(Check::Tls, words, "set the clocks of both hosts right: they are a day apart or more"),
-            Refused::Busy => findings.bad(Check::Tls, words, "try again in a moment; if it stays so, look at the load of its host"),
-            _ => findings.bad(Check::Tls, words, format!("another program may have UDP port {}: `ss -ulpn` on its host names it; else compare `convoke --version` on both hosts", to.port())),
+            Refused::Clock => findings.bad(Check::Tls, words, "synchronize the clocks of both hosts: they differ by a day or more"),
+            Refused::Busy => findings.bad(Check::Tls, words, "try again; if the problem persists, check the load on the peer's host"),
+            _ => findings.bad(Check::Tls, words, format!("check whether another program is using UDP port {} (`ss -ulpn` on that host), and compare `convoke --version` on both hosts", to.port())),
         }
     }
 
@@ -206,7 +206,7 @@ impl Walk<'_> {
         let Some(name) = name else {
             findings.bad(
                 Check::Identity,
-                "its certificate carries no valid node name",
+                "the peer's certificate has no valid node name",
                 "compare `convoke --version` on both hosts",
             );
             return false;
@@ -215,16 +215,16 @@ impl Walk<'_> {
         match meant {
             _ if is_own => findings.bad(
                 Check::Identity,
-                format!("{to} leads back to this node itself"),
-                "check the address, and what forwards that port",
+                format!("{to} routes back to this node itself"),
+                "check the address and any port forwarding rules",
             ),
             Some(meant) if *meant != name => findings.bad(
                 Check::Identity,
-                format!("{name} answers at {to}, not {meant}"),
-                format!("{meant} is elsewhere: give its address (`convoke cluster status` on its host tells it), or have each node at the port of its name"),
+                format!("the node at {to} is {name}, not {meant}"),
+                format!("use the address of {meant} (see `convoke cluster status` on its host), or run each node on the conventional port for its name"),
             ),
             _ => {
-                findings.good(Check::Identity, format!("it is {name}"));
+                findings.good(Check::Identity, format!("the peer is {name}"));
                 return true;
             }
         }
