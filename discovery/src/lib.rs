@@ -1,28 +1,31 @@
-//! Discovery: how a node hears of others before it knows anyone.
+//! Seed discovery for Convoke: static lists, DNS, multicast, etcd and Kubernetes.
 //!
-//! A [`Strategy`] is asked for [`Seed`]s: addresses where a member of the cluster *might* answer.
-//! [`watch`] asks it again and again, and hands what it finds to the node. That is all: discovery
-//! proposes, it never adds or removes a member. A stale or wrong seed costs one dial.
+//! A [`Strategy`] returns [`Seed`]s: names or addresses of possible cluster members. [`watch`]
+//! runs the strategy at a fixed interval and whenever its source reports a change, backs off after
+//! errors, and passes each seed to the node. Discovery never adds or removes members itself, so a
+//! stale or wrong seed only costs a connection attempt.
 //!
-//! ```text
-//!   Strategy ── seeds ──▶ watch ── propose(seed) ──▶ the node's engine, which knows who is a member
-//!      ▲                    │ every interval, and at news; after a failure with back-off
-//!      └──── discover() ────┘
-//! ```
-//!
-//! A source that lists whoever registers is kept informed by the same loop: see
+//! For sources that require registration, the same loop keeps the local node registered: see
 //! [`Strategy::register`].
 //!
-//! [`Manual`] finds nothing (operators join nodes by hand), [`Static`] is a list from the
-//! configuration. `Dns` (feature `dns`) reads the records of a name, `Mcast` (feature `mcast`) asks a
-//! multicast group, `etcd::Etcd` (feature `etcd`) reads and writes keys of an etcd, `k8s::K8s`
-//! (feature `k8s`) reads the pods behind a Service. A strategy of your own takes a dozen lines:
+//! | Strategy | Cargo feature | Source of seeds |
+//! |---|---|---|
+//! | [`Manual`] | | None; an operator joins nodes explicitly |
+//! | [`Static`] | | A fixed list |
+//! | `Dns` | `dns` | A, AAAA or SRV records |
+//! | `Mcast` | `mcast` | Responses to a UDP multicast query |
+//! | `etcd::Etcd` | `etcd` | Leased keys under an etcd prefix |
+//! | `k8s::K8s` | `k8s` | The pods behind a Kubernetes Service |
+//!
+//! The `epmd` feature adds a client and server for the Erlang port mapper protocol.
+//!
+//! To use another source, implement [`Strategy`]:
 //!
 //! ```
 //! use std::sync::Arc;
 //! use convoke_discovery::{BoxFuture, DiscoverError, Seed, Strategy, WatchOptions, watch};
 //!
-//! /// One seed a line, from the environment.
+//! /// Reads one seed per line from an environment variable.
 //! struct Environment;
 //!
 //! impl Strategy for Environment {

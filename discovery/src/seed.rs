@@ -20,7 +20,7 @@ pub enum Seed {
 /// The text is neither a node name nor an address.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{text:?} is no seed: write a node name (convoke2@10.0.0.7) or an address with its port (10.0.0.7:4370, [::1]:4370){reason}"
+    "{text:?} is not a valid seed: expected a node name (convoke2@10.0.0.7) or an address with a port (10.0.0.7:4370, [::1]:4370){reason}"
 )]
 pub struct SeedError {
     text: String,

@@ -31,7 +31,7 @@ impl Strategy for Static {
     }
 
     fn source(&self) -> String {
-        "the seeds of the configuration".to_owned()
+        "the configured seeds".to_owned()
     }
 
     fn discover(&self) -> BoxFuture<'_, Result<Vec<Seed>, DiscoverError>> {

@@ -89,13 +89,13 @@ pub enum DiscoverError {
     #[error("{0}")]
     Source(Arc<dyn Error + Send + Sync>),
     /// The strategy did not answer in time.
-    #[error("no answer within {0:?}")]
+    #[error("no response within {0:?}")]
     Timeout(Duration),
     /// The strategy panicked: a bug in it, which ends nothing else.
     #[error("the strategy panicked: {0}")]
     Panicked(Arc<str>),
     /// The watch loop is over, because the runtime is shutting down.
-    #[error("discovery has ended with its runtime")]
+    #[error("discovery stopped because its runtime shut down")]
     Ended,
 }
 

@@ -14,7 +14,7 @@ use super::options::{DnsOptionsError, DnsRecord};
 pub enum DnsError {
     /// No server answered in time, or none could be reached.
     #[error(
-        "no answer from the DNS server {server} for {name} ({record}): check that it runs, and that UDP and TCP reach it"
+        "no response from the DNS server {server} for {name} ({record}): check that it is running and reachable over UDP and TCP"
     )]
     Silent {
         /// Who was asked.
@@ -25,7 +25,7 @@ pub enum DnsError {
         record: DnsRecord,
     },
     /// The server said that it can't or won't answer.
-    #[error("the DNS server {server} answers {code} for {name} ({record}): {hint}")]
+    #[error("the DNS server {server} returned {code} for {name} ({record}): {hint}")]
     Refused {
         /// Who was asked.
         server: String,
@@ -39,7 +39,7 @@ pub enum DnsError {
         hint: &'static str,
     },
     /// The question or the answer could not be carried, or made no sense.
-    #[error("asking the DNS server {server} for {name} ({record}) failed: {cause}")]
+    #[error("query to the DNS server {server} for {name} ({record}) failed: {cause}")]
     Failed {
         /// Who was asked.
         server: String,
@@ -52,14 +52,14 @@ pub enum DnsError {
     },
     /// The system says of no server that it is to be asked.
     #[error(
-        "the system's resolver (/etc/resolv.conf) can't be used ({0}): mend it, or name a server (cluster.dns.server)"
+        "cannot use the system resolver ({0}): fix /etc/resolv.conf, or set cluster.dns.server"
     )]
     System(String),
     /// What is to be asked can't be.
     #[error(transparent)]
     Options(#[from] DnsOptionsError),
     /// An address gives no node name.
-    #[error("the address {address} gives no node name: {cause}")]
+    #[error("cannot derive a node name from the address {address}: {cause}")]
     Address {
         /// The address of the record.
         address: IpAddr,
@@ -119,9 +119,11 @@ fn words(code: ResponseCode) -> String {
 
 fn hint(code: ResponseCode) -> &'static str {
     match code {
-        ResponseCode::ServFail => "it, or a server that it asks, has a fault: see its log",
-        ResponseCode::Refused => "it does not serve this name, or not to this host",
-        _ => "check that this is the server to ask",
+        ResponseCode::ServFail => "the server or one of its upstreams failed; check its log",
+        ResponseCode::Refused => {
+            "check that it serves this name and accepts queries from this host"
+        }
+        _ => "check that this is the correct server",
     }
 }
 

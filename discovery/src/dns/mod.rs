@@ -68,7 +68,7 @@ impl Strategy for Dns {
             server,
             ..
         } = &self.options;
-        let at = server.map_or_else(|| "the system's resolver".to_owned(), |at| at.to_string());
+        let at = server.map_or_else(|| "the system resolver".to_owned(), |at| at.to_string());
         format!("{record} records of {name} at {at}")
     }
 

@@ -41,7 +41,9 @@ pub enum DnsRecord {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum DnsOptionsError {
     /// The name is none.
-    #[error("{name:?} is no domain name: expected one such as \"nodes.example.org\" ({cause})")]
+    #[error(
+        "{name:?} is not a valid domain name: expected one such as \"nodes.example.org\" ({cause})"
+    )]
     Name {
         /// What was given.
         name: String,
@@ -50,7 +52,7 @@ pub enum DnsOptionsError {
     },
     /// The nodes' own name is none.
     #[error(
-        "{0:?} is no name of nodes: expected what stands before the @, letters, digits, - and _"
+        "{0:?} is not a valid app name (the part of a node name before the @): use letters, digits, - and _"
     )]
     App(String),
 }

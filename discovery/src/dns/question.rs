@@ -171,9 +171,9 @@ impl<'a> Question<'a> {
                         found.entry(host.clone()).or_default().extend(ips);
                         shortest = shortest.min(time_to_live(lookup.answers()));
                     }
-                    Ok(None) => debug!(%host, "a service's host has no such address"),
+                    Ok(None) => debug!(%host, "SRV target has no matching address record"),
                     Err(error) => {
-                        debug!(%host, %error, "a service's host is passed over");
+                        debug!(%host, %error, "skipping SRV target: lookup failed");
                         failed = Some(error);
                     }
                 }

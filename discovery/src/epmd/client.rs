@@ -39,7 +39,7 @@ pub async fn look_up(name: &str, at: SocketAddr, limit: Duration) -> Result<u16,
         }),
         Some(entry) if entry.name != name => Err(EpmdError::Strange {
             at,
-            what: "it told of another node than the one it was asked for",
+            what: "response for a different node than requested",
         }),
         Some(entry) => Ok(entry.port),
     }

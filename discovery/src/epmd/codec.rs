@@ -128,14 +128,14 @@ impl Request {
         let strange = DecodeError::Strange;
         match body {
             [REGISTER, rest @ ..] => match entry(&mut Reader(rest)) {
-                Err(DecodeError::Incomplete) => Err(strange("a registration that ends early")),
-                Ok(entry) if entry.port == 0 => Err(strange("a registration without a port")),
+                Err(DecodeError::Incomplete) => Err(strange("truncated registration")),
+                Ok(entry) if entry.port == 0 => Err(strange("registration without a port")),
                 read => read.map(Self::Register),
             },
             [LOOK_UP, rest @ ..] => Ok(Self::LookUp(name(rest)?)),
             [NAMES] => Ok(Self::Names),
             [KILL] => Ok(Self::Kill),
-            _ => Err(strange("an unknown request")),
+            _ => Err(strange("unknown request type")),
         }
     }
 }
@@ -161,7 +161,7 @@ impl Registered {
         let mut reader = Reader(bytes);
         let kind = reader.u8()?;
         if ![REGISTERED, REGISTERED_LONG].contains(&kind) {
-            return Err(DecodeError::Strange("no answer to a registration"));
+            return Err(DecodeError::Strange("expected a registration response"));
         }
         let taken_in = reader.u8()? == 0;
         let creation = match kind {
@@ -191,16 +191,16 @@ pub fn encode_found(found: Option<&Entry>) -> Vec<u8> {
 pub fn decode_found(bytes: &[u8]) -> Result<Option<Entry>, DecodeError> {
     let mut reader = Reader(bytes);
     if reader.u8()? != FOUND {
-        return Err(DecodeError::Strange("no answer to a look-up"));
+        return Err(DecodeError::Strange("expected a port lookup response"));
     }
     match (reader.u8()?, reader.0) {
         (0, _) => {}
         (_, []) => return Ok(None),
-        _ => return Err(DecodeError::Strange("an answer that goes on after its end")),
+        _ => return Err(DecodeError::Strange("trailing bytes after the response")),
     }
     let entry = entry(&mut reader)?;
     if entry.port == 0 {
-        return Err(DecodeError::Strange("a node without a port"));
+        return Err(DecodeError::Strange("node entry without a port"));
     }
     Ok(Some(entry))
 }
@@ -222,14 +222,14 @@ pub fn decode_names(bytes: &[u8]) -> Result<Vec<(String, u16)>, DecodeError> {
     let mut reader = Reader(bytes);
     reader.u32()?;
     let text = std::str::from_utf8(reader.0);
-    let text = text.map_err(|_| DecodeError::Strange("names that are no text"))?;
+    let text = text.map_err(|_| DecodeError::Strange("name list is not UTF-8"))?;
     text.lines()
         .map(|line| {
             let pair = line.strip_prefix("name ")?.split_once(" at port ")?;
             Some((pair.0.to_owned(), pair.1.trim().parse().ok()?))
         })
         .collect::<Option<_>>()
-        .ok_or(DecodeError::Strange("no list of names"))
+        .ok_or(DecodeError::Strange("malformed name list"))
 }
 
 fn put_entry(bytes: &mut Vec<u8>, entry: &Entry) {
@@ -251,12 +251,12 @@ fn entry(reader: &mut Reader<'_>) -> Result<Entry, DecodeError> {
     let (highest, lowest) = (reader.u16()?, reader.u16()?);
     let length = reader.u16()?;
     if usize::from(length) > NAME_BYTES_MAX {
-        return Err(DecodeError::Strange("a name that is too long"));
+        return Err(DecodeError::Strange("node name too long"));
     }
     let name = name(reader.take(length.into())?)?;
     let length = reader.u16()?;
     if usize::from(length) > REQUEST_BYTES_MAX {
-        return Err(DecodeError::Strange("a node that says too much"));
+        return Err(DecodeError::Strange("extra data too long"));
     }
     let extra = reader.take(length.into())?.to_vec();
     Ok(Entry {
@@ -277,7 +277,7 @@ fn name(bytes: &[u8]) -> Result<String, DecodeError> {
         !text.is_empty() && text.len() <= NAME_BYTES_MAX && !text.contains(char::is_control)
     });
     text.map(str::to_owned)
-        .ok_or(DecodeError::Strange("a name that is none"))
+        .ok_or(DecodeError::Strange("invalid node name"))
 }
 
 struct Reader<'a>(&'a [u8]);

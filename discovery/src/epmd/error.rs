@@ -9,7 +9,7 @@ use std::time::Duration;
 #[non_exhaustive]
 pub enum EpmdError {
     /// No connection.
-    #[error("no epmd answers at {at} ({})", words(*kind))]
+    #[error("cannot connect to epmd at {at} ({})", words(*kind))]
     Unreachable {
         /// Where it was sought.
         at: SocketAddr,
@@ -17,7 +17,7 @@ pub enum EpmdError {
         kind: io::ErrorKind,
     },
     /// It took too long.
-    #[error("epmd at {at} has not answered within {after:?}")]
+    #[error("epmd at {at} did not respond within {after:?}")]
     Timeout {
         /// Where it is.
         at: SocketAddr,
@@ -26,7 +26,7 @@ pub enum EpmdError {
     },
     /// It closed the connection before its answer was whole.
     #[error(
-        "epmd at {at} broke off its answer after {bytes} bytes: does something else listen there?"
+        "epmd at {at} closed the connection after {bytes} bytes of its response: check whether another program is using the port"
     )]
     Truncated {
         /// Where it is.
@@ -35,7 +35,9 @@ pub enum EpmdError {
         bytes: usize,
     },
     /// It answered something else.
-    #[error("what answers at {at} is no epmd ({what}): does something else listen there?")]
+    #[error(
+        "invalid epmd response from {at} ({what}): check whether another program is using the port"
+    )]
     Strange {
         /// Where it is.
         at: SocketAddr,
@@ -43,7 +45,9 @@ pub enum EpmdError {
         what: &'static str,
     },
     /// It knows no node of that name.
-    #[error("epmd at {at} knows no node {name:?}: the node does not run, or not in epmd mode")]
+    #[error(
+        "node {name:?} is not registered with epmd at {at}: check that it is running in epmd mode"
+    )]
     Unknown {
         /// Where it is.
         at: SocketAddr,
@@ -52,7 +56,7 @@ pub enum EpmdError {
     },
     /// It does not take the name.
     #[error(
-        "epmd at {at} does not take the name {name:?}: a node of that name runs on this host already (`epmd -names` lists them). Stop that one, or give this node another name"
+        "epmd at {at} rejected the name {name:?}: a node with that name is already running on this host (see `epmd -names`). Stop that node, or rename this one"
     )]
     Taken {
         /// Where it is.
@@ -64,10 +68,10 @@ pub enum EpmdError {
 
 fn words(kind: io::ErrorKind) -> &'static str {
     match kind {
-        io::ErrorKind::ConnectionRefused => "refused: nothing listens there",
-        io::ErrorKind::ConnectionReset => "it closed the connection",
-        io::ErrorKind::HostUnreachable => "the host is not reached",
-        io::ErrorKind::NetworkUnreachable => "no route leads there",
-        _ => "the connection failed",
+        io::ErrorKind::ConnectionRefused => "connection refused",
+        io::ErrorKind::ConnectionReset => "connection reset",
+        io::ErrorKind::HostUnreachable => "host unreachable",
+        io::ErrorKind::NetworkUnreachable => "network unreachable",
+        _ => "connection failed",
     }
 }

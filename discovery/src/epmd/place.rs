@@ -22,7 +22,7 @@ pub struct Place {
 
 /// A variable of the environment says nothing that `epmd` would understand.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("environment {variable}: {value:?} is wrong: expected {expected}")]
+#[error("environment {variable}: invalid value {value:?}: expected {expected}")]
 pub struct PlaceError {
     variable: &'static str,
     value: String,
@@ -49,7 +49,7 @@ impl Place {
         let set = |name| variable(name).filter(|value| !value.is_empty());
         let port = set(PORT_VARIABLE).map_or(Ok(PORT), |value| {
             let port = value.trim().parse().ok().filter(|port| *port > 0);
-            port.ok_or_else(|| wrong(PORT_VARIABLE, &value, "a port, 1 to 65535"))
+            port.ok_or_else(|| wrong(PORT_VARIABLE, &value, "a port from 1 to 65535"))
         })?;
         let listen = set(ADDRESS_VARIABLE).map_or(Ok(Vec::new()), |value| addresses(&value))?;
         Ok(Self { port, listen })
@@ -75,7 +75,7 @@ impl Place {
 }
 
 fn addresses(value: &str) -> Result<Vec<IpAddr>, PlaceError> {
-    let expected = "addresses by comma, 16 at the most, such as 10.0.0.7,::1";
+    let expected = "up to 16 comma-separated addresses, such as 10.0.0.7,::1";
     let parts: Vec<&str> = value.split(',').map(str::trim).collect();
     let parsed: Option<Vec<IpAddr>> = parts.iter().map(|part| part.parse().ok()).collect();
     parsed

@@ -160,7 +160,7 @@ impl Keeper {
             Err(error) if error.kind() == std::io::ErrorKind::AddrInUse => {}
             Err(error) => {
                 if self.failures == 0 {
-                    warn!(%error, "this node can't serve as epmd");
+                    warn!(%error, "cannot start the embedded epmd");
                 }
                 return outcome;
             }
@@ -213,13 +213,13 @@ impl Keeper {
         let registered = |standing: &Standing| matches!(standing, Standing::Registered { .. });
         match (&now, registered(&before)) {
             (Standing::Registered { at, .. }, false) => {
-                info!(%name, port, %at, "registered at epmd");
+                info!(%name, port, %at, "registered with epmd");
             }
             (Standing::Unregistered(error), true) => {
-                warn!(%name, %error, "not registered at epmd any more: it is tried again and again");
+                warn!(%name, %error, "epmd registration lost; retrying");
             }
             (Standing::Unregistered(error), false) if is_taken(&now) && !is_taken(&before) => {
-                warn!(%name, %error, "not registered at epmd, which is back");
+                warn!(%name, %error, "epmd is reachable again, but registration failed");
             }
             _ => {}
         }

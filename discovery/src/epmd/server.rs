@@ -49,7 +49,7 @@ impl Server {
         let mut tasks = Vec::new();
         for listener in std::iter::once(first).chain(rest) {
             if let Ok(at) = listener.local_addr() {
-                info!(%at, "serving as epmd");
+                info!(%at, "embedded epmd listening");
             }
             let registry = registry.clone();
             tasks.push(tokio::spawn(serve(listener, registry, place.port)));
@@ -83,7 +83,7 @@ fn listeners(place: &Place) -> io::Result<(TcpListener, Vec<TcpListener>)> {
     for ip in place.listen.iter().filter(|ip| **ip != loopback) {
         match listen(at(*ip)) {
             Ok(listener) => rest.push(listener),
-            Err(error) => info!(%ip, %error, "epmd is not served at this address"),
+            Err(error) => info!(%ip, %error, "embedded epmd cannot listen on this address"),
         }
     }
     Ok((first, rest))
@@ -119,7 +119,7 @@ async fn serve(listener: TcpListener, registry: Arc<Registry>, port: u16) {
                     queue.push_back(task);
                 }
                 Err(error) => {
-                    debug!(%error, "no connection was accepted");
+                    debug!(%error, "embedded epmd failed to accept a connection");
                     sleep(ACCEPT_PAUSE).await;
                 }
             },

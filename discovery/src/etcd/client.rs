@@ -239,7 +239,9 @@ impl Client {
                 user: user(asker),
                 folder: self.folder.clone(),
             },
-            Verdict::Token => EtcdError::Refused("it does not take the token that it gave".into()),
+            Verdict::Token => {
+                EtcdError::Refused("a newly issued auth token was not accepted".into())
+            }
             Verdict::NoAuth => EtcdError::Refused("authentication is not enabled".into()),
             Verdict::Server(fault) => EtcdError::Refused(fault.to_string()),
             Verdict::Refused(words) => EtcdError::Refused(words),

@@ -64,7 +64,7 @@ impl Connection {
     pub(super) fn with_token(self, token: &str) -> Result<Self, ServerFault> {
         let token = token
             .parse()
-            .map_err(|_| ServerFault::NoEtcd("its token is none".into()))?;
+            .map_err(|_| ServerFault::NoEtcd("malformed auth token".into()))?;
         Ok(Self {
             token: Some(token),
             ..self

@@ -24,20 +24,18 @@ pub(super) enum EtcdError {
     NoServer(Vec<(Server, ServerFault)>),
     /// The user is unknown, or the password is another.
     #[error(
-        "etcd refuses the user {user:?}: check cluster.etcd.username and cluster.etcd.password"
+        "etcd authentication failed for user {user:?}: check cluster.etcd.username and cluster.etcd.password"
     )]
     Credentials {
         /// Who asked.
         user: String,
     },
     /// etcd wants to know who asks.
-    #[error(
-        "etcd wants a user and a password: set cluster.etcd.username and cluster.etcd.password"
-    )]
+    #[error("etcd requires authentication: set cluster.etcd.username and cluster.etcd.password")]
     Anonymous,
     /// The user may not read or write there.
     #[error(
-        "etcd does not let {user} use the keys under {folder:?}: `etcdctl role grant-permission <role> readwrite --prefix=true '{folder}'`, for a role of that user"
+        "etcd denied {user} access to the keys under {folder:?}: run `etcdctl role grant-permission <role> readwrite --prefix=true '{folder}'` for one of the user's roles"
     )]
     Permission {
         /// Who asked.
@@ -47,7 +45,7 @@ pub(super) enum EtcdError {
     },
     /// What lies under the keys of the cluster is more than nodes would write.
     #[error(
-        "more lies under {folder:?} in etcd than {most} nodes would write: something else uses these keys, or cluster.etcd.prefix is another's"
+        "etcd has more data under {folder:?} than {most} nodes would write: check that no other application uses cluster.etcd.prefix"
     )]
     Crowded {
         /// Where.
@@ -56,39 +54,43 @@ pub(super) enum EtcdError {
         most: usize,
     },
     /// The lease is no more: it ran out, or was revoked by somebody.
-    #[error("the lease in etcd has run out: the next pass takes another")]
+    #[error("the etcd lease expired; the next discovery run requests a new one")]
     LeaseGone,
     /// etcd's own words.
-    #[error("etcd refuses: {0}")]
+    #[error("etcd rejected the request: {0}")]
     Refused(String),
 }
 
 /// What is wrong with one server; the next may do better.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum ServerFault {
-    #[error("can't connect: {0}")]
+    #[error("cannot connect: {0}")]
     Connect(String),
-    #[error("no answer within {0:?}")]
+    #[error("no response within {0:?}")]
     Timeout(Duration),
-    #[error("can't read {}: {reason}", file.display())]
+    #[error("cannot read {}: {reason}", file.display())]
     File { file: PathBuf, reason: String },
-    #[error("its certificate is not signed by an authority in cluster.etcd.ssl.cacertfile: {0}")]
+    #[error("the server certificate is not signed by a CA in cluster.etcd.ssl.cacertfile: {0}")]
     Authority(String),
     #[error(
-        "it refuses the certificate of this node: check cluster.etcd.ssl.certfile and keyfile: {0}"
+        "the server rejected the client certificate ({0}): check cluster.etcd.ssl.certfile and keyfile"
     )]
     Client(String),
-    #[error("TLS fails: {0}")]
+    #[error("TLS error: {0}")]
     Tls(String),
-    #[error("it closes the connection instead of speaking TLS: should it be http://?")]
+    #[error(
+        "the server did not complete the TLS handshake: check whether the URL should use http://"
+    )]
     NoTls,
-    #[error("what answers there is no etcd with the v3 API, or expects https://: {0}")]
+    #[error("the server is not an etcd v3 endpoint, or requires https://: {0}")]
     NoEtcd(String),
-    #[error("it closes the connection without a word: is it an etcd, and should it be https://?")]
+    #[error(
+        "the server closed the connection without responding: check that it is etcd, and whether the URL should use https://"
+    )]
     Mute,
-    #[error("the connection is lost: {0}")]
+    #[error("connection lost: {0}")]
     Lost(String),
-    #[error("etcd can't serve now: {0}")]
+    #[error("etcd is unavailable: {0}")]
     Unavailable(String),
 }
 
@@ -175,7 +177,7 @@ pub(super) fn end_fault(error: &hyper::Error) -> ServerFault {
         }
     }
     match error.is_timeout() {
-        true => ServerFault::Lost("it does not answer any more".into()),
+        true => ServerFault::Lost("the server stopped responding".into()),
         // What came is no HTTP/2.
         false => ServerFault::NoEtcd(deepest.to_string()),
     }
@@ -220,7 +222,7 @@ fn tls_fault(error: &rustls::Error) -> ServerFault {
 /// A user in a sentence.
 pub(super) fn user(name: Option<&str>) -> String {
     name.map_or_else(
-        || "whoever has no user name".into(),
-        |name| format!("the user {name:?}"),
+        || "the anonymous user".into(),
+        |name| format!("user {name:?}"),
     )
 }

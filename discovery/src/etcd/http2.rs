@@ -86,7 +86,7 @@ impl Http2 {
         while stands.changed().await.is_ok() {}
         sleep(REASON_WAIT).await;
         let fault = self.fault().await;
-        fault.unwrap_or_else(|| ServerFault::Lost("nothing more comes".into()))
+        fault.unwrap_or_else(|| ServerFault::Lost("unexpected end of stream".into()))
     }
 
     /// Why it broke, if that is what a failure came from.
@@ -111,7 +111,7 @@ struct Heard {
 impl Heard {
     /// Why the stream broke, as far as what came tells; HTTP/2 tells the rest.
     fn fault(&self, http2: Option<&hyper::Error>) -> ServerFault {
-        let closed = || ServerFault::Lost("the server closed it".into());
+        let closed = || ServerFault::Lost("closed by the server".into());
         let (anything, end) = (
             self.anything.load(Ordering::Relaxed),
             self.end.load(Ordering::Relaxed),
@@ -219,7 +219,7 @@ async fn stream(server: &Server, files: Option<&TlsFiles>) -> Result<Box<dyn Io>
     }
     let files = files.ok_or_else(|| {
         ServerFault::Tls(
-            "there is no authority to check it by: set cluster.etcd.ssl.cacertfile".into(),
+            "no CA to verify the server certificate: set cluster.etcd.ssl.cacertfile".into(),
         )
     })?;
     let connector = tls::connector(files).await?;

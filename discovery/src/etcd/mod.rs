@@ -124,7 +124,7 @@ impl Etcd {
             found.extend(page.kvs.into_iter().filter_map(|kv| {
                 let seed = self.keys.node(&kv.key).and_then(|name| entry::read(name, &kv.value));
                 if seed.is_none() {
-                    debug!(key = %String::from_utf8_lossy(&kv.key), "etcd holds a key that is no node");
+                    debug!(key = %String::from_utf8_lossy(&kv.key), "ignoring an etcd key that is not a node registration");
                 }
                 seed
             }));
@@ -205,7 +205,7 @@ impl Etcd {
                 return true;
             }
             if answer.canceled {
-                debug!(reason = answer.cancel_reason, "etcd ends the watch");
+                debug!(reason = answer.cancel_reason, "etcd canceled the watch");
                 return false;
             }
         }

@@ -179,8 +179,8 @@ impl Registration {
 pub(super) fn error(refusal: Refusal) -> EtcdError {
     match refusal {
         Refusal::LeaseGone => EtcdError::LeaseGone,
-        Refusal::LeaseExists => EtcdError::Refused("the lease exists already".into()),
-        Refusal::TooLarge => EtcdError::Refused("its answer is too large".into()),
+        Refusal::LeaseExists => EtcdError::Refused("the lease already exists".into()),
+        Refusal::TooLarge => EtcdError::Refused("the response is too large".into()),
         Refusal::Error(error) => error,
     }
 }

@@ -22,7 +22,7 @@ pub struct Server {
 /// The text is not the address of an etcd server.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0:?} is no address of etcd: write http://host:port or https://host:port, and nothing behind it"
+    "{0:?} is not a valid etcd URL: expected http://host:port or https://host:port, without a path"
 )]
 pub struct ServerError(String);
 

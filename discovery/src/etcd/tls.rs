@@ -43,7 +43,7 @@ pub(super) async fn connector(files: &TlsFiles) -> Result<TlsConnector, ServerFa
 /// The name that the server's certificate must be for.
 pub(super) fn server_name(host: &str) -> Result<ServerName<'static>, ServerFault> {
     ServerName::try_from(host.to_owned())
-        .map_err(|_| ServerFault::Tls(format!("no certificate can be for the host {host:?}")))
+        .map_err(|_| ServerFault::Tls(format!("{host:?} is not a valid TLS server name")))
 }
 
 fn config(files: &TlsFiles) -> Result<ClientConfig, ServerFault> {
@@ -79,7 +79,7 @@ fn roots(file: &Path) -> Result<RootCertStore, ServerFault> {
 fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, ServerFault> {
     let read = CertificateDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     match read.map_err(|error| unreadable(file, &error))? {
-        none if none.is_empty() => Err(unreadable(file, &"there is no certificate in it")),
+        none if none.is_empty() => Err(unreadable(file, &"the file contains no certificate")),
         some => Ok(some),
     }
 }

@@ -10,7 +10,7 @@ const DEPTH_MAX: usize = 16;
 pub(super) enum K8sError {
     /// There are neither credentials of a pod nor a kubeconfig.
     #[error(
-        "there is no way to an API server: not in a pod ({in_pod}), and no kubeconfig ({outside}): run in a pod with a service account, or set KUBECONFIG"
+        "cannot locate the Kubernetes API server: no in-cluster configuration ({in_pod}) and no kubeconfig ({outside}): run in a pod with a service account, or set KUBECONFIG"
     )]
     Nowhere {
         /// Why not as a pod.
@@ -19,14 +19,14 @@ pub(super) enum K8sError {
         outside: String,
     },
     /// The credentials can't be read or used.
-    #[error("the credentials for the API server can't be used: {0}")]
+    #[error("cannot load the API server credentials: {0}")]
     Credentials(String),
     /// The configured address is none.
-    #[error("{0:?} is no address of an API server: set cluster.k8s.apiserver to https://host:port")]
+    #[error("{0:?} is not a valid API server URL: set cluster.k8s.apiserver to https://host:port")]
     Url(String),
     /// The account may not do it.
     #[error(
-        "the API server does not let this account {verb} EndpointSlices in the namespace {namespace:?}: add this rule to a Role there, and bind it to the account by a RoleBinding: {{apiGroups: [\"discovery.k8s.io\"], resources: [\"endpointslices\"], verbs: [\"list\", \"watch\"]}} (it says: {words})"
+        "this account is not allowed to {verb} EndpointSlices in the namespace {namespace:?}: add this rule to a Role in that namespace and bind it to the account with a RoleBinding: {{apiGroups: [\"discovery.k8s.io\"], resources: [\"endpointslices\"], verbs: [\"list\", \"watch\"]}} (API server: {words})"
     )]
     Forbidden {
         /// What was asked.
@@ -38,32 +38,32 @@ pub(super) enum K8sError {
     },
     /// The API server does not know who asks.
     #[error(
-        "the API server does not accept the credentials: a token may have run out, or belong to another cluster (it says: {0})"
+        "the API server rejected the credentials ({0}): check whether the token has expired or belongs to another cluster"
     )]
     Unauthorized(String),
     /// It has no such API.
     #[error(
-        "what answers there has no EndpointSlices (discovery.k8s.io/v1, Kubernetes 1.21 or later): check cluster.k8s.apiserver (it says: {0})"
+        "the server does not serve EndpointSlices (discovery.k8s.io/v1, Kubernetes 1.21 or later): check cluster.k8s.apiserver (cause: {0})"
     )]
     NoApi(String),
     /// Its certificate is signed by somebody else.
     #[error(
-        "the API server's certificate can't be trusted: {0}: check the authority in the kubeconfig, or cluster.k8s.apiserver"
+        "cannot verify the API server's certificate ({0}): check the CA in the kubeconfig, or cluster.k8s.apiserver"
     )]
     Authority(String),
     /// It can't be reached.
-    #[error("the API server can't be reached: {0}")]
+    #[error("cannot reach the API server: {0}")]
     Unreachable(String),
     /// There are pods, and none can be named as it is configured.
     #[error(
-        "the Service has {pods} pods, and none of them a host name to name its node by: have a StatefulSet make them, whose serviceName is this Service, or set cluster.k8s.address_type to \"ip\""
+        "the Service has {pods} pods, but none has a hostname to derive a node name from: use a StatefulSet whose serviceName is this Service, or set cluster.k8s.address_type to \"ip\""
     )]
     Nameless {
         /// How many there are.
         pods: usize,
     },
     /// Something else.
-    #[error("the API server refuses to {verb} EndpointSlices: {words}")]
+    #[error("the API server refused to {verb} EndpointSlices: {words}")]
     Refused {
         /// What was asked.
         verb: &'static str,

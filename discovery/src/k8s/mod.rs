@@ -227,7 +227,7 @@ impl K8s {
                 let first = self.failures.load(Ordering::Relaxed) == 0;
                 let error = K8sError::of("watch", &access.namespace, &error);
                 if first {
-                    warn!(%error, "the API server is asked again and again, because it can't be watched");
+                    warn!(%error, "cannot watch EndpointSlices; falling back to polling");
                 }
                 self.unfollow().await;
                 None
@@ -274,12 +274,12 @@ impl K8s {
                 debug!(
                     code = status.code,
                     reason = status.message,
-                    "the API server ends the watch"
+                    "the API server closed the watch"
                 );
                 return Heard::Failure;
             }
             Some(Err(error)) => {
-                debug!(%error, "the watch breaks off");
+                debug!(%error, "EndpointSlice watch interrupted");
                 return Heard::Failure;
             }
         }

@@ -43,22 +43,22 @@ pub struct K8sOptions {
 pub enum K8sOptionsError {
     /// The Service's name is none.
     #[error(
-        "{0:?} is no name of a Service: expected up to 63 lower-case letters, digits and -, such as \"convoke\""
+        "{0:?} is not a valid Service name: expected up to 63 lower-case letters, digits and -, such as \"convoke\""
     )]
     Service(String),
     /// The namespace is none.
     #[error(
-        "{0:?} is no namespace: expected up to 63 lower-case letters, digits and -, such as \"default\""
+        "{0:?} is not a valid namespace: expected up to 63 lower-case letters, digits and -, such as \"default\""
     )]
     Namespace(String),
     /// The nodes' own name is none.
     #[error(
-        "{0:?} is no name of nodes: expected what stands before the @, letters, digits, - and _"
+        "{0:?} is not a valid app name (the part of a node name before the @): use letters, digits, - and _"
     )]
     App(String),
     /// The end of names is none.
     #[error(
-        "{0:?} ends no name: expected a domain without a dot before or after it, such as \"svc.cluster.local\""
+        "{0:?} is not a valid suffix: expected a domain without a leading or trailing dot, such as \"svc.cluster.local\""
     )]
     Suffix(String),
 }

@@ -33,7 +33,11 @@ impl Slices {
     pub(super) fn put(&mut self, slice: &EndpointSlice) -> bool {
         let name = slice.metadata.name.clone().unwrap_or_default();
         if self.pods.len() >= SLICES_MAX && !self.pods.contains_key(&name) {
-            debug!(slice = name, most = SLICES_MAX, "more slices than are read");
+            debug!(
+                slice = name,
+                most = SLICES_MAX,
+                "too many EndpointSlices; ignoring this one"
+            );
             return false;
         }
         self.pods
@@ -69,7 +73,7 @@ impl Slices {
         debug!(
             ready,
             not_ready = seeds.len() - ready,
-            "pods of the Service"
+            "listed the Service's pods"
         );
         let pods = self.pods.values().map(Vec::len).sum();
         match seeds.is_empty() && pods > 0 {

@@ -95,7 +95,7 @@ async fn answer(socket: Arc<UdpSocket>, talker: UdpSocket, mut answerer: Answere
         let (bytes, from) = match socket.recv_from(&mut buffer).await {
             Ok(received) => received,
             Err(error) => {
-                debug!(%error, "the multicast socket failed: it is opened again at the next pass");
+                debug!(%error, "multicast socket failed; reopening it on the next discovery run");
                 return;
             }
         };

@@ -153,7 +153,7 @@ impl<'a> Pass<'a> {
                 let own = beacon.address == self.me.address;
                 if answers && !own && self.found.len() < ANSWERS_MAX {
                     let new = self.found.insert(beacon.address);
-                    debug!(node = %beacon.name, address = %beacon.address, new, "answers on the multicast group");
+                    debug!(node = %beacon.name, address = %beacon.address, new, "received a multicast response");
                 }
             }
         }

@@ -20,7 +20,7 @@ pub enum McastError {
     Iface(#[from] IfaceError),
     /// Other programs hold every port.
     #[error(
-        "no node can listen on {group}: other programs hold the ports {ports:?}; add a free one to cluster.mcast.ports, on all nodes"
+        "cannot listen on {group}: the ports {ports:?} are in use by other programs; add a free port to cluster.mcast.ports on all nodes"
     )]
     PortsTaken {
         /// The group.
@@ -30,7 +30,7 @@ pub enum McastError {
     },
     /// The group can't be joined.
     #[error(
-        "the multicast group {group} can't be joined on the network interface {iface} ({cause}): check cluster.mcast.iface"
+        "cannot join the multicast group {group} on the network interface {iface} ({cause}): check cluster.mcast.iface"
     )]
     Join {
         /// The group.
@@ -42,7 +42,7 @@ pub enum McastError {
     },
     /// A question can't be sent.
     #[error(
-        "{to} can't be asked on the network interface {iface} ({cause}): check cluster.mcast.iface and the host's routes"
+        "cannot send a query to {to} on the network interface {iface} ({cause}): check cluster.mcast.iface and the host's routes"
     )]
     Send {
         /// The group and port.
@@ -53,7 +53,7 @@ pub enum McastError {
         cause: Arc<io::Error>,
     },
     /// A socket can't be made.
-    #[error("a socket for multicast can't be opened: {0}")]
+    #[error("cannot open a multicast socket: {0}")]
     Socket(Arc<io::Error>),
 }
 

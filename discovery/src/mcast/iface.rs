@@ -27,13 +27,13 @@ pub enum Iface {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum IfaceError {
     /// There is none like it.
-    #[error("this host has no network interface {0}: `ip address` lists them")]
+    #[error("this host has no network interface {0}: list the interfaces with `ip address`")]
     Missing(Iface),
     /// It has no address of the group's family.
-    #[error("the network interface {0} has no IPv4 address: give it one, or use an IPv6 group")]
+    #[error("the network interface {0} has no IPv4 address: assign one, or use an IPv6 group")]
     NoIpv4(Iface),
     /// The system does not say which there are.
-    #[error("the network interfaces can't be listed: {0}")]
+    #[error("cannot list network interfaces: {0}")]
     Unlisted(String),
 }
 
@@ -110,10 +110,10 @@ impl FromStr for Iface {
 impl fmt::Display for Iface {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Any => f.write_str("of the system's choice"),
+            Self::Any => f.write_str("chosen by the system"),
             Self::Address(address) => write!(f, "with the address {address}"),
             Self::Name(name) => write!(f, "{name:?}"),
-            Self::Index(index) => write!(f, "of index {index}"),
+            Self::Index(index) => write!(f, "with index {index}"),
         }
     }
 }

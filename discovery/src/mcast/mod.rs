@@ -125,7 +125,7 @@ impl Strategy for Mcast {
         } = &self.options;
         let ports: Vec<String> = ports.iter().map(ToString::to_string).collect();
         format!(
-            "the multicast group {group}, ports {}, by interface {iface}",
+            "the multicast group {group}, ports {}, on the interface {iface}",
             ports.join(" and ")
         )
     }
@@ -133,7 +133,7 @@ impl Strategy for Mcast {
     fn remark(&self) -> Option<String> {
         let count = self.strangers();
         (count > 0).then(|| {
-            format!("{count} messages of other clusters, secrets or programs were ignored")
+            format!("ignored {count} messages from other clusters or programs, or signed with a different secret")
         })
     }
 

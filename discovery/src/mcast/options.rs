@@ -31,20 +31,20 @@ pub struct McastOptions {
 pub enum McastOptionsError {
     /// The address is not one of a group.
     #[error(
-        "{0} is no multicast address: use one of 239.0.0.0/8 (239.192.0.1) or ff00::/8 (ff15::4370)"
+        "{0} is not a multicast address: use an address in 239.0.0.0/8 (239.192.0.1) or ff00::/8 (ff15::4370)"
     )]
     Group(IpAddr),
     /// No port, port 0, or too many.
-    #[error("expected 1 to {PORTS_MAX} ports, from 1 to 65535 each")]
+    #[error("expected 1 to {PORTS_MAX} ports, each from 1 to 65535")]
     Ports,
     /// The group is one of a link, and the interface is left to the system.
     #[error(
-        "the group {0} is one of a single link: name the interface of that link, such as \"eth0\", or use a group of a site (ff15::4370)"
+        "the group {0} is link-local: specify an interface, such as \"eth0\", or use a site-local group (ff15::4370)"
     )]
     Link(IpAddr),
     /// The interface is given by an address of the other family.
     #[error(
-        "the interface is {iface} and the group {group}: use an address of the same family, or the interface's name"
+        "the interface {iface} and the group {group} have different address families: use an address of the same family, or the interface's name"
     )]
     Family {
         /// The interface's address.

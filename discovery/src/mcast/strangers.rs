@@ -40,13 +40,13 @@ impl Strangers {
         }
         match stranger {
             Stranger::Noise => {
-                info!(%from, count, "something else than beacons comes to the multicast group: it is ignored");
+                info!(%from, count, "ignoring unrelated traffic on the multicast group");
             }
             Stranger::Version(version) => {
-                warn!(%from, count, version, "a beacon of a version that this node does not speak: such nodes do not find it");
+                warn!(%from, count, version, "ignoring a multicast beacon with an unsupported version; the sender cannot discover this node");
             }
             Stranger::Unproven => {
-                warn!(%from, count, "another cluster's or a wrong secret's beacon: it is neither answered nor believed");
+                warn!(%from, count, "ignoring a multicast beacon with a different cluster name or secret");
             }
         }
     }

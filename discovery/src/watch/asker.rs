@@ -107,7 +107,7 @@ impl Asker {
                     Err(error) => warn!(
                         strategy = self.strategy.name(),
                         error = %panicked(error),
-                        "discovery waits for news no more before its next pass"
+                        "discovery watch failed; changes will be picked up on the next run"
                     ),
                 },
             }
@@ -160,7 +160,7 @@ impl Asker {
         let withdrawn = self.guard(async move { strategy.withdraw().await }).await;
         if let Err(error) = withdrawn {
             let strategy = self.strategy.name();
-            warn!(strategy, %error, "others may find this node by discovery until its registration lapses");
+            warn!(strategy, %error, "deregistration failed; this node stays discoverable until its registration expires");
         }
         self.status.send_modify(|status| status.registration = None);
     }
@@ -190,7 +190,7 @@ impl Asker {
                 strategy,
                 found,
                 proposed = SEEDS_MAX,
-                "more seeds than are proposed at once"
+                "too many seeds; trying only a subset in this run"
             );
             // Which ones are left out differs from pass to pass, so that each has its turn.
             self.rng.shuffle(&mut seeds);
@@ -210,7 +210,7 @@ impl Asker {
             if timeout_at(deadline, finish(&mut proposals)).await.is_err() {
                 debug!(
                     strategy = self.strategy.name(),
-                    "not every seed could be handed on in time"
+                    "timed out passing seeds to the node; some were skipped"
                 );
                 return;
             }
@@ -225,10 +225,10 @@ impl Asker {
             let same = before.as_ref().is_some_and(|last| last.outcome.is_ok() == outcome.is_ok());
             match outcome {
                 Ok(found) if before.is_none() || !same => {
-                    info!(strategy, seeds = found.seeds.len(), "discovery answers");
+                    info!(strategy, seeds = found.seeds.len(), "discovery succeeded");
                 }
                 Err(error) if !same => {
-                    warn!(strategy, %error, "discovery fails: it is retried, and logged again when it answers");
+                    warn!(strategy, %error, "discovery failed; retrying (repeats of this error are not logged)");
                 }
                 Ok(_) | Err(_) => {}
             }
@@ -249,10 +249,10 @@ impl Asker {
             let same = before.as_ref().is_some_and(|last| last.outcome.is_ok() == outcome.is_ok());
             match &outcome {
                 Ok(()) if before.is_some() && !same => {
-                    info!(strategy, "others can find this node by discovery again");
+                    info!(strategy, "discovery registration restored");
                 }
                 Err(error) if !same => {
-                    warn!(strategy, %error, "others can't find this node by discovery: it is retried, and logged again when it works");
+                    warn!(strategy, %error, "discovery registration failed, so other nodes cannot discover this node; retrying (repeats of this error are not logged)");
                 }
                 Ok(()) | Err(_) => {}
             }
@@ -290,5 +290,5 @@ fn panicked(error: tokio::task::JoinError) -> DiscoverError {
     };
     let words = payload.downcast_ref::<&str>().copied();
     let words = words.or_else(|| payload.downcast_ref::<String>().map(String::as_str));
-    DiscoverError::Panicked(words.unwrap_or("without a message").into())
+    DiscoverError::Panicked(words.unwrap_or("no panic message").into())
 }
