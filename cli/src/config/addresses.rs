@@ -12,8 +12,7 @@ pub(crate) struct NameServer(pub(crate) SocketAddr);
 
 impl Parse for NameServer {
     fn expects() -> String {
-        "an address, with a port where that is not 53, such as \"10.0.0.53\" or \"[fd00::53]:5353\""
-            .into()
+        "an IP address with an optional port, such as \"10.0.0.53\" or \"[fd00::53]:5353\"".into()
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
@@ -35,7 +34,7 @@ impl Parse for NameServer {
 
 impl Parse for Iface {
     fn expects() -> String {
-        "a network interface by address, name or index, such as \"10.0.0.7\", \"eth0\" or \"2\"; \"0.0.0.0\" for the system's choice".into()
+        "an interface address, name or index, such as \"10.0.0.7\", \"eth0\" or \"2\" (\"0.0.0.0\" lets the system choose)".into()
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
@@ -65,7 +64,7 @@ impl Parse for Iface {
 
 impl Parse for IpAddr {
     fn expects() -> String {
-        "an address such as \"239.192.0.1\" or \"ff15::4370\"".into()
+        "an IP address such as \"239.192.0.1\" or \"ff15::4370\"".into()
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {

@@ -23,19 +23,19 @@ pub(super) fn keys() -> Vec<Key> {
         key(
             PROFILE,
             |s| &mut s.profile,
-            "local | lan | wan: the set of numbers below; each can also be set by itself.",
+            "Timing preset: local (one machine), lan (one data center) or wan (across regions). Sets the defaults of the other detector keys.",
         ),
         key(
             DETECT_WITHIN,
             |s| &mut s.tuning.detect_within,
-            "A silent crash is known everywhere within this time, typically. The numbers of the detector follow from it, except those that are set by themselves. Sooner costs messages and, alone, tolerance.",
+            "Target time from a silent crash until every node knows of it, in the typical case. Probe and suspicion timers that are not set explicitly are derived from it. A lower value increases probe traffic and, unless tolerate_pause is set, reduces pause tolerance.",
         )
         .example("\"5s\"")
         .within(10, 15 * MINUTE),
         key(
             TOLERATE_PAUSE,
             |s| &mut s.tuning.tolerate_pause,
-            "A member that stops for this long and comes back is not declared failed. Longer makes detection slower, unless detect_within is set as well.",
+            "Longest pause (garbage collection, VM migration) that a member survives without being declared failed. A higher value slows detection unless detect_within is also set.",
         )
         .example("\"3s\"")
         .within(10, 15 * MINUTE),
@@ -70,60 +70,60 @@ fn probing() -> Vec<Key> {
         key(
             "detector.probe_interval",
             |s| &mut s.engine.probe_interval,
-            "The time within which a member is met by one of its observers, about.",
+            "Approximate interval between probes involving each member. A lower value detects failures sooner and sends proportionally more packets.",
         )
         .within(10, HOUR),
         key(
             "detector.probe_timeout_min",
             |s| &mut s.engine.probe_timeout_min,
-            "The least time that a direct probe waits for its answer.",
+            "Lower bound of the adaptive timeout for a direct probe. Too low a value makes slow nodes flap.",
         )
         .within(1, HOUR),
         key(
             "detector.probe_timeout_max",
             |s| &mut s.engine.probe_timeout_max,
-            "The most time that it waits.",
+            "Upper bound of the adaptive timeout for a direct probe. Must be between probe_timeout_min and probe_interval.",
         )
         .within(1, HOUR),
         key(
             "detector.indirect_probes",
             |s| &mut s.engine.indirect_probes,
-            "How many helpers probe a target that did not answer.",
+            "Number of members asked to probe a target indirectly after a direct probe times out.",
         )
         .within(0, 32),
         key(
             "detector.probe_targets",
             |s| &mut s.engine.probe_targets,
-            "observed (ring neighbours, on warm connections) | all (everyone in turn).",
+            "Members to probe: observed (up to 10 hash ring neighbors, over existing connections) or all (round-robin, as in SWIM).",
         ),
         key(
             "detector.random_probe_every",
             |s| &mut s.engine.random_probe_every,
-            "Every so many probes one goes to a random member.",
+            "One in this many probes goes to a random member, to detect diverging member lists.",
         )
         .within(1, MILLION),
         key(
             "detector.awareness_max",
             |s| &mut s.engine.awareness_max,
-            "The worst local health: higher is more forgiving while this node is ill.",
+            "Maximum local health score (Lifeguard). A higher value makes a degraded node slower to suspect others.",
         )
         .within(0, 32),
         key(
             "detector.silence_min",
             |s| &mut s.engine.silence_min,
-            "A node that has heard nobody for this long does not judge.",
+            "A node that has received nothing for this long assumes it may be isolated and stops declaring members failed.",
         )
         .within(1, HOUR),
         key(
             "detector.silence_max",
             |s| &mut s.engine.silence_max,
-            "After this long in silence it judges after all.",
+            "Time after which a node that still receives nothing resumes declaring members failed. Must be at least silence_min.",
         )
         .within(1, HOUR),
         key(
             "detector.stall_min",
             |s| &mut s.engine.stall_min,
-            "A wake-up this late is a stall of this node's own, and shifts its verdicts.",
+            "A timer that fires this late counts as a local stall and postpones failure declarations.",
         )
         .within(1, HOUR),
     ]
@@ -134,31 +134,31 @@ fn suspicion() -> Vec<Key> {
         key(
             "detector.suspicion_min",
             |s| &mut s.engine.suspicion_min,
-            "The least time between suspicion and verdict, reached with enough accusers.",
+            "Minimum suspicion timeout: the time from suspect to failed once enough members confirm the suspicion.",
         )
         .within(10, HOUR),
         key(
             "detector.suspicion_max",
             |s| &mut s.engine.suspicion_max,
-            "The time between suspicion and verdict with one accuser.",
+            "Maximum suspicion timeout: the time from suspect to failed without any confirmation. Must be at least suspicion_min.",
         )
         .within(10, HOUR),
         key(
             "detector.verdict_quorum",
             |s| &mut s.engine.verdict_quorum,
-            "How many accusers make a verdict that others believe unexamined: a member has up to 10 observers.",
+            "Number of members that must suspect a node before others accept its failure without probing it themselves. Each node is monitored by up to 10 members.",
         )
         .within(1, 8),
         key(
             "detector.flap_half_life",
             |s| &mut s.engine.flap_half_life,
-            "After how long a member's flaps count for half.",
+            "Half-life of a member's flap count.",
         )
         .within(1, 24 * HOUR),
         key(
             "detector.cut_window",
             |s| &mut s.engine.cut_window,
-            "Members that fall silent within this time of each other look like a cut.",
+            "Members that become unreachable within this time of each other are reported as a partition.",
         )
         .within(1, HOUR),
     ]
@@ -169,61 +169,61 @@ fn dissemination() -> Vec<Key> {
         key(
             "detector.fanout",
             |s| &mut s.engine.fanout,
-            "How many ring neighbours get news at once.",
+            "Number of hash ring neighbors that receive each new update immediately.",
         )
         .within(1, 64),
         key(
             "detector.goodbye_fanout",
             |s| &mut s.engine.goodbye_fanout,
-            "To how many of them a single goodbye goes at first, among more than 256 members.",
+            "Initial fanout of a single leave message in clusters of more than 256 members.",
         )
         .within(2, 64),
         key(
             "detector.coalesce_min",
             |s| &mut s.engine.coalesce_min,
-            "How long news wait for company, at rest.",
+            "Minimum delay for batching updates into one packet. Grows up to gossip_interval under load.",
         )
         .within(0, 10 * SECOND),
         key(
             "detector.gossip_interval",
             |s| &mut s.engine.gossip_interval,
-            "Time between repetitions of news.",
+            "Interval between retransmissions of an update.",
         )
         .within(1, HOUR),
         key(
             "detector.retransmits_max",
             |s| &mut s.engine.retransmits_max,
-            "How often a rumor is sent at most, the first flush apart.",
+            "Maximum number of retransmissions of an update after it is first sent.",
         )
         .within(1, 255),
         key(
             "detector.datagram_bytes_max",
             |s| &mut s.engine.datagram_bytes_max,
-            "The size of a datagram's payload in bytes.",
+            "Maximum payload of a gossip datagram, in bytes.",
         )
         .within(512, 65_000),
         key(
             "detector.reconcile_delay",
             |s| &mut s.engine.reconcile_delay,
-            "Time between seeing a difference and comparing, drawn at random between two.",
+            "Bounds of the random delay between noticing a different member list on a peer and starting an anti-entropy sync.",
         )
         .within(0, HOUR),
         key(
             "detector.reconcile_delay_max",
             |s| &mut s.engine.reconcile_delay_max,
-            "The longest time that changes of one's own put a comparison off.",
+            "Maximum time that changes to the local member list can postpone an anti-entropy sync.",
         )
         .within(1, HOUR),
         key(
             "detector.reconcile_interval",
             |s| &mut s.engine.reconcile_interval,
-            "The least time between two comparisons that one node begins.",
+            "Minimum interval between anti-entropy syncs started by this node.",
         )
         .within(1, HOUR),
         key(
             "detector.challenges_max",
             |s| &mut s.engine.challenges_max,
-            "How many members are examined at once because others hold them as failed.",
+            "Maximum number of concurrent confirmation probes of members that other nodes report as failed.",
         )
         .within(1, 65_536),
     ]
@@ -234,31 +234,31 @@ fn membership() -> Vec<Key> {
         key(
             "detector.heal_interval",
             |s| &mut s.engine.heal_interval,
-            "Mean time between contacts to failed members and addresses of the past; at rest each may wait up to 2 s more.",
+            "Average interval between attempts to reconnect to failed members and previously known addresses. An idle node may delay an attempt by up to 2s.",
         )
         .within(10, HOUR),
         key(
             "detector.bridge",
             |s| &mut s.engine.bridge,
-            "For how long news also go straight to a member that just came back.",
+            "How long a recovered member receives all updates directly, in addition to normal gossip.",
         )
         .within(0, HOUR),
         key(
             "detector.join_timeout",
             |s| &mut s.engine.join_timeout,
-            "The longest time that a join takes.",
+            "Timeout for joining a cluster.",
         )
         .within(100, 10 * SECOND),
         key(
             "detector.join_members_max",
             |s| &mut s.engine.join_members_max,
-            "How many members a join's answer names.",
+            "Maximum number of members in a join response. The joining node fetches the full member list from them.",
         )
         .within(1, 4096),
         key(
             "detector.leave_linger",
             |s| &mut s.engine.leave_linger,
-            "How long a leaver waits for its goodbyes to be heard.",
+            "How long a leaving node waits for its leave messages to be acknowledged.",
         )
         .within(0, 10 * SECOND),
     ]
@@ -269,31 +269,31 @@ fn limits() -> Vec<Key> {
         key(
             "detector.members_max",
             |s| &mut s.engine.members_max,
-            "The most members that are held; more are refused.",
+            "Maximum size of the member list. Further joins are refused.",
         )
         .within(1, 100 * MILLION),
         key(
             "detector.tombstones_max",
             |s| &mut s.engine.tombstones_max,
-            "The most removals that are remembered; the oldest go first.",
+            "Maximum number of tombstones (records of removed members). The oldest are dropped first.",
         )
         .within(1, 100 * MILLION),
         key(
             "detector.address_book_max",
             |s| &mut s.engine.address_book_max,
-            "The most addresses of the past that are remembered.",
+            "Maximum number of previously known peer addresses kept for reconnecting.",
         )
         .within(1, MILLION),
         key(
             "detector.rumors_max",
             |s| &mut s.engine.rumors_max,
-            "The most rumors that wait to be sent.",
+            "Maximum number of updates in the gossip queue. Anti-entropy delivers any that are dropped.",
         )
         .within(16, MILLION),
         key(
             "detector.relays_max",
             |s| &mut s.engine.relays_max,
-            "The most probes that are carried out for others at a time.",
+            "Maximum number of concurrent indirect probes on behalf of other members.",
         )
         .within(1, MILLION),
     ]

@@ -141,7 +141,7 @@ fn unknown(variable: &str, origin: Origin) -> Problem {
     let hint = near
         .map(|near| format!(": did you mean {near}?"))
         .unwrap_or_default();
-    let message = format!("no configuration key has this variable{hint}");
+    let message = format!("unknown variable{hint}");
     Problem {
         origin,
         key: None,

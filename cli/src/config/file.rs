@@ -57,13 +57,13 @@ impl Document {
         let metadata = std::fs::metadata(path).map_err(|error| fail(unreadable(&error)))?;
         if !metadata.is_file() {
             return Err(fail(
-                "is not a regular file: name a file with the configuration".into(),
+                "is not a regular file: specify the path of a TOML file".into(),
             ));
         }
         let text = read(path).map_err(|error| fail(unreadable(&error)))?;
         if text.len() as u64 > FILE_BYTES_MAX {
             return Err(fail(format!(
-                "the file is too large: {FILE_BYTES_MAX} bytes are the most"
+                "the file is too large: the limit is {FILE_BYTES_MAX} bytes"
             )));
         }
         Ok(Self::new(path, text))
@@ -193,10 +193,10 @@ fn raw(value: &DeValue<'_>) -> Raw {
         DeValue::Boolean(value) => Raw::Boolean(*value),
         DeValue::Integer(integer) => match i64::from_str_radix(integer.as_str(), integer.radix()) {
             Ok(number) => Raw::Integer(number),
-            Err(_) => Raw::Other("a number beyond 64 bits"),
+            Err(_) => Raw::Other("an integer that does not fit in 64 bits"),
         },
         DeValue::Array(items) => Raw::List(items.iter().map(|item| raw(item.get_ref())).collect()),
-        DeValue::Float(_) => Raw::Other("a fractional number"),
+        DeValue::Float(_) => Raw::Other("a float"),
         DeValue::Datetime(_) => Raw::Other("a date"),
         DeValue::Table(_) => Raw::Other("a table"),
     }

@@ -11,7 +11,7 @@ use super::value::Setting;
 pub(crate) struct Key {
     /// The dotted name, such as `cluster.static.seeds`.
     pub(crate) path: &'static str,
-    /// What it means, for the template.
+    /// Description shown in the template and the reference page.
     pub(crate) doc: &'static str,
     /// What the template shows where the default is nothing, as TOML.
     pub(crate) example: &'static str,
@@ -83,24 +83,29 @@ pub(crate) fn find(path: &str) -> Option<&'static Key> {
     all().iter().find(|key| key.path == path)
 }
 
+/// Whether a running node applies a change to this key on SIGHUP.
+pub(crate) fn is_reloadable(path: &str) -> bool {
+    ["log.level", "cluster.autoclean", "cluster.static.seeds"].contains(&path)
+}
+
 const SECOND: u64 = 1000;
 const DAY: u64 = 86_400 * SECOND;
 
 fn node() -> Vec<Key> {
     vec![
-        key("node.name", |s| &mut s.node.name, "name@host. The digits that end the name are added to the conventional ports. Fixed for the life of the data directory."),
-        key("node.data_dir", |s| &mut s.node.data_dir, "Where the node remembers its cluster. Default: $XDG_STATE_HOME/convoke/<node name> where that is set; else /var/lib/convoke/<node name> for root, ~/.local/state/convoke/<node name> for others.")
+        key("node.name", |s| &mut s.node.name, "Unique node name, as name@host; a bare name uses 127.0.0.1. A number at the end of the name part is the port offset: convoke2 uses ports 4372 and 5372. Cannot be changed for an existing data directory."),
+        key("node.data_dir", |s| &mut s.node.data_dir, "Directory for persistent cluster state. Default: $XDG_STATE_HOME/convoke/<node.name> if that variable is set, otherwise /var/lib/convoke/<node.name> for root and ~/.local/state/convoke/<node.name> for other users.")
             .example("\"/var/lib/convoke/convoke@127.0.0.1\""),
-        key("node.listen", |s| &mut s.node.listen, "Gossip, UDP. Default: the host of the name, port 4370 + offset; in epmd mode the first free one of dist_listen_min to dist_listen_max.").example("\"0.0.0.0:4370\""),
-        key("node.advertise", |s| &mut s.node.advertise, "The gossip address that others are told, where it is not the one listened on (containers, NAT).")
+        key("node.listen", |s| &mut s.node.listen, "UDP bind address for gossip. Default: the host in node.name, port 4370 + offset; in epmd mode, the first free port from dist_listen_min to dist_listen_max.").example("\"0.0.0.0:4370\""),
+        key("node.advertise", |s| &mut s.node.advertise, "Gossip address advertised to other nodes. Set it when they cannot reach the bind address (containers, NAT).")
             .example("\"203.0.113.7:4370\""),
-        key("node.rpc_listen", |s| &mut s.node.rpc_listen, "Calls between nodes, UDP. Default: the host of the name, port 5370 + offset; another free port where that is taken.")
+        key("node.rpc_listen", |s| &mut s.node.rpc_listen, "UDP bind address for RPC between nodes. Default: the host in node.name, port 5370 + offset, or any free port if that one is in use.")
             .example("\"0.0.0.0:5370\""),
-        key("node.tags", |s| &mut s.node.tags, "Labels that every member sees, as \"key=value\"."),
-        key("node.port_mapping", |s| &mut s.node.port_mapping, "conventional | epmd: gossip takes the first free port of a range, which the epmd of this host (TCP 4369, or $ERL_EPMD_PORT) is told and peers ask it for. $WITH_EPMD means epmd."),
-        key("node.dist_listen_min", |s| &mut s.node.dist_listen_min, "epmd mode: the first gossip port to try.").within(1, 65_535),
-        key("node.dist_listen_max", |s| &mut s.node.dist_listen_max, "epmd mode: the last one.").within(1, 65_535),
-        key("node.epmd_embedded", |s| &mut s.node.epmd_embedded, "epmd mode: where no epmd answers on this host, this node serves as one, at every address or at those of $ERL_EPMD_ADDRESS and loopback."),
+        key("node.tags", |s| &mut s.node.tags, "Metadata gossiped to every member, as \"key=value\" strings with unique keys."),
+        key("node.port_mapping", |s| &mut s.node.port_mapping, "How peers find the gossip port: conventional (4370 + offset) or epmd (registered with the host's Erlang port mapper on TCP 4369, or $ERL_EPMD_PORT). Setting WITH_EPMD=1 also selects epmd."),
+        key("node.dist_listen_min", |s| &mut s.node.dist_listen_min, "First gossip port to try in epmd mode.").within(1, 65_535),
+        key("node.dist_listen_max", |s| &mut s.node.dist_listen_max, "Last gossip port to try in epmd mode.").within(1, 65_535),
+        key("node.epmd_embedded", |s| &mut s.node.epmd_embedded, "In epmd mode, run a built-in epmd if the host has none. It listens on all addresses, or on loopback and $ERL_EPMD_ADDRESS if that is set."),
     ]
 }
 
@@ -109,60 +114,60 @@ fn cluster() -> Vec<Key> {
         key(
             "cluster.name",
             |s| &mut s.cluster.name,
-            "Nodes of other cluster names are refused, and the refusal is logged on both sides.",
+            "Cluster name. Nodes with a different name cannot join, and both sides log the refusal.",
         ),
         key(
             "cluster.discovery",
             |s| &mut s.cluster.discovery,
-            "manual | static | mcast | dns | etcd | k8s.",
+            "Strategy for finding nodes to join: manual, static, mcast, dns, etcd or k8s.",
         ),
         key(
             "cluster.discovery_interval",
             |s| &mut s.cluster.discovery_interval,
-            "Time between two lookups of the strategy.",
+            "Interval between discovery lookups.",
         )
         .within(100, DAY),
         key(
             "cluster.autoheal",
             |s| &mut s.engine.autoheal,
-            "Whether failed members and addresses of the past are contacted, so that a cluster that was cut grows together again.",
+            "Keep contacting failed members and previously known addresses, so that the cluster merges again after a partition.",
         ),
         key(
             "cluster.autoclean",
             |s| &mut s.cluster.autoclean,
-            "A node failed for this long is forgotten; \"never\" keeps it. The same on all nodes; SIGHUP takes it over.",
+            "Time after which a failed or left member is reaped from the member list; \"never\" disables reaping. Use the same value on all nodes.",
         )
         .within(SECOND, 365 * DAY),
         key(
             "cluster.quorum",
             |s| &mut s.engine.quorum,
-            "majority | static:<n> | none: what `quorum` in status means.",
+            "When the node reports quorum: majority (more than half of all members, counting failed ones, are running), static:<n> (at least n are running) or none (always).",
         ),
         key(
             "cluster.quorum_tie",
             |s| &mut s.engine.quorum_tie,
-            "none | oldest: which side of an even split has quorum, where that is a majority. The oldest member is the one whose process started first.",
+            "Which side of an even split has majority quorum: none (neither) or oldest (the side with the member whose process started first).",
         ),
         key(
             "cluster.split_brain",
             |s| &mut s.cluster.split_brain,
-            "off | keep-majority | static-quorum | keep-oldest | down-all: which side of a partition goes on. The nodes of the others are downed. static-quorum takes its number from quorum.",
+            "Which side of a partition stays up: off (all sides), keep-majority, static-quorum (size taken from cluster.quorum), keep-oldest or down-all. Nodes on the other sides mark themselves down.",
         ),
         key(
             "cluster.stable_after",
             |s| &mut s.cluster.stable_after,
-            "How long a partition must stand before split_brain acts.",
+            "How long a partition must remain unchanged before split_brain acts. Must be at least detector.suspicion_max unless split_brain is off.",
         )
         .within(SECOND, DAY),
         key(
             "cluster.on_down",
             |s| &mut s.cluster.on_down,
-            "stay | exit: what a node does that split_brain downs: it says so, and comes up by itself when the partition is over; or it ends with code 79.",
+            "What a node does when split_brain downs it: stay (report down, and recover when the partition heals) or exit (with code 79).",
         ),
         key(
             "cluster.static.seeds",
             |s| &mut s.cluster.seeds,
-            "The static strategy: nodes by name or address. One that answers is enough.",
+            "Names or addresses of the nodes to join with static discovery; other strategies ignore it. One reachable seed is enough.",
         )
         .example("[\"convoke1@10.0.0.1\", \"convoke2@10.0.0.2\"]"),
     ]
@@ -173,56 +178,56 @@ fn strategies() -> Vec<Key> {
         key(
             "cluster.mcast.addr",
             |s| &mut s.cluster.mcast.addr,
-            "The mcast strategy: the multicast group that nodes ask and answer on, IPv4 (239.0.0.0/8) or IPv6 (ff00::/8). The same on all nodes, as are the ports.",
+            "Multicast group for mcast discovery, IPv4 (239.0.0.0/8) or IPv6 (ff00::/8). Use the same group and ports on all nodes.",
         ),
-        key("cluster.mcast.ports", |s| &mut s.cluster.mcast.ports, "UDP ports: a node listens on the first that no other program holds, and asks all. Nodes of one host share a port."),
-        key("cluster.mcast.iface", |s| &mut s.cluster.mcast.iface, "The network interface of the group, by address, name or index. \"0.0.0.0\": the system's choice, by its routes."),
-        key("cluster.mcast.ttl", |s| &mut s.cluster.mcast.ttl, "How many routers a question may pass; 0 keeps it on the host.").within(0, 255),
-        key("cluster.mcast.loop", |s| &mut s.cluster.mcast.r#loop, "Whether other nodes of the same host hear this one's questions."),
+        key("cluster.mcast.ports", |s| &mut s.cluster.mcast.ports, "UDP ports of the group. A node queries all of them and listens on the first that no other program uses. Nodes on one host share a port."),
+        key("cluster.mcast.iface", |s| &mut s.cluster.mcast.iface, "Network interface for multicast, by address, name or index. With \"0.0.0.0\", the routing table decides."),
+        key("cluster.mcast.ttl", |s| &mut s.cluster.mcast.ttl, "TTL (hop limit) of multicast queries; 0 keeps them on this host.").within(0, 255),
+        key("cluster.mcast.loop", |s| &mut s.cluster.mcast.r#loop, "Deliver this node's queries to other nodes on the same host (multicast loopback)."),
         key(
             "cluster.dns.name",
             |s| &mut s.cluster.dns.name,
-            "The dns strategy: the name whose records are the nodes. Without a dot at its end, and without cluster.dns.server, it is looked for in the system's search domains too.",
+            "DNS name whose records list the nodes; required for dns discovery. The system search domains apply unless the name ends in a dot or cluster.dns.server is set.",
         )
         .example("\"nodes.example.org\""),
-        key("cluster.dns.app", |s| &mut s.cluster.dns.app, "What stands before the @ in the names of all nodes: the address 10.0.0.7 is the node <app>@10.0.0.7. Default: the own name's. SRV records do without.").example("\"convoke\""),
+        key("cluster.dns.app", |s| &mut s.cluster.dns.app, "Name part (before the @) shared by all nodes: a record for 10.0.0.7 becomes the node <app>@10.0.0.7. Not used with SRV records. Default: the name part of node.name.").example("\"convoke\""),
         key(
             "cluster.dns.record_type",
             |s| &mut s.cluster.dns.record_type,
-            "a | aaaa | srv. Addresses take their port from the port rule; SRV records bring it.",
+            "Record type to query: a, aaaa or srv. SRV records supply the port; for the others it comes from node.port_mapping.",
         ),
-        key("cluster.dns.server", |s| &mut s.cluster.dns.server, "The DNS server to ask, with its port where that is not 53. Default: the system's (/etc/hosts, /etc/resolv.conf).").example("\"10.0.0.53:53\""),
-        key("cluster.etcd.server", |s| &mut s.cluster.etcd.server, "The etcd strategy: the members of an etcd (v3), http:// or https://. Whichever answers is asked; one of three may be lost unnoticed."),
-        key("cluster.etcd.prefix", |s| &mut s.cluster.etcd.prefix, "Nodes are written down under <prefix>/<cluster.name>/nodes/<node.name>."),
-        key("cluster.etcd.node_ttl", |s| &mut s.cluster.etcd.node_ttl, "How long a node stays written down after its process died, in whole seconds.").within(SECOND, DAY),
-        key("cluster.etcd.username", |s| &mut s.cluster.etcd.username, "Where etcd asks for users: needs password, and leave to read and write <prefix>/<cluster.name>/nodes/. Without https:// both are sent in clear.")
+        key("cluster.dns.server", |s| &mut s.cluster.dns.server, "DNS server to query, on port 53 unless specified. Default: the system resolver (/etc/hosts, /etc/resolv.conf).").example("\"10.0.0.53:53\""),
+        key("cluster.etcd.server", |s| &mut s.cluster.etcd.server, "etcd v3 endpoints for etcd discovery, as http:// or https:// URLs. The node fails over between them."),
+        key("cluster.etcd.prefix", |s| &mut s.cluster.etcd.prefix, "Key prefix. Nodes register under <prefix>/<cluster.name>/nodes/<node.name>."),
+        key("cluster.etcd.node_ttl", |s| &mut s.cluster.etcd.node_ttl, "TTL of the registration lease, in whole seconds: how long a crashed node stays listed in etcd.").within(SECOND, DAY),
+        key("cluster.etcd.username", |s| &mut s.cluster.etcd.username, "User for etcd authentication, with read and write access to <prefix>/<cluster.name>/nodes/. Requires password. Both are sent in clear text unless the endpoint uses HTTPS.")
             .example("\"convoke\""),
-        key("cluster.etcd.password", |s| &mut s.cluster.etcd.password, "").example("\"…\""),
-        key("cluster.etcd.ssl.cacertfile", |s| &mut s.cluster.etcd.cacertfile, "https:// servers: who signs their certificates, a PEM file. All three files are read again for every connection.")
+        key("cluster.etcd.password", |s| &mut s.cluster.etcd.password, "Password for etcd authentication. Hidden in the output of convoke config show.").example("\"…\""),
+        key("cluster.etcd.ssl.cacertfile", |s| &mut s.cluster.etcd.cacertfile, "PEM file with the CA certificates that verify etcd; required for HTTPS endpoints. All three TLS files are re-read for every connection.")
             .example("\"ca.pem\""),
-        key("cluster.etcd.ssl.certfile", |s| &mut s.cluster.etcd.certfile, "Where etcd asks clients for certificates: this node's, a PEM file.").example("\"client.pem\""),
-        key("cluster.etcd.ssl.keyfile", |s| &mut s.cluster.etcd.keyfile, "Its key.").example("\"client.key\""),
-        key("cluster.k8s.apiserver", |s| &mut s.cluster.k8s.apiserver, "The k8s strategy: where the API server answers. Default: what the pod's service account names, else the kubeconfig.")
+        key("cluster.etcd.ssl.certfile", |s| &mut s.cluster.etcd.certfile, "PEM file with the client certificate, if etcd requires one. Requires keyfile.").example("\"client.pem\""),
+        key("cluster.etcd.ssl.keyfile", |s| &mut s.cluster.etcd.keyfile, "PEM file with the private key for certfile.").example("\"client.key\""),
+        key("cluster.k8s.apiserver", |s| &mut s.cluster.k8s.apiserver, "Kubernetes API server for k8s discovery. Default: the in-cluster configuration, otherwise the kubeconfig.")
             .example("\"https://kubernetes.default.svc:443\""),
-        key("cluster.k8s.service_name", |s| &mut s.cluster.k8s.service_name, "The Service whose pods are the nodes. Its EndpointSlices are read and watched."),
-        key("cluster.k8s.namespace", |s| &mut s.cluster.k8s.namespace, "Its namespace. Default: the pod's own, or the kubeconfig's.").example("\"default\""),
-        key("cluster.k8s.address_type", |s| &mut s.cluster.k8s.address_type, "ip | dns | hostname: what nodes are named by: app@10.1.2.3, app@10-1-2-3.<namespace>.<suffix>, or app@<host name>.<service>.<namespace>.<suffix>."),
-        key("cluster.k8s.app_name", |s| &mut s.cluster.k8s.app_name, "The part of the nodes' names before the @, and so their port."),
-        key("cluster.k8s.suffix", |s| &mut s.cluster.k8s.suffix, "What ends the nodes' names by dns and hostname, such as pod.cluster.local and svc.cluster.local. Without it they are app@<address> and app@<host name>."),
+        key("cluster.k8s.service_name", |s| &mut s.cluster.k8s.service_name, "Service that selects the cluster's pods. The node lists and watches its EndpointSlices."),
+        key("cluster.k8s.namespace", |s| &mut s.cluster.k8s.namespace, "Namespace of the Service. Default: the pod's namespace, otherwise the one in the kubeconfig.").example("\"default\""),
+        key("cluster.k8s.address_type", |s| &mut s.cluster.k8s.address_type, "Form of the discovered node names: ip for <app_name>@10.1.2.3, dns for <app_name>@10-1-2-3.<namespace>.<suffix>, or hostname for <app_name>@<hostname>.<service_name>.<namespace>.<suffix>."),
+        key("cluster.k8s.app_name", |s| &mut s.cluster.k8s.app_name, "Name part (before the @) shared by all nodes. It also determines their port offset."),
+        key("cluster.k8s.suffix", |s| &mut s.cluster.k8s.suffix, "Domain suffix of the node names, typically pod.cluster.local for address_type dns and svc.cluster.local for hostname. If empty, the host is just the pod's IP address or hostname, respectively."),
     ]
 }
 
 fn rest() -> Vec<Key> {
     vec![
-        key("security.mode", |s| &mut s.security.mode, "secret. (pki is not in this version.)"),
-        key("security.secret_file", |s| &mut s.security.secret_file, "What the nodes of a cluster share: 256 bits, mode 0600, made on the first start. Default: $XDG_CONFIG_HOME/convoke/secret, else ~/.config/convoke/secret.")
+        key("security.mode", |s| &mut s.security.mode, "Authentication mode. This version supports only secret (mutual TLS derived from a shared secret) and rejects pki."),
+        key("security.secret_file", |s| &mut s.security.secret_file, "File with the 256-bit secret shared by all nodes. Generated with mode 0600 if it does not exist. Default: $XDG_CONFIG_HOME/convoke/secret, otherwise ~/.config/convoke/secret.")
             .example("\"/etc/convoke/secret\""),
-        key("security.ca", |s| &mut s.security.ca, "pki mode: PEM files.").example("\"ca.pem\""),
-        key("security.cert", |s| &mut s.security.cert, "").example("\"node.pem\""),
-        key("security.key", |s| &mut s.security.key, "").example("\"node.key\""),
-        key("security.crl", |s| &mut s.security.crl, "").example("\"crl.pem\""),
-        key("http.listen", |s| &mut s.http_listen, "The HTTP API over TCP is not in this version: it is served on the control socket alone."),
-        key("log.level", |s| &mut s.log.level, "off | error | warn | info | debug | trace, or levels by module: \"info,quinn=debug\"."),
-        key("log.format", |s| &mut s.log.format, "text | json."),
+        key("security.ca", |s| &mut s.security.ca, "PEM file with the CA certificate. Reserved for pki mode.").example("\"ca.pem\""),
+        key("security.cert", |s| &mut s.security.cert, "PEM file with the node certificate. Reserved for pki mode.").example("\"node.pem\""),
+        key("security.key", |s| &mut s.security.key, "PEM file with the node's private key. Reserved for pki mode.").example("\"node.key\""),
+        key("security.crl", |s| &mut s.security.crl, "PEM file with the certificate revocation list. Reserved for pki mode.").example("\"crl.pem\""),
+        key("http.listen", |s| &mut s.http_listen, "TCP bind address for the HTTP API. This version accepts only \"off\" and serves the API on the control socket."),
+        key("log.level", |s| &mut s.log.level, "Log level: off, error, warn, info, debug or trace. Accepts per-module levels, as in \"info,quinn=debug\"."),
+        key("log.format", |s| &mut s.log.format, "Log format: text or json."),
     ]
 }

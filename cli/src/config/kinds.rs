@@ -46,7 +46,7 @@ pub(crate) struct ClusterName(pub(crate) String);
 
 impl Parse for ClusterName {
     fn expects() -> String {
-        "a text without control characters, and without blanks at its ends".into()
+        "a string without control characters or surrounding whitespace".into()
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
@@ -100,7 +100,7 @@ impl Parse for QuorumRule {
         match (text.as_str(), text.strip_prefix("static:").map(str::parse)) {
             ("majority", _) => Ok(Self::Majority),
             ("none", _) => Ok(Self::None),
-            (_, Some(Ok(0))) => Err("a static quorum is at least 1".into()),
+            (_, Some(Ok(0))) => Err("a static quorum must be at least 1".into()),
             (_, Some(Ok(members))) => Ok(Self::Static(members)),
             _ => Err(String::new()),
         }
@@ -117,14 +117,14 @@ impl Parse for QuorumRule {
 
 impl Parse for Peer {
     fn expects() -> String {
-        "a node such as \"convoke1@10.0.0.1\" or an address such as \"10.0.0.1:4370\"".into()
+        "a node name such as \"convoke1@10.0.0.1\" or an address such as \"10.0.0.1:4370\"".into()
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
         let (Raw::Text(text) | Raw::Word(text)) = raw else {
             return Err(String::new());
         };
-        parse_peer(text).map_err(|_| format!("{text:?} is neither"))
+        parse_peer(text).map_err(|_| format!("{text:?} is not a valid node name or address"))
     }
 
     fn print(&self) -> String {
@@ -165,14 +165,14 @@ pub(crate) fn cli_name(text: &str) -> Result<NodeName, String> {
 fn no_node(text: &str) -> String {
     if let Ok(ip) = text.parse::<IpAddr>() {
         let address = SocketAddr::new(ip, GOSSIP_PORT_BASE);
-        return format!("a port or a name is missing: write {address} or name@{ip}");
+        return format!("a port or a name is missing: use {address} or name@{ip}");
     }
     if let Some((host, port)) = text.rsplit_once(':')
         && !text.contains('@')
         && !host.is_empty()
         && port.parse::<u16>().is_err()
     {
-        return format!("{port:?} is no port: use a number from 1 to 65535");
+        return format!("{port:?} is not a valid port: use a number from 1 to 65535");
     }
     match text.parse::<NodeName>() {
         Err(error) if text.contains('@') => error.to_string(),
@@ -245,14 +245,15 @@ impl Parse for Hidden {
 
 impl Parse for Server {
     fn expects() -> String {
-        "a server such as \"http://127.0.0.1:2379\" or \"https://etcd.example:2379\"".into()
+        "a URL such as \"http://127.0.0.1:2379\" or \"https://etcd.example:2379\"".into()
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
         let (Raw::Text(text) | Raw::Word(text)) = raw else {
             return Err(String::new());
         };
-        text.parse().map_err(|_| format!("{text:?} is none"))
+        text.parse()
+            .map_err(|_| format!("{text:?} is not a valid etcd URL"))
     }
 
     fn print(&self) -> String {
@@ -290,7 +291,7 @@ pub(crate) struct Suffix(pub(crate) String);
 
 impl Parse for Suffix {
     fn expects() -> String {
-        "a text".into()
+        "a string".into()
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
@@ -311,7 +312,7 @@ pub(crate) struct LogLevel(pub(crate) String);
 
 impl Parse for LogLevel {
     fn expects() -> String {
-        "\"off\", \"error\", \"warn\", \"info\", \"debug\", \"trace\", or levels by module such as \"info,quinn=debug\"".into()
+        "\"off\", \"error\", \"warn\", \"info\", \"debug\", \"trace\", or per-module levels such as \"info,quinn=debug\"".into()
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {

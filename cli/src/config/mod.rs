@@ -24,6 +24,7 @@ use std::path::{Path, PathBuf};
 pub(crate) use choice::{Choice, Discovery, LogFormat, OnDown, PortMapping};
 pub(crate) use env::Environment;
 pub(crate) use error::{ConfigError, nearest};
+pub(crate) use key::is_reloadable;
 pub(crate) use kinds::{Hidden, Tag, cli_duration, cli_name, cli_peer, parse_peer};
 pub(crate) use origin::Origin;
 pub(crate) use settings::Settings;
@@ -248,6 +249,9 @@ fn differing(left: &Settings, right: &Settings) -> Vec<&'static str> {
 }
 
 fn mismatch(expects: &str, raw: &Raw, reason: &str) -> String {
+    if matches!(raw, Raw::List(_)) && !reason.is_empty() {
+        return format!("{reason}: expected {expects}");
+    }
     let separator = if reason.is_empty() { "" } else { ": " };
     format!(
         "expected {expects}, found {}{separator}{reason}",
@@ -292,5 +296,7 @@ fn unknown_table(path: &str, origin: Origin) -> Problem {
     }
 }
 
+#[cfg(test)]
+mod reference;
 #[cfg(test)]
 mod tests;

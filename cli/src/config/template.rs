@@ -2,21 +2,21 @@
 
 use std::fmt::Write;
 
-use super::Effective;
 use super::choice::PortMapping;
 use super::detector::{DETECT_WITHIN, TOLERATE_PAUSE};
 use super::key::{self, Key};
 use super::settings::Settings;
 use super::value::Parse;
+use super::{Effective, is_reloadable};
 use crate::paths::Places;
 
 use convoke_core::name::{GOSSIP_PORT_BASE, RPC_PORT_BASE};
 use convoke_core::{Host, NodeName};
 
 const HEADER: &str = "\
-# The configuration of a Convoke node. Every line that is commented out shows the default (or,
-# where there is none, an example). Each key has an environment variable, which wins over this
-# file: node.name is CONVOKE_NODE_NAME, lists are separated by commas. Flags win over both.
+# Convoke node configuration. Each commented-out setting shows its default, or an example if it
+# has no fixed default. Environment variables override this file (node.name is CONVOKE_NODE_NAME;
+# lists are comma-separated), and command-line flags override both.
 ";
 
 /// The widest line of a comment.
@@ -40,13 +40,16 @@ pub(crate) fn template() -> String {
 
 fn entry(text: &mut String, key: &Key, defaults: &mut Settings) {
     let (table, name) = key.split();
-    if !key.doc.is_empty() && !text.ends_with(&format!("\n[{table}]\n")) {
+    if !text.ends_with(&format!("\n[{table}]\n")) {
         text.push('\n');
     }
     for line in wrap(key.doc) {
         text.push_str("# ");
         text.push_str(&line);
         text.push('\n');
+    }
+    if is_reloadable(key.path) {
+        text.push_str("# Reloaded on SIGHUP.\n");
     }
     let value = (key.field)(defaults)
         .show()

@@ -111,22 +111,6 @@ fn an_overruled_mistake_is_still_a_mistake() {
     );
 }
 
-/// What an operator copies from there works.
-#[test]
-fn what_the_documentation_shows_is_accepted() {
-    let pages = [
-        include_str!("../../../discovery/README.md"),
-        include_str!("../../README.md"),
-    ];
-    let snippets = pages.iter().flat_map(|page| page.split("```toml").skip(1));
-    let mut strategies = BTreeSet::new();
-    for snippet in snippets.filter_map(|rest| rest.split("```").next()) {
-        let effective = from_text(snippet).unwrap_or_else(|error| panic!("{error}\nin:{snippet}"));
-        strategies.insert(word(effective.settings.cluster.discovery));
-    }
-    assert_eq!(strategies.len(), 5, "all but manual: {strategies:?}");
-}
-
 #[test]
 fn an_unknown_key_is_told_with_its_place_and_the_nearest_one() {
     let cases = [
@@ -186,7 +170,7 @@ fn a_value_of_the_wrong_type_is_told_with_its_place_and_what_would_be_right() {
         ),
         (
             "[cluster]\nquorum = \"static:0\"",
-            "c.toml:2:10: cluster.quorum: expected \"majority\", \"static:<n>\" (such as \"static:3\") or \"none\", found \"static:0\": a static quorum is at least 1",
+            "c.toml:2:10: cluster.quorum: expected \"majority\", \"static:<n>\" (such as \"static:3\") or \"none\", found \"static:0\": a static quorum must be at least 1",
         ),
         (
             "[log]\nformat = \"jsn\"",
@@ -198,11 +182,11 @@ fn a_value_of_the_wrong_type_is_told_with_its_place_and_what_would_be_right() {
         ),
         (
             "[cluster.static]\nseeds = [\"a b\"]",
-            "c.toml:2:9: cluster.static.seeds: expected a list, each entry a node such as",
+            "c.toml:2:9: cluster.static.seeds: \"a b\" is not a valid node name or address: expected a list, each entry a node name such as",
         ),
         (
             "[detector]\nfanout = 1.5",
-            "c.toml:2:10: detector.fanout: expected a whole number, found a fractional number",
+            "c.toml:2:10: detector.fanout: expected an integer, found a float",
         ),
         (
             "[node]\nname = { a = 1 }",
@@ -224,7 +208,7 @@ fn a_value_out_of_range_is_told_with_the_range() {
         ),
         (
             "[node]\ndist_listen_min = 70000",
-            "c.toml:2:19: node.dist_listen_min: expected a whole number, found 70000: it is out of range",
+            "c.toml:2:19: node.dist_listen_min: expected an integer, found 70000: it is out of range",
         ),
         (
             "[detector]\nprobe_interval = \"1ms\"",
@@ -382,12 +366,13 @@ fn an_unknown_variable_is_an_error_with_the_nearest_one() {
         .to_string();
     assert_eq!(
         error,
-        "environment CONVOKE_NODE_NMAE: no configuration key has this variable: did you mean CONVOKE_NODE_NAME?"
+        "environment CONVOKE_NODE_NMAE: unknown variable: did you mean CONVOKE_NODE_NAME?"
     );
     let error = from_environment(&[("CONVOKE_DETECTOR_FANOUT", "many")])
         .unwrap_err()
         .to_string();
-    let expected = "environment CONVOKE_DETECTOR_FANOUT: detector.fanout: expected a whole number, found \"many\"";
+    let expected =
+        "environment CONVOKE_DETECTOR_FANOUT: detector.fanout: expected an integer, found \"many\"";
     assert_eq!(error, expected);
 }
 
@@ -508,7 +493,7 @@ fn knobs_reckon_with_the_single_values_that_they_leave_alone() {
     let found = problem(fast);
     assert_eq!(
         found,
-        "c.toml:2:17: detector.detect_within: 1s is too soon: 1.48s is the least where a probe waits 200ms for its answer"
+        "c.toml:2:17: detector.detect_within: 1s is too short: the minimum is 1.48s with a probe timeout of 200ms"
     );
     let engine = from_text(&format!("{fast}probe_timeout_min = \"100ms\""))
         .unwrap()
@@ -521,7 +506,7 @@ fn knobs_reckon_with_the_single_values_that_they_leave_alone() {
 #[test]
 fn knobs_that_contradict_each_other_are_refused_with_what_is_possible() {
     let knobs = "[detector]\ntolerate_pause = \"3s\"\ndetect_within = \"3s\"";
-    let expected = "detector.detect_within: 3s is too soon to tolerate a pause of 3s: that takes 3.88s at the least, and 3s tolerates a pause of 2.12s at the most";
+    let expected = "detector.detect_within: 3s is too short to tolerate a pause of 3s: raise detect_within to at least 3.88s, or lower tolerate_pause to at most 2.12s";
     assert_eq!(problem(knobs), format!("c.toml:3:17: {expected}"));
     let variables = [("CONVOKE_DETECTOR_DETECT_WITHIN", "3s")];
     let error = load_from("[detector]\ntolerate_pause = \"3s\"", &variables, &[]).unwrap_err();
@@ -604,11 +589,11 @@ fn what_this_version_lacks_is_refused_in_plain_words() {
     let cases = [
         (
             "[security]\nmode = \"pki\"",
-            "c.toml:2:8: security.mode: the pki mode is not in this version: use \"secret\"",
+            "c.toml:2:8: security.mode: pki mode is not supported in this version: use \"secret\"",
         ),
         (
             "[http]\nlisten = \"127.0.0.1:18083\"",
-            "c.toml:2:10: http.listen: HTTP over TCP is not in this version: use \"off\" (the API is served on the control socket)",
+            "c.toml:2:10: http.listen: HTTP over TCP is not supported in this version: use \"off\" (the API is served on the control socket)",
         ),
     ];
     for (text, expected) in cases {
@@ -641,27 +626,27 @@ fn what_mcast_and_dns_can_not_use_is_refused_at_its_place() {
     let cases = [
         (
             "[cluster.mcast]\naddr = \"10.0.0.7\"",
-            "c.toml:2:8: cluster.mcast.addr: 10.0.0.7 is no multicast address: use one of 239.0.0.0/8 (239.192.0.1) or ff00::/8 (ff15::4370)",
+            "c.toml:2:8: cluster.mcast.addr: 10.0.0.7 is not a multicast address: use an address in 239.0.0.0/8 (239.192.0.1) or ff00::/8 (ff15::4370)",
         ),
         (
             "[cluster.mcast]\nports = [4370, 0]",
-            "c.toml:2:9: cluster.mcast.ports: expected 1 to 16 ports, from 1 to 65535 each",
+            "c.toml:2:9: cluster.mcast.ports: expected 1 to 16 ports, each from 1 to 65535",
         ),
         (
             "[cluster.mcast]\niface = \"::1\"",
-            "c.toml:2:9: cluster.mcast.iface: the interface is ::1 and the group 239.192.0.1: use an address of the same family, or the interface's name",
+            "c.toml:2:9: cluster.mcast.iface: the interface ::1 and the group 239.192.0.1 have different address families: use an address of the same family, or the interface's name",
         ),
         (
             "[cluster]\ndiscovery = \"dns\"",
-            "cluster.dns.name: the dns strategy has no name to ask for: set it to the name whose records are the nodes, such as \"nodes.example.org\"",
+            "cluster.dns.name: required by the dns strategy: set it to the DNS name that lists the nodes, such as \"nodes.example.org\"",
         ),
         (
             "[cluster.dns]\nname = \"a..b\"",
-            "c.toml:2:8: cluster.dns.name: \"a..b\" is no domain name: expected one such as \"nodes.example.org\"",
+            "c.toml:2:8: cluster.dns.name: \"a..b\" is not a valid domain name: expected one such as \"nodes.example.org\"",
         ),
         (
             "[cluster.dns]\nname = \"a.b\"\napp = \"a@b\"",
-            "c.toml:3:7: cluster.dns.app: \"a@b\" is no name of nodes",
+            "c.toml:3:7: cluster.dns.app: \"a@b\" is not a valid app name",
         ),
         (
             "[cluster.dns]\nserver = \"ns.example.org\"",
@@ -687,7 +672,7 @@ fn values_that_contradict_each_other_are_refused() {
     let found = problem("[detector]\nsuspicion_min = \"20s\"");
     assert_eq!(
         found,
-        "c.toml:2:17: detector.suspicion_min: 20s is more than detector.suspicion_max, which is 12s"
+        "c.toml:2:17: detector.suspicion_min: 20s must not exceed detector.suspicion_max, which is 12s"
     );
     let tags: Vec<String> = (0..60)
         .map(|number| format!("\"key{number}=value\""))
@@ -724,22 +709,22 @@ fn half_of_what_etcd_needs_to_know_is_refused() {
         (
             "ssl.cacertfile = \"ca.pem\"",
             "cluster.etcd.server",
-            "no server is https://",
+            "no server uses https://",
         ),
         (
             "server = [\"https://h\"]\nssl.cacertfile = \"ca.pem\"\nssl.keyfile = \"k.pem\"",
             "cluster.etcd.ssl.certfile",
-            "belong together",
+            "must be set together",
         ),
         (
             "username = \"u\"",
             "cluster.etcd.username",
-            "belong together",
+            "must be set together",
         ),
         (
             "password = \"p\"",
             "cluster.etcd.username",
-            "belong together",
+            "must be set together",
         ),
         (
             "server = [\"10.0.0.1:2379\"]",
@@ -795,7 +780,7 @@ fn a_name_of_a_cluster_is_a_word_on_one_line() {
     for name in [" a", "a ", "a\\nb", "a\\u0007", " "] {
         let found = problem(&format!("[cluster]\nname = \"{name}\""));
         assert!(
-            found.starts_with("c.toml:2:8: cluster.name: expected a text without control"),
+            found.starts_with("c.toml:2:8: cluster.name: expected a string without control"),
             "{found}"
         );
     }
@@ -807,7 +792,7 @@ fn a_tag_has_one_value() {
     let found = problem("[node]\ntags = [\"zone=a\", \"rack=1\", \"zone=b\"]");
     assert_eq!(
         found,
-        "c.toml:2:8: node.tags: the tag \"zone\" is given twice: give it one value"
+        "c.toml:2:8: node.tags: duplicate tag \"zone\": set each tag only once"
     );
 }
 

@@ -29,19 +29,21 @@ pub(super) fn range(key: &Key, field: &dyn Setting) -> Result<(), String> {
     if (least..=most).contains(&value) {
         return Ok(());
     }
-    let is_duration = field
-        .show()
-        .is_some_and(|shown| shown.starts_with(['"', '[']));
-    let print = |number: u64| match is_duration {
-        true => format!("{:?}", show_duration(Duration::from_millis(number))),
-        false => number.to_string(),
-    };
     let shown = field.show().unwrap_or_default();
-    Err(format!(
-        "{shown} is out of range: expected {} to {}",
-        print(least),
-        print(most)
-    ))
+    let range = show_range((least, most), field);
+    Err(format!("{shown} is out of range: expected {range}"))
+}
+
+/// Formats a key's range in the unit of its field.
+pub(super) fn show_range((least, most): (u64, u64), field: &dyn Setting) -> String {
+    let is_integer = field
+        .show()
+        .is_some_and(|shown| shown.parse::<u64>().is_ok());
+    let print = |number: u64| match is_integer {
+        true => number.to_string(),
+        false => format!("{:?}", show_duration(Duration::from_millis(number))),
+    };
+    format!("{} to {}", print(least), print(most))
 }
 
 /// What contradicts itself, or is not in this version. `effective` is otherwise right.
@@ -65,10 +67,13 @@ type Finding = (&'static str, String);
 fn unavailable(settings: &Settings) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut refuse = |key, what: &str, instead: &str| {
-        found.push((key, format!("{what} is not in this version: {instead}")));
+        found.push((
+            key,
+            format!("{what} is not supported in this version: {instead}"),
+        ));
     };
     if settings.security.mode == SecurityMode::Pki {
-        refuse("security.mode", "the pki mode", "use \"secret\"");
+        refuse("security.mode", "pki mode", "use \"secret\"");
     }
     if settings.http_listen != Switched::Off {
         let instead = "use \"off\" (the API is served on the control socket)";
@@ -82,13 +87,13 @@ fn contradictions(settings: &Settings) -> Vec<Finding> {
     let engine = &settings.engine;
     let (policy, quorum) = (settings.cluster.split_brain, engine.quorum);
     if policy == SplitBrain::StaticQuorum && !matches!(quorum, QuorumRule::Static(_)) {
-        let message = "\"static-quorum\" needs to know how many: set cluster.quorum = \"static:<n>\", more than half of the members that the cluster is to have";
+        let message = "\"static-quorum\" requires a quorum size: set cluster.quorum = \"static:<n>\", with n greater than half the planned cluster size";
         found.push(("cluster.split_brain", message.to_owned()));
     }
     let (stable_after, least) = (settings.cluster.stable_after, engine.suspicion_max);
     if policy != SplitBrain::Off && stable_after < least {
         let message = format!(
-            "{:?} is less than detector.suspicion_max ({:?}), in which the last members behind a cut are found",
+            "{:?} is less than detector.suspicion_max ({:?}), the time needed to detect every unreachable member: raise it to at least that value",
             show_duration(stable_after),
             show_duration(least)
         );
@@ -125,14 +130,14 @@ fn contradictions(settings: &Settings) -> Vec<Finding> {
             let (low, high) = (show_duration(low), show_duration(high));
             found.push((
                 low_key,
-                format!("{low} is more than {high_key}, which is {high}"),
+                format!("{low} must not exceed {high_key}, which is {high}"),
             ));
         }
     }
     if settings.node.dist_listen_min > settings.node.dist_listen_max {
         found.push((
             "node.dist_listen_min",
-            "is more than node.dist_listen_max".into(),
+            "must not exceed node.dist_listen_max".into(),
         ));
     }
     found.extend(tags(settings));
@@ -158,31 +163,31 @@ fn etcd(etcd: &Etcd) -> Vec<Finding> {
     if etcd.server.is_empty() {
         refuse(
             "cluster.etcd.server",
-            "the etcd strategy has no server: name one at least",
+            "the etcd strategy has no server: set at least one URL",
         );
     }
     if tls && etcd.cacertfile.is_none() {
         refuse(
             "cluster.etcd.server",
-            "a server of https:// needs cluster.etcd.ssl.cacertfile: the authority that signs its certificate (the system's are in /etc/ssl/certs/ca-certificates.crt on most)",
+            "an https:// server needs cluster.etcd.ssl.cacertfile: set it to the CA certificate file (the system bundle is usually /etc/ssl/certs/ca-certificates.crt)",
         );
     }
     if !tls && has_files && !etcd.server.is_empty() {
         refuse(
             "cluster.etcd.server",
-            "files of cluster.etcd.ssl are set, and no server is https://",
+            "cluster.etcd.ssl is configured, but no server uses https://: change the URLs, or remove the TLS settings",
         );
     }
     if etcd.certfile.is_some() != etcd.keyfile.is_some() {
         refuse(
             "cluster.etcd.ssl.certfile",
-            "cluster.etcd.ssl.certfile and keyfile belong together: set both, or neither",
+            "cluster.etcd.ssl.certfile and keyfile must be set together",
         );
     }
     if etcd.username.is_some() != etcd.password.is_some() {
         refuse(
             "cluster.etcd.username",
-            "cluster.etcd.username and password belong together: set both, or neither",
+            "cluster.etcd.username and password must be set together",
         );
     }
     found
@@ -214,11 +219,11 @@ fn seeds(effective: &Effective) -> Option<Finding> {
     match cluster.discovery {
         Discovery::Manual if by_flag => Some((
             "cluster.discovery",
-            "seeds are for the static strategy, and with manual nothing asks them: use static, or leave --seed out".into(),
+            "manual discovery does not use seeds: use static, or omit --seed".into(),
         )),
         Discovery::Static if cluster.seeds.is_empty() => Some((
             "cluster.static.seeds",
-            "the static strategy has no seeds: set cluster.static.seeds to one node at least, such as [\"convoke1@10.0.0.1\"], or give --seed NODE".into(),
+            "the static strategy has no seeds: set cluster.static.seeds to at least one node, such as [\"convoke1@10.0.0.1\"], or pass --seed NODE".into(),
         )),
         _ => None,
     }
@@ -228,7 +233,7 @@ fn tags(settings: &Settings) -> Option<Finding> {
     let mut keys = BTreeSet::new();
     let twice = settings.node.tags.iter().find(|tag| !keys.insert(&tag.key));
     if let Some(tag) = twice {
-        let message = format!("the tag {:?} is given twice: give it one value", tag.key);
+        let message = format!("duplicate tag {:?}: set each tag only once", tag.key);
         return Some(("node.tags", message));
     }
     let tags = settings
@@ -238,7 +243,8 @@ fn tags(settings: &Settings) -> Option<Finding> {
         .map(|tag| (tag.key.clone(), tag.value.clone()))
         .collect();
     let most = convoke_core::member::TAGS_BYTES_MAX;
-    let message = format!("tags are too large: keys and values may have {most} bytes in all");
+    let message =
+        format!("tags are too large: keys and values are limited to {most} bytes in total");
     (!convoke_core::member::tags_fit(&tags)).then_some(("node.tags", message))
 }
 
@@ -255,7 +261,7 @@ fn mcast(settings: &Settings) -> Option<Finding> {
 fn dns(settings: &Settings) -> Option<Finding> {
     let cluster = &settings.cluster;
     let Some(options) = cluster.dns.options(&settings.node.name) else {
-        let message = "the dns strategy has no name to ask for: set it to the name whose records are the nodes, such as \"nodes.example.org\"";
+        let message = "required by the dns strategy: set it to the DNS name that lists the nodes, such as \"nodes.example.org\"";
         let asks = cluster.discovery == Discovery::Dns;
         return asks.then(|| ("cluster.dns.name", message.to_owned()));
     };

@@ -134,7 +134,7 @@ impl<T: Parse> Parse for Vec<T> {
         };
         if items.len() > LIST_MAX {
             return Err(format!(
-                "it has {} entries, {LIST_MAX} are the most",
+                "the list has {} entries, more than the limit of {LIST_MAX}",
                 items.len()
             ));
         }
@@ -168,14 +168,14 @@ fn split(words: &str) -> Vec<Raw> {
 
 fn in_list(raw: &Raw, reason: &str) -> String {
     match reason {
-        "" => format!("{} is not one", raw.describe()),
+        "" => format!("invalid entry {}", raw.describe()),
         reason => reason.to_owned(),
     }
 }
 
 impl Parse for String {
     fn expects() -> String {
-        "a text".into()
+        "a string".into()
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
@@ -235,7 +235,7 @@ fn integer<T: TryFrom<i64>>(raw: &Raw) -> Result<T, String> {
 
 impl Parse for u8 {
     fn expects() -> String {
-        "a whole number".into()
+        "an integer".into()
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
@@ -253,7 +253,7 @@ impl Parse for u8 {
 
 impl Parse for u16 {
     fn expects() -> String {
-        "a whole number".into()
+        "an integer".into()
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
@@ -271,7 +271,7 @@ impl Parse for u16 {
 
 impl Parse for u32 {
     fn expects() -> String {
-        "a whole number".into()
+        "an integer".into()
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
@@ -289,7 +289,7 @@ impl Parse for u32 {
 
 impl Parse for usize {
     fn expects() -> String {
-        "a whole number".into()
+        "an integer".into()
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {

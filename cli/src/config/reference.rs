@@ -1,0 +1,175 @@
+//! Renders `docs/configuration.md` from the key table and checks that the committed page matches.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use super::key::{self, Key};
+use super::value::Parse;
+use super::{Flag, Settings, detector, from_flags, is_reloadable, validate};
+
+/// Set this variable to rewrite the page.
+const UPDATE: &str = "UPDATE_DOCS";
+const TEST_COMMAND: &str = "cargo test --workspace --bin convoke config::reference";
+
+const INTRODUCTION: &str = r#"# Configuration reference
+
+A node starts without any configuration. Every key can be set in a TOML file, in the environment or
+on the command line.
+
+| Command | Purpose |
+|---|---|
+| `convoke config default` | Print a commented template |
+| `convoke config check FILE` | Validate a file |
+| `convoke config show` | Print the effective value and the source of every key |
+
+## Precedence
+
+From highest to lowest:
+
+1. Flags: `--set KEY=VALUE`, or a dedicated flag such as `--node-name`.
+2. Environment variables. An empty variable counts as unset.
+3. One configuration file, the first of `--config FILE`, `$CONVOKE_CONFIG`, `./convoke.toml` and
+   `/etc/convoke/convoke.toml`. A file that is named explicitly must exist.
+4. Defaults.
+
+Within `[detector]`, individual keys override the values derived from `detect_within` and
+`tolerate_pause`, which override `profile`, regardless of where each is set.
+
+An unknown key, an unknown `CONVOKE_*` variable or an invalid value stops `convoke start` with exit
+code 78, even if another source overrides it. The variables that Kubernetes injects for a Service
+named `convoke` (`CONVOKE_SERVICE_*`, `CONVOKE_PORT` and `CONVOKE_PORT_*`) are ignored.
+
+## Value syntax
+
+| Type | In the file | In a variable or flag |
+|---|---|---|
+| String, path | `"production"` | `production` |
+| Integer | `4` | `4` |
+| Boolean | `true` or `false` | `true` or `false` |
+| Duration (unit required) | `"200ms"`, `"2.5s"`, `"1m 30s"`, `"1d 12h"` | `200ms` |
+| Address (IP, not hostname) | `"10.0.0.7:4370"`, `"[::1]:4370"` | `10.0.0.7:4370` |
+| List | `["zone=eu-1", "role=db"]` | `zone=eu-1,role=db` |
+
+A list replaces the list from a lower-precedence source. Ranges are inclusive.
+
+```toml
+[node]
+name = "convoke@10.0.0.7"
+tags = ["zone=eu-1", "role=db"]
+
+[cluster]
+name = "production"
+autoclean = "1d"
+```
+
+## Reloading
+
+On SIGHUP, a node re-reads its configuration and applies the keys marked as reloadable. Changes to
+other keys take effect at the next start. If the new configuration is invalid, the node logs the
+error and keeps its current settings.
+"#;
+
+const TABLE_HEADER: &str = "\
+| Key and environment variable | Type | Default | Reloadable | Description |
+|---|---|---|---|---|
+";
+
+fn page() -> String {
+    let mut page = format!(
+        "<!-- Generated from src/config. To update: {UPDATE}=1 {TEST_COMMAND} -->\n\n{INTRODUCTION}"
+    );
+    for keys in key::all().chunk_by(|a, b| a.split().0 == b.split().0) {
+        page += &format!("\n## `[{}]`\n\n{TABLE_HEADER}", keys[0].split().0);
+        page.extend(keys.iter().map(row));
+    }
+    page
+}
+
+fn row(key: &Key) -> String {
+    let reloadable = if is_reloadable(key.path) { "yes" } else { "no" };
+    format!(
+        "| `{}`<br>`{}` | {} | {} | {reloadable} | {} |\n",
+        key.path,
+        key.variable(),
+        markdown(&value_type(key)),
+        default(key),
+        markdown(key.doc),
+    )
+}
+
+/// The accepted values, in the words of the error messages.
+fn value_type(key: &Key) -> String {
+    let mut settings = Settings::default();
+    let field = (key.field)(&mut settings);
+    let expected = field.expects().replace(&Duration::expects(), "duration");
+    let name = expected.trim_start_matches("an ").trim_start_matches("a ");
+    match key.within {
+        Some(range) => format!("{name}; {}", validate::show_range(range, field)),
+        None => name.to_owned(),
+    }
+}
+
+/// The default, followed by the value in each detector profile that changes it.
+fn default(key: &Key) -> String {
+    let Some(default) = value(key, Settings::default()) else {
+        let computed = key.doc.contains("Default:");
+        return if computed { "see description" } else { "unset" }.to_owned();
+    };
+    let overrides = ["local", "wan"].into_iter().filter_map(|profile| {
+        let value = value(key, with_profile(profile))?;
+        (value != default && key.path != detector::PROFILE)
+            .then(|| format!("<br>{profile}: `{value}`"))
+    });
+    format!("`{default}`{}", overrides.collect::<String>())
+}
+
+fn with_profile(profile: &str) -> Settings {
+    let flag = Flag {
+        key: detector::PROFILE.into(),
+        value: profile.into(),
+        flag: "--set".into(),
+    };
+    from_flags(&[flag]).expect("the profile exists").settings
+}
+
+fn value(key: &Key, mut settings: Settings) -> Option<String> {
+    match key.path {
+        detector::DETECT_WITHIN => Some(settings.engine.detect_within().print()),
+        detector::TOLERATE_PAUSE => Some(settings.engine.tolerate_pause().print()),
+        _ => (key.field)(&mut settings).show(),
+    }
+}
+
+/// Puts literals, identifiers and paths in code spans, so that Markdown does not interpret them.
+fn markdown(text: &str) -> String {
+    let words = text.split(' ').map(|word| {
+        let bare = word.trim_matches(['(', ')', ',', '.', ';']);
+        match bare.contains(['"', '<', '$', '_', '/', '.']) {
+            true => word.replacen(bare, &format!("`{bare}`"), 1),
+            false => word.to_owned(),
+        }
+    });
+    words.collect::<Vec<_>>().join(" ").replace('|', "\\|")
+}
+
+#[test]
+fn the_reference_page_is_up_to_date() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/configuration.md");
+    let expected = page();
+    if std::env::var_os(UPDATE).is_some() {
+        fs::write(&path, &expected).unwrap();
+    }
+    assert!(
+        fs::read_to_string(&path).is_ok_and(|found| found == expected),
+        "{} is missing or stale. Regenerate it with:\n  {UPDATE}=1 {TEST_COMMAND}",
+        path.display()
+    );
+}
+
+#[test]
+fn every_key_has_a_description() {
+    for key in key::all() {
+        assert!(!key.doc.is_empty(), "{} has no description", key.path);
+    }
+}
