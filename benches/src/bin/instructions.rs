@@ -12,7 +12,7 @@ use convoke_benches::instructions::{Accepted, PATHS, Path, count};
 const ACCEPTED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/instructions.json");
 /// How to accept what is.
 const ACCEPT: &str =
-    "cargo run --release --locked -p convoke-benches --bin instructions -- --accept";
+    "cargo run --profile bench --locked -p convoke-benches --bin instructions -- --accept";
 
 /// Counts the instructions of the engine's hot paths under valgrind, and fails where one takes a tenth
 /// more than was accepted.

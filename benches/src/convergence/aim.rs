@@ -18,7 +18,7 @@ pub(super) const FLEET_AT_ONCE: usize = 32;
 
 /// What all that became of aims stands under.
 pub(super) const HEADING: &str = "what Convoke is held to, by the median of the rounds, and of false failures by the worst \
-     (what the known misses go into, by profiles: benches/README.md, \"What stands in the way\")";
+     (what the known misses go into, by profiles: benches/docs/profiles.md)";
 
 /// The most that a quantity may be.
 struct Aim {

@@ -241,7 +241,13 @@ fn end_with_memory() {
 pub(super) fn build_program() -> Result<(), Error> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo
-        .args(["build", "--release", "--locked", "--package", "convoke-cli"])
+        .args([
+            "build",
+            "--profile=bench",
+            "--locked",
+            "--package",
+            "convoke-cli",
+        ])
         .current_dir(env!("CARGO_MANIFEST_DIR"));
     // What cargo says of this package to this process. Build scripts of dependencies look at the same names,
     // and all that depends on those would be built anew, now and again by the next command.

@@ -9,7 +9,7 @@ use thiserror::Error;
 const BUILD: &str = if cfg!(debug_assertions) {
     "cargo build -p convoke-cli"
 } else {
-    "cargo build --release -p convoke-cli"
+    "cargo build --profile bench -p convoke-cli"
 };
 
 /// Why a round gave nothing.

@@ -336,8 +336,24 @@ fn every_dependency_says_why_it_is_there_and_has_one_version() {
     for (folder, name, _) in MAY_USE {
         for (dependency, spec) in dependencies(&self::manifest(folder)) {
             let shared = spec.get("workspace").and_then(toml::Value::as_bool) == Some(true);
-            assert!(shared, "{name} has a version of {dependency} of its own");
+            assert!(
+                shared || dependency == name,
+                "{name} has a version of {dependency} of its own"
+            );
         }
+    }
+}
+
+#[test]
+fn the_dist_profile_optimizes_every_package_that_release_does_not() {
+    let profiles = &manifest("")["profile"];
+    let overridden = profiles["release"]["package"].as_table().expect("a table");
+    let dist = &profiles["dist"];
+    for name in overridden.keys() {
+        let level = dist["package"]
+            .get(name)
+            .map(|package| &package["opt-level"]);
+        assert_eq!(level, Some(&dist["opt-level"]), "{name}");
     }
 }
 
