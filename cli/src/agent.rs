@@ -251,23 +251,20 @@ impl Agent {
     /// Says what was taken over, and which changes wait for the next start. `autoclean`: as it is now, for a
     /// flag may outrank the file.
     fn tell_reloaded(&self, changed: &[&str], autoclean: &str) {
-        let (taken, keys): (_, &[&str]) = match self.discovery.asks_seeds() {
-            true => (
-                "log level, autoclean and seeds",
-                &["log.level", "cluster.autoclean", "cluster.static.seeds"],
-            ),
-            false => (
-                "log level and autoclean",
-                &["log.level", "cluster.autoclean"],
-            ),
+        let uses_seeds = self.discovery.asks_seeds();
+        let taken = match uses_seeds {
+            true => "log level, autoclean and seeds",
+            false => "log level and autoclean",
         };
+        let applied =
+            |key: &str| config::is_reloadable(key) && (uses_seeds || key != "cluster.static.seeds");
         info!("configuration reloaded: applied {taken}; autoclean is {autoclean}");
         // A profile changes many numbers: it stands for them.
         let profile = changed.contains(&"detector.profile");
         let implied =
             |key: &str| profile && key.starts_with("detector.") && key != "detector.profile";
         for key in changed {
-            if !keys.contains(key) && !implied(key) {
+            if !applied(key) && !implied(key) {
                 warn!("{key} changed: takes effect at the next start");
             }
         }
