@@ -459,7 +459,11 @@ mod tests {
                 "detector.suspicion_min: expected a duration",
             ),
             ("suspicion_min", "1ms", "out of range"),
-            ("suspicion_min", "1m", "is more than detector.suspicion_max"),
+            (
+                "suspicion_min",
+                "1m",
+                "must not exceed detector.suspicion_max",
+            ),
             ("duration", "60", "expected a duration such as \"200ms\""),
             ("duration", "0s", "more than 0s"),
             ("duration", "25h", "at most 24h"),
