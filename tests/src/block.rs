@@ -14,7 +14,8 @@ pub(crate) struct Block {
 impl Block {
     /// The first block that is free.
     pub(crate) fn reserve() -> Self {
-        let folder = std::env::temp_dir().join("convoke-test-addresses");
+        let user = rustix::process::geteuid().as_raw();
+        let folder = std::env::temp_dir().join(format!("convoke-test-addresses-{user}"));
         std::fs::create_dir_all(&folder).expect("the temporary folder is writable");
         // Beginning at another place every time keeps a block that was just freed out of use for a
         // while: its sockets may still be closing, and late packets meet nobody.

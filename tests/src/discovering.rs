@@ -126,7 +126,7 @@ pub fn never_meet(clusters: &[Vec<Node>], span: Duration) {
 pub fn wait_for_trouble(node: &Node) -> String {
     eventually("discovery fails", PATIENCE, || {
         let log = node.log();
-        let line = log.lines().find(|line| line.contains("discovery fails"));
+        let line = log.lines().find(|line| line.contains("discovery failed"));
         line.map(str::to_owned).ok_or(log.clone())
     })
 }

@@ -4,11 +4,7 @@ use std::fs::File;
 use std::io::Write;
 use std::time::Duration;
 
-use crate::long::long;
-
-/// So many times its limit a figure may be where it is taken once, beside other tests: it shows what is
-/// broken, not what is slow.
-const SLACK: u32 = 3;
+use crate::wait::deadline;
 
 /// Tells the median and the longest of some times.
 pub fn tell(what: &str, times: &[Duration]) {
@@ -28,8 +24,7 @@ pub fn tell(what: &str, times: &[Duration]) {
     };
 }
 
-/// As [`tell`]; and the median must be no more than `limit`, or three times that in the short form of the
-/// tests.
+/// As [`tell`]; and the median must be no more than the [`deadline`] for `limit`.
 ///
 /// # Panics
 /// Where it is.
@@ -39,7 +34,7 @@ pub fn expect(what: &str, times: &[Duration], limit: Duration) {
     let mut sorted = times.to_vec();
     sorted.sort_unstable();
     let median = sorted.get(sorted.len() / 2).copied();
-    let limit = limit * slack();
+    let limit = deadline(limit);
     assert!(
         median.is_some_and(|median| median <= limit),
         "{what}: more than {limit:?} as a rule: {times:?}"
@@ -54,13 +49,9 @@ pub fn expect(what: &str, times: &[Duration], limit: Duration) {
 pub fn expect_each(what: &str, times: &[Duration], limit: Duration) {
     tell(what, times);
     let most = times.iter().max().copied();
-    let limit = limit * slack();
+    let limit = deadline(limit);
     assert!(
         most.is_some_and(|most| most <= limit),
         "{what}: more than {limit:?}: {times:?}"
     );
-}
-
-fn slack() -> u32 {
-    if long() { 1 } else { SLACK }
 }

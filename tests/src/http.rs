@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 /// How long a node may take to begin its answer, on a machine that is busy with others.
-const PATIENCE: Duration = Duration::from_secs(5);
+const PATIENCE: Duration = Duration::from_secs(20);
 
 /// The body of `GET path`. HTTP 1.0 has the server end the body by closing, without chunks.
 pub(crate) fn get(socket: &Path, path: &str) -> Result<String, String> {

@@ -117,8 +117,8 @@ fn expect(command: &[&str], input: &str) -> String {
     let output = output(command, input);
     assert!(
         output.status.success(),
-        "{command:?} failed: {}{input}\nTests of networks need root, and a system that lets them \
-         make network namespaces (in a container: CAP_SYS_ADMIN and CAP_NET_ADMIN)",
+        "{command:?} failed: {}{input}\nThis test needs network namespaces: run it as root or \
+         under tests/isolated (in a container: with CAP_SYS_ADMIN and CAP_NET_ADMIN)",
         String::from_utf8_lossy(&output.stderr)
     );
     String::from_utf8_lossy(&output.stdout).into_owned()

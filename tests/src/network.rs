@@ -8,16 +8,12 @@
 
 use std::fmt::Write;
 use std::net::{Ipv4Addr, Ipv6Addr};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::cut::Cut;
 use crate::fleet::{Fleet, Launch};
 use crate::host::Host;
 use crate::namespace::Namespace;
 use crate::node::Node;
-
-/// Where a process runs many tests, one network at a time: they would take each other's time.
-static TURN: Mutex<()> = Mutex::new(());
 
 /// Hosts of their own, numbered from 1, each with one address of each family on one network, and a folder for
 /// state, configuration and the secret that all share.
@@ -26,7 +22,6 @@ pub struct Network {
     fleet: Fleet,
     hosts: Vec<Host>,
     bridge: Namespace,
-    _turn: MutexGuard<'static, ()>,
 }
 
 impl Network {
@@ -35,15 +30,12 @@ impl Network {
     /// # Panics
     /// Where it can't be made: for want of root, of `ip` (package iproute2) or of `nft` (nftables).
     pub fn new(hosts: u8) -> Self {
-        // A test that failed left no network behind.
-        let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
         let fleet = Fleet::new();
         fleet.make_secret();
         let network = Self {
             fleet,
             hosts: (0..hosts).map(|_| Host::new()).collect(),
             bridge: Namespace::new(),
-            _turn: turn,
         };
         network.connect();
         network.bridge.nft(
@@ -73,14 +65,28 @@ impl Network {
 
     fn plug(&self, n: u8) {
         let host = self.host(n).namespace();
-        let name = host.name();
+        let (name, mac) = (host.name(), Self::mac(n));
         self.bridge.ip(&format!(
-            "link add h{n} type veth peer name eth0 netns {name}\nlink set h{n} master br0 up\n"
+            "link add h{n} type veth peer name eth0 address {mac} netns {name}\nlink set h{n} master br0 up\n"
         ));
         let (four, six) = (Self::address(n), Self::address_v6(n));
-        host.ip(&format!(
+        let mut lines = format!(
             "addr add {four}/16 dev eth0\naddr add {six}/64 dev eth0 nodad\nlink set eth0 up\n"
-        ));
+        );
+        // All namespaces share one limit on learned ARP entries, 1024 by default, which eight
+        // networks of twelve hosts exceed. Permanent entries do not count.
+        for (peer, _) in self.numbered().filter(|(peer, _)| *peer != n) {
+            let (ip, mac) = (Self::address(peer), Self::mac(peer));
+            let _ = writeln!(
+                lines,
+                "neigh replace {ip} lladdr {mac} dev eth0 nud permanent"
+            );
+        }
+        host.ip(&lines);
+    }
+
+    fn mac(n: u8) -> String {
+        format!("02:77:00:00:00:{n:02x}")
     }
 
     /// Takes the interface of host `n` away and gives it another one of the same addresses.

@@ -5,6 +5,9 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
+/// Resolves the same features as `cargo test --workspace`, so the two share their build.
+const BUILD: &str = "build --locked --workspace --bins --examples";
+
 /// How a command ended.
 #[derive(Clone, Debug)]
 pub struct Run {
@@ -41,48 +44,54 @@ impl Run {
     }
 }
 
-/// The program under test: built once a process where `TESTS_BINARY_BUILT` is not set.
+/// The program under test.
 pub(crate) fn binary() -> &'static Path {
     static BINARY: OnceLock<PathBuf> = OnceLock::new();
-    BINARY.get_or_init(|| {
-        let test = std::env::current_exe().expect("a running test has a path");
-        // target/debug/deps/test-0123 or target/debug/soak → target/debug
-        let folder = test.parent().expect("a program lies in a folder");
-        let profile = match folder.parent() {
-            Some(profile) if folder.ends_with("deps") => profile,
-            _ => folder,
-        };
-        if std::env::var_os("TESTS_BINARY_BUILT").is_none() {
-            build(profile.ends_with("release"));
-        }
-        let binary = profile.join("convoke");
-        assert!(
-            binary.exists(),
-            "{} is missing: cargo build -p convoke-cli",
-            binary.display()
-        );
-        binary
-    })
+    BINARY.get_or_init(|| artifact("convoke"))
 }
 
-fn build(release: bool) {
-    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args([
-        "build",
-        "--quiet",
-        "--package",
-        "convoke-cli",
-        "--bin",
-        "convoke",
-    ]);
-    if release {
-        cargo.arg("--release");
+/// A program of the workspace, by its path in the profile's output directory. The workspace is built
+/// first unless `TESTS_BINARY_BUILT` is set.
+///
+/// # Panics
+/// If the build fails or the program is missing.
+pub fn artifact(path: &str) -> PathBuf {
+    let test = std::env::current_exe().expect("a running test has a path");
+    // target/debug/deps/test-0123 or target/debug/soak → target/debug
+    let folder = test.parent().expect("a program lies in a folder");
+    let profile = match folder.parent() {
+        Some(profile) if folder.ends_with("deps") => profile,
+        _ => folder,
+    };
+    if std::env::var_os("TESTS_BINARY_BUILT").is_none() {
+        build(profile);
     }
-    let status = cargo
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .status()
-        .expect("cargo runs");
-    assert!(status.success(), "cargo build -p convoke-cli failed");
+    let program = profile.join(path);
+    assert!(
+        program.exists(),
+        "{} is missing: cargo {BUILD}",
+        program.display()
+    );
+    program
+}
+
+fn build(profile: &Path) {
+    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    cargo.args(BUILD.split(' ')).arg("--quiet");
+    if let Some(name) = profile.file_name().filter(|name| *name != "debug") {
+        cargo.arg("--profile").arg(name);
+    }
+    // Build scripts track these variables: passing them on would rebuild dependencies.
+    for (name, _) in std::env::vars() {
+        if name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") {
+            cargo.env_remove(name);
+        }
+    }
+    let status = cargo.current_dir(env!("CARGO_MANIFEST_DIR")).status();
+    assert!(
+        status.expect("cargo runs").success(),
+        "cargo {BUILD} failed"
+    );
 }
 
 /// Runs a command to its end, 60 s at most.
@@ -121,7 +130,7 @@ pub fn run_within(command: &mut Command, limit: Duration) -> Run {
                     text("err")
                 );
             }
-            None => std::thread::sleep(Duration::from_millis(2)),
+            None => std::thread::sleep(Duration::from_millis(5)),
         }
     };
     Run {

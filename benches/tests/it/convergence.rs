@@ -15,13 +15,6 @@ fn bench(folder: &Path, arguments: &[&str]) -> Output {
         .expect("it was built with this test")
 }
 
-/// Where the system lets nobody make namespaces, or lacks nftables, that is what it must say.
-fn says_what_is_missing(output: &Output) -> bool {
-    let complaint = String::from_utf8_lossy(&output.stderr);
-    let missing = ["no network of its own can be made", "(install "];
-    output.status.code() == Some(1) && missing.iter().any(|words| complaint.contains(words))
-}
-
 #[test]
 fn joins_rests_and_leaves_of_four_nodes_are_measured() {
     let folder = tempfile::tempdir().unwrap();
@@ -36,9 +29,6 @@ fn joins_rests_and_leaves_of_four_nodes_are_measured() {
     ];
     let files = ["--json", "report.json", "--html", "report.html"];
     let output = bench(folder.path(), &[&arguments[..], &files[..]].concat());
-    if says_what_is_missing(&output) {
-        return;
-    }
     assert!(output.status.success(), "{output:?}");
     let read = |file| std::fs::read_to_string(folder.path().join(file)).unwrap();
     let report: Value = serde_json::from_str(&read("report.json")).unwrap();
@@ -82,9 +72,6 @@ fn what_quic_alone_takes_is_measured() {
     let folder = tempfile::tempdir().unwrap();
     let line = "--nodes 9 --figures idle,leave,crash --subjects bare-quic --quick --rounds 1 --json r.json";
     let output = bench(folder.path(), &line.split(' ').collect::<Vec<_>>());
-    if says_what_is_missing(&output) {
-        return;
-    }
     assert!(output.status.success(), "{output:?}");
     let text = std::fs::read_to_string(folder.path().join("r.json")).unwrap();
     let report: Value = serde_json::from_str(&text).unwrap();
@@ -109,7 +96,20 @@ fn what_quic_alone_takes_is_measured() {
 fn processes_are_nodes_too() {
     if std::env::var_os("TESTS_BINARY_BUILT").is_none() {
         let mut cargo = Command::new(env!("CARGO"));
-        cargo.args(["build", "--quiet", "--locked", "--package", "convoke-cli"]);
+        cargo.args([
+            "build",
+            "--quiet",
+            "--locked",
+            "--workspace",
+            "--bins",
+            "--examples",
+        ]);
+        // Build scripts track these variables: passing them on would rebuild dependencies.
+        for (name, _) in std::env::vars() {
+            if name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") {
+                cargo.env_remove(name);
+            }
+        }
         if !cfg!(debug_assertions) {
             cargo.arg("--release");
         }
@@ -119,9 +119,6 @@ fn processes_are_nodes_too() {
     let line = "--nodes 3 --processes 3 --figures join,leave,kill --subjects convoke-processes --quick --rounds 1 \
                 --json r.json";
     let output = bench(folder.path(), &line.split_whitespace().collect::<Vec<_>>());
-    if says_what_is_missing(&output) {
-        return;
-    }
     assert!(output.status.success(), "{output:?}");
     let text = std::fs::read_to_string(folder.path().join("r.json")).unwrap();
     let report: Value = serde_json::from_str(&text).unwrap();

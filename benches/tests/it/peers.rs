@@ -15,13 +15,6 @@ fn bench(folder: &Path, arguments: &[&str]) -> Output {
         .expect("it was built with this test")
 }
 
-/// Where the system lets nobody make namespaces, or lacks a program, that is what it must say.
-fn says_what_is_missing(output: &Output) -> bool {
-    let complaint = String::from_utf8_lossy(&output.stderr);
-    let missing = ["no network of its own can be made", "(install "];
-    output.status.code() == Some(1) && missing.iter().any(|words| complaint.contains(words))
-}
-
 fn tells(subject: &str, figures: &[&str]) {
     let folder = tempfile::tempdir().expect("a folder");
     let wanted = figures.join(",");
@@ -29,9 +22,6 @@ fn tells(subject: &str, figures: &[&str]) {
         folder.path(),
         &["--subjects", subject, "--figures", &wanted],
     );
-    if says_what_is_missing(&output) {
-        return;
-    }
     assert!(output.status.success(), "{output:?}");
     let text = std::fs::read_to_string(folder.path().join("report.json")).expect("a report");
     let report: Value = serde_json::from_str(&text).expect("JSON");
@@ -104,9 +94,6 @@ fn engines_stand_side_by_side_with_ratios() {
         folder.path(),
         &["--subjects", "foca,convoke", "--figures", "join"],
     );
-    if says_what_is_missing(&output) {
-        return;
-    }
     assert!(output.status.success(), "{output:?}");
     let text = String::from_utf8(output.stdout).unwrap();
     let lines: Vec<&str> = text

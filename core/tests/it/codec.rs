@@ -321,10 +321,10 @@ fn facts_that_no_node_states_are_refused() {
 fn errors_say_what_is_wrong_in_words() {
     assert_eq!(
         DecodeError::Version { theirs: 9 }.to_string(),
-        "the sender speaks wire version 9, this node 1"
+        "unsupported wire version 9: this node uses version 1"
     );
     assert_eq!(
         decode(&[1; 14]).unwrap_err().to_string(),
-        "the packet ends inside a message of kind 1"
+        "truncated message of kind 1"
     );
 }

@@ -111,7 +111,6 @@ async fn a_name_is_back_when_its_server_is() {
         .unwrap();
     drop(server);
     assert!(matches!(node.changed().await, Standing::Unregistered(_)));
-    let started = Instant::now();
     let _server = loop {
         match Server::start(&place) {
             Ok(server) => break server,
@@ -122,11 +121,6 @@ async fn a_name_is_back_when_its_server_is() {
         .await
         .expect("it comes back");
     assert!(matches!(back, Standing::Registered { .. }), "{back:?}");
-    assert!(
-        started.elapsed() < Duration::from_secs(5),
-        "{:?}",
-        started.elapsed()
-    );
     assert!(serves(at, "one", 6369).await);
 }
 

@@ -77,7 +77,8 @@ impl Dnsmasq {
         self.kill();
         let (ip, port) = (self.address.ip(), self.address.port());
         let user = match rustix::process::geteuid().is_root() {
-            true => "user=root\n",
+            // No change of group: a user namespace forbids it.
+            true => "user=root\ngroup=\n",
             false => "",
         };
         let own = format!(

@@ -240,6 +240,7 @@ impl Etcd {
                 "--initial-cluster-state",
                 "new",
             ]);
+        command.arg("--bcrypt-cost=4");
         if let Some(tls) = &self.tls {
             command.args([
                 "--cert-file",

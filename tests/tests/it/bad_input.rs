@@ -146,7 +146,7 @@ fn a_taken_port_is_refused() {
     let second = fleet.launch(1).at_home("second").run_to_end();
     expect_refusal(
         &second,
-        &[&format!("{}:4371", fleet.address(1)), "is taken"],
+        &[&format!("{}:4371", fleet.address(1)), "is in use"],
     );
     first.expect_alone();
 
@@ -159,7 +159,7 @@ fn a_taken_port_is_refused() {
     );
     expect_refusal(
         &configured.run_to_end(),
-        &[&format!("{}:5372", fleet.address(2)), "is taken"],
+        &[&format!("{}:5372", fleet.address(2)), "is in use"],
     );
     let gave_way = fleet.start(2);
     assert!(
@@ -307,7 +307,10 @@ fn a_second_node_of_a_name_is_refused_whatever_it_remembers() {
         .args(&["--listen", &format!("{}:4999", fleet.address(1))])
         .args(&["--data-dir", "elsewhere"])
         .run_to_end();
-    expect_refusal(&second, &[&first.name, "runs here already", "another name"]);
+    expect_refusal(
+        &second,
+        &[&first.name, "is already running", "another name"],
+    );
     first.expect_alone();
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use convoke::{Identity, NodeName, Secret};
 use convoke_tests::server::epmd::free_port;
-use convoke_tests::{Fleet, Host, Network, Node, Run, run};
+use convoke_tests::{Fleet, Host, Network, Node, Run, deadline, run};
 use serde_json::Value;
 
 const SECONDS_10: Duration = Duration::from_secs(10);
@@ -31,7 +31,7 @@ struct Diagnosis {
 
 impl Diagnosis {
     fn of(run: Run) -> Self {
-        assert!(run.took < SECONDS_10, "{run:?}");
+        assert!(run.took < deadline(SECONDS_10), "{run:?}");
         let json =
             serde_json::from_str(&run.stdout).unwrap_or_else(|error| panic!("{error}: {run:?}"));
         Self { run, json }
@@ -151,7 +151,7 @@ fn a_host_where_nothing_listens_refuses_and_a_failed_join_says_the_same() {
     let node = fleet.start(1);
     let target = fleet.name(2);
     let (found, fix) = (
-        ["nothing listens", "4372"],
+        ["nothing is listening", "4372"],
         ["start the node", "convoke cluster status"],
     );
     Diagnosis::by(&node, &target).expect_failed("udp", &found, &fix);
@@ -159,7 +159,7 @@ fn a_host_where_nothing_listens_refuses_and_a_failed_join_says_the_same() {
     joined
         .expect_code(1)
         .expect_complaint(&["udp", found[0], found[1], fix[0]]);
-    assert!(joined.took < SECONDS_10, "{joined:?}");
+    assert!(joined.took < deadline(SECONDS_10), "{joined:?}");
     node.expect_alone();
 }
 
@@ -168,7 +168,7 @@ fn another_program_at_the_port_is_told_from_a_firewall() {
     let fleet = Fleet::new();
     let node = fleet.start(1);
     let silent = UdpSocket::bind((fleet.address(2), 4372)).expect("the fleet's own address");
-    let own = ["of this host", "says nothing"];
+    let own = ["is a local address", "does not respond"];
     Diagnosis::by(&node, &fleet.name(2)).expect_failed("udp", &own, &["ss -ulpn"]);
     let talking = silent.try_clone().expect("a socket can be shared");
     std::thread::spawn(move || {
@@ -177,7 +177,7 @@ fn another_program_at_the_port_is_told_from_a_firewall() {
             let _ = talking.send_to(b"hello", from);
         }
     });
-    let found = ["does not speak QUIC"];
+    let found = ["is not QUIC"];
     Diagnosis::by(&node, &fleet.name(2)).expect_failed("udp", &found, &["ss -ulpn", "node.listen"]);
 }
 
@@ -202,19 +202,14 @@ async fn other_protocols_and_other_versions_are_told_apart() {
     let fleet = Fleet::new();
     let node = fleet.start(1);
     let cases = [
-        (
-            &b"h3"[..],
-            "tls",
-            "no version of Convoke's protocol",
-            "ss -ulpn",
-        ),
+        (&b"h3"[..], "tls", "no known Convoke protocol", "ss -ulpn"),
         (
             b"convoke/2",
             "version",
-            "convoke/2, and this node convoke/1",
+            "convoke/2, this node uses convoke/1",
             "convoke --version",
         ),
-        (b"convoke-rpc/1", "tls", "port for calls", "gossip port"),
+        (b"convoke-rpc/1", "tls", "RPC port", "gossip port"),
     ];
     for (n, (protocol, step, found, fix)) in (2..).zip(cases) {
         let name = fleet.name(n);
@@ -238,9 +233,13 @@ fn another_secret_is_told_with_a_fingerprint_that_both_sides_can_show() {
     };
     let (own, other) = (fingerprint(&node), fingerprint(&stranger));
     assert_ne!(own, other);
-    let fix = ["convoke secret fingerprint", "copy the secret file"];
-    Diagnosis::by(&node, &stranger.name).expect_failed("secret", &["another secret", &own], &fix);
-    Diagnosis::by(&stranger, &node.name).expect_failed("secret", &["another secret", &other], &fix);
+    let fix = ["convoke secret fingerprint", "copy the correct secret file"];
+    Diagnosis::by(&node, &stranger.name).expect_failed("secret", &["different secret", &own], &fix);
+    Diagnosis::by(&stranger, &node.name).expect_failed(
+        "secret",
+        &["different secret", &other],
+        &fix,
+    );
     let joined = node.convoke(&["cluster", "join", &stranger.name]);
     joined
         .expect_code(1)
@@ -253,7 +252,11 @@ fn clocks_that_are_days_apart_are_told() {
     let fleet = Fleet::new();
     let node = fleet.start(1);
     let ahead = fleet.launch(2).with_clock(3 * 24 * 3600).start();
-    Diagnosis::by(&node, &ahead.name).expect_failed("tls", &["not valid now"], &["clocks"]);
+    Diagnosis::by(&node, &ahead.name).expect_failed(
+        "tls",
+        &["expired or not yet valid"],
+        &["clocks"],
+    );
 }
 
 #[test]
@@ -263,7 +266,7 @@ fn another_node_at_the_address_is_named() {
     let at = format!("{}:4372", fleet.address(2));
     let squatter = fleet.launch(9).args(&["--listen", &at]).start();
     let found = [squatter.name.as_str(), &at];
-    Diagnosis::by(&node, &fleet.name(2)).expect_failed("identity", &found, &["give its address"]);
+    Diagnosis::by(&node, &fleet.name(2)).expect_failed("identity", &found, &["use the address of"]);
 }
 
 #[test]
@@ -275,8 +278,8 @@ fn a_member_is_looked_for_where_it_is_and_not_where_its_name_leads() {
     let by_name = Diagnosis::by(&node, &moved.name);
     by_name.expect_failed(
         "udp",
-        &["4372", "nothing listens"],
-        &["compare its gossip address"],
+        &["4372", "nothing is listening"],
+        &["check its gossip address"],
     );
     node.join(&at);
     let member = Diagnosis::by(&node, &moved.name);
@@ -284,7 +287,7 @@ fn a_member_is_looked_for_where_it_is_and_not_where_its_name_leads() {
     assert_eq!(member.json["address"], *at);
     let found = member.step("name")["detail"].as_str().unwrap_or_default();
     assert!(
-        found.contains("its name leads to") && found.contains(":4372"),
+        found.contains("the name resolves to") && found.contains(":4372"),
         "{found}"
     );
 }
@@ -303,7 +306,7 @@ fn another_cluster_name_is_told() {
     joined.expect_code(1).expect_complaint(&[
         "cluster",
         "orchestra",
-        "start the changed one again",
+        "restart the one you changed",
     ]);
 }
 
@@ -315,11 +318,7 @@ fn a_name_that_is_in_use_is_told() {
     let namesake = fleet.launch(2).at_home_with_secret("elsewhere");
     let namesake = namesake.args(&["--listen", &at]).start();
     let there = format!("{}:4372", fleet.address(2));
-    Diagnosis::by(&namesake, &nodes[0].name).expect_failed(
-        "admission",
-        &[&there],
-        &["another name"],
-    );
+    Diagnosis::by(&namesake, &nodes[0].name).expect_failed("admission", &[&there], &["rename"]);
 }
 
 /// Firewalls, hosts that are not there and narrow ways, on a network of hosts.
@@ -339,22 +338,17 @@ fn silence_is_told_from_silence() {
     let open = ["open UDP port 4372"];
     Diagnosis::by(looking, &target.name).expect_failed(
         "udp",
-        &["is silent, and its host is up"],
+        &["no UDP response", "the host is up"],
         &open,
     );
     let joined = looking.convoke(&["cluster", "join", &target.name]);
     joined
         .expect_code(1)
-        .expect_complaint(&["udp", "its host is up", open[0]]);
-    assert!(joined.took < SECONDS_10, "{joined:?}");
+        .expect_complaint(&["udp", "the host is up", open[0]]);
+    assert!(joined.took < deadline(SECONDS_10), "{joined:?}");
 
     firewall("ip saddr 10.77.0.1 drop");
-    let all = [
-        "is silent, and so is its host",
-        "firewall",
-        "down",
-        "another's",
-    ];
+    let all = ["or its host", "firewall", "down", "the address is wrong"];
     Diagnosis::by(looking, &target.name).expect_failed("udp", &all, &open);
 
     firewall("udp dport 4372 meta length > 1000 drop");
@@ -362,7 +356,7 @@ fn silence_is_told_from_silence() {
     Diagnosis::by(looking, &target.name).expect_failed("udp", &narrow, &["MTU"]);
 
     firewall("udp sport 4371 drop");
-    let own = ["answers at", "own UDP port, 4371"];
+    let own = ["responds at", "this node's UDP port 4371"];
     Diagnosis::by(looking, &target.name).expect_failed("udp", &own, &["port 4371"]);
 
     firewall("udp dport 4372 accept");
@@ -372,7 +366,7 @@ fn silence_is_told_from_silence() {
     network.host(1).firewall(
         "table inet test { chain in { type filter hook input priority 0; udp dport 4371 udp sport != 4372 drop; }; }\n",
     );
-    let uncalled = ["does not reach this node", "unless it was called"];
+    let uncalled = ["cannot initiate traffic", "unsolicited packets"];
     Diagnosis::by(looking, &target.name).expect_failed(
         "return",
         &uncalled,
@@ -381,12 +375,12 @@ fn silence_is_told_from_silence() {
     network.host(1).firewall("delete table inet test\n");
 
     let nowhere = "convoke7@192.0.2.1";
-    Diagnosis::by(looking, nowhere).expect_failed("udp", &["192.0.2.1"], &["no route leads there"]);
+    Diagnosis::by(looking, nowhere).expect_failed("udp", &["192.0.2.1"], &["network unreachable"]);
     network.host(1).firewall(
         "table inet test { chain out { type filter hook output priority 0; udp dport 4372 drop; }; }\n",
     );
-    let own = ["a firewall of this host"];
-    Diagnosis::by(looking, &target.name).expect_failed("udp", &["nothing can be sent"], &own);
+    let own = ["this host's firewall"];
+    Diagnosis::by(looking, &target.name).expect_failed("udp", &["cannot send"], &own);
 }
 
 #[test]
@@ -394,7 +388,7 @@ fn a_node_on_loopback_is_told_that_it_reaches_nobody_else() {
     let host = Host::new();
     let fleet = Fleet::new();
     let node = fleet.launch_named("convoke@127.0.0.1").on(&host).start();
-    let fix = ["name this node for an address"];
+    let fix = ["use an address that other hosts can reach"];
     Diagnosis::by(&node, "convoke2@10.0.0.7").expect_failed("udp", &["127.0.0.1"], &fix);
 }
 
@@ -418,9 +412,9 @@ fn where_no_node_runs_the_configuration_looks() {
     let well = Diagnosis::of(ask(&["diagnose", &node.name, "--json"]));
     well.expect_well_but_for("ok", 1);
     let text = ask(&["diagnose", &node.name]);
-    assert!(text.stdout.contains("where no node runs"), "{text:?}");
+    assert!(text.stdout.contains("no running node"), "{text:?}");
     let nobody = Diagnosis::of(ask(&["diagnose", &fleet.name(3), "--json"]));
-    nobody.expect_failed("udp", &["nothing listens"], &["start the node"]);
+    nobody.expect_failed("udp", &["nothing is listening"], &["start the node"]);
     ask(&["--node", "convoke77", "diagnose", &node.name]).expect_code(3);
 }
 
@@ -442,5 +436,5 @@ fn in_epmd_mode_the_port_is_looked_up() {
         "{detail}"
     );
     let found = ["convoke3", "epmd"];
-    Diagnosis::by(&one, &fleet.name(3)).expect_failed("port", &found, &["in place of its name"]);
+    Diagnosis::by(&one, &fleet.name(3)).expect_failed("port", &found, &["instead of its name"]);
 }

@@ -53,7 +53,7 @@ fn five_nodes_that_start_at_once_are_one_cluster_with_and_without_the_server() {
     stay_whole(&nodes, lasting(5, 30));
     dns.restart(&addresses(&fleet, 1..=6));
     start_another(&mut nodes, launch(&fleet, 6, dns.address()));
-    let fails = nodes[0].log().matches("discovery fails").count();
+    let fails = nodes[0].log().matches("discovery failed").count();
     assert!(
         fails <= 2,
         "told once, not at every try: {}",
@@ -129,7 +129,7 @@ fn hosts_of_an_ipv6_network_find_each_other_by_their_addresses() {
     let mut nodes = start_and_tell("three with dns, by IPv6", (1..=3).map(of).collect());
     start_another(&mut nodes, of(4));
     let run = nodes[0].convoke(&["cluster", "discovery", "run"]);
-    let asked = format!("Asked: AAAA records of {NAME} at [{server}]:{PORT}");
+    let asked = format!("Source: AAAA records of {NAME} at [{server}]:{PORT}");
     assert!(run.stdout.contains(&asked), "{run:#?}");
 }
 
@@ -208,7 +208,7 @@ fn a_run_tells_what_was_found_and_a_server_that_is_not_there_who_was_asked() {
     eventually("what was found is used no longer", PATIENCE, || {
         let run = node.convoke(&["cluster", "discovery", "run"]);
         let failed = run.code == Some(1);
-        let told = ["no answer from the DNS server", &asked]
+        let told = ["no response from the DNS server", &asked]
             .iter()
             .all(|words| run.stderr.contains(words));
         (failed && told).then_some(()).ok_or(format!("{run:#?}"))
@@ -351,7 +351,7 @@ mod answers {
         drop(server);
         let error = dns(NAME, DnsRecord::A, at).discover().await.unwrap_err();
         let error = error.to_string();
-        for word in ["no answer", &at.to_string(), NAME] {
+        for word in ["no response", &at.to_string(), NAME] {
             assert!(error.contains(word), "no {word}: {error}");
         }
     }

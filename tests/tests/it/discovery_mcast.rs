@@ -9,7 +9,9 @@ use convoke_tests::discovering::{
     die_and_find_each_other_again, leave_and_stay_left, never_meet, start_and_tell, start_another,
     start_at_once, start_in_rounds,
 };
-use convoke_tests::{Fleet, Launch, Network, Node, eventually, lasting, rounds, throughout};
+use convoke_tests::{
+    Fleet, Launch, Network, Node, deadline, eventually, lasting, rounds, throughout,
+};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -80,11 +82,11 @@ fn clusters_of_other_names_and_secrets_on_one_group_never_meet_and_say_so_once()
     never_meet(&clusters, lasting(5, 30));
     for node in clusters.iter().flatten() {
         let log = node.log();
-        let told = log.matches("another cluster's or a wrong secret's").count();
+        let told = log.matches("different cluster name or secret").count();
         assert_eq!(told, 1, "{log}");
         assert!(!log.contains("refused"), "they did not even dial: {log}");
         let status = node.convoke(&["cluster", "status"]).stdout;
-        assert!(status.contains("messages of other clusters"), "{status}");
+        assert!(status.contains("messages from other clusters"), "{status}");
     }
 }
 
@@ -182,7 +184,9 @@ fn noise_and_floods_on_the_port_harm_nobody() {
             for node in &nodes {
                 let asked = Instant::now();
                 let seen = node.status()?;
-                if seen.running_nodes.len() != 3 || asked.elapsed() > Duration::from_secs(2) {
+                if seen.running_nodes.len() != 3
+                    || asked.elapsed() > deadline(Duration::from_secs(2))
+                {
                     return Err(format!("after {:?}: {seen:#?}", asked.elapsed()));
                 }
             }
@@ -201,7 +205,9 @@ fn noise_and_floods_on_the_port_harm_nobody() {
         let log = node.log();
         assert!(!log.contains("panicked"), "{log}");
         assert!(
-            log.matches("comes to the multicast group").count() <= 1,
+            log.matches("unrelated traffic on the multicast group")
+                .count()
+                <= 1,
             "{log}"
         );
     }

@@ -1,4 +1,4 @@
-//! epmd mode, with Erlang's own `epmd` and with the one that a node serves itself: the same tests
+//! epmd mode, with Erlang's own `epmd` and with the one that a node embedded in this node: the same tests
 //! for both, and Erlang's `epmd -names` looks on.
 
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use convoke_tests::server::epmd::{self, DEFAULT_PORT, Epmd};
-use convoke_tests::{Fleet, Host, Launch, Network, Node, eventually, run, throughout};
+use convoke_tests::{Fleet, Host, Launch, Network, Node, deadline, eventually, run, throughout};
 
 /// What the operators are promised.
 const SECONDS_5: Duration = Duration::from_secs(5);
@@ -94,7 +94,7 @@ fn five_nodes_find_each_other(server: Server) {
     let mut nodes = Node::start_all((1..=5).map(|n| ground.launch_seeded(n)));
     Node::wait_until_one_within(&nodes.iter().collect::<Vec<_>>(), PATIENCE);
     let took = began.elapsed();
-    assert!(took < SECONDS_5, "one cluster after {took:?}");
+    assert!(took < deadline(SECONDS_5), "one cluster after {took:?}");
     let all = ["convoke1", "convoke2", "convoke3", "convoke4", "convoke5"];
     // Each has an address of its own, and so the first port of the range.
     let listed = all.map(|name| (name, 6369));
@@ -118,7 +118,7 @@ fn five_nodes_find_each_other(server: Server) {
             let serving = nodes.iter().position(|node| {
                 node.convoke(&["cluster", "status"])
                     .stdout
-                    .contains("serves itself")
+                    .contains("embedded in this node")
             });
             let gone = serving.expect("one of them serves");
             nodes[gone].kill();
@@ -385,9 +385,14 @@ fn a_port_where_something_else_answers_is_told() {
     });
     let node = ground.launch(&ground.fleet.name(1)).start();
     let status = node.convoke(&["cluster", "status"]);
-    assert!(status.stdout.contains("is no epmd"), "{status:?}");
+    assert!(
+        status.stdout.contains("invalid epmd response"),
+        "{status:?}"
+    );
     let joined = node.convoke(&["cluster", "join", &ground.fleet.name(2)]);
-    joined.expect_code(1).expect_complaint(&["is no epmd"]);
+    joined
+        .expect_code(1)
+        .expect_complaint(&["invalid epmd response"]);
 }
 
 /// Nodes that are named for an IPv6 address, by either server at the port of every host.

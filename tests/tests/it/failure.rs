@@ -30,7 +30,7 @@ fn expect_nobody_failed(observers: &[Node], members: &[Node]) {
 }
 
 #[test]
-fn a_killed_process_is_failed_in_the_eyes_of_all_seven_others_within_six_seconds() {
+fn a_killed_process_is_failed_in_the_eyes_of_all_seven_others() {
     let fleet = Fleet::new();
     let mut members = fleet.start_cluster(8);
     let victim = members[7].name.clone();

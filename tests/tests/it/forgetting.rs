@@ -28,7 +28,7 @@ fn launch(fleet: &Fleet, n: u8, autoclean: &str) -> Launch {
 /// Changes the time of a node that runs.
 fn reconfigure(fleet: &Fleet, n: u8, node: &Node, autoclean: &str) {
     configure(fleet, n, autoclean);
-    let taken = |node: &Node| node.log().matches("autoclean are taken over").count();
+    let taken = |node: &Node| node.log().matches("configuration reloaded").count();
     let before = taken(node);
     node.reload();
     eventually("it has read the file again", PATIENCE, || {

@@ -167,7 +167,7 @@ fn of_two_live_nodes_of_one_name_whose_clusters_merge_the_one_that_started_later
     wait_until_apart(&twin, &cluster);
     let place = format!("{}:4373", fleet.address(3));
     assert!(
-        twin.log().contains(&place) && twin.log().contains("started earlier"),
+        twin.log().contains(&place) && twin.log().contains("an older process"),
         "it is told why: {}",
         twin.log()
     );
@@ -178,7 +178,7 @@ fn of_two_live_nodes_of_one_name_whose_clusters_merge_the_one_that_started_later
     assert_eq!(one[1].view().cluster.id, cluster, "the first one stays");
     // Whoever held the other one, or took it over in passing, can be asked where the two are.
     let why = four.convoke(&["why", one[1].name.as_str()]);
-    let told = format!("saw another process at {place} take the name");
+    let told = format!("saw another process at {place} take over the name");
     assert!(why.stdout.contains(&told), "{why:#?}");
 }
 
@@ -199,7 +199,7 @@ fn a_node_that_was_only_asleep_when_its_name_was_taken_over_gets_it_back() {
     members[3].thaw();
     wait_until_apart(&newcomer, &cluster);
     assert!(
-        newcomer.log().contains("started earlier"),
+        newcomer.log().contains("an older process"),
         "it is told why: {}",
         newcomer.log()
     );

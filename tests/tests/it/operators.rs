@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use convoke_tests::{Fleet, Node, Run, eventually, throughout};
+use convoke_tests::{Fleet, Node, Run, deadline, eventually, throughout};
 
 /// "At once", for what crosses one network: a tenth of what the failure detector takes at least.
 const AT_ONCE: Duration = Duration::from_millis(500);
@@ -54,7 +54,7 @@ fn a_joiner_takes_over_the_cluster_of_its_target() {
     assert_ne!(before.cluster.id, members[0].view().cluster.id);
 
     let joined = joiner.join(&members[1].name);
-    assert!(joined.took < SECONDS_10, "{joined:?}");
+    assert!(joined.took < deadline(SECONDS_10), "{joined:?}");
     let names: Vec<String> = (1..=4).map(|n| fleet.name(n)).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     expect_lines(&joined, "Join the cluster successfully.", &names, &[]);
@@ -99,15 +99,15 @@ fn a_joiner_is_untouched_when_the_target_cannot_be_reached() {
     let refused = members[1].convoke(&["cluster", "join", &nobody]);
     refused
         .expect_code(1)
-        .expect_complaint(&[&format!("{}:4469", fleet.address(99)), "answer"]);
-    assert!(refused.took < SECONDS_10, "{refused:?}");
+        .expect_complaint(&[&format!("{}:4469", fleet.address(99)), "respon"]);
+    assert!(refused.took < deadline(SECONDS_10), "{refused:?}");
     assert!(!refused.stdout.contains("successfully"), "{refused:?}");
 
     let unknown_host = members[1].convoke(&["cluster", "join", "convoke5@no-such-host.invalid"]);
     unknown_host
         .expect_code(1)
         .expect_complaint(&["no-such-host.invalid"]);
-    assert!(unknown_host.took < SECONDS_10, "{unknown_host:?}");
+    assert!(unknown_host.took < deadline(SECONDS_10), "{unknown_host:?}");
 
     let after = members[1].view();
     assert_eq!(after.cluster.id, before.cluster.id);
@@ -368,7 +368,7 @@ fn sigterm_leaves_gracefully_and_the_next_start_rejoins() {
 
     let (code, took) = members[2].terminate();
     assert_eq!(code, Some(0), "{}", members[2].log());
-    assert!(took < Duration::from_secs(5), "{took:?}");
+    assert!(took < deadline(Duration::from_secs(5)), "{took:?}");
     for other in &members[..2] {
         other.wait_for_state(&name, "left", AT_ONCE);
         assert_eq!(other.events_of("member_failed", &name).len(), 0);

@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use convoke_tests::{Fleet, run_within};
+use convoke_tests::{Fleet, artifact, run, run_within};
 
 #[test]
 fn the_demo_of_eight_nodes_goes_as_it_must() {
@@ -18,7 +18,7 @@ fn the_demo_of_eight_nodes_goes_as_it_must() {
         "leave",
         "crash",
         "rejoin",
-        "cut",
+        "partition",
         "heal",
         "force-leave",
     ] {
@@ -62,20 +62,7 @@ fn the_chaos_campaign_says_what_it_came_to_and_replays_a_seed() {
 
 #[test]
 fn the_embedding_example_runs_to_its_end() {
-    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args([
-        "run",
-        "--quiet",
-        "--locked",
-        "--package",
-        "convoke",
-        "--example",
-        "embed",
-    ]);
-    let example = run_within(
-        cargo.current_dir(env!("CARGO_MANIFEST_DIR")),
-        Duration::from_secs(300),
-    );
+    let example = run(&mut Command::new(artifact("examples/embed")));
     example.expect_code(0).expect_complaint(&[]);
     assert!(
         !example.stdout.trim().is_empty(),

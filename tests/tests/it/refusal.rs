@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use convoke::{Identity, NodeName, Secret};
-use convoke_tests::{Fleet, Node, eventually};
+use convoke_tests::{Fleet, Node, deadline, eventually};
 
 const SECONDS_10: Duration = Duration::from_secs(10);
 
@@ -56,7 +56,7 @@ fn another_secret_gets_no_further_than_the_handshake() {
 
     let joined = stranger.convoke(&["cluster", "join", &members[0].name]);
     joined.expect_code(1).expect_complaint(&["secret"]);
-    assert!(joined.took < SECONDS_10, "{joined:?}");
+    assert!(joined.took < deadline(SECONDS_10), "{joined:?}");
     wait_for_log(
         &stranger,
         &["secret", &format!("{}:4371", fleet.address(1))],
@@ -86,7 +86,7 @@ fn another_cluster_name_is_refused_on_both_sides() {
     joined
         .expect_code(1)
         .expect_complaint(&["convoke", "orchestra", "cluster.name"]);
-    assert!(joined.took < SECONDS_10, "{joined:?}");
+    assert!(joined.took < deadline(SECONDS_10), "{joined:?}");
     wait_for_log(&members[0], &["orchestra", &stranger.name]);
     wait_for_log(&stranger, &["orchestra", "\"convoke\""]);
 
@@ -150,7 +150,7 @@ async fn a_target_of_another_version_is_told_in_plain_words() {
     joined
         .expect_code(1)
         .expect_complaint(&["version", &listen.to_string()]);
-    assert!(joined.took < SECONDS_10, "{joined:?}");
+    assert!(joined.took < deadline(SECONDS_10), "{joined:?}");
     wait_for_log(&node, &["version", &listen.to_string()]);
     assert_eq!(node.view().cluster.id, before.cluster.id);
     node.expect_alone();

@@ -216,7 +216,7 @@ fn a_removal_that_nobody_could_hear_says_so_and_is_told_to_whoever_comes() {
         removed
             .stdout
             .contains("Remove the node from cluster successfully.")
-            && removed.stdout.contains("nobody else"),
+            && removed.stdout.contains("no other member is reachable"),
         "{removed:#?}"
     );
 
@@ -228,7 +228,7 @@ fn a_removal_that_nobody_could_hear_says_so_and_is_told_to_whoever_comes() {
         SECONDS_10,
         || {
             let told = members[1].convoke(&["why", &missing]);
-            let heard = told.stdout.contains("heard that it was removed");
+            let heard = told.stdout.contains("learned of its removal");
             heard.then_some(()).ok_or_else(|| format!("{told:#?}"))
         },
     );

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use convoke::faults::{FaultHandle, FaultyNetwork};
 use convoke::{Event, MemberState, Node, NodeName, Options, Peer, Received, Secret, Subscription};
-use convoke_tests::Fleet;
+use convoke_tests::{Fleet, deadline};
 use tokio::task::JoinSet;
 
 const NODES: u8 = 64;
@@ -85,7 +85,7 @@ impl Swarm {
 }
 
 async fn eventually(what: &str, limit: Duration, mut probe: impl FnMut() -> Result<(), String>) {
-    let began = Instant::now();
+    let (began, limit) = (Instant::now(), deadline(limit));
     while let Err(reason) = probe() {
         assert!(
             began.elapsed() < limit,
@@ -142,7 +142,7 @@ async fn sixty_four_nodes_join_one_seed_at_once_and_all_learn_of_a_leave() {
     })
     .await;
     assert!(
-        began.elapsed() < Duration::from_secs(5),
+        began.elapsed() < deadline(Duration::from_secs(5)),
         "{:?}",
         began.elapsed()
     );

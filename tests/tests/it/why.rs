@@ -72,11 +72,11 @@ fn a_killed_node_is_accounted_for_from_the_accusation_to_the_verdict() {
 
     let words = members[0].convoke(&["why", &dead.name]);
     words.expect_code(0);
-    let first = format!("{} is failed since ", dead.name);
+    let first = format!("{} has been failed since ", dead.name);
     assert!(words.stdout.starts_with(&first), "{words:#?}");
     for said in [
-        "accuses it: no answer to a datagram and to a stream",
-        "found it failed: accused by",
+        "suspected it: no response to datagram and stream probes",
+        "declared it failed: suspected by",
     ] {
         assert!(words.stdout.contains(said), "no {said:?} in {words:#?}");
     }
@@ -95,7 +95,10 @@ fn a_killed_node_is_accounted_for_from_the_accusation_to_the_verdict() {
     let words = members[0].convoke(&["why", &dead.name]);
     let first = format!("{} is not in the cluster.", dead.name);
     assert!(words.stdout.starts_with(&first), "{words:#?}");
-    assert!(words.stdout.contains("was told to remove it"), "{words:#?}");
+    assert!(
+        words.stdout.contains("removed it by force-leave"),
+        "{words:#?}"
+    );
 }
 
 #[test]
@@ -129,7 +132,12 @@ fn of_a_name_that_nobody_knows_there_is_no_account() {
         .expect_complaint(&["not in the cluster", &unknown]);
     let quiet = members[0].convoke(&["why", &members[1].name]);
     quiet.expect_code(0);
-    assert!(quiet.stdout.contains("Nothing was found"), "{quiet:#?}");
+    assert!(
+        quiet
+            .stdout
+            .contains("No recent failure detector decisions"),
+        "{quiet:#?}"
+    );
     fleet
         .convoke(&["--node", &unknown, "why", &members[0].name])
         .expect_code(3);

@@ -61,7 +61,7 @@ async fn another_secret_is_refused_and_both_sides_say_so() {
         .await
         .unwrap_err()
         .to_string();
-    assert!(refused.contains("another secret"), "{refused}");
+    assert!(refused.contains("different secret"), "{refused}");
     assert!(
         refused.contains(&here.gossip_address().to_string()),
         "{refused}"
@@ -73,7 +73,7 @@ async fn another_secret_is_refused_and_both_sides_say_so() {
         "is not signed by this cluster's secret",
     ])
     .await;
-    log.says(&["here@", &dialer.to_string(), "holds another secret"])
+    log.says(&["here@", &dialer.to_string(), "uses a different secret"])
         .await;
     nobody_came(&here);
     nobody_came(&stranger);
@@ -175,8 +175,7 @@ async fn another_protocol_version_is_refused_and_said_so() {
         0x100 + 120,
         "no_application_protocol: {close:?}"
     );
-    log.says(&["here@", "speaks another protocol version"])
-        .await;
+    log.says(&["here@", "incompatible protocol version"]).await;
 
     let config = newer.server_config(b"convoke/2");
     let server = Endpoint::server(config, SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
@@ -192,15 +191,11 @@ async fn another_protocol_version_is_refused_and_said_so() {
         .unwrap_err()
         .to_string();
     assert!(
-        refused.contains("speaks another protocol version"),
+        refused.contains("incompatible protocol version"),
         "{refused}"
     );
-    log.says(&[
-        "here@",
-        &there.to_string(),
-        "speaks another protocol version",
-    ])
-    .await;
+    log.says(&["here@", &there.to_string(), "incompatible protocol version"])
+        .await;
     accepting.abort();
     nobody_came(&here);
 }

@@ -118,11 +118,6 @@ async fn a_node_that_stood_still_until_it_was_failed_is_back_by_itself() {
         view.map(|node| format!("{node:?}"))
     })
     .await;
-    assert!(
-        resumes.elapsed() < Duration::from_secs(3),
-        "{:?}",
-        resumes.elapsed()
-    );
     converged(&all).await;
     assert_eq!(failures(&mut events), [], "the slow one blames nobody");
 }

@@ -7,7 +7,7 @@ use convoke_tests::discovering::{
     start_at_once, start_in_rounds, stay_whole,
 };
 use convoke_tests::server::Etcd;
-use convoke_tests::{Fleet, Launch, Node, eventually, lasting, rounds};
+use convoke_tests::{Fleet, Launch, Node, deadline, eventually, lasting, rounds};
 
 /// How long anything that is not timed by a test may take.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -48,7 +48,7 @@ fn five_that_start_at_once_are_one_and_need_etcd_only_to_find_a_sixth() {
     found.expect_code(0);
     assert!(found.stdout.contains("Discovery (etcd) found"), "{found:?}");
     let asked = format!(
-        "Asked: keys under convokecl/convoke/nodes/ at {}",
+        "Source: keys under convokecl/convoke/nodes/ at {}",
         etcd.urls()[0]
     );
     assert!(found.stdout.contains(&asked), "{found:?}");
@@ -60,14 +60,14 @@ fn five_that_start_at_once_are_one_and_need_etcd_only_to_find_a_sixth() {
     nodes[5].expect_alone();
     eventually("the status tells why", PATIENCE, || {
         let status = nodes[5].convoke(&["cluster", "status"]);
-        match status.stdout.contains("can't connect") {
+        match status.stdout.contains("cannot connect") {
             true => Ok(()),
             false => Err(format!("{status:?}")),
         }
     });
     etcd.start_again(0);
     Node::wait_until_one_within(&nodes.iter().collect::<Vec<_>>(), PATIENCE);
-    let told = nodes[0].log().matches("discovery fails").count();
+    let told = nodes[0].log().matches("discovery failed").count();
     assert!(told <= 2, "told once, not at every try: {}", nodes[0].log());
 }
 
@@ -83,8 +83,8 @@ fn one_of_three_servers_is_lost_and_neither_the_cluster_nor_a_newcomer_notices()
     }
     for node in &nodes {
         let log = node.log();
-        assert!(!log.contains("discovery fails"), "{log}");
-        assert!(!log.contains("can't find this node"), "{log}");
+        assert!(!log.contains("discovery failed"), "{log}");
+        assert!(!log.contains("registration failed"), "{log}");
     }
 }
 
@@ -182,7 +182,11 @@ fn who_ends_gracefully_is_written_down_no_more_and_who_is_killed_for_as_long_as_
         }
     });
     // It was kept alive up to a third of its time before; etcd looks twice a second.
-    assert!(killed.elapsed() < TTL * 3, "{:?}", killed.elapsed());
+    assert!(
+        killed.elapsed() < deadline(TTL * 3),
+        "{:?}",
+        killed.elapsed()
+    );
 }
 
 #[test]
@@ -210,7 +214,10 @@ fn over_tls_with_a_user_it_works_as_configured_and_says_what_is_wrong() {
     let wrong = configured(3, "another word").start();
     eventually("the status tells what is wrong", PATIENCE, || {
         let status = wrong.convoke(&["cluster", "status"]);
-        match status.stdout.contains("etcd refuses the user \"convoke\"") {
+        match status
+            .stdout
+            .contains("authentication failed for user \"convoke\"")
+        {
             true => Ok(()),
             false => Err(format!("{status:?}")),
         }

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use convoke_discovery::etcd::{ClientFiles, Credentials, Etcd as Found, EtcdOptions, TlsFiles};
 use convoke_discovery::{Me, Seed, Strategy};
-use convoke_tests::Fleet;
 use convoke_tests::server::{Authority, Etcd, Issued};
+use convoke_tests::{Fleet, deadline};
 use tokio::time::{sleep, timeout};
 
 /// How long anything that is not timed by a test may take.
@@ -134,7 +134,7 @@ async fn a_registration_outlives_its_time_to_live_while_its_process_lives_and_no
     drop(two);
     let took = until_keys(&etcd, &[key(1)]).await;
     // It was kept alive up to a third of its time before; etcd looks twice a second.
-    assert!(took > TTL / 6 && took < TTL * 3, "{took:?}");
+    assert!(took > TTL / 6 && took < deadline(TTL * 3), "{took:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -377,7 +377,7 @@ async fn over_tls_both_sides_show_who_they_are() {
     expect_complaint(
         secured(&etcd, &stranger, Some(&tls.client)),
         &[
-            "not signed by an authority in cluster.etcd.ssl.cacertfile",
+            "not signed by a CA in cluster.etcd.ssl.cacertfile",
             &etcd.urls()[0],
         ],
     )
@@ -385,7 +385,7 @@ async fn over_tls_both_sides_show_who_they_are() {
     expect_complaint(
         secured(&etcd, &tls.authority, None),
         &[
-            "refuses the certificate of this node",
+            "rejected the client certificate",
             "cluster.etcd.ssl.certfile",
         ],
     )
@@ -393,7 +393,7 @@ async fn over_tls_both_sides_show_who_they_are() {
     let strange = stranger.issue("client", None);
     expect_complaint(
         secured(&etcd, &tls.authority, Some(&strange)),
-        &["refuses the certificate of this node"],
+        &["rejected the client certificate"],
     )
     .await;
     let plain = etcd
@@ -433,7 +433,7 @@ async fn the_files_of_tls_are_read_at_every_connection_and_named_when_they_are_w
             .await
             .expect_err("there is no authority")
             .to_string();
-        expect_words(&error, &["can't read", "authority.pem"]);
+        expect_words(&error, &["cannot read", "authority.pem"]);
     }
     std::fs::copy(tls.authority.certificate(), &ca).expect("a fresh folder is writable");
     assert_eq!(found(&strategy).await, []);
@@ -458,7 +458,7 @@ async fn a_server_without_tls_is_told_from_one_with_it() {
             tls: Some(tls),
             ..options(&urls)
         },
-        &["instead of speaking TLS", "http://"],
+        &["did not complete the TLS handshake", "http://"],
     )
     .await;
     expect_complaint(options(&urls), &["cluster.etcd.ssl.cacertfile"]).await;
@@ -491,17 +491,20 @@ async fn users_are_known_by_their_password_and_may_do_what_their_role_may() {
 
     expect_complaint(
         with_user(&etcd, "convoke", "wrong"),
-        &["refuses the user \"convoke\"", "cluster.etcd.password"],
+        &[
+            "authentication failed for user \"convoke\"",
+            "cluster.etcd.password",
+        ],
     )
     .await;
     expect_complaint(
         with_user(&etcd, "nobody", "secret"),
-        &["refuses the user \"nobody\""],
+        &["authentication failed for user \"nobody\""],
     )
     .await;
     expect_complaint(
         options(&etcd.urls()),
-        &["wants a user and a password", "cluster.etcd.username"],
+        &["requires authentication", "cluster.etcd.username"],
     )
     .await;
     let elsewhere = EtcdOptions {
@@ -511,7 +514,7 @@ async fn users_are_known_by_their_password_and_may_do_what_their_role_may() {
     expect_complaint(
         elsewhere,
         &[
-            "does not let the user \"convoke\"",
+            "denied user \"convoke\"",
             "etcdctl role grant-permission",
             "elsewhere/fleet/nodes/",
         ],
@@ -541,7 +544,7 @@ async fn a_token_that_has_run_out_is_renewed() {
 async fn who_is_no_etcd_is_told_by_what_it_does() {
     let address = Fleet::new().address(1);
     let url = |port: u16| vec![format!("http://{address}:{port}")];
-    expect_complaint(options(&url(1)), &["can't connect", "refused", &url(1)[0]]).await;
+    expect_complaint(options(&url(1)), &["cannot connect", "refused", &url(1)[0]]).await;
 
     let web = TcpListener::bind((address, 0)).expect("a free port");
     let port = web.local_addr().expect("it is bound").port();
@@ -553,15 +556,15 @@ async fn who_is_no_etcd_is_told_by_what_it_does() {
             let _ = stream.and_then(|mut stream| stream.write_all(answer));
         }
     });
-    expect_complaint(options(&url(port)), &["no etcd"]).await;
+    expect_complaint(options(&url(port)), &["not an etcd"]).await;
 
     let silent = TcpListener::bind((address, 0)).expect("a free port");
     let port = silent.local_addr().expect("it is bound").port();
-    expect_complaint(options(&url(port)), &["no answer within"]).await;
+    expect_complaint(options(&url(port)), &["no response within"]).await;
 
     expect_complaint(
         options(&["http://etcd.invalid:2379".into()]),
-        &["can't connect"],
+        &["cannot connect"],
     )
     .await;
 }

@@ -72,14 +72,14 @@ fn five_pods_that_start_at_once_are_one_and_need_the_api_server_only_to_find_a_s
     nodes[5].expect_alone();
     eventually("it is told that nobody answers", PATIENCE, || {
         let log = nodes[5].log();
-        log.contains("discovery fails").then_some(()).ok_or(log)
+        log.contains("discovery failed").then_some(()).ok_or(log)
     });
     replay.start_again();
     list(&replay, &fleet, 5, 6);
     Node::wait_until_one_within(&all(&nodes), PATIENCE);
     for node in &nodes {
         let log = node.log();
-        let told = log.matches("discovery fails").count();
+        let told = log.matches("discovery failed").count();
         assert!(told <= 2, "told once, not at every try: {log}");
         assert!(
             !log.contains("kube_client"),
@@ -131,7 +131,11 @@ fn outside_a_cluster_and_without_a_kubeconfig_the_status_says_so() {
     let node = launch(&fleet, 1).start();
     eventually("the status tells what is missing", PATIENCE, || {
         let status = node.convoke(&["cluster", "status"]);
-        let words = ["not in a pod", "no kubeconfig", "set KUBECONFIG"];
+        let words = [
+            "no in-cluster configuration",
+            "no kubeconfig",
+            "set KUBECONFIG",
+        ];
         match words.iter().all(|word| status.stdout.contains(word)) {
             true => Ok(()),
             false => Err(format!("{status:?}")),

@@ -121,7 +121,7 @@ async fn pods_that_have_no_host_name_to_be_named_by_are_told_and_followed_all_th
     let error = strategy.discover().await.expect_err("none can be named");
     let words = [
         "1 pods",
-        "host name",
+        "hostname",
         "serviceName",
         "cluster.k8s.address_type",
     ];
@@ -263,7 +263,7 @@ async fn a_server_that_goes_and_comes_is_followed_again() {
         .await
         .expect_err("it is down")
         .to_string();
-    expect_words(&error, &["can't be reached", "refused"]);
+    expect_words(&error, &["cannot reach", "refused"]);
     replay.start_again();
     replay.set("convoke-a", &[pod(2, true)]);
     assert_eq!(found(&strategy).await, ["app@10.1.0.2"]);
@@ -311,15 +311,12 @@ async fn wrong_credentials_authorities_and_addresses_are_told_apart() {
     };
     let right = replay.service_account().join("ca.crt");
     let error = complaint(with(replay.kubeconfig_with(&right, "another-token"))).await;
-    expect_words(&error, &["does not accept the credentials"]);
+    expect_words(&error, &["rejected the credentials"]);
     let error = complaint(with(
         replay.kubeconfig_with(&authority.certificate(), "token"),
     ))
     .await;
-    expect_words(
-        &error,
-        &["certificate can't be trusted", "invalid peer certificate"],
-    );
+    expect_words(&error, &["cannot verify", "invalid peer certificate"]);
     let error = complaint(with("/nowhere/kubeconfig".into())).await;
     expect_words(&error, &["/nowhere/kubeconfig"]);
     let elsewhere = K8sOptions {
@@ -327,21 +324,27 @@ async fn wrong_credentials_authorities_and_addresses_are_told_apart() {
         ..options(&replay)
     };
     let error = complaint(elsewhere).await;
-    expect_words(&error, &["in the namespace \"other\"", "Role there"]);
+    expect_words(
+        &error,
+        &["in the namespace \"other\"", "Role in that namespace"],
+    );
     let apiserver = Some(format!("{}/elsewhere", replay.url()));
     let error = complaint(K8sOptions {
         apiserver,
         ..options(&replay)
     })
     .await;
-    expect_words(&error, &["has no EndpointSlices", "cluster.k8s.apiserver"]);
+    expect_words(
+        &error,
+        &["does not serve EndpointSlices", "cluster.k8s.apiserver"],
+    );
     let apiserver = Some(format!("https://{}:1", fleet.address(1)));
     let error = complaint(K8sOptions {
         apiserver,
         ..options(&replay)
     })
     .await;
-    expect_words(&error, &["can't be reached"]);
+    expect_words(&error, &["cannot reach"]);
     let apiserver = Some(replay.url());
     assert_eq!(
         found(&K8s::new(K8sOptions {

@@ -23,8 +23,7 @@ fn patient(launch: Launch) -> Launch {
 /// Asserts that the first eight have failed these since, each once, and by the refusal of its port:
 /// that is what tells a crash from a cut.
 fn expect_refused(ground: &Ground, marks: &Marks, dead: &[String]) {
-    for n in 1..=8 {
-        let mut verdicts = ground.since(marks, n);
+    for (n, mut verdicts) in ground.each_since(marks, &(1..=8)) {
         verdicts.retain(|event| event.event == "member_failed");
         verdicts.sort_by(|one, other| one.node.cmp(&other.node));
         let told = verdicts.iter();

@@ -119,8 +119,23 @@ impl Ground {
 
     /// What has happened so far, on every node.
     pub(crate) fn mark(&self) -> Marks {
-        let last = |node: &Node| node.events().last().map_or(0, |event| event.seq);
-        Marks(self.nodes.iter().map(last).collect())
+        let all = self.each_since(&Marks(vec![0; self.nodes.len()]), &(1..=HOSTS));
+        let last = all
+            .iter()
+            .map(|(_, events)| events.last().map_or(0, |event| event.seq));
+        Marks(last.collect())
+    }
+
+    /// The events of each host since `marks`, read in parallel: a read waits for its stream to idle.
+    pub(crate) fn each_since(&self, marks: &Marks, hosts: &Hosts) -> Vec<(u8, Vec<Event>)> {
+        std::thread::scope(|scope| {
+            let read = |n| scope.spawn(move || (n, self.since(marks, n)));
+            let readers: Vec<_> = hosts.clone().map(read).collect();
+            let results = readers.into_iter().map(|reader| reader.join());
+            results
+                .map(|read| read.expect("the node answers"))
+                .collect()
+        })
     }
 
     /// What happened on node `n` since.
@@ -134,8 +149,7 @@ impl Ground {
     #[track_caller]
     pub(crate) fn expect_healed(&self, hosts: &Hosts, marks: &Marks, kind: &str, sides: usize) {
         let lost = usize::from(HOSTS) - hosts.len();
-        for n in hosts.clone() {
-            let mut events = self.since(marks, n);
+        for (n, mut events) in self.each_since(marks, hosts) {
             events.retain(|event| event.event.starts_with("partition_"));
             let of = |event: &str| {
                 let event = event.to_owned();
@@ -194,8 +208,7 @@ impl Ground {
     /// Asserts that none of these nodes saw a partition since.
     #[track_caller]
     pub(crate) fn expect_no_partition(&self, hosts: &Hosts, marks: &Marks) {
-        for n in hosts.clone() {
-            let mut events = self.since(marks, n);
+        for (n, mut events) in self.each_since(marks, hosts) {
             events.retain(|event| event.event.starts_with("partition_"));
             assert!(events.is_empty(), "{} saw {events:#?}", Network::name(n));
         }
@@ -227,8 +240,7 @@ impl Ground {
             "member_forgotten",
         ];
         let own: BTreeSet<String> = hosts.clone().map(Network::name).collect();
-        for n in hosts.clone() {
-            let mut ended = self.since(marks, n);
+        for (n, mut ended) in self.each_since(marks, hosts) {
             ended.retain(|event| ENDS.contains(&event.event.as_str()));
             ended.retain(|event| event.node.as_ref().is_some_and(|name| own.contains(name)));
             assert!(ended.is_empty(), "{} saw {ended:?}", Network::name(n));

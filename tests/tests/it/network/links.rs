@@ -10,8 +10,7 @@ use super::splits;
 
 /// Asserts that nobody was suspected of anything anywhere since.
 fn expect_no_suspicion(ground: &Ground, marks: &Marks) {
-    for n in 1..=HOSTS {
-        let events = ground.since(marks, n);
+    for (n, events) in ground.each_since(marks, &(1..=HOSTS)) {
         assert!(events.is_empty(), "{} saw {events:?}", Network::name(n));
     }
 }
