@@ -10,7 +10,7 @@ use super::{Flag, Settings, detector, from_flags, is_reloadable, validate};
 
 /// Set this variable to rewrite the page.
 const UPDATE: &str = "UPDATE_DOCS";
-const TEST_COMMAND: &str = "cargo test --workspace --bin convoke config::reference";
+const TEST_COMMAND: &str = "cargo test --workspace --lib config::reference";
 
 const INTRODUCTION: &str = r#"# Configuration reference
 
