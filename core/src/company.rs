@@ -7,6 +7,8 @@
 //! Who holds nobody of that prefix to whom it applies passes over it: it has missed something before, and a
 //! comparison will tell. Of 5,800 members one pair shares a prefix; what changed tells which of them is meant.
 
+#[cfg(test)]
+mod compatibility;
 mod refutations;
 mod verdicts;
 

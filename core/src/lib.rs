@@ -47,6 +47,8 @@ mod awareness;
 pub mod case;
 pub mod codec;
 mod company;
+#[cfg(test)]
+mod compatibility;
 pub mod config;
 mod dissemination;
 mod divergence;

@@ -1,0 +1,44 @@
+//! The bytes of whole packets, in both directions.
+
+use std::collections::BTreeSet;
+
+use super::golden::{assert_golden, golden};
+use super::samples::{messages, packet};
+use crate::codec::{HEADER_BYTES, decode, encode};
+
+#[test]
+fn messages_encode_to_the_released_bytes() {
+    for (name, message) in messages() {
+        assert_golden(name, &encode(&packet([message])));
+    }
+}
+
+#[test]
+fn released_bytes_of_all_16_kinds_decode() {
+    let mut kinds = BTreeSet::new();
+    for (name, message) in messages() {
+        let bytes = golden(name);
+        assert_eq!(decode(&bytes), Ok(packet([message])), "{name}");
+        kinds.insert(bytes[HEADER_BYTES]);
+    }
+    assert_eq!(kinds, (1..=16).collect());
+}
+
+#[test]
+fn messages_are_concatenated_after_one_header() {
+    let mut bytes = golden("ping")[..HEADER_BYTES].to_vec();
+    for (name, _) in messages() {
+        bytes.extend(&golden(name)[HEADER_BYTES..]);
+    }
+    let all = packet(messages().into_iter().map(|(_, message)| message));
+    assert_eq!(encode(&all), bytes);
+    assert_eq!(decode(&bytes), Ok(all));
+}
+
+#[test]
+fn an_unknown_kind_is_skipped() {
+    let ping = golden("ping");
+    let (header, message) = ping.split_at(HEADER_BYTES);
+    let extended = [header, &[255, 2, 0xaa, 0xbb], message].concat();
+    assert_eq!(decode(&extended).unwrap(), decode(&ping).unwrap());
+}
