@@ -508,6 +508,9 @@ impl ServerCertVerifier for AuthorityVerifier {
 }
 
 #[cfg(test)]
+mod compatibility;
+
+#[cfg(test)]
 mod tests {
     use std::time::SystemTime;
 

@@ -36,6 +36,8 @@ mod accept;
 mod alarm;
 mod callbacks;
 mod clock;
+#[cfg(test)]
+mod compatibility;
 pub mod diagnose;
 mod dial;
 mod driver;

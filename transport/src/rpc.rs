@@ -320,3 +320,6 @@ async fn exchange(
     let bytes = bytes.map_err(|error| unreachable(error.to_string()))?;
     postcard::from_bytes(&bytes).map_err(|_| RpcError::Malformed { address })
 }
+
+#[cfg(test)]
+mod compatibility;

@@ -1,0 +1,96 @@
+//! `state.json` as the released binary wrote it, for a member and for a node that was removed.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use convoke_core::member::Standing;
+use convoke_core::{
+    Acquaintance, Admission, ClusterId, Incarnation, Life, Membership, NodeName, State,
+};
+use ring::digest::{SHA256, digest};
+use serde_json::Value;
+use serde_json::value::RawValue;
+use tempfile::TempDir;
+
+use crate::store::{Remembered, Store};
+
+const MEMBER: &str = include_str!("state.json");
+const REMOVED: &str = include_str!("state-removed.json");
+
+#[test]
+fn the_released_state_of_a_member_is_read() {
+    let (_folder, _, state) = open(MEMBER, 11);
+    let membership = Membership {
+        cluster: ClusterId(0xe3eb_06fc_8356_6c13_85e9_4d0c_5b94_52d5),
+        admission: Admission(2),
+        admitted: true,
+        incarnation: Incarnation(1_798_193_058_837),
+        discovery: true,
+        withdrawn: false,
+        down: false,
+    };
+    let peers = [
+        peer(12, 1_798_193_058_210, State::Alive),
+        peer(13, 1_798_193_058_625, State::Left),
+        peer(14, 1_798_193_059_026, State::Failed),
+        peer(16, 1_798_193_059_830, State::Alive),
+    ];
+    assert_eq!(state.membership, membership);
+    assert_eq!(state.contacts, peers);
+    assert_eq!(state.tombstones, [(name(15).id(), Admission(1))]);
+    assert!(!state.discovery_stopped);
+}
+
+#[test]
+fn a_node_that_the_release_removed_stays_removed() {
+    let (_folder, _, state) = open(REMOVED, 15);
+    assert!(state.membership.withdrawn);
+    assert!(!state.membership.admitted && !state.membership.discovery);
+    assert_eq!(state.contacts, []);
+}
+
+#[test]
+fn rewritten_state_keeps_the_format_checksum_and_released_fields() {
+    for (released, n) in [(MEMBER, 11), (REMOVED, 15)] {
+        let (folder, store, state) = open(released, n);
+        let file = folder.path().join("state.json");
+        fs::remove_file(&file).unwrap();
+        store.write(&state).unwrap();
+        let text = fs::read_to_string(file).unwrap();
+
+        let frame: BTreeMap<&str, &RawValue> = serde_json::from_str(&text).unwrap();
+        let sum = digest(&SHA256, frame["state"].get().as_bytes());
+        let sum: String = sum.as_ref().iter().map(|b| format!("{b:02x}")).collect();
+        let [written, released] = [&*text, released].map(|text| text.parse::<Value>().unwrap());
+        assert_eq!(written["format"], 1);
+        assert_eq!(written["sha256"], sum);
+        for (key, value) in released["state"].as_object().unwrap() {
+            assert_eq!(&written["state"][key], value, "{key}");
+        }
+    }
+}
+
+fn open(text: &str, n: u8) -> (TempDir, Store, Remembered) {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("state.json"), text).unwrap();
+    let (store, state) = Store::open(folder.path(), &name(n), "prod").unwrap();
+    (folder, store, state.unwrap())
+}
+
+fn name(n: u8) -> NodeName {
+    format!("convoke{n}@127.0.0.{n}").parse().unwrap()
+}
+
+fn peer(n: u8, incarnation: u64, state: State) -> Acquaintance {
+    let life = Life {
+        admission: Admission(1),
+        incarnation: Incarnation(incarnation),
+    };
+    Acquaintance {
+        name: name(n),
+        address: ([127, 0, 0, n], 4370 + u16::from(n)).into(),
+        standing: Standing { life, state },
+        forgotten: false,
+        crashed: state == State::Failed,
+    }
+}

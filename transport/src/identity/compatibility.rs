@@ -1,0 +1,75 @@
+//! Pins key derivation and certificates to release 0.1.0.
+
+use super::*;
+use crate::compatibility::golden::{assert_golden, golden};
+
+fn secret() -> Secret {
+    let text = "243f6a8885a308d313198a2e03707344a4093822299f31d0082efa98ec4e6c89";
+    text.parse().unwrap()
+}
+
+fn name() -> NodeName {
+    "alpha1@192.0.2.1".parse().unwrap()
+}
+
+fn verify(certificate: &CertificateDer<'_>, authority: Arc<RootCertStore>, at: UnixTime) {
+    let provider = Arc::new(provider());
+    let of_clients =
+        WebPkiClientVerifier::builder_with_provider(authority.clone(), provider.clone());
+    let of_clients = of_clients.build().unwrap();
+    of_clients.verify_client_cert(certificate, &[], at).unwrap();
+    let server = ServerName::try_from(server_name(name().id())).unwrap();
+    let of_servers = AuthorityVerifier {
+        authority,
+        provider,
+    };
+    of_servers
+        .verify_server_cert(certificate, &[], &server, &[], at)
+        .unwrap();
+}
+
+#[test]
+fn derived_keys_match_the_release() {
+    let derived = Derived::from(&secret());
+    assert_golden("key.fingerprint", fingerprint(&secret()).as_bytes());
+    assert_golden("key.mcast", &*secret().derive_key("mcast discovery"));
+    let token = hmac::sign(&derived.reset_key(&name()), b"connection");
+    assert_golden("key.reset_token", token.as_ref());
+    let key = derived.connection_id_key(&name());
+    assert_golden("key.connection_id", &key.to_be_bytes());
+}
+
+/// A reset probe carries a connection id that the sender generates with the receiver's key.
+#[test]
+fn a_released_connection_id_is_valid() {
+    let key = Derived::from(&secret()).connection_id_key(&name());
+    let id = quinn_proto::ConnectionId::new(&golden("connection_id"));
+    let generator = HashedConnectionIdGenerator::from_key(key);
+    assert!(generator.validate(&id).is_ok());
+}
+
+#[test]
+fn a_released_certificate_is_accepted() {
+    let released = CertificateDer::from(golden("certificate.node"));
+    let identity = Identity::new(&name(), &secret()).unwrap();
+    let in_2030 = UnixTime::since_unix_epoch(Duration::from_secs(1_900_000_000));
+    verify(&released, identity.authority, in_2030);
+    assert_eq!(certified_name(&released), Ok(name()));
+}
+
+#[test]
+fn a_current_certificate_has_the_released_authority_and_names() {
+    let identity = Identity::new(&name(), &secret()).unwrap();
+    let mut released = RootCertStore::empty();
+    released
+        .add(golden("certificate.authority").into())
+        .unwrap();
+    verify(identity.certificate(), released.into(), UnixTime::now());
+
+    // Released nodes reject a certificate with any additional URI or DNS name.
+    let released = CertificateDer::from(golden("certificate.node"));
+    let released = webpki::EndEntityCert::try_from(&released).unwrap();
+    let current = webpki::EndEntityCert::try_from(identity.certificate()).unwrap();
+    assert!(current.valid_uri_names().eq(released.valid_uri_names()));
+    assert!(current.valid_dns_names().eq(released.valid_dns_names()));
+}
