@@ -24,6 +24,8 @@ mod answering;
 mod asking;
 mod beacon;
 mod budget;
+#[cfg(test)]
+mod compatibility;
 mod error;
 mod iface;
 mod options;
