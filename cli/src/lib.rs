@@ -11,6 +11,8 @@ mod api;
 mod args;
 mod client;
 mod commands;
+#[cfg(test)]
+mod compatibility;
 mod config;
 mod discovery;
 mod epmd;

@@ -1,0 +1,76 @@
+//! Every released command, flag and enumerated value.
+
+use clap::Parser;
+use clap::error::ErrorKind;
+
+use crate::args::Cli;
+
+const START_FLAGS: &str = "--node-name a@192.0.2.1 --discovery static --seed b@192.0.2.2 \
+    --seed 192.0.2.3:4370 --config a.toml --data-dir data --listen 192.0.2.1:1 \
+    --rpc-listen 192.0.2.1:2 --advertise 192.0.2.1:3 --cluster-name prod --secret-file secret \
+    --log-level debug --log-format json --tag a=1 --tag b=2 --set cluster.autoclean=10m \
+    --set cluster.autoheal=false";
+
+/// The last word of each command lists alternatives, separated by `|`.
+const COMMANDS: &[&str] = &[
+    "start|members|monitor|demo|man",
+    "cluster join b@192.0.2.2|b@node.example.org|192.0.2.2:4370",
+    "cluster leave|status",
+    "cluster force-leave b@192.0.2.2",
+    "cluster status --json --wait-size 3 --wait-converged --timeout 500ms|30s|2m",
+    "cluster discovery enable|disable|run",
+    "members --json --tag a=1 --tag b=2 --state alive|suspect|failed|left",
+    "members --forgotten --json",
+    "monitor --json",
+    "why b@192.0.2.2",
+    "why b@192.0.2.2 --json",
+    "diagnose b@192.0.2.2|192.0.2.2:4370",
+    "diagnose b@192.0.2.2 --config a.toml --json",
+    "secret generate|fingerprint",
+    "secret generate --out secret",
+    "secret fingerprint secret",
+    "config check|show|default",
+    "config check a.toml",
+    "demo --nodes 4|128",
+    "simulate --nodes 2 leave|join-storm|crash|mass-crash|anomalies|loss",
+    "simulate --nodes 100000 partition|asymmetric|churn|steady|flapping|restart-all",
+    "simulate loss --nodes 8 --seeds 2 --first-seed 3 --json --force --loss 0.05|5%",
+    "simulate loss --nodes 8 --set cpu=off --set duration=5m --plot a.svg --net lan|wan|tail",
+    "simulate loss --nodes 8 --protocol convoke|lifeguard|swim",
+    "completions bash|elvish|fish|powershell|zsh",
+    "man cluster join",
+    "man --out-dir pages",
+];
+
+fn error(line: &str) -> Option<ErrorKind> {
+    let words = ["convoke"].into_iter().chain(line.split_whitespace());
+    Cli::try_parse_from(words).err().map(|error| error.kind())
+}
+
+#[test]
+fn released_command_lines_parse() {
+    let mut lines = vec![
+        format!("start {START_FLAGS}"),
+        format!("config show {START_FLAGS}"),
+    ];
+    for command in COMMANDS {
+        let (head, last) = command.rsplit_once(' ').unwrap_or(("", command));
+        lines.extend(last.split('|').map(|word| format!("{head} {word}")));
+    }
+    let node = "--node a@192.0.2.1";
+    for line in lines {
+        for line in [format!("{node} {line}"), format!("{line} {node}"), line] {
+            assert_eq!(error(&line), None, "convoke {line}");
+        }
+    }
+}
+
+#[test]
+fn help_and_version_keep_their_spellings() {
+    for line in ["-h", "--help", "help", "help start", "cluster join -h"] {
+        assert_eq!(error(line), Some(ErrorKind::DisplayHelp), "{line}");
+    }
+    for line in ["-V", "--version", "start --version"] {
+        assert_eq!(error(line), Some(ErrorKind::DisplayVersion), "{line}");
+    }
+}
