@@ -1,0 +1,44 @@
+//! Exit codes, and the parameters and JSON of `simulate`.
+
+use convoke_tests::{Fleet, Run};
+
+use super::shape;
+
+fn convoke(fleet: &Fleet, line: &str) -> Run {
+    fleet.convoke(&line.split(' ').collect::<Vec<_>>())
+}
+
+#[test]
+fn exit_codes_keep_their_meanings() {
+    let fleet = Fleet::new();
+    convoke(&fleet, "--no-such-flag").expect_code(2);
+    convoke(&fleet, "members").expect_code(3);
+    let misconfigured = fleet.launch(1).args(&["--set", "no.such_key=1"]);
+    misconfigured.run_to_end().expect_code(78);
+    let _node = fleet.start(1);
+    convoke(&fleet, "members").expect_code(0);
+    convoke(&fleet, "cluster leave").expect_code(1);
+    convoke(&fleet, "cluster status --wait-size 2 --timeout 1s").expect_code(4);
+}
+
+#[test]
+fn simulate_keeps_its_json_fields() {
+    let run = convoke(&Fleet::new(), "simulate crash --nodes 8 --json");
+    let report = serde_json::from_str(&run.expect_code(0).stdout).unwrap();
+    let released = serde_json::from_str(include_str!("simulate.json")).unwrap();
+    assert_eq!(shape::check(&report, &released), Ok(()));
+}
+
+#[test]
+fn simulate_accepts_the_released_parameters() {
+    let fleet = Fleet::new();
+    for scenario in [
+        "crash refused=on cpu=off checks=off suspicion_min=2s detector.fanout=3",
+        "mass-crash share=25%",
+        "partition split=3:1 cut=one-way duration=20s",
+        "anomalies anomalous=1 stop=128ms run=64ms anomaly=freeze duration=5s",
+    ] {
+        let line = format!("simulate --nodes 8 {}", scenario.replace(' ', " --set "));
+        convoke(&fleet, &line).expect_code(0);
+    }
+}

@@ -1,0 +1,181 @@
+//! Rolling upgrades and rollbacks between release 0.1.0 and the current build.
+//!
+//! `TESTS_RELEASED_BINARY` is the path that `tests/released-binary` prints.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use convoke_tests::{Fleet, Host, Launch, Node, Run, eventually, run, throughout};
+use serde_json::Value;
+
+const DEADLINE: Duration = Duration::from_secs(60);
+/// Long enough for an unanswered probe to become a failure with the default timers.
+const OBSERVATION: Duration = Duration::from_secs(15);
+
+#[test]
+#[ignore = "needs TESTS_RELEASED_BINARY"]
+fn a_rolling_upgrade_and_rollback_cause_no_false_failure() {
+    let released = released_binary();
+    let fleet = Fleet::new();
+    let mut nodes = start_cluster(&fleet, &[Some(&*released); 5]);
+    let cluster = nodes[0].view().cluster.id;
+
+    for binary in [None, Some(&*released)] {
+        for n in 0..nodes.len() {
+            // A restart clears the node's events.
+            assert_no_failure(&nodes[n]);
+            assert_eq!(nodes[n].terminate().0, Some(0));
+            for peer in nodes.iter().filter(|peer| peer.name != nodes[n].name) {
+                peer.wait_for_state(&nodes[n].name, "left", DEADLINE);
+                assert_eq!(ready(peer), Ok(()));
+            }
+            // There are no seeds: the node rejoins from the other version's state.json.
+            nodes[n].restart_as(|launch| launch.binary(binary));
+            wait_until_healthy(&nodes);
+            assert_eq!(nodes[n].view().cluster.id, cluster);
+            assert_profile_spread(&nodes[n], &nodes);
+            assert_rpcs_work(&nodes);
+            if n == nodes.len() / 2 {
+                throughout("the mixed cluster is ready", OBSERVATION, || {
+                    nodes.iter().try_for_each(ready)
+                });
+            }
+        }
+    }
+    nodes.iter().for_each(assert_no_failure);
+}
+
+#[test]
+#[ignore = "needs TESTS_RELEASED_BINARY"]
+fn a_crashed_node_is_detected_and_returns_as_the_other_version() {
+    let released = released_binary();
+    let (old, new) = (Some(&*released), None);
+    let mut nodes = start_cluster(&Fleet::new(), &[old, new, old, new]);
+    for (n, binary) in [(0, new), (1, old)] {
+        eventually("the node has stored a peer", DEADLINE, || {
+            let state = std::fs::read_to_string(nodes[n].data_dir().join("state.json")).unwrap();
+            state.contains(&nodes[2].name).then_some(()).ok_or(state)
+        });
+        nodes[n].kill();
+        for peer in nodes.iter().filter(|peer| peer.name != nodes[n].name) {
+            peer.wait_for_state(&nodes[n].name, "failed", DEADLINE);
+            eventually("the majority is ready", DEADLINE, || ready(peer));
+        }
+        nodes[n].restart_as(|launch| launch.binary(binary));
+        wait_until_healthy(&nodes);
+    }
+}
+
+#[test]
+#[ignore = "needs TESTS_RELEASED_BINARY"]
+fn each_command_line_operates_a_node_of_the_other_version() {
+    let released = released_binary();
+    for [client, server] in [[Some(&*released), None], [None, Some(&*released)]] {
+        let fleet = Fleet::new();
+        let nodes = start_cluster(&fleet, &[server, client, client]);
+        let peer = nodes[1].name.as_str();
+        for args in [
+            &["cluster", "status", "--wait-converged"][..],
+            &["members"],
+            &["why", peer],
+            &["diagnose", peer],
+            &["cluster", "force-leave", &nodes[2].name],
+            &["cluster", "leave"],
+            &["cluster", "join", peer],
+        ] {
+            let mut command = launch(&fleet, 1, client).command(&["--node", &nodes[0].name]);
+            run(command.args(args)).expect_code(0);
+        }
+        wait_until_healthy(&nodes[..2]);
+    }
+}
+
+#[test]
+#[ignore = "needs TESTS_RELEASED_BINARY"]
+fn the_versions_discover_each_other_by_multicast() {
+    let released = released_binary();
+    let (fleet, host) = (Fleet::new(), Host::new());
+    let nodes = [(1, Some(&*released)), (2, None)].map(|(n, binary)| {
+        launch(&fleet, n, binary)
+            .on(&host)
+            .args(&["--discovery", "mcast", "--set", "cluster.mcast.iface=lo"])
+            .start()
+    });
+    wait_until_healthy(&nodes);
+}
+
+fn released_binary() -> PathBuf {
+    let path = std::env::var_os("TESTS_RELEASED_BINARY");
+    path.expect("set TESTS_RELEASED_BINARY=$(tests/released-binary)")
+        .into()
+}
+
+fn launch(fleet: &Fleet, n: u8, binary: Option<&Path>) -> Launch {
+    let tag = format!("owner={}", fleet.name(n));
+    fleet.launch(n).binary(binary).args(&["--tag", &tag])
+}
+
+/// Starts one node per binary; each joins through the previous one.
+fn start_cluster(fleet: &Fleet, binaries: &[Option<&Path>]) -> Vec<Node> {
+    let launches = (1..)
+        .zip(binaries)
+        .map(|(n, &binary)| launch(fleet, n, binary));
+    let nodes: Vec<Node> = launches.map(Launch::start).collect();
+    for pair in nodes.windows(2) {
+        pair[1].join(&pair[0].name);
+    }
+    wait_until_healthy(&nodes);
+    nodes
+}
+
+fn ready(node: &Node) -> Result<(), String> {
+    let cluster = node.status()?.cluster;
+    if !cluster.quorum || cluster.down.is_some() {
+        return Err(format!("{}: {cluster:?}", node.name));
+    }
+    node.ready()
+}
+
+fn wait_until_healthy(nodes: &[Node]) {
+    Node::wait_until_one_within(&nodes.iter().collect::<Vec<_>>(), DEADLINE);
+    eventually("every node has quorum and is ready", DEADLINE, || {
+        nodes.iter().try_for_each(ready)
+    });
+}
+
+fn assert_no_failure(node: &Node) {
+    let events = node.events();
+    assert!(events.iter().any(|event| event.event == "member_joined"));
+    let alarms = ["member_failed", "partition_detected", "downed", "missed"];
+    let alarm = events.iter().find(|event| alarms.contains(&&*event.event));
+    assert!(alarm.is_none(), "{} reported {alarm:?}", node.name);
+}
+
+fn assert_profile_spread(restarted: &Node, nodes: &[Node]) {
+    let printed = restarted.convoke(&["--version"]).stdout;
+    for view in nodes.iter().map(Node::view) {
+        let member = view.member(&restarted.name).expect("the cluster converged");
+        assert_eq!(printed.split_whitespace().nth(1), Some(&*member.version));
+        assert_eq!(member.tags["owner"], restarted.name);
+    }
+}
+
+/// The first and the last node run different versions for as long as the cluster is mixed.
+fn assert_rpcs_work(nodes: &[Node]) {
+    for node in [&nodes[0], &nodes[nodes.len() - 1]] {
+        node.convoke(&["cluster", "status", "--wait-converged"])
+            .expect_code(0);
+        eventually("every node answers the Why RPC", DEADLINE, || {
+            let account = json(&node.convoke(&["why", &nodes[1].name, "--json"]));
+            let asked = account["asked"].as_array().expect("a list of nodes");
+            let answered = asked.iter().filter(|peer| peer["error"].is_null()).count();
+            (answered == nodes.len())
+                .then_some(())
+                .ok_or(account.to_string())
+        });
+    }
+}
+
+fn json(run: &Run) -> Value {
+    serde_json::from_str(&run.expect_code(0).stdout).expect("--json prints JSON")
+}
