@@ -349,11 +349,9 @@ fn the_dist_profile_optimizes_every_package_that_release_does_not() {
     let profiles = &manifest("")["profile"];
     let overridden = profiles["release"]["package"].as_table().expect("a table");
     let dist = &profiles["dist"];
-    for name in overridden.keys() {
-        let level = dist["package"]
-            .get(name)
-            .map(|package| &package["opt-level"]);
-        assert_eq!(level, Some(&dist["opt-level"]), "{name}");
+    for (name, inherited) in overridden {
+        let package = dist["package"].get(name).unwrap_or(inherited);
+        assert_eq!(package["opt-level"], dist["opt-level"], "{name}");
     }
 }
 
