@@ -28,6 +28,7 @@ use crate::message::{
     Refutations, Rumor, Summaries,
 };
 use crate::name::NodeId;
+use crate::voting::VotePacket;
 
 /// The version of the wire format that this build speaks.
 pub const WIRE_VERSION: u8 = 1;
@@ -106,9 +107,7 @@ pub fn encode(packet: &Packet) -> Vec<u8> {
 
 /// Appends the bytes of a packet to `out`.
 pub fn encode_into(packet: &Packet, out: &mut Vec<u8>) {
-    out.push(WIRE_VERSION);
-    out.extend_from_slice(&packet.cluster.0.to_le_bytes());
-    out.extend_from_slice(&packet.fingerprint.0.to_le_bytes());
+    put_header(packet.cluster, packet.fingerprint, out);
     for message in &packet.messages {
         encode_message(message, out);
     }
@@ -133,6 +132,36 @@ pub fn decode(bytes: &[u8]) -> Result<Packet, DecodeError> {
         fingerprint: Fingerprint(u64::from_le_bytes(fingerprint)),
         messages: decode_messages(rest)?,
     })
+}
+
+/// Encodes a voting packet. Its header carries no fingerprint.
+pub fn encode_vote(packet: &VotePacket) -> Vec<u8> {
+    let mut out = Vec::with_capacity(64);
+    put_header(packet.cluster, Fingerprint::default(), &mut out);
+    put(kind::VOTE, &packet.vote, &mut out);
+    out
+}
+
+/// Decodes a voting packet. `None`: the bytes are not one; pass them to [`decode`].
+///
+/// # Errors
+/// When a voting packet breaks the format or a limit.
+pub fn decode_vote(bytes: &[u8]) -> Result<Option<VotePacket>, DecodeError> {
+    let Some([kind::VOTE, rest @ ..]) = bytes.get(HEADER_BYTES..) else {
+        return Ok(None);
+    };
+    let cluster = decode(bytes)?.cluster;
+    let body = Reader { rest }.take::<&[u8]>();
+    let vote = body
+        .and_then(|rest| Reader { rest }.take())
+        .map_err(|fault| fault.of(kind::VOTE))?;
+    Ok(Some(VotePacket { cluster, vote }))
+}
+
+fn put_header(cluster: ClusterTag, fingerprint: Fingerprint, out: &mut Vec<u8>) {
+    out.push(WIRE_VERSION);
+    out.extend_from_slice(&cluster.0.to_le_bytes());
+    out.extend_from_slice(&fingerprint.0.to_le_bytes());
 }
 
 /// How many bytes a message adds to a packet, its kind and length included.
@@ -176,6 +205,7 @@ mod kind {
     pub(super) const WRONG_CLUSTER: u8 = 14;
     pub(super) const VERDICTS: u8 = 15;
     pub(super) const REFUTATIONS: u8 = 16;
+    pub(super) const VOTE: u8 = 17;
 }
 
 fn encode_message(message: &Message, out: &mut Vec<u8>) {

@@ -258,6 +258,13 @@ impl Config {
 }
 
 impl Config {
+    /// For how long after a partition both sides may have quorum: the time that the failure
+    /// detector on the losing side is allowed. 24 s on a LAN. Under a split-brain policy that side
+    /// is down [`Config::stable_after`] later.
+    pub const fn quorum_overlap_max(&self) -> Duration {
+        self.suspicion_max.saturating_mul(2)
+    }
+
     /// How long a datagram is worth waiting for a connection: a probe that waited for longer has
     /// asked others meanwhile. 0.8 s on a LAN.
     pub const fn cold_patience(&self) -> Duration {

@@ -26,6 +26,7 @@ mod receiving;
 mod returning;
 mod spreading;
 mod timing;
+mod voting;
 mod watching;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -51,7 +52,7 @@ use crate::output::{
     Class, Downed, Event, MemberEvent, Membership, Output, Partition, Signal, TagsError, Target,
     Transmit,
 };
-use crate::partition::PartitionWatch;
+use crate::partition::{Arrivals, PartitionWatch};
 use crate::probe::{Prober, Questions};
 use crate::ring::Rings;
 use crate::roster::Roster;
@@ -59,6 +60,7 @@ use crate::stats::Stats;
 use crate::suspicion::{Flaps, Suspicion};
 use crate::time::Instant;
 use crate::timers::{Timer, Timers};
+use crate::voting::Election;
 use admitting::{Doubt, Rations};
 use believing::Pending;
 use joining::Phase;
@@ -168,6 +170,9 @@ pub struct Engine {
     /// Since when this side is to give up, by [`Config::split_brain`].
     losing: Option<Instant>,
     quorum: bool,
+    /// `None` unless the driver enabled voting.
+    election: Option<Box<Election>>,
+    arrivals: Arrivals,
     down: Option<Downed>,
     bridges: BTreeMap<NodeId, Instant>,
     /// When members that were failed were last heard again, of late.
@@ -184,6 +189,9 @@ pub struct Engine {
 
 impl Engine {
     /// A node that starts. The same arguments and inputs give the same outputs.
+    ///
+    /// It counts quorum against its own member list, so two sides of a partition can both have it.
+    /// [`Engine::with_voting`] prevents that.
     pub fn new(config: Config, start: Start, seed: u64, now: Instant) -> Self {
         let Membership {
             cluster,
@@ -244,6 +252,8 @@ impl Engine {
             held: BTreeSet::new(),
             losing: None,
             quorum: true,
+            election: None,
+            arrivals: Arrivals::default(),
             down: None,
             bridges: BTreeMap::new(),
             returned: BTreeMap::new(),
@@ -258,6 +268,7 @@ impl Engine {
         for (id, admission) in start.tombstones {
             engine.roster.apply(now, &Rumor::Removed { id, admission });
         }
+        engine.roster.reserve(start.contacts.len());
         let strangers = start
             .contacts
             .into_iter()
@@ -545,6 +556,7 @@ impl Engine {
         });
         self.phase = Phase::Settled;
         self.settle(now);
+        self.vote(now, Election::on_alone);
         self.update_quorum();
         self.signal_membership();
     }
@@ -588,6 +600,7 @@ impl Engine {
     /// A member came, went, or changed between healthy and suspected: where it is near, this node soon
     /// looks whom it observes now.
     fn touch_rings(&mut self, now: Instant, id: NodeId) {
+        self.recount(now, id);
         self.rings.touch(id);
         if self.rings.is_stale() {
             let soon = now + self.config.probe_interval;

@@ -75,6 +75,7 @@ mod suspicion;
 pub mod time;
 mod timers;
 mod turns;
+pub mod voting;
 
 pub use config::Config;
 pub use engine::{Acquaintance, Departure, Engine, Start};

@@ -19,11 +19,12 @@
 //! that it was and names the side that it was on. That was a partition, and is told when it is over.
 //!
 //! What makes a verdict is told to everybody (who was found dead, and who of them is heard), so
-//! that all nodes of a side come to the same one. The base of the quorum is everyone who has not
-//! left or been removed, the failed included, so that no minority becomes its own majority by
-//! forgetting the rest.
+//! that all nodes of a side come to the same one. This is a diagnosis for operators: quorum and
+//! the split-brain policies follow [`crate::voting`].
 //!
 //! Every change costs the logarithm of the number of the lost.
+
+mod arrivals;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -32,6 +33,7 @@ use crate::config::Config;
 use crate::name::NodeId;
 use crate::output::PartitionKind;
 use crate::time::Instant;
+pub(crate) use arrivals::Arrivals;
 
 /// So many members that fall silent together look like a cut, or, where they are all, like
 /// isolation; a single one is a failure.

@@ -1,4 +1,5 @@
-//! Quorum: whether this side of a cluster may go on.
+//! Quorum by counting members: the static rule, and the majority rule while [`crate::voting`] is
+//! suspended or not enabled.
 //!
 //! The base is everyone who has not left or been removed, the failed included: a side that can't
 //! tell a crash from a cut must not count on the crash. An even split has no majority; where it is

@@ -126,6 +126,13 @@ impl Roster {
         self.shelf.iter()
     }
 
+    /// The members in the order of their ids.
+    pub(crate) fn by_id(&self) -> impl Iterator<Item = (NodeId, &Member)> {
+        self.line
+            .ids(Range::ALL)
+            .filter_map(|id| Some((id, self.member(id)?)))
+    }
+
     /// The failed member of this number, in the order of their ids.
     pub(crate) fn failed_by_number(&self, number: usize) -> Option<(NodeId, Standing)> {
         let (part, number) = self.line.part_of_failed(number)?;
@@ -244,9 +251,13 @@ impl Roster {
             .filter(|&(id, _)| id != me)
             .map(|(_, member)| acquaintance(member));
         let mut all: Vec<_> = book.chain(members).collect();
-        // The latest are at the end; the oldest go first.
-        let surplus = all.len().saturating_sub(self.book.max());
-        all.drain(..surplus);
+        // The oldest entries go first, but never a member: it counts towards quorum after a restart.
+        let mut surplus = all.len().saturating_sub(self.book.max());
+        all.retain(|entry| {
+            let dropped = surplus > 0 && !self.shelf.contains(entry.name.id());
+            surplus -= usize::from(dropped);
+            !dropped
+        });
         all
     }
 
@@ -551,6 +562,11 @@ impl Roster {
             ..acquaintance(&member)
         });
         Some(member)
+    }
+
+    /// Enlarges the address book, if needed, to hold this many stored members.
+    pub(crate) fn reserve(&mut self, stored: usize) {
+        self.book.reserve(stored.min(self.members_max));
     }
 
     /// Puts somebody into the address book.

@@ -1,4 +1,4 @@
-//! Split brain: which side of a partition gives up.
+//! The split-brain policies while [`crate::voting`] is suspended or not enabled.
 //!
 //! Both sides of a cut go on, unless they are told otherwise. A policy decides from what all nodes
 //! of a side know alike, so that they decide alike, each by itself, without a word to the other

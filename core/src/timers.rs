@@ -52,6 +52,10 @@ pub(crate) enum Timer {
     Leave,
     /// Forget what is old.
     Sweep,
+    /// The election has something to do.
+    Vote,
+    /// The split-brain policy may take this node down.
+    Policy,
 }
 
 /// How much later a patient timer may expire: neighbours meet every one or two probe intervals, and it
@@ -64,7 +68,7 @@ impl Timer {
     const PATIENT: [Self; 3] = [Self::Look, Self::Heal, Self::Sweep];
 
     /// Those that are about no member and no probe.
-    const SINGLE: [Self; 14] = [
+    const SINGLE: [Self; 15] = [
         Self::Probe,
         Self::Look,
         Self::Burst,
@@ -79,6 +83,7 @@ impl Timer {
         Self::Join,
         Self::Leave,
         Self::Sweep,
+        Self::Vote,
     ];
 
     /// Its place among those.
@@ -98,6 +103,7 @@ impl Timer {
             Self::Join => 11,
             Self::Leave => 12,
             Self::Sweep => 13,
+            Self::Vote => 14,
             _ => return None,
         })
     }

@@ -143,6 +143,10 @@ impl Engine {
         self.note_transition(now, rumor, from, &transition, known, address);
         let covered = match transition {
             Transition::Stale | Transition::Unknown => {
+                if removal {
+                    // It may end a voter's seat although the member has rejoined since.
+                    self.recount(now, id);
+                }
                 self.gossip.on_heard_again(rumor, from);
                 self.stats.stale_rumors += 1;
                 return false;
@@ -159,6 +163,7 @@ impl Engine {
                 self.changed.insert(id);
                 let since = self.roster.member(id).map(|member| member.since);
                 self.watch_failed(now, id, since.map_or(Duration::ZERO, |at| now.since(at)));
+                self.recount(now, id);
                 self.update_quorum();
                 return false;
             }
@@ -301,6 +306,7 @@ impl Engine {
             .expect("member is known: it just joined")
             .profile
             .clone();
+        self.arrivals.insert(now, id, profile.address);
         self.event(Event::MemberJoined(profile));
         if !self.admitted || self.withdrawn {
             (self.admitted, self.withdrawn) = (true, false);
@@ -365,6 +371,7 @@ impl Engine {
             self.on_view_changed(now, id);
         } else {
             self.changed.insert(id);
+            self.recount(now, id);
             self.update_quorum();
         }
         self.challenge_next(now);

@@ -103,7 +103,7 @@ impl Engine {
             return Some(Refusal::Full { members_max });
         }
         let newcomer = !(same_cluster && request.admitted) && self.roster.member(id).is_none();
-        if newcomer && self.down.is_some() {
+        if newcomer && self.down.is_some() && !self.is_voter(id) {
             return Some(Refusal::Down);
         }
         let buried = self.roster.ended(id, request.profile.life.admission);

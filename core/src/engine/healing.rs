@@ -208,15 +208,16 @@ impl Engine {
         }
     }
 
-    /// Forgets those whose time is over. Only with quorum: a minority that forgot the rest would
-    /// become its own majority. Not while this node is down: it would end the partition by that. And
-    /// none whom a partition holds: a majority that forgot them could be parted again, and both parts
-    /// would have quorum. Nor, for as long again, when some of them are back: the others may follow.
+    /// Reaps the members whose autoclean time is over, on a side that has quorum and stays up.
+    ///
+    /// While the engine counts members, those lost to a partition are kept: a majority that reaped
+    /// them could split again, and both parts would have quorum. Voting needs no such exception.
     pub(super) fn forget_the_dead(&mut self, now: Instant) {
-        if !self.quorum || self.down.is_some() {
+        let keeps = self.policy_keeps();
+        if !self.quorum || self.down.is_some() || keeps == Some(false) {
             return;
         }
-        let holds = self.holds_the_lost(now);
+        let holds = keeps.is_none() && self.holds_the_lost(now);
         for id in self.roster.forgettable(now) {
             if holds && self.watch.lost().contains(&id) {
                 continue;
@@ -232,6 +233,7 @@ impl Engine {
             };
             self.note(now, id, event.life, What::Forgotten);
             self.event(Event::MemberForgotten(event));
+            self.recount(now, id);
         }
         self.assess_soon(now);
         self.update_quorum();

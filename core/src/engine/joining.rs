@@ -20,6 +20,7 @@ use crate::output::{Change, Class, JoinError, Signal, Target};
 use crate::probe::Purpose;
 use crate::time::Instant;
 use crate::timers::Timer;
+use crate::voting::Election;
 
 /// How often a join is tried when the target refuses the connection.
 const ATTEMPTS_MAX: u32 = 2;
@@ -354,6 +355,13 @@ impl Engine {
     /// Answers a [`Signal::Prepare`]: the program is ready for the change. A no-op where nothing
     /// waits for it.
     pub fn prepared(&mut self, now: Instant) {
+        if matches!(self.phase, Phase::Preparing(_))
+            && self.must_hand_over()
+            && !self.is_resigning()
+        {
+            self.timers.set(Timer::Join, now + self.config.leave_linger);
+            return self.vote(now, Election::resign);
+        }
         match std::mem::replace(&mut self.phase, Phase::Settled) {
             Phase::Preparing(preparing) => self.change_cluster(now, *preparing),
             Phase::PreparingLeave => self.depart(now, Departure::Leave),
@@ -388,6 +396,9 @@ impl Engine {
             ..(*self.profile).clone()
         });
         self.settle(now);
+        self.vote(now, |election, fleet| {
+            election.on_joined(fleet, granted.quorum)
+        });
         self.signal_membership();
         self.newcomer = Newcomer::of(from.id(), waited, now);
         self.set_listen_turn(now);
@@ -473,6 +484,9 @@ impl Engine {
             vec![Message::Rumor(myself.clone())],
         );
         self.spread(now, myself, Some(target.id()), true);
+        self.vote(now, |election, fleet| {
+            election.on_admitted(fleet, target.id())
+        });
         self.timers.set(Timer::Join, now);
     }
 
@@ -533,6 +547,7 @@ impl Engine {
                 self.ask(now, target, deadline, attempts, busy);
             }
             Phase::CatchingUp(_) => self.on_catch_up_tick(now),
+            Phase::Preparing(_) if self.is_resigning() => self.prepared(now),
             _ => {}
         }
     }

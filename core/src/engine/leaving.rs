@@ -12,6 +12,7 @@ use crate::output::{Change, Class, Event, ForceLeaveError, LeaveError, MemberEve
 use crate::probe::Purpose;
 use crate::time::Instant;
 use crate::timers::Timer;
+use crate::voting::Election;
 
 /// Time between repetitions of a goodbye that was not heard.
 const FAREWELL_INTERVAL: Duration = Duration::from_millis(100);
@@ -70,12 +71,18 @@ impl Engine {
         let member = self.roster.member(id).map(|member| member.standing);
         let missing = self.roster.acquaintance(id).map(|entry| entry.standing);
         let missing = missing.filter(|_| self.mates.contains(id));
-        let standing = member.or(missing).ok_or(ForceLeaveError::NotInCluster)?;
-        let admission = standing.life.admission;
-        self.note(now, id, standing.life, What::Removed { via: None });
+        let voter = self
+            .election
+            .as_ref()
+            .and_then(|election| election.seated_at(id));
+        let life = member.or(missing).map(|standing| standing.life).max(voter);
+        let life = life.ok_or(ForceLeaveError::NotInCluster)?;
+        let admission = life.admission;
+        self.note(now, id, life, What::Removed { via: None });
         let rumor = Rumor::Removed { id, admission };
         self.send(id, Class::Reliable, vec![Message::Rumor(rumor.clone())]);
         self.accept(now, &rumor, None, true);
+        self.vote(now, Election::on_force_leave);
         Ok(())
     }
 
@@ -154,7 +161,7 @@ impl Engine {
         let Phase::Departing(farewell) = &self.phase else {
             return;
         };
-        let missing = farewell.enough - farewell.heard.len();
+        let missing = farewell.enough.saturating_sub(farewell.heard.len());
         let mut others: Vec<_> = self
             .roster
             .members()
@@ -170,7 +177,8 @@ impl Engine {
         let Phase::Departing(farewell) = &self.phase else {
             return true;
         };
-        if farewell.heard.len() < farewell.enough && now < farewell.deadline {
+        let waits = farewell.heard.len() < farewell.enough || self.must_hand_over();
+        if waits && now < farewell.deadline {
             return false;
         }
         let departure = farewell.departure;

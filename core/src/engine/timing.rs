@@ -15,6 +15,7 @@ impl Engine {
             .next()
             .map_or(Duration::ZERO, |due| now.since(due));
         if late >= self.config.stall_min {
+            self.check_for_pause(now);
             self.on_stall(now, late);
         }
         // A timer that is set anew for this very moment waits for the next call, so that inputs come
@@ -56,6 +57,8 @@ impl Engine {
             Timer::Join => self.on_join_tick(now),
             Timer::Leave => self.on_leave_tick(now),
             Timer::Sweep => self.on_sweep(now),
+            Timer::Vote => self.on_vote_timer(now),
+            Timer::Policy => self.apply_policy(now),
         }
     }
 
@@ -109,6 +112,8 @@ impl Engine {
             self.assess_partition(now);
         }
         self.forget_the_dead(now);
+        self.sweep_votes(now);
+        self.arrivals.sweep(now, self.config.suspicion_max * 3);
         self.roster.sweep(now);
         self.rings.sweep(self.suspicions.len(), self.roster.len());
     }

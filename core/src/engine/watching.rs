@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::Engine;
 use super::joining::Phase;
+use crate::config::QuorumRule;
 use crate::member::{Life, Profile, State};
 use crate::message::{Failed, Rumor};
 use crate::name::{NodeId, NodeName};
@@ -44,7 +45,7 @@ impl Engine {
             return;
         };
         let (refused, heard) = (member.refused, member.heard);
-        if refused {
+        if refused || self.arrivals.replace(id, self.me, &self.roster) {
             self.watch.on_gone(id);
         } else {
             self.watch.on_silent(id, &self.config, now, ago);
@@ -87,6 +88,7 @@ impl Engine {
         if self.is_departing() {
             return;
         }
+        self.dismiss_replaced();
         let hearing = Hearing {
             silence: self.awareness.silence(now),
             unanswered: self.questions.unanswered(now),
@@ -106,6 +108,7 @@ impl Engine {
         if self.watch.is_waking() && !woke {
             self.ask_who_is_there(now);
         }
+        self.vote(now, |_, _| {});
         self.hold_the_lost(now, dirty);
         self.update_quorum();
         if dirty || !self.is_partition_described() {
@@ -135,6 +138,18 @@ impl Engine {
         self.resolve_split(now);
         self.part_from_all(now);
         self.assess_soon(now);
+    }
+
+    /// Reclassifies as crashed the lost members whose addresses other members have taken.
+    fn dismiss_replaced(&mut self) {
+        if self.arrivals.is_empty() {
+            return;
+        }
+        let lost = self.watch.lost().iter().copied();
+        let replaced: Vec<_> = lost
+            .filter(|&id| self.arrivals.replace(id, self.me, &self.roster))
+            .collect();
+        replaced.into_iter().for_each(|id| self.watch.on_gone(id));
     }
 
     /// Where an operator is to heal, a node that hears nobody is a side like any other, and gives the
@@ -287,11 +302,14 @@ impl Engine {
     /// Whether this side has quorum now.
     pub(super) fn computed_quorum(&self) -> bool {
         let (rule, tie) = (self.config.quorum, self.config.quorum_tie);
+        if let (QuorumRule::Majority, Some(outcome)) = (rule, self.vote_outcome()) {
+            return outcome.majority;
+        }
         self.sides()
             .has_quorum(rule, tie, || self.has_oldest(Among::All))
     }
 
-    fn sides(&self) -> Sides {
+    pub(super) fn sides(&self) -> Sides {
         Sides {
             present: self.roster.present(),
             lost: self.missing(),
@@ -329,6 +347,9 @@ impl Engine {
     /// Goes down where the partition has stood for long enough and this side is to give up; comes
     /// up where it is not any more.
     fn resolve_split(&mut self, now: Instant) {
+        if self.vote_outcome().is_some() {
+            return self.apply_policy(now);
+        }
         if self.is_down_since_before(now) {
             return;
         }
@@ -364,7 +385,7 @@ impl Engine {
         }
     }
 
-    fn come_up_for_good(&mut self) {
+    pub(super) fn come_up_for_good(&mut self) {
         self.losing = None;
         if self.come_up() {
             self.signal_membership();

@@ -30,6 +30,10 @@ impl Book {
         self.max
     }
 
+    pub(super) fn reserve(&mut self, entries: usize) {
+        self.max = self.max.max(entries);
+    }
+
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
         self.entries.len()

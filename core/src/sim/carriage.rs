@@ -15,6 +15,7 @@ use super::connection::{ANSWER_BYTES, CLOSE_BYTES, DIAL_BYTES, INITIAL_BYTES, UD
 use super::connection::{Arrival, ack_bytes, datagram_bytes, stream_bytes};
 use super::node::{Life, Process, Received};
 use super::protocol::{Carrier, Protocol, STREAM_TIMEOUT};
+use super::voting::Payload;
 use super::world::{Happening, World};
 use crate::message::Contact;
 use crate::name::NodeName;
@@ -48,7 +49,7 @@ pub(super) struct Flight<P: Protocol> {
     sender: Contact,
     to: Target,
     pub(super) class: Class,
-    packet: P::Packet,
+    packet: Payload<P::Packet>,
     bytes: u64,
     sent: Instant,
     tries: u32,
@@ -79,10 +80,16 @@ impl<P: Protocol> World<P> {
     // ---- packets ----
 
     /// Puts a packet on its way.
-    pub(super) fn transmit(&mut self, from: usize, to: Target, class: Class, packet: P::Packet) {
-        let bytes = P::packet_bytes(&packet) as u64;
+    pub(super) fn transmit(
+        &mut self,
+        from: usize,
+        to: Target,
+        class: Class,
+        packet: Payload<P::Packet>,
+    ) {
+        let bytes = packet.bytes::<P>() as u64;
         let packet = if self.through_codec {
-            P::through_codec(&self.config, class, packet)
+            packet.through_codec::<P>(&self.config, class)
         } else {
             packet
         };

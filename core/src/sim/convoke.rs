@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::protocol::{Action, Carrier, EPOCH_MS, Health, Identity, Protocol};
+use super::voting::Payload;
 use super::world::World;
 use crate::codec::{self, HEADER_BYTES, PACKET_BYTES_MAX, message_bytes};
 use crate::config::Config;
@@ -55,7 +56,7 @@ pub(super) fn profile(identity: &Identity) -> Arc<Profile> {
         instance: identity.instance,
         address: identity.contact.address,
         rpc_port: identity.contact.address.port() + 1000,
-        version: "0.1.0".into(),
+        version: env!("CARGO_PKG_VERSION").into(),
         side: None,
         tags: identity.tags.clone(),
     })
@@ -160,6 +161,10 @@ impl Protocol for Engine {
 
     fn shut_down(&mut self, now: Instant) {
         let _ = Self::leave(self, now, Departure::Shutdown);
+    }
+
+    fn as_engine(&mut self) -> Option<&mut Self> {
+        Some(self)
     }
 
     fn remembers() -> bool {
@@ -365,6 +370,7 @@ impl World<Engine> {
     /// Takes a node's data directory away. The next start founds a cluster.
     pub fn forget(&mut self, number: usize, cluster: ClusterId) {
         self.nodes[number].memory = Memory::blank(cluster);
+        self.nodes[number].votes = None;
         self.checked.note_forgotten(number);
     }
 
@@ -377,6 +383,6 @@ impl World<Engine> {
             messages: messages.into(),
         };
         let to = Target::Node(self.nodes[to].contact());
-        self.transmit(from, to, Class::Reliable, packet);
+        self.transmit(from, to, Class::Reliable, Payload::Gossip(packet));
     }
 }

@@ -35,7 +35,9 @@ impl<P: Protocol> World<P> {
         let life = self.nodes[from].process_mut().life();
         let knock = Knock { from, life, at };
         let to = self.host_at(knock.at.address);
-        if self.network.refusals_forged {
+        let rejected =
+            self.network.cuts_reject && to.is_some_and(|to| self.network.is_cut(from, to));
+        if self.network.refusals_forged || rejected {
             self.queue.schedule(self.now, Happening::Refused(knock));
         } else if let Some(to) = to.filter(|&to| self.passes(from, to)) {
             let delay = self.network.delay(from, to, &mut self.knocks);

@@ -22,6 +22,7 @@ pub mod protocol;
 mod queue;
 pub mod report;
 mod scenario;
+mod voting;
 mod watch;
 mod world;
 

@@ -22,6 +22,8 @@ pub struct Network {
     pub host_loss: Vec<(usize, f64, f64)>,
     /// Whether somebody who sees every knock answers it with a refusal that looks like the host's.
     pub refusals_forged: bool,
+    /// Whether a cut answers port checks with a refusal, like a firewall that rejects.
+    pub cuts_reject: bool,
     /// The share of datagrams that arrive twice.
     pub repeated: f64,
     /// The share of packets that are held up for 1 to 20 ms, so that later ones overtake them.
@@ -94,6 +96,7 @@ impl Network {
             loss: 0.0,
             host_loss: Vec::new(),
             refusals_forged: false,
+            cuts_reject: false,
             repeated: 0.0,
             held_up: 0.0,
             bandwidth: None,

@@ -8,11 +8,13 @@ use std::time::Duration;
 use super::hail::TRIED_EVERY;
 use super::network::Pipe;
 use super::protocol::{Identity, Protocol};
+use super::voting::Payload;
 use crate::member::{Instance, Standing};
 use crate::message::Contact;
 use crate::name::{NodeId, NodeName};
 use crate::output::{Class, Event, Signal, Target};
 use crate::time::Instant;
+use crate::voting::{Bootstrap, VoteRecord};
 
 /// How many packets a process's socket holds by default while it can't read; what comes after is
 /// lost. Linux grants who asks for more twice its limit of 212,992 bytes, and counts 768 for a
@@ -44,6 +46,10 @@ pub struct Node<P: Protocol> {
     pub drift_ppm: i64,
     /// What it keeps on disk.
     pub memory: P::Memory,
+    /// What it waits for when it starts without a past.
+    pub bootstrap: Bootstrap,
+    /// Its stored vote record, with the cluster that the record belongs to.
+    pub(super) votes: Option<(u128, VoteRecord)>,
     /// The process, while there is one.
     pub process: Option<Process<P>>,
     /// While it is down: whether its host says so.
@@ -81,6 +87,8 @@ pub struct Process<P: Protocol> {
     /// When the engine wants to be woken, by the world's clock.
     pub(super) wake: Option<Instant>,
     pub(super) preparing: bool,
+    /// The latest revision of the vote record that it began to write.
+    pub(super) writing: u64,
     /// When a handshake or a hail of its own last went unanswered.
     pub(super) unanswered: Option<Instant>,
     /// How many peers did not answer its hails.
@@ -104,7 +112,7 @@ pub(super) enum Stopped<P: Protocol> {
         shown: Option<Instant>,
     },
     /// Its timers do; what it sends is held.
-    Blocked(Vec<(Target, Class, P::Packet)>),
+    Blocked(Vec<(Target, Class, Payload<P::Packet>)>),
 }
 
 /// A packet that has arrived.
@@ -112,7 +120,7 @@ pub(super) enum Stopped<P: Protocol> {
 pub(super) struct Received<P: Protocol> {
     pub(super) from: Contact,
     pub(super) class: Class,
-    pub(super) packet: P::Packet,
+    pub(super) packet: Payload<P::Packet>,
 }
 
 /// A host's clock.
@@ -172,6 +180,8 @@ impl<P: Protocol> Node<P> {
             wall_offset_ms: 0,
             drift_ppm: 0,
             memory: P::blank(seed),
+            bootstrap: Bootstrap::Alone,
+            votes: None,
             process: None,
             refuses: false,
             events: Vec::new(),
@@ -197,16 +207,35 @@ impl<P: Protocol> Node<P> {
         }
     }
 
-    pub(super) fn start(&mut self, config: &P::Config, now: Instant, rng: &mut fastrand::Rng) {
+    pub(super) fn start(
+        &mut self,
+        config: &P::Config,
+        voting: bool,
+        now: Instant,
+        rng: &mut fastrand::Rng,
+    ) {
         let identity = self.identity(now, rng);
         let clock = Clock::new(self.drift_ppm);
-        let engine = P::start(
+        let mut engine = P::start(
             config,
             &identity,
             &mut self.memory,
             rng.u64(..),
             clock.shown(now),
         );
+        let stored = self
+            .votes
+            .take()
+            .filter(|(cluster, _)| *cluster == engine.cluster());
+        match engine.as_engine() {
+            Some(engine) if voting => engine.enable_voting(
+                clock.shown(now),
+                stored.map(|(_, record)| record),
+                self.bootstrap.clone(),
+            ),
+            Some(engine) => engine.pose_as_released(clock.shown(now)),
+            None => {}
+        }
         self.run(engine, now);
     }
 
@@ -223,6 +252,7 @@ impl<P: Protocol> Node<P> {
             busy_until: now,
             wake: None,
             preparing: false,
+            writing: 0,
             unanswered: None,
             silent: 0,
             tried_every: TRIED_EVERY,

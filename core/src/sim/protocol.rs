@@ -90,6 +90,11 @@ pub trait Protocol: Sized {
         false
     }
 
+    /// The process as a Convoke engine, if it is one. The world then drives its voting.
+    fn as_engine(&mut self) -> Option<&mut crate::Engine> {
+        None
+    }
+
     /// The next thing to do.
     fn poll(&mut self, now: Instant) -> Action<Self::Packet>;
 

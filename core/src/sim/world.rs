@@ -21,9 +21,10 @@ use super::network::Network;
 use super::node::{Life, Node, Process, Received, SOCKET_PACKETS_MAX, Stopped, hold};
 use super::protocol::{Action, Protocol};
 use super::queue::Queue;
+use super::voting::{Payload, Write};
 use super::watch::word;
 use crate::name::{NodeId, NodeName};
-use crate::output::{Event, Signal, Target};
+use crate::output::{Class, Event, Signal, Target};
 use crate::roster::IdHasher;
 use crate::time::Instant;
 
@@ -32,6 +33,8 @@ use crate::time::Instant;
 pub struct World<P: Protocol> {
     /// For nodes that are started from now on.
     pub config: P::Config,
+    /// Whether engines started from now on vote. Otherwise they count members, like version 0.1.0.
+    pub voting: bool,
     /// What the network does to packets.
     pub network: Network,
     /// What packets cost at their ends.
@@ -138,6 +141,8 @@ pub(super) enum Happening<P: Protocol> {
         to: Target,
         cause: &'static str,
     },
+    /// A vote record reached the disk.
+    Written(Box<Write>),
     /// A knock is at its host.
     Knock(Knock),
     /// The host's refusal is back.
@@ -157,6 +162,7 @@ impl<P: Protocol> World<P> {
         let mut rng = fastrand::Rng::with_seed(seed);
         Self {
             config,
+            voting: true,
             network: Network::new(rng.u64(..)),
             machine: Machine::default(),
             socket_packets_max: SOCKET_PACKETS_MAX,
@@ -232,10 +238,15 @@ impl<P: Protocol> World<P> {
             })
             .collect();
         let fleet = P::fleet(&self.config, &profiles, now);
+        let mut record = None;
         for (number, profile) in (first..).zip(&profiles) {
             let seed = self.rng.u64(..);
             let node = &mut self.nodes[number];
-            let engine = P::settled(&self.config, &fleet, profile, &mut node.memory, seed, now);
+            let mut engine = P::settled(&self.config, &fleet, profile, &mut node.memory, seed, now);
+            if let Some(engine) = engine.as_engine().filter(|_| self.voting) {
+                engine.enable_settled_voting(now, record);
+                record = engine.vote_record().cloned();
+            }
             node.run(engine, now);
             self.addresses.insert(node.address, number);
             self.settle(number);
@@ -255,7 +266,7 @@ impl<P: Protocol> World<P> {
         assert!(free, "nobody else listens at that address");
         self.checked.note_start(number);
         let config = self.config.clone();
-        self.nodes[number].start(&config, self.now, &mut self.rng);
+        self.nodes[number].start(&config, self.voting, self.now, &mut self.rng);
         self.settle(number);
     }
 
@@ -346,7 +357,7 @@ impl<P: Protocol> World<P> {
                     class,
                     packet,
                 } = received;
-                process.engine.handle_packet(time, &from, class, packet);
+                packet.deliver(&mut process.engine, time, &from, class);
             }
             process.engine.handle_timeout(time);
             self.settle(number);
@@ -461,6 +472,7 @@ impl<P: Protocol> World<P> {
                     self.settle(node);
                 }
             }
+            Happening::Written(write) => self.end_write(*write),
             Happening::Knock(knock) => self.answer_knock(knock),
             Happening::Refused(knock) => self.end_knock(&knock),
             Happening::HungUp { node, life, by } => self.hear_hang_up(node, life, by),
@@ -556,7 +568,7 @@ impl<P: Protocol> World<P> {
             class,
             packet,
         } = received;
-        process.engine.handle_packet(time, &from, class, packet);
+        packet.deliver(&mut process.engine, time, &from, class);
         self.settle(node);
     }
 
@@ -584,11 +596,7 @@ impl<P: Protocol> World<P> {
             let time = process.clock(self.now);
             match process.engine.poll(time) {
                 Action::Transmit { to, class, packet } => {
-                    if let Stopped::Blocked(held) = &mut process.stopped {
-                        hold(held, (to, class, packet));
-                    } else {
-                        self.transmit(number, to, class, packet);
-                    }
+                    self.emit(number, to, class, Payload::Gossip(packet));
                 }
                 Action::Knock(at) if process.reads() => self.knock(number, at),
                 Action::Knock(_) => {}
@@ -617,8 +625,23 @@ impl<P: Protocol> World<P> {
                 }
             }
         }
+        self.drain_votes(number);
         if self.checks {
             self.check(number);
+        }
+    }
+
+    /// Sends a packet, or holds it while the process is blocked.
+    pub(super) fn emit(
+        &mut self,
+        number: usize,
+        to: Target,
+        class: Class,
+        packet: Payload<P::Packet>,
+    ) {
+        match &mut self.nodes[number].process_mut().stopped {
+            Stopped::Blocked(held) => hold(held, (to, class, packet)),
+            _ => self.transmit(number, to, class, packet),
         }
     }
 

@@ -12,6 +12,7 @@ mod draw;
 mod faults;
 mod joins;
 mod minimise;
+pub mod quorum;
 mod schedule;
 mod storm;
 #[cfg(test)]

@@ -1,0 +1,50 @@
+//! The addresses of members that joined recently.
+//!
+//! If another member answers at a failed member's address, the network path works: the failed
+//! member crashed, and is not behind a partition.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use crate::name::NodeId;
+use crate::roster::Roster;
+use crate::time::Instant;
+
+/// Further arrivals are not recorded; their predecessors look partitioned until they are reaped.
+const ARRIVALS_MAX: usize = 1024;
+
+#[derive(Debug, Default)]
+pub(crate) struct Arrivals(BTreeMap<SocketAddr, (NodeId, Instant)>);
+
+impl Arrivals {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn insert(&mut self, now: Instant, id: NodeId, address: SocketAddr) {
+        if self.0.len() < ARRIVALS_MAX {
+            self.0.insert(address, (id, now));
+        }
+    }
+
+    /// Whether another live member, or the local node `me`, has the address of `failed`.
+    pub(crate) fn replace(&self, failed: NodeId, me: NodeId, roster: &Roster) -> bool {
+        let Some(address) = roster.member(failed).map(|member| member.profile.address) else {
+            return false;
+        };
+        let candidates = self
+            .0
+            .get(&address)
+            .map(|&(id, _)| id)
+            .into_iter()
+            .chain([me]);
+        candidates
+            .filter_map(|id| roster.member(id))
+            .any(|member| member.is_present() && member.profile.address == address)
+    }
+
+    pub(crate) fn sweep(&mut self, now: Instant, age_max: Duration) {
+        self.0.retain(|_, (_, at)| now.since(*at) < age_max);
+    }
+}

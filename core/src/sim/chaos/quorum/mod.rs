@@ -1,0 +1,153 @@
+//! The quorum campaign: random partitions and replacements, under every split-brain policy.
+//!
+//! Each seed draws a configuration and runs two trials on it, one for each checker:
+//!
+//! - Safety ([`partitions`]): disconnected nodes never both have quorum for longer than
+//!   [`Config::quorum_overlap_max`], nor both stay up for `stable_after` beyond that. When the
+//!   network heals, every node regains quorum.
+//! - Availability ([`replacements`]): a connected cluster that replaces a minority at a time keeps
+//!   quorum.
+
+mod overlap;
+mod partition;
+mod replacement;
+
+use std::fmt::{Display, Write};
+use std::time::Duration;
+
+use crate::config::{Config, QuorumRule, QuorumTie, SplitBrain};
+use crate::engine::Engine;
+use crate::output::Target;
+use crate::sim::World;
+
+pub use partition::partitions;
+pub use replacement::replacements;
+
+/// Interval at which the checkers sample the cluster.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The rule that the simulated nodes follow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Rule {
+    /// [`crate::voting`].
+    Voting,
+    /// Each node counts its own member list, as in version 0.1.0. Both checkers reject it.
+    MemberCount,
+}
+
+/// The result of one trial.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Report {
+    /// The first property that did not hold.
+    pub violation: Option<String>,
+    /// The longest time for which disconnected nodes both had quorum.
+    pub overlap: Duration,
+    /// The configuration, the steps and, after a violation, each node's state.
+    pub log: String,
+}
+
+/// A cluster under test.
+struct Trial {
+    world: World<Engine>,
+    rng: fastrand::Rng,
+    report: Report,
+}
+
+impl Trial {
+    fn new(seed: u64, rule: Rule) -> Self {
+        let mut rng = fastrand::Rng::with_seed(!seed);
+        let nodes = if rng.u8(..16) == 0 {
+            rng.u32(10..32)
+        } else {
+            rng.u32(3..10)
+        };
+        let least = nodes / 2 + 1;
+        let (split_brain, quorum) = match seed % 6 {
+            0 => (SplitBrain::Off, QuorumRule::Majority),
+            1 => (SplitBrain::KeepMajority, QuorumRule::Majority),
+            2 => (SplitBrain::KeepOldest, QuorumRule::Majority),
+            3 => (SplitBrain::KeepOldest, QuorumRule::None),
+            4 => (SplitBrain::DownAll, QuorumRule::Majority),
+            _ => (SplitBrain::StaticQuorum(least), QuorumRule::Static(least)),
+        };
+        let quorum_tie = if rng.bool() {
+            QuorumTie::Oldest
+        } else {
+            QuorumTie::None
+        };
+        let autoclean = rng.choice([3, 10, 40]).map(Duration::from_secs);
+        let stable_after = Config::lan().suspicion_max;
+        let config = Config {
+            split_brain,
+            quorum,
+            quorum_tie,
+            autoclean,
+            stable_after,
+            ..Config::lan()
+        };
+        let mut world = World::empty(seed, config);
+        world.voting = rule == Rule::Voting;
+        world.grow(nodes as usize);
+        let mut trial = Self {
+            world,
+            rng,
+            report: Report::default(),
+        };
+        trial.log(format_args!("{nodes} nodes, {split_brain:?}, quorum {quorum:?}, tie {quorum_tie:?}, autoclean {autoclean:?}"));
+        trial
+    }
+
+    fn log(&mut self, line: impl Display) {
+        let seconds = self.world.now.as_micros() as f64 / 1e6;
+        writeln!(self.report.log, "{seconds:>9.3} s  {line}").expect("a String takes any text");
+    }
+
+    fn serves(&self, node: usize) -> bool {
+        let engine = self.world.nodes[node].engine();
+        engine.has_quorum() && engine.downed().is_none()
+    }
+
+    fn join(&mut self, node: usize, by: usize) {
+        let target = Target::Node(self.world.nodes[by].contact());
+        let begun = self
+            .world
+            .tell(node, |engine, now| engine.join(now, target));
+        self.log(format_args!("n{node} joins n{by}: {begun:?}"));
+    }
+
+    /// Ends a process in one of the three possible ways.
+    fn stop(&mut self, node: usize) {
+        type Stop = fn(&mut World<Engine>, usize);
+        let ways: [(&str, Stop); 3] = [
+            ("crashes", World::crash),
+            ("is killed", World::kill),
+            ("shuts down", World::shut_down),
+        ];
+        let (way, stop) = ways[self.rng.usize(..ways.len())];
+        self.log(format_args!("n{node} {way}"));
+        stop(&mut self.world, node);
+    }
+
+    fn finish(mut self, result: Result<(), String>) -> Report {
+        self.report.violation = result.err();
+        if self.report.violation.is_some() {
+            for node in self.world.running() {
+                let engine = self.world.nodes[node].engine();
+                let status = engine.quorum_status();
+                let voters: Vec<_> = status.voters().map(ToString::to_string).collect();
+                let (size, down) = (engine.size(), engine.downed().is_some());
+                let reason = status
+                    .reason()
+                    .map_or("has quorum".into(), ToString::to_string);
+                self.log(format_args!(
+                    "n{node}: {size} live, down {down}, epoch {:?} [{}]: {reason}",
+                    status.epoch(),
+                    voters.join(" ")
+                ));
+            }
+        }
+        self.report
+    }
+}

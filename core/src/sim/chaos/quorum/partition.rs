@@ -1,0 +1,261 @@
+//! The safety trial: growing, moving and rejecting partitions, with stops, pauses and joins.
+
+use std::time::Duration;
+
+use super::overlap::Overlap;
+use super::{Report, Rule, SAMPLE_INTERVAL, Trial};
+use crate::config::{QuorumRule, SplitBrain};
+use crate::engine::{Departure, Engine};
+use crate::message::ClusterId;
+use crate::sim::Node;
+use crate::time::Instant;
+
+const SIDES: usize = 3;
+/// Time for the healed cluster to regain quorum, in rounds of [`RECOVERY_ROUND`].
+const RECOVERY_ROUNDS: u32 = 40;
+const RECOVERY_ROUND: Duration = Duration::from_secs(5);
+
+/// Runs the safety trial of a seed.
+pub fn partitions(seed: u64, rule: Rule) -> Report {
+    let trial = Trial::new(seed, rule);
+    let mut run = Run {
+        cluster: trial.world.nodes[0].engine().membership().cluster,
+        sides: vec![0; trial.world.nodes.len()],
+        disturbed: trial.world.now,
+        erased: false,
+        with_quorum: Overlap::default(),
+        up: Overlap::default(),
+        trial,
+    };
+    let result = run.play().and_then(|()| run.recover());
+    run.trial.finish(result)
+}
+
+struct Run {
+    trial: Trial,
+    cluster: ClusterId,
+    /// The side of each node.
+    sides: Vec<usize>,
+    /// When the network last changed, or a node last appeared on it.
+    disturbed: Instant,
+    /// Whether a node has lost its record. The guarantee assumes that no whole quorum does.
+    erased: bool,
+    with_quorum: Overlap,
+    up: Overlap,
+}
+
+impl Run {
+    fn play(&mut self) -> Result<(), String> {
+        for _ in 0..self.trial.rng.u32(6..24) {
+            self.step();
+            let longest = [100, 3_000, 15_000, 15_000, 50_000][self.trial.rng.usize(..5)];
+            let millis = self.trial.rng.u64(..longest);
+            self.pass(Duration::from_millis(millis))?;
+        }
+        let config = &self.trial.world.config;
+        self.pass(config.quorum_overlap_max() + config.stable_after * 2)
+    }
+
+    fn step(&mut self) -> Option<()> {
+        match self.trial.rng.u32(..20) {
+            0..3 => {
+                let stayers = (0..self.sides.len()).filter(|&node| self.sides[node] == 0);
+                let node = self.trial.rng.choice(stayers.collect::<Vec<_>>())?;
+                self.sides[node] = 1;
+                self.cut();
+            }
+            3..5 => {
+                let node = self.pick(|_| true)?;
+                self.sides[node] = self.trial.rng.usize(..SIDES);
+                self.cut();
+            }
+            5..7 => {
+                let sides = self.trial.rng.usize(1..=SIDES);
+                self.sides.fill_with(|| self.trial.rng.usize(..sides));
+                self.cut();
+            }
+            7..11 => {
+                let node = self.pick(Node::is_running)?;
+                self.trial.stop(node);
+                if self.trial.rng.bool() {
+                    self.revive(node);
+                }
+            }
+            11..14 => {
+                let node = self.pick(|node| !node.is_running())?;
+                self.revive(node);
+            }
+            14..16 => self.pause()?,
+            16..19 => self.admit()?,
+            _ => self.erase()?,
+        }
+        Some(())
+    }
+
+    fn pick(&mut self, fits: impl Fn(&Node<Engine>) -> bool) -> Option<usize> {
+        let nodes = (0..self.sides.len()).filter(|&node| fits(&self.trial.world.nodes[node]));
+        self.trial.rng.choice(nodes.collect::<Vec<_>>())
+    }
+
+    fn cut(&mut self) {
+        let on = |side| {
+            (0..self.sides.len())
+                .filter(|&node| self.sides[node] == side)
+                .collect()
+        };
+        let groups: Vec<Vec<usize>> = (0..SIDES).map(on).collect();
+        let rejects = self.trial.rng.u8(..3) == 0;
+        self.trial
+            .log(format_args!("sides {groups:?}, rejecting: {rejects}"));
+        self.trial.world.network.cut_into(&groups);
+        self.trial.world.network.cuts_reject = rejects;
+        self.disturbed = self.trial.world.now;
+    }
+
+    fn pause(&mut self) -> Option<()> {
+        let node = self.pick(Node::is_running)?;
+        let clock_stops = self.trial.rng.bool();
+        self.trial.log(format_args!(
+            "n{node} is paused, its clock too: {clock_stops}"
+        ));
+        match clock_stops {
+            true => self.trial.world.suspend(node),
+            false => self.trial.world.pause(node),
+        }
+        Some(())
+    }
+
+    fn revive(&mut self, node: usize) {
+        self.trial.log(format_args!("n{node} runs again"));
+        match self.trial.world.nodes[node].is_up() {
+            true => self.trial.world.resume(node),
+            false => self.trial.world.start(node),
+        }
+        self.disturbed = self.trial.world.now;
+    }
+
+    /// Joins a node that left, or a new one, to any side.
+    fn admit(&mut self) -> Option<()> {
+        let (members, outsiders) = self.members_and_outsiders();
+        let by = self.trial.rng.choice(members)?;
+        let node = match (outsiders.first(), self.trial.world.config.quorum) {
+            (Some(&node), _) => node,
+            // A static quorum of n is safe only below 2n members.
+            (None, QuorumRule::Static(least)) if self.sides.len() + 1 >= 2 * least as usize => {
+                return None;
+            }
+            (None, _) => {
+                self.sides.push(0);
+                self.trial.world.add()
+            }
+        };
+        self.sides[node] = self.sides[by];
+        self.cut();
+        self.trial.join(node, by);
+        Some(())
+    }
+
+    /// A node leaves the cluster, or restarts without its data directory.
+    fn erase(&mut self) -> Option<()> {
+        let node = self.pick(Node::is_running).filter(|_| !self.erased)?;
+        self.erased = true;
+        if self.trial.rng.bool() {
+            let begun = self
+                .trial
+                .world
+                .tell(node, |engine, now| engine.leave(now, Departure::Leave));
+            self.trial.log(format_args!("n{node} leaves: {begun:?}"));
+            self.trial
+                .world
+                .run_for(self.trial.world.config.leave_linger * 2);
+        } else {
+            self.trial
+                .log(format_args!("n{node} loses its data directory"));
+            self.trial.world.kill(node);
+            self.trial
+                .world
+                .forget(node, ClusterId(self.trial.rng.u128(..)));
+            self.trial.world.start(node);
+        }
+        Some(())
+    }
+
+    /// The running nodes inside and outside the cluster.
+    fn members_and_outsiders(&self) -> (Vec<usize>, Vec<usize>) {
+        let world = &self.trial.world;
+        let is_member =
+            |&node: &usize| world.nodes[node].engine().membership().cluster == self.cluster;
+        world.running().into_iter().partition(is_member)
+    }
+
+    fn pass(&mut self, time: Duration) -> Result<(), String> {
+        let end = self.trial.world.now + time;
+        while self.trial.world.now < end {
+            let left = end - self.trial.world.now;
+            self.trial.world.run_for(left.min(SAMPLE_INTERVAL));
+            self.check()?;
+        }
+        Ok(())
+    }
+
+    fn check(&mut self) -> Result<(), String> {
+        let (members, _) = self.members_and_outsiders();
+        let (world, config) = (&self.trial.world, &self.trial.world.config);
+        let claimants = |claims: &dyn Fn(&Engine) -> bool| -> Vec<usize> {
+            members
+                .iter()
+                .copied()
+                .filter(|&node| claims(world.nodes[node].engine()))
+                .collect()
+        };
+        let with_quorum =
+            claimants(&|engine| config.quorum != QuorumRule::None && engine.has_quorum());
+        if let Some((time, (a, b))) = self.with_quorum.sample(world, &with_quorum, self.disturbed) {
+            self.trial.report.overlap = self.trial.report.overlap.max(time);
+            if time > config.quorum_overlap_max() {
+                return Err(format!(
+                    "n{a} and n{b} are disconnected and both have quorum after {time:?}"
+                ));
+            }
+        }
+        let up =
+            claimants(&|engine| config.split_brain != SplitBrain::Off && engine.downed().is_none());
+        match self.up.sample(world, &up, self.disturbed) {
+            Some((time, (a, b))) if time > config.quorum_overlap_max() + config.stable_after => {
+                Err(format!(
+                    "n{a} and n{b} are disconnected and both up after {time:?}"
+                ))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Heals everything. Joins stand in for discovery, which reunites nodes that have no address
+    /// in common.
+    fn recover(&mut self) -> Result<(), String> {
+        self.sides.fill(0);
+        self.cut();
+        while let Some(node) = self.pick(|node| !node.is_running()) {
+            self.revive(node);
+        }
+        for _ in 0..RECOVERY_ROUNDS {
+            self.trial.world.run_for(RECOVERY_ROUND);
+            let converged = self.trial.world.is_converged();
+            if converged && (0..self.sides.len()).all(|node| self.trial.serves(node)) {
+                return Ok(());
+            }
+            let by = self.trial.rng.choice(self.members_and_outsiders().0);
+            let by = by.ok_or("the cluster has no member left")?;
+            for node in 0..self.sides.len() {
+                let (engine, id) = (
+                    self.trial.world.nodes[node].engine(),
+                    self.trial.world.nodes[by].id(),
+                );
+                if !engine.member(id).is_some_and(|member| member.is_present()) {
+                    self.trial.join(node, by);
+                }
+            }
+        }
+        Err("the healed cluster does not regain quorum".into())
+    }
+}

@@ -1,0 +1,61 @@
+//! The availability trial: a connected cluster replaces a minority of its nodes at a time.
+
+use std::time::Duration;
+
+use super::{Report, Rule, Trial};
+use crate::config::SplitBrain;
+use crate::output::Event;
+
+const ROUNDS: u32 = 4;
+
+/// Runs the availability trial of a seed.
+pub fn replacements(seed: u64, rule: Rule) -> Report {
+    let mut trial = Trial::new(seed, rule);
+    let result = (0..ROUNDS).try_for_each(|_| replace_some(&mut trial));
+    trial.finish(result)
+}
+
+fn replace_some(trial: &mut Trial) -> Result<(), String> {
+    let (mut staying, began) = (trial.world.running(), trial.world.now);
+    let config = trial.world.config.clone();
+    let count = match config.split_brain {
+        // To these policies, two nodes that vanish together may be a side that lives on.
+        SplitBrain::KeepOldest | SplitBrain::DownAll => 1,
+        _ => trial.rng.usize(1..staying.len().div_ceil(2)),
+    };
+    trial.rng.shuffle(&mut staying);
+    let going = staying.split_off(staying.len() - count);
+    let adds_first = trial.rng.bool();
+    for &old in &going {
+        let new = trial.world.add_down();
+        if !adds_first {
+            trial.stop(old);
+            if trial.rng.bool() {
+                trial.world.nodes[new].address = trial.world.nodes[old].address;
+            }
+        }
+        trial.world.start(new);
+        trial.join(new, staying[0]);
+    }
+    if adds_first {
+        let pause = Duration::from_millis(trial.rng.u64(..3_000));
+        trial.world.run_for(pause);
+        going.into_iter().for_each(|old| trial.stop(old));
+    }
+    trial
+        .world
+        .run_for(config.suspicion_max * 2 + config.autoclean.unwrap_or_default());
+    for node in trial.world.running() {
+        let mut events = trial.world.nodes[node].events.iter();
+        let lapse = events.find(|(at, event)| {
+            *at >= began && matches!(event, Event::QuorumLost | Event::Downed(_))
+        });
+        let lapse = lapse.filter(|_| staying.contains(&node));
+        if lapse.is_some() || !trial.serves(node) {
+            return Err(format!(
+                "n{node} of a connected cluster stopped serving: {lapse:?}"
+            ));
+        }
+    }
+    Ok(())
+}

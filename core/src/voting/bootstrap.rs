@@ -1,0 +1,83 @@
+//! When new nodes may form their first voter set.
+
+use std::fmt;
+use std::net::SocketAddr;
+
+use crate::member::Profile;
+use crate::name::NodeName;
+
+/// What a node that has never been in a cluster waits for before it has quorum. Joining a member
+/// that has quorum always ends the wait.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Bootstrap {
+    /// Nothing: the node is a cluster of one.
+    #[default]
+    Alone,
+    /// A majority of these seeds. The node itself counts if it is listed.
+    Seeds(Vec<Seed>),
+    /// A majority of this many nodes, the node itself included.
+    Expect(u32),
+}
+
+/// An entry of [`Bootstrap::Seeds`].
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Seed {
+    /// The node with this name.
+    Name(NodeName),
+    /// The node that advertises this gossip address.
+    Address(SocketAddr),
+}
+
+impl Bootstrap {
+    /// The same condition without repeated seeds.
+    pub(super) fn normalized(mut self) -> Self {
+        if let Self::Seeds(seeds) = &mut self {
+            seeds.sort_unstable();
+            seeds.dedup();
+        }
+        self
+    }
+
+    pub(super) fn seeds(&self) -> &[Seed] {
+        match self {
+            Self::Seeds(seeds) => seeds,
+            _ => &[],
+        }
+    }
+
+    /// How many seeds or nodes must meet.
+    pub(super) fn needed(&self) -> usize {
+        match self {
+            Self::Expect(nodes) => *nodes as usize / 2 + 1,
+            _ => self.seeds().len() / 2 + 1,
+        }
+    }
+
+    /// How many seeds or nodes this node stands for. It may be listed by name and by address.
+    pub(super) fn weight(&self, node: &Profile) -> usize {
+        match self.seeds() {
+            [] => 1,
+            seeds => seeds.iter().filter(|seed| seed.is(node)).count(),
+        }
+    }
+}
+
+impl Seed {
+    pub(super) fn is(&self, node: &Profile) -> bool {
+        match self {
+            Self::Name(name) => *name == node.name,
+            Self::Address(address) => *address == node.address,
+        }
+    }
+}
+
+impl fmt::Display for Seed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Name(name) => name.fmt(f),
+            Self::Address(address) => address.fmt(f),
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! The fresh evidence that a node needs before it gains quorum.
+//!
+//! After a start, a pause or a partition, both the member list and the voter set may be stale. The
+//! node queries its ring neighbours, and is confirmed by any that is confirmed itself. The
+//! first-ranked voters also query all voters, for the case that no node is.
+
+use super::fleet::Fleet;
+use super::message::Sender;
+use super::round::Answers;
+use super::voters::{Seats, VoterSet};
+use crate::name::NodeId;
+use crate::time::Instant;
+
+/// The lowest rank that ever queries all voters. Bounds the load while none can be confirmed.
+const POLLING_RANK_MAX: u32 = 10;
+
+/// A series of queries that has not yet confirmed the node.
+#[derive(Debug)]
+pub(super) struct Inquiry {
+    nonce: u64,
+    /// When the nonce was drawn.
+    began: Instant,
+    answers: Answers,
+    vouched: bool,
+    attempts: u32,
+    retry_at: Instant,
+}
+
+impl Inquiry {
+    pub(super) fn new(now: Instant, nonce: u64) -> Self {
+        Self {
+            nonce,
+            began: now,
+            answers: Answers::default(),
+            vouched: false,
+            attempts: 0,
+            retry_at: now,
+        }
+    }
+
+    pub(super) fn nonce(&self) -> u64 {
+        self.nonce
+    }
+
+    pub(super) fn retry_at(&self) -> Instant {
+        self.retry_at
+    }
+
+    /// Discards the answers, and those in flight, once they are too old to count.
+    pub(super) fn expire(&mut self, fleet: Fleet<'_>) {
+        if fleet.now.since(self.began) >= fleet.config.suspicion_min {
+            *self = Self {
+                attempts: self.attempts,
+                ..Self::new(fleet.now, self.nonce.wrapping_add(1))
+            };
+        }
+    }
+
+    /// Whom to query now.
+    pub(super) fn retry(
+        &mut self,
+        fleet: Fleet<'_>,
+        set: &VoterSet,
+        neighbours: &[NodeId],
+    ) -> Vec<NodeId> {
+        let mut targets = neighbours.to_vec();
+        let is_voter = set.seat(fleet.me()).is_some();
+        if is_voter && fleet.rank(Some(set)) <= self.attempts.min(POLLING_RANK_MAX) as usize {
+            let voters = set.voters.iter().map(|voter| voter.id());
+            targets.extend(voters.filter(|&id| {
+                id != fleet.me()
+                    && fleet.may_answer(id)
+                    && !self.answers.contains(id)
+                    && !neighbours.contains(&id)
+            }));
+        }
+        self.retry_at = fleet.now + fleet.config.gossip_interval * (1 << self.attempts.min(3));
+        self.attempts = self.attempts.saturating_add(1);
+        targets
+    }
+
+    /// Counts an answer from a node with the same voter set.
+    pub(super) fn on_answer(&mut self, from: NodeId, sender: Sender) {
+        self.vouched |= sender.confirmed;
+        if !sender.pending {
+            self.answers.insert(from, sender.intact);
+        }
+    }
+
+    pub(super) fn confirms(&self, fleet: Fleet<'_>, set: &VoterSet, base: Seats) -> bool {
+        self.vouched || self.answers.are_quorum(set, base, fleet.config.quorum_tie)
+    }
+}

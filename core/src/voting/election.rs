@@ -1,0 +1,563 @@
+//! The voting state machine of one node: routes membership changes, timers and messages to the
+//! parts of this module. After every input the engine calls [`Election::settle`].
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::bootstrap::Bootstrap;
+use super::change::Change;
+use super::confirm::Inquiry;
+use super::fleet::{Fleet, cannot_vote};
+use super::message::{Body, Sender, Vote};
+use super::outbox::Outbox;
+use super::proposer::{Attempt, Proposer};
+use super::record::{Basis, VoteRecord};
+use super::round::Progress;
+use super::spread::Spread;
+use super::status::{NoQuorum, QuorumStatus};
+use super::tally::Tally;
+use super::voters::{Seats, Version, Voter, VoterSet};
+use crate::config::SplitBrain;
+use crate::member::{Life, State};
+use crate::message::Contact;
+use crate::name::NodeId;
+use crate::roster::Roster;
+use crate::time::Instant;
+
+#[derive(Debug)]
+pub(crate) struct Election {
+    record: VoteRecord,
+    bootstrap: Bootstrap,
+    rng: fastrand::Rng,
+    tally: Tally,
+    outcome: Outcome,
+    /// Runs while the tally shows a quorum that is not yet confirmed.
+    inquiry: Option<Inquiry>,
+    proposer: Proposer,
+    spread: Spread,
+    outbox: Outbox,
+    /// Members that cannot vote. While there are any, voting is suspended.
+    non_voting: BTreeSet<NodeId>,
+    resigning: bool,
+}
+
+/// Where this node's side stands.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Outcome {
+    /// It holds a quorum of the voter set. No other side does.
+    pub(crate) confirmed: bool,
+    /// That quorum is a majority, as it always is except under `keep-oldest`.
+    pub(crate) majority: bool,
+    missing: Seats,
+    version: Version,
+}
+
+impl Outcome {
+    /// How many voters are not on this side.
+    pub(crate) fn missing(&self) -> usize {
+        self.missing.len()
+    }
+}
+
+impl Election {
+    /// `is_new`: the node has never been in a cluster, so `bootstrap` applies.
+    pub(crate) fn new(
+        fleet: Fleet<'_>,
+        stored: Option<VoteRecord>,
+        bootstrap: Bootstrap,
+        is_new: bool,
+        seed: u64,
+    ) -> Self {
+        let has_voted =
+            |record: &VoteRecord| record.promised().round > 0 || record.version().epoch > 0;
+        let basis = if is_new {
+            Basis::Bootstrap
+        } else {
+            Basis::Members
+        };
+        let record = stored.filter(|record| !is_new || has_voted(record));
+        let mut election = Self {
+            record: record.unwrap_or_else(|| VoteRecord::new(fleet.local.life.incarnation, basis)),
+            bootstrap: bootstrap.normalized(),
+            rng: fastrand::Rng::with_seed(seed),
+            tally: Tally::default(),
+            outcome: Outcome::default(),
+            inquiry: None,
+            proposer: Proposer::default(),
+            spread: Spread::default(),
+            outbox: Outbox::default(),
+            non_voting: BTreeSet::new(),
+            resigning: false,
+        };
+        let suffices = election.bootstrap.weight(fleet.local) >= election.bootstrap.needed();
+        match is_new && suffices && !has_voted(&election.record) {
+            true => election.on_alone(fleet),
+            false => election.on_basis_changed(fleet),
+        }
+        election
+    }
+
+    /// The state of a node that has long been among these members, sharing the set of `like`.
+    #[cfg(feature = "sim")]
+    pub(crate) fn settled(fleet: Fleet<'_>, like: Option<VoteRecord>, seed: u64) -> Self {
+        let record = like.unwrap_or_else(|| {
+            let version = Version::default().found(fleet.now, seed).next();
+            let keep_oldest = fleet.config.split_brain == SplitBrain::KeepOldest;
+            let set = VoterSet::new(version, keep_oldest, super::selection::founders(fleet));
+            VoteRecord::new(Default::default(), Basis::Voters(Arc::new(set)))
+        });
+        let mut election = Self::new(fleet, Some(record), Bootstrap::Alone, false, seed);
+        election.outcome.confirmed = true;
+        election
+    }
+
+    // ---- reading ----
+
+    pub(crate) fn record(&self) -> &VoteRecord {
+        &self.record
+    }
+
+    /// `None` while voting is suspended and the engine counts members.
+    pub(crate) fn outcome(&self) -> Option<Outcome> {
+        (!matches!(self.record.basis(), Basis::Members)).then_some(self.outcome)
+    }
+
+    pub(crate) fn has_voters(&self) -> bool {
+        self.record.set().is_some()
+    }
+
+    /// The member version that a voter was seated at.
+    pub(crate) fn seated_at(&self, id: NodeId) -> Option<Life> {
+        let set = self.record.set()?;
+        let seat = set
+            .seat(id)
+            .filter(|&seat| self.tally.base().contains(seat))?;
+        Some(set.voters[seat].life)
+    }
+
+    pub(crate) fn status(&self, roster: &Roster) -> QuorumStatus {
+        let mut status = QuorumStatus {
+            set: self.record.set().cloned(),
+            missing: self.outcome.missing,
+            reason: None,
+        };
+        status.reason = match self.record.basis() {
+            _ if self.outcome.majority => None,
+            Basis::Members => None,
+            Basis::Bootstrap => Some(NoQuorum::bootstrap(&self.bootstrap, roster)),
+            Basis::Joined => Some(NoQuorum::NoVoterSet),
+            Basis::Voters(_) if self.inquiry.is_some() => {
+                Some(NoQuorum::Unconfirmed(status.unreachable()))
+            }
+            Basis::Voters(_) => Some(NoQuorum::VotersUnreachable(status.unreachable())),
+        };
+        status
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        let others = [
+            self.tally.expires(),
+            self.proposer.deadline(),
+            self.query_at(),
+        ];
+        others.into_iter().flatten().min()
+    }
+
+    /// When [`Self::on_timer`] next needs the ring neighbours.
+    pub(crate) fn query_at(&self) -> Option<Instant> {
+        self.inquiry
+            .iter()
+            .map(Inquiry::retry_at)
+            .chain(self.spread.due())
+            .min()
+    }
+
+    pub(crate) fn unstored(&self) -> Option<u64> {
+        self.outbox.unstored()
+    }
+
+    pub(crate) fn poll(&mut self) -> Option<(Contact, Vote)> {
+        self.outbox.pop()
+    }
+
+    // ---- membership ----
+
+    /// The node is a cluster of one.
+    pub(crate) fn on_alone(&mut self, fleet: Fleet<'_>) {
+        let version = Version::default().found(fleet.now, self.rng.u64(..));
+        let keep_oldest = fleet.config.split_brain == SplitBrain::KeepOldest;
+        let set = VoterSet::new(version, keep_oldest, vec![Voter::of(fleet.local)]);
+        self.restart(fleet, Basis::Voters(Arc::new(set)), true);
+    }
+
+    /// The node moved to another cluster, through a member that has `quorum` or not.
+    pub(crate) fn on_joined(&mut self, fleet: Fleet<'_>, quorum: bool) {
+        self.restart(fleet, Basis::Joined, quorum);
+    }
+
+    fn restart(&mut self, fleet: Fleet<'_>, basis: Basis, confirmed: bool) {
+        self.record = VoteRecord::new(fleet.local.life.incarnation, basis);
+        self.non_voting.clear();
+        (self.outcome.confirmed, self.resigning) = (confirmed, false);
+        self.on_basis_changed(fleet);
+    }
+
+    /// Compares voter sets with the member that admitted this node.
+    pub(crate) fn on_admitted(&mut self, fleet: Fleet<'_>, by: NodeId) {
+        self.query(fleet, vec![by]);
+    }
+
+    pub(crate) fn on_member_changed(&mut self, fleet: Fleet<'_>, id: NodeId) {
+        if fleet.roster.member(id).is_some_and(cannot_vote) {
+            self.non_voting.insert(id);
+            if self.outcome().is_some() {
+                let Version {
+                    generation, epoch, ..
+                } = self.record.version();
+                self.suspend(fleet, generation.saturating_add(u32::from(epoch > 0)));
+            }
+            return;
+        }
+        self.non_voting.remove(&id);
+        let seated = self.record.set().and_then(|set| Some((set, set.seat(id)?)));
+        if let Some((set, seat)) = seated {
+            self.tally.count(fleet, seat, &set.voters[seat]);
+        }
+        self.review_soon(
+            fleet,
+            seated.is_some() && fleet.state(id) == Some(State::Left),
+        );
+    }
+
+    /// An operator removed a member: stop waiting for a voter set that may never arrive.
+    pub(crate) fn on_force_leave(&mut self, fleet: Fleet<'_>) {
+        if matches!(self.record.basis(), Basis::Joined) && !self.outcome.confirmed {
+            self.suspend(fleet, self.record.version().generation);
+        }
+    }
+
+    /// The node was paused for long enough to have been declared failed.
+    pub(crate) fn on_pause(&mut self) {
+        (self.outcome.confirmed, self.inquiry) = (false, None);
+    }
+
+    /// Proposes a set without this node.
+    pub(crate) fn resign(&mut self, fleet: Fleet<'_>) {
+        self.resigning = true;
+        self.review_soon(fleet, true);
+    }
+
+    pub(crate) fn is_resigning(&self) -> bool {
+        self.resigning
+    }
+
+    pub(crate) fn set_bootstrap(&mut self, fleet: Fleet<'_>, bootstrap: Bootstrap) {
+        self.bootstrap = bootstrap.normalized();
+        self.review_soon(fleet, false);
+    }
+
+    pub(crate) fn on_stored(&mut self, revision: u64) {
+        self.outbox.on_stored(revision);
+    }
+
+    // ---- time ----
+
+    pub(crate) fn on_timer(&mut self, fleet: Fleet<'_>, neighbours: &[NodeId]) {
+        let is_due = |at: Option<Instant>| at.is_some_and(|at| at <= fleet.now);
+        if is_due(self.tally.expires()) {
+            self.tally
+                .recount(fleet, self.record.set().map(Arc::as_ref));
+        }
+        if is_due(self.spread.due()) {
+            let targets = self.spread.targets(neighbours);
+            self.query(fleet, targets);
+        }
+        if let (Some(inquiry), Some(set)) = (&mut self.inquiry, self.record.set())
+            && inquiry.retry_at() <= fleet.now
+        {
+            inquiry.expire(fleet);
+            let targets = inquiry.retry(fleet, set, neighbours);
+            self.query(fleet, targets);
+        }
+        if is_due(self.proposer.deadline()) {
+            let attempt = self.proposer.take(fleet.now).or_else(|| self.review(fleet));
+            attempt
+                .into_iter()
+                .for_each(|attempt| self.drive(fleet, attempt, true));
+        }
+    }
+
+    /// Periodic work; sends nothing once the neighbours agree.
+    pub(crate) fn on_sweep(&mut self, fleet: Fleet<'_>, neighbours: Option<&[NodeId]>) {
+        if let Some(neighbours) = neighbours {
+            let targets = self.spread.targets(neighbours);
+            self.query(fleet, targets);
+        }
+        if !self.has_voters() || (self.outcome.confirmed && self.outcome.missing() > 0) {
+            self.review_soon(fleet, false);
+        }
+    }
+
+    /// Delivers the node's messages to itself, and updates the outcome.
+    pub(crate) fn settle(&mut self, fleet: Fleet<'_>) {
+        while let Some((me, vote)) = self.outbox.pop_own(fleet.me()) {
+            self.on_vote(fleet, &me, vote);
+        }
+        let (me, version) = (self.sender(fleet), self.record.version());
+        let Some(set) = self.record.set() else {
+            let confirmed = me.confirmed && self.tally.is_learning(fleet);
+            self.outcome = Outcome {
+                confirmed,
+                majority: confirmed,
+                missing: Seats::default(),
+                version,
+            };
+            return;
+        };
+        let (side, base, tie) = (
+            self.tally.side(fleet, set),
+            self.tally.base(),
+            fleet.config.quorum_tie,
+        );
+        let is_quorum = set.is_quorum(side, base, tie);
+        let mut confirmed = is_quorum && me.confirmed;
+        if is_quorum && !confirmed {
+            let inquiry = self
+                .inquiry
+                .get_or_insert_with(|| Inquiry::new(fleet.now, self.rng.u64(..)));
+            inquiry.expire(fleet);
+            inquiry.on_answer(fleet.me(), me);
+            confirmed = inquiry.confirms(fleet, set, base);
+        }
+        if confirmed || !is_quorum {
+            self.inquiry = None;
+        }
+        let majority = confirmed && set.is_majority(side, base, tie);
+        self.outcome = Outcome {
+            confirmed,
+            majority,
+            missing: base.without(side),
+            version,
+        };
+        if confirmed && !me.confirmed {
+            self.spread.announce(fleet.now);
+            self.review_soon(fleet, false);
+        }
+    }
+
+    // ---- messages ----
+
+    pub(crate) fn on_vote(
+        &mut self,
+        fleet: Fleet<'_>,
+        from: &Contact,
+        Vote { sender, body }: Vote,
+    ) {
+        if !self.non_voting.is_empty() {
+            return;
+        }
+        match &body {
+            Body::Chosen(set) => self.adopt(fleet, set.clone(), sender.confirmed),
+            _ if sender.version <= self.record.version() => {}
+            _ if sender.version.founded.is_none() => self.suspend(fleet, sender.version.generation),
+            _ if self.spread.may_fetch(fleet) => self.reply(fleet, from, Body::Fetch),
+            _ => {}
+        }
+        let agrees = sender.version == self.record.version();
+        if agrees {
+            self.on_agreement(fleet, from.id(), sender, &body);
+        }
+        let reply = match body {
+            Body::Query(nonce) => Some(Body::Status(Some(nonce))),
+            Body::Fetch => self.record.set().cloned().map(Body::Chosen),
+            Body::Status(_) | Body::Chosen(_) => None,
+            _ if !agrees => Some(Body::Status(None)),
+            body => self.on_paxos(fleet, from.id(), sender, body),
+        };
+        reply
+            .into_iter()
+            .for_each(|body| self.reply(fleet, from, body));
+    }
+
+    /// A peer has the same voter set.
+    fn on_agreement(&mut self, fleet: Fleet<'_>, from: NodeId, sender: Sender, body: &Body) {
+        self.spread.on_agreed(from);
+        match &mut self.inquiry {
+            Some(inquiry) if *body == Body::Status(Some(inquiry.nonce())) => {
+                inquiry.on_answer(from, sender)
+            }
+            Some(_) if sender.confirmed => self.query(fleet, vec![from]),
+            _ => {}
+        }
+    }
+
+    fn on_paxos(
+        &mut self,
+        fleet: Fleet<'_>,
+        from: NodeId,
+        sender: Sender,
+        body: Body,
+    ) -> Option<Body> {
+        if let Body::Rejected(ballot) = body {
+            self.proposer.on_ballot(fleet, ballot);
+            return None;
+        }
+        let before = self.record.clone();
+        let Some(vote) = self.record.vote(&body) else {
+            let mut attempt = self.proposer.take(fleet.now)?;
+            attempt.round.on_answer(from, sender.intact, body);
+            self.drive(fleet, attempt, false);
+            return None;
+        };
+        if self.record != before {
+            self.outbox.on_record_changed();
+        }
+        // If the proposer dies, this node finishes the vote.
+        self.proposer.on_ballot(fleet, self.record.promised());
+        self.review_soon(fleet, false);
+        Some(vote)
+    }
+
+    // ---- changing the voter set ----
+
+    fn review_soon(&mut self, fleet: Fleet<'_>, urgent: bool) {
+        // Without a set, or once every voter was removed, any member may propose.
+        let may_propose = self.tally.base().len() == 0 || self.seated_at(fleet.me()).is_some();
+        if may_propose && self.non_voting.is_empty() {
+            self.proposer.review_soon(fleet, urgent);
+        }
+    }
+
+    /// Starts a vote if one is needed, can succeed, and is this node's to start.
+    fn review(&mut self, fleet: Fleet<'_>) -> Option<Attempt> {
+        let (change, pending) = (self.change(fleet), self.record.accepted().is_some());
+        let may_change = self.outcome.confirmed || !self.has_voters();
+        let needed =
+            self.non_voting.is_empty() && (pending || (may_change && change.wanted(0).is_some()));
+        let Some(electorate) = needed.then(|| change.electorate()).flatten() else {
+            self.proposer.rest();
+            return None;
+        };
+        let rank = match fleet.rank(self.record.set().map(Arc::as_ref)) {
+            _ if self.resigning => 0,
+            // The voters ranked before this one may not know of the unfinished vote.
+            rank if pending => (rank + 1).ilog2() as usize,
+            rank => rank,
+        };
+        let is_turn = self.proposer.is_turn(fleet, rank);
+        is_turn.then(|| {
+            self.proposer
+                .begin(fleet, self.record.promised(), self.rng.u64(..), electorate)
+        })
+    }
+
+    /// Advances an attempt as far as its answers allow. `send`: its request is due.
+    fn drive(&mut self, fleet: Fleet<'_>, mut attempt: Attempt, mut send: bool) {
+        let change = self.change(fleet);
+        while change.is_decided(&attempt.electorate, attempt.round.answers()) {
+            let random = attempt.round.ballot().nonce;
+            match attempt.round.advance(|| change.wanted(random)) {
+                Progress::Proposed => send = true,
+                Progress::Abandoned => return,
+                Progress::Chosen(set) => {
+                    let told: BTreeSet<_> = set
+                        .voters
+                        .iter()
+                        .map(Voter::id)
+                        .chain(attempt.electorate)
+                        .collect();
+                    // The founding vote is itself fresh evidence of a quorum.
+                    self.outcome.confirmed |= !self.has_voters();
+                    self.adopt(fleet, set.clone(), true);
+                    let told = told
+                        .into_iter()
+                        .filter(|&id| id != fleet.me() && fleet.may_answer(id));
+                    return self.send(fleet, told, &Body::Chosen(set));
+                }
+            }
+        }
+        if send {
+            let (request, targets) = attempt.requests(fleet);
+            self.send(fleet, targets, &request);
+        }
+        self.proposer.resume(attempt);
+    }
+
+    /// `vouched`: the node that the set came from is confirmed.
+    fn adopt(&mut self, fleet: Fleet<'_>, set: Arc<VoterSet>, vouched: bool) {
+        let same_history = set.version.founded == self.record.version().founded;
+        let was_counting = self.outcome().is_none();
+        let outnumbered = fleet.roster.present() > set.voters.len();
+        if !self.record.adopt(set) {
+            return;
+        }
+        if !same_history {
+            self.outcome.confirmed = vouched && (self.outcome.confirmed || was_counting);
+        }
+        self.on_basis_changed(fleet);
+        // The proposer tells the voters; other members hear from their neighbours.
+        if outnumbered && same_history {
+            self.spread
+                .announce(fleet.now + fleet.config.gossip_interval.mul_f64(self.rng.f64()));
+        }
+    }
+
+    fn suspend(&mut self, fleet: Fleet<'_>, generation: u32) {
+        self.record.suspend(generation);
+        self.outcome.confirmed = false;
+        self.on_basis_changed(fleet);
+    }
+
+    fn on_basis_changed(&mut self, fleet: Fleet<'_>) {
+        let set = self.record.set().map(Arc::as_ref);
+        let mut voters = set.iter().flat_map(|set| &set.voters);
+        let leaving = voters.any(|voter| fleet.state(voter.id()) == Some(State::Left));
+        self.tally = Tally::new(fleet, set);
+        (self.inquiry, self.proposer, self.spread) = Default::default();
+        self.outbox.drop_held();
+        self.outbox.on_record_changed();
+        self.review_soon(fleet, leaving || self.resigning);
+    }
+
+    fn change<'a>(&'a self, fleet: Fleet<'a>) -> Change<'a> {
+        Change {
+            fleet,
+            record: &self.record,
+            tally: &self.tally,
+            bootstrap: &self.bootstrap,
+            resigning: self.resigning,
+        }
+    }
+
+    // ---- sending ----
+
+    fn sender(&self, fleet: Fleet<'_>) -> Sender {
+        Sender {
+            version: self.record.version(),
+            confirmed: self.outcome.confirmed,
+            intact: self.record.is_intact(fleet.me()),
+            pending: self.record.accepted().is_some(),
+        }
+    }
+
+    fn query(&mut self, fleet: Fleet<'_>, targets: Vec<NodeId>) {
+        let nonce = self.inquiry.as_ref().map_or(0, Inquiry::nonce);
+        self.send(fleet, targets, &Body::Query(nonce));
+    }
+
+    fn send(&mut self, fleet: Fleet<'_>, targets: impl IntoIterator<Item = NodeId>, body: &Body) {
+        for to in targets
+            .into_iter()
+            .filter_map(|id| fleet.roster.contact(id))
+        {
+            self.reply(fleet, &to, body.clone());
+        }
+    }
+
+    fn reply(&mut self, fleet: Fleet<'_>, to: &Contact, body: Body) {
+        if self.non_voting.is_empty() {
+            let sender = self.sender(fleet);
+            self.outbox.push(to.clone(), Vote { sender, body });
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! The read-only view of membership that voting works from.
+
+use super::voters::{Voter, VoterSet};
+use crate::config::Config;
+use crate::member::{Member, Profile, State};
+use crate::name::NodeId;
+use crate::roster::Roster;
+use crate::time::Instant;
+
+#[derive(Clone, Copy)]
+pub(crate) struct Fleet<'a> {
+    pub(crate) now: Instant,
+    pub(crate) config: &'a Config,
+    pub(crate) local: &'a Profile,
+    pub(crate) roster: &'a Roster,
+    /// The local node reaches nobody, whatever the roster says.
+    pub(crate) isolated: bool,
+    /// The roster is still filling after a join.
+    pub(crate) catching_up: bool,
+    /// Stored members have been neither seen nor declared failed since the restart.
+    pub(crate) restarting: bool,
+}
+
+impl Fleet<'_> {
+    pub(super) fn me(&self) -> NodeId {
+        self.local.id()
+    }
+
+    pub(super) fn state(&self, id: NodeId) -> Option<State> {
+        self.roster.member(id).map(|member| member.standing.state)
+    }
+
+    pub(super) fn is_healthy(&self, id: NodeId) -> bool {
+        self.roster.member(id).is_some_and(Member::is_healthy)
+    }
+
+    /// Whether `force-leave` ended the membership that this voter was seated for.
+    pub(super) fn is_removed(&self, voter: &Voter) -> bool {
+        self.roster
+            .ended(voter.id(), voter.life.admission)
+            .is_some()
+    }
+
+    pub(super) fn is_reaped(&self, id: NodeId) -> bool {
+        self.roster
+            .acquaintance(id)
+            .is_some_and(|entry| entry.forgotten)
+    }
+
+    /// Whether a request may be answered. A leaving member stays to vote itself out.
+    pub(super) fn may_answer(&self, id: NodeId) -> bool {
+        self.roster
+            .member(id)
+            .is_some_and(|member| match member.standing.state {
+                State::Left => self.now.since(member.since) <= self.config.leave_linger,
+                state => state == State::Alive,
+            })
+    }
+
+    /// How many nodes act before this one: the healthy voters by age, then other members by id.
+    pub(super) fn rank(&self, set: Option<&VoterSet>) -> usize {
+        let voters = set.map_or(&[][..], |set| &set.voters);
+        let healthy = voters.iter().filter(|voter| self.is_healthy(voter.id()));
+        match set.and_then(|set| set.voter(self.me())) {
+            Some(me) if self.is_healthy(me.id()) => healthy
+                .filter(|voter| voter.seniority() < me.seniority())
+                .count(),
+            Some(_) => healthy.count(),
+            None => {
+                let before = self.roster.by_id().take_while(|(id, _)| *id != self.me());
+                healthy.count() + before.filter(|(_, member)| member.is_healthy()).count()
+            }
+        }
+    }
+}
+
+/// Whether a member runs a release that predates voting and counts in that release's quorum.
+pub(super) fn cannot_vote(member: &Member) -> bool {
+    member.profile.version.starts_with("0.1.") && member.standing.state != State::Left
+}

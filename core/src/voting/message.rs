@@ -1,0 +1,63 @@
+//! Voting messages. Each travels alone in a packet, as a message kind that version 0.1.0 skips.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::record::{Ballot, Proposal};
+use super::voters::{Version, VoterSet};
+use crate::message::ClusterTag;
+use crate::output::Class;
+
+/// A voting message. [`codec::encode_vote`](crate::codec::encode_vote) and
+/// [`codec::decode_vote`](crate::codec::decode_vote) convert it to bytes and back.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VotePacket {
+    pub(crate) cluster: ClusterTag,
+    pub(crate) vote: Vote,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Vote {
+    pub(super) sender: Sender,
+    pub(super) body: Body,
+}
+
+/// The sender's state when it composed the message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Sender {
+    pub(super) version: Version,
+    /// It is on the side that holds a quorum of that version.
+    pub(super) confirmed: bool,
+    /// It remembers all of its votes.
+    pub(super) intact: bool,
+    /// It accepted a successor to that version.
+    pub(super) pending: bool,
+}
+
+/// Append variants only: their order is the wire format.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(super) enum Body {
+    /// Asks for a `Status` that echoes this nonce.
+    Query(u64),
+    Status(Option<u64>),
+    /// Asks for the receiver's voter set.
+    Fetch,
+    Chosen(Arc<VoterSet>),
+    Prepare(Ballot),
+    Promise(Ballot, Option<Proposal>),
+    Accept(Proposal),
+    Accepted(Ballot),
+    /// The sender has promised this higher ballot.
+    Rejected(Ballot),
+}
+
+impl VotePacket {
+    /// How the packet must be carried.
+    pub fn class(&self) -> Class {
+        match self.vote.body {
+            Body::Query(_) | Body::Status(_) | Body::Fetch => Class::Datagram,
+            _ => Class::Reliable,
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! Dynamic voting: the rule that gives at most one side of a partition quorum.
+//!
+//! Member lists diverge during a partition, so two sides can each be a majority of their own list.
+//! Quorum is therefore counted against a *voter set* that is versioned, stored on disk, and
+//! replaced only with the consent of a quorum of the set before it. Membership gossip never waits
+//! for a vote; the voter set follows the member list.
+//!
+//! Invariants:
+//!
+//! 1. Any two quorums of one voter set share a voter (`voters`).
+//! 2. A set has at most one successor, chosen by single-decree Paxos (`record`, `round`). A side
+//!    that holds a quorum of a replaced set therefore holds a voter that knows of the replacement.
+//! 3. A vote leaves the node only after it has reached the disk.
+//! 4. A node loses quorum on the failure detector's evidence (`tally`), but gains it only through
+//!    a fresh round trip (`confirm`).
+//!
+//! An idle cluster sends no voting messages. Sources: Jajodia and Mutchler, "Dynamic Voting";
+//! Lamport, "Paxos Made Simple".
+//!
+//! A driver opts in with [`Engine::with_voting`](crate::Engine::with_voting).
+
+mod bootstrap;
+mod change;
+mod confirm;
+mod election;
+mod fleet;
+mod message;
+mod outbox;
+mod proposer;
+mod record;
+mod round;
+mod selection;
+mod spread;
+mod status;
+mod tally;
+mod voters;
+
+pub use bootstrap::{Bootstrap, Seed};
+pub(crate) use election::{Election, Outcome};
+pub(crate) use fleet::Fleet;
+pub use message::VotePacket;
+pub use record::VoteRecord;
+pub use status::{NoQuorum, QuorumStatus};
+pub use voters::VOTERS_MAX;

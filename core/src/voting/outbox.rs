@@ -1,0 +1,60 @@
+//! Outgoing voting messages. Votes are held here until the record that contains them is stored.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::message::{Body, Vote};
+use crate::message::Contact;
+use crate::name::NodeId;
+
+#[derive(Debug, Default)]
+pub(super) struct Outbox {
+    /// Counts the changes of the record.
+    revision: u64,
+    stored: u64,
+    /// The latest vote for each proposer, with the revision that it waits for.
+    held: BTreeMap<NodeId, (u64, Contact, Vote)>,
+    ready: VecDeque<(Contact, Vote)>,
+}
+
+impl Outbox {
+    pub(super) fn on_record_changed(&mut self) {
+        self.revision += 1;
+    }
+
+    pub(super) fn unstored(&self) -> Option<u64> {
+        (self.stored < self.revision).then_some(self.revision)
+    }
+
+    pub(super) fn on_stored(&mut self, revision: u64) {
+        self.stored = self.stored.max(revision.min(self.revision));
+        let released = self
+            .held
+            .extract_if(.., |_, (needed, ..)| *needed <= revision);
+        self.ready
+            .extend(released.map(|(_, (_, to, vote))| (to, vote)));
+    }
+
+    pub(super) fn push(&mut self, to: Contact, vote: Vote) {
+        match (&vote.body, self.unstored()) {
+            (Body::Promise(..) | Body::Accepted(_), Some(revision)) => {
+                self.held.insert(to.id(), (revision, to, vote));
+            }
+            _ => self.ready.push_back((to, vote)),
+        }
+    }
+
+    pub(super) fn pop(&mut self) -> Option<(Contact, Vote)> {
+        self.ready.pop_front()
+    }
+
+    /// Takes a message that the node addressed to itself.
+    pub(super) fn pop_own(&mut self, me: NodeId) -> Option<(Contact, Vote)> {
+        let position = self.ready.iter().position(|(to, _)| to.id() == me)?;
+        self.ready.remove(position)
+    }
+
+    /// Drops the votes on a set that has been replaced.
+    pub(super) fn drop_held(&mut self) {
+        self.held.clear();
+    }
+}

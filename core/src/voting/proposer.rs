@@ -1,0 +1,128 @@
+//! When this node proposes a voter set, and how long it keeps trying.
+//!
+//! Any voter may propose. To avoid duels, the oldest healthy voter goes first and the others wait
+//! according to their rank. Changes are batched for longer in a larger cluster.
+
+use std::time::Duration;
+
+use super::fleet::Fleet;
+use super::message::Body;
+use super::record::Ballot;
+use super::round::Round;
+use super::voters::VOTERS_MAX;
+use crate::name::NodeId;
+use crate::time::Instant;
+
+/// Batching delay per voter.
+const BATCH_PER_VOTER: Duration = Duration::from_millis(10);
+/// Batching delay per voter while a leaving voter waits for the result.
+const URGENT_BATCH_PER_VOTER: Duration = Duration::from_millis(1);
+
+#[derive(Debug, Default)]
+pub(super) struct Proposer {
+    /// Since when the voter set may differ from the member list, and when to compare them.
+    review: Option<(Instant, Instant)>,
+    urgent: bool,
+    /// The highest ballot seen, and until when it has time to finish.
+    highest: (Ballot, Instant),
+    attempt: Option<Attempt>,
+}
+
+#[derive(Debug)]
+pub(super) struct Attempt {
+    pub(super) round: Round,
+    /// The nodes whose votes count.
+    pub(super) electorate: Vec<NodeId>,
+    began: Instant,
+    resend_at: Instant,
+}
+
+impl Proposer {
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        match &self.attempt {
+            Some(attempt) => Some(attempt.resend_at.min(self.highest.1)),
+            None => self.review.map(|(_, at)| at.max(self.highest.1)),
+        }
+    }
+
+    /// Schedules a comparison of the voter set with the member list.
+    pub(super) fn review_soon(&mut self, fleet: Fleet<'_>, urgent: bool) {
+        self.urgent |= urgent;
+        let soon = fleet.now + self.batch(fleet);
+        let (_, at) = self.review.get_or_insert((fleet.now, soon));
+        *at = soon.min(*at);
+    }
+
+    /// The comparison found nothing to propose.
+    pub(super) fn rest(&mut self) {
+        (self.review, self.urgent) = (None, false);
+    }
+
+    /// Whether the nodes ranked before this one have had their time. If not, reviews again then.
+    pub(super) fn is_turn(&mut self, fleet: Fleet<'_>, rank: usize) -> bool {
+        let since = self.review.map_or(fleet.now, |(since, _)| since);
+        let stagger = fleet.config.probe_timeout_max * rank.min(VOTERS_MAX) as u32;
+        let turn = (since + self.batch(fleet)).max(self.highest.1) + stagger;
+        self.review = Some((since, turn));
+        fleet.now >= turn
+    }
+
+    pub(super) fn begin(
+        &mut self,
+        fleet: Fleet<'_>,
+        above: Ballot,
+        nonce: u64,
+        electorate: Vec<NodeId>,
+    ) -> Attempt {
+        let round = above.max(self.highest.0).round.saturating_add(1);
+        let ballot = Ballot { round, nonce };
+        self.on_ballot(fleet, ballot);
+        Attempt {
+            round: Round::new(ballot),
+            electorate,
+            began: fleet.now,
+            resend_at: fleet.now,
+        }
+    }
+
+    /// Yields to a higher ballot. Later rounds get more time, so that slow disks can finish one.
+    pub(super) fn on_ballot(&mut self, fleet: Fleet<'_>, ballot: Ballot) {
+        if ballot > self.highest.0 {
+            let timeout = fleet.config.probe_interval * ballot.round.saturating_add(1).min(8);
+            self.highest = (ballot, fleet.now + timeout);
+            self.attempt
+                .take_if(|attempt| attempt.round.ballot() < ballot);
+        }
+    }
+
+    /// Takes the attempt in progress, unless it has timed out.
+    pub(super) fn take(&mut self, now: Instant) -> Option<Attempt> {
+        self.attempt.take().filter(|_| now < self.highest.1)
+    }
+
+    /// Continues an attempt that was taken.
+    pub(super) fn resume(&mut self, attempt: Attempt) {
+        self.attempt = Some(attempt);
+    }
+
+    fn batch(&self, fleet: Fleet<'_>) -> Duration {
+        let per_voter = if self.urgent {
+            URGENT_BATCH_PER_VOTER
+        } else {
+            BATCH_PER_VOTER
+        };
+        per_voter * fleet.roster.present().clamp(1, VOTERS_MAX) as u32
+    }
+}
+
+impl Attempt {
+    /// The current request, and the nodes that have yet to answer it.
+    pub(super) fn requests(&mut self, fleet: Fleet<'_>) -> (Body, Vec<NodeId>) {
+        self.resend_at = fleet.now + fleet.config.gossip_interval + fleet.now.since(self.began);
+        let silent = |id: &NodeId| fleet.may_answer(*id) && !self.round.answers().contains(*id);
+        (
+            self.round.request(),
+            self.electorate.iter().copied().filter(silent).collect(),
+        )
+    }
+}

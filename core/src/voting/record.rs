@@ -1,0 +1,133 @@
+//! What a node stores about voting: its voter set and its Paxos acceptor state.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::message::Body;
+use super::voters::{Version, VoterSet};
+use crate::member::Incarnation;
+use crate::name::NodeId;
+
+/// The voting state that must survive a restart. Store it atomically with the
+/// [`Membership`](crate::Membership), and pass it to the next
+/// [`Engine::with_voting`](crate::Engine::with_voting).
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct VoteRecord {
+    /// The node's incarnation when this record was created.
+    since: Incarnation,
+    generation: u32,
+    basis: Basis,
+    promised: Ballot,
+    accepted: Option<Proposal>,
+}
+
+/// What a node counts quorum against.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Basis {
+    /// Nothing yet: the node is new, and waits for its bootstrap condition.
+    Bootstrap,
+    /// Nothing yet: the node joined a cluster, and waits for that cluster's voter set.
+    Joined,
+    /// Its own member list, until every member can vote.
+    Members,
+    Voters(Arc<VoterSet>),
+}
+
+/// Orders the attempts to replace one voter set.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
+pub(super) struct Ballot {
+    pub(super) round: u32,
+    /// Random, so that ballots differ between proposers and across restarts.
+    pub(super) nonce: u64,
+}
+
+/// A successor to the current voter set.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(super) struct Proposal {
+    pub(super) ballot: Ballot,
+    pub(super) set: Arc<VoterSet>,
+}
+
+impl VoteRecord {
+    pub(super) fn new(since: Incarnation, basis: Basis) -> Self {
+        Self {
+            since,
+            generation: 0,
+            basis,
+            promised: Ballot::default(),
+            accepted: None,
+        }
+    }
+
+    pub(super) fn basis(&self) -> &Basis {
+        &self.basis
+    }
+
+    pub(super) fn set(&self) -> Option<&Arc<VoterSet>> {
+        match &self.basis {
+            Basis::Voters(set) => Some(set),
+            _ => None,
+        }
+    }
+
+    pub(super) fn version(&self) -> Version {
+        self.set()
+            .map_or(Version::none(self.generation), |set| set.version)
+    }
+
+    pub(super) fn promised(&self) -> Ballot {
+        self.promised
+    }
+
+    /// A successor that may have been chosen without this node hearing of it.
+    pub(super) fn accepted(&self) -> Option<&Proposal> {
+        self.accepted.as_ref()
+    }
+
+    /// Whether this record holds every vote that `me` has cast in its seat. False after the node
+    /// lost its data directory, until it is voted in again.
+    pub(super) fn is_intact(&self, me: NodeId) -> bool {
+        let voter = self.set().and_then(|set| set.voter(me));
+        voter.is_none_or(|voter| voter.life.incarnation >= self.since)
+    }
+
+    /// Answers a `Prepare` or an `Accept` for this record's version. `None` for other messages.
+    pub(super) fn vote(&mut self, request: &Body) -> Option<Body> {
+        let (Body::Prepare(ballot) | Body::Accept(Proposal { ballot, .. })) = *request else {
+            return None;
+        };
+        if ballot < self.promised {
+            return Some(Body::Rejected(self.promised));
+        }
+        self.promised = ballot;
+        if let Body::Accept(proposal) = request {
+            self.accepted = Some(proposal.clone());
+            return Some(Body::Accepted(ballot));
+        }
+        Some(Body::Promise(ballot, self.accepted.clone()))
+    }
+
+    /// Moves to a chosen set. False if it is not newer.
+    pub(super) fn adopt(&mut self, set: Arc<VoterSet>) -> bool {
+        let newer = set.version > self.version();
+        if newer {
+            *self = Self {
+                generation: set.version.generation,
+                ..Self::new(self.since, Basis::Voters(set))
+            };
+        }
+        newer
+    }
+
+    /// Falls back to counting members. Sets of earlier generations are never adopted again.
+    pub(super) fn suspend(&mut self, generation: u32) {
+        *self = Self {
+            generation,
+            ..Self::new(self.since, Basis::Members)
+        };
+    }
+}

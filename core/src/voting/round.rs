@@ -1,0 +1,114 @@
+//! One Paxos ballot, from the proposer's side.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::message::Body;
+use super::record::{Ballot, Proposal};
+use super::voters::{Seats, VoterSet};
+use crate::config::QuorumTie;
+use crate::name::NodeId;
+
+/// The nodes that answered a request, and whether each one's record is intact.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Answers(BTreeMap<NodeId, bool>);
+
+impl Answers {
+    pub(super) fn insert(&mut self, id: NodeId, intact: bool) {
+        self.0.insert(id, intact);
+    }
+
+    pub(super) fn contains(&self, id: NodeId) -> bool {
+        self.0.contains_key(&id)
+    }
+
+    /// A voter that lost its record may have forgotten a vote. It counts only if every voter
+    /// answered, because the others that cast the same vote are then heard too.
+    pub(super) fn are_quorum(&self, set: &VoterSet, base: Seats, tie: QuorumTie) -> bool {
+        let intact = set.seats(|voter| self.0.get(&voter.id()) == Some(&true));
+        set.is_quorum(intact, base, tie) || set.seated(base).all(|voter| self.contains(voter.id()))
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Round {
+    ballot: Ballot,
+    phase: Phase,
+    answers: Answers,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Phase {
+    /// Collecting promises, and the highest proposal that came with one.
+    Prepare(Option<Proposal>),
+    Accept(Arc<VoterSet>),
+}
+
+/// What follows when a quorum has answered.
+pub(super) enum Progress {
+    /// Phase 2 began: send the new request.
+    Proposed,
+    Chosen(Arc<VoterSet>),
+    /// There is nothing to propose.
+    Abandoned,
+}
+
+impl Round {
+    pub(super) fn new(ballot: Ballot) -> Self {
+        Self {
+            ballot,
+            phase: Phase::Prepare(None),
+            answers: Answers::default(),
+        }
+    }
+
+    pub(super) fn ballot(&self) -> Ballot {
+        self.ballot
+    }
+
+    /// Who has answered the current request.
+    pub(super) fn answers(&self) -> &Answers {
+        &self.answers
+    }
+
+    pub(super) fn request(&self) -> Body {
+        match &self.phase {
+            Phase::Prepare(_) => Body::Prepare(self.ballot),
+            Phase::Accept(set) => Body::Accept(Proposal {
+                ballot: self.ballot,
+                set: set.clone(),
+            }),
+        }
+    }
+
+    /// Counts an answer to the current request, and ignores any other.
+    pub(super) fn on_answer(&mut self, from: NodeId, intact: bool, answer: Body) {
+        match (&mut self.phase, answer) {
+            (Phase::Prepare(highest), Body::Promise(ballot, accepted)) if ballot == self.ballot => {
+                *highest = highest
+                    .take()
+                    .into_iter()
+                    .chain(accepted)
+                    .max_by_key(|p| p.ballot);
+            }
+            (Phase::Accept(_), Body::Accepted(ballot)) if ballot == self.ballot => {}
+            _ => return,
+        }
+        self.answers.insert(from, intact);
+    }
+
+    /// Call once a quorum has answered. An earlier proposal may have been chosen, so it takes
+    /// precedence over `wanted`.
+    pub(super) fn advance(&mut self, wanted: impl FnOnce() -> Option<VoterSet>) -> Progress {
+        let earlier = match &mut self.phase {
+            Phase::Accept(set) => return Progress::Chosen(set.clone()),
+            Phase::Prepare(highest) => highest.take().map(|proposal| proposal.set),
+        };
+        let Some(set) = earlier.or_else(|| wanted().map(Arc::new)) else {
+            return Progress::Abandoned;
+        };
+        self.phase = Phase::Accept(set);
+        self.answers = Answers::default();
+        Progress::Proposed
+    }
+}

@@ -1,0 +1,135 @@
+//! What an operator is told about quorum.
+
+use std::fmt;
+use std::sync::Arc;
+
+use super::bootstrap::{Bootstrap, Seed};
+use super::voters::{Seats, VoterSet};
+use crate::name::NodeName;
+use crate::roster::Roster;
+
+/// The most names that one message lists.
+const NAMES_SHOWN_MAX: usize = 8;
+
+/// A node's voter set, and why the node has no quorum if it has none.
+#[derive(Clone, Debug, Default)]
+pub struct QuorumStatus {
+    pub(super) set: Option<Arc<VoterSet>>,
+    pub(super) missing: Seats,
+    pub(crate) reason: Option<NoQuorum>,
+}
+
+/// Why a node has no quorum. `Display` also gives the remedy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum NoQuorum {
+    /// The node is new, and waits for its [`Bootstrap`] condition.
+    #[non_exhaustive]
+    Bootstrap {
+        /// How many seeds or nodes it has met.
+        met: usize,
+        /// How many it must meet.
+        needed: usize,
+        /// The listed seeds that it has not met.
+        seeds: Vec<Seed>,
+    },
+    /// The node joined a cluster and has not received a voter set.
+    NoVoterSet,
+    /// These voters are unreachable, and the others are not a quorum.
+    VotersUnreachable(Vec<NodeName>),
+    /// Enough voters appear to be alive but have not confirmed it. The listed ones are unreachable.
+    Unconfirmed(Vec<NodeName>),
+    /// The node counts members, under a static rule or beside version 0.1.0, and reaches too few.
+    TooFewMembers,
+}
+
+impl QuorumStatus {
+    /// How many votes led to the voter set. `None` while the node has no set.
+    pub fn epoch(&self) -> Option<u64> {
+        self.set.as_ref().map(|set| set.version.epoch)
+    }
+
+    /// The voters, in no particular order.
+    pub fn voters(&self) -> impl Iterator<Item = &NodeName> {
+        self.set
+            .iter()
+            .flat_map(|set| &set.voters)
+            .map(|voter| &voter.name)
+    }
+
+    /// The voters that are not on this node's side, sorted.
+    pub fn unreachable(&self) -> Vec<NodeName> {
+        let missing = self.set.iter().flat_map(|set| set.seated(self.missing));
+        let mut names: Vec<_> = missing.map(|voter| voter.name.clone()).collect();
+        names.sort_unstable();
+        names
+    }
+
+    /// Why the node has no quorum. `None` if it has.
+    pub fn reason(&self) -> Option<&NoQuorum> {
+        self.reason.as_ref()
+    }
+}
+
+impl NoQuorum {
+    pub(super) fn bootstrap(bootstrap: &Bootstrap, roster: &Roster) -> Self {
+        let is_met = |seed: &Seed| {
+            roster
+                .members()
+                .any(|(_, member)| member.is_present() && seed.is(&member.profile))
+        };
+        let seeds: Vec<_> = bootstrap
+            .seeds()
+            .iter()
+            .filter(|seed| !is_met(seed))
+            .cloned()
+            .collect();
+        let met = match bootstrap.seeds().len() {
+            0 => roster.present(),
+            listed => listed - seeds.len(),
+        };
+        Self::Bootstrap {
+            met,
+            needed: bootstrap.needed(),
+            seeds,
+        }
+    }
+}
+
+impl fmt::Display for NoQuorum {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const WAY_OUT: &str = "If they are permanently gone, run `convoke cluster force-leave NODE` for each, on this side only";
+        match self {
+            Self::Bootstrap { met, needed, .. } if met >= needed => f.write_str("waiting for the vote on the first voter set"),
+            Self::Bootstrap { met, needed, seeds } => {
+                f.write_str("waiting to join a member that has quorum, or to meet ")?;
+                match seeds.is_empty() {
+                    true => write!(f, "a majority of cluster.expect (met {met}, need {needed})"),
+                    false => write!(f, "a majority of the seeds (met {met}, need {needed}); not met: {}", list(seeds)),
+                }
+            }
+            Self::NoVoterSet => write!(f, "waiting for the voter set from the other members. {WAY_OUT}"),
+            Self::VotersUnreachable(names) => write!(f, "waiting for unreachable voters: {}. {WAY_OUT}", list(names)),
+            Self::Unconfirmed(names) => {
+                f.write_str("waiting for the voters to confirm quorum")?;
+                match names.is_empty() {
+                    true => Ok(()),
+                    false => write!(f, "; unreachable: {}. {WAY_OUT}", list(names)),
+                }
+            }
+            Self::TooFewMembers => f.write_str("too few members are reachable for cluster.quorum. Start more members; under the majority rule, run `convoke cluster force-leave NODE` for each that is permanently gone"),
+        }
+    }
+}
+
+fn list(items: &[impl ToString]) -> String {
+    let shown: Vec<_> = items
+        .iter()
+        .take(NAMES_SHOWN_MAX)
+        .map(ToString::to_string)
+        .collect();
+    match items.len() - shown.len() {
+        0 => shown.join(", "),
+        more => format!("{} and {more} more", shown.join(", ")),
+    }
+}

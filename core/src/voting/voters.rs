@@ -1,0 +1,218 @@
+//! The voter set, its version, and which subsets of it are quorums.
+
+use std::cmp::{Ordering, Reverse};
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::config::QuorumTie;
+use crate::member::{Instance, Life, Profile};
+use crate::name::{NodeId, NodeName};
+use crate::time::Instant;
+
+/// The largest voter set. In a cluster of up to this size every member votes; a larger one votes
+/// through a sample, so that the cost of a vote does not grow with the cluster.
+pub const VOTERS_MAX: usize = 127;
+
+/// A member, as it was when it was voted in.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(super) struct Voter {
+    pub(super) name: NodeName,
+    pub(super) life: Life,
+    /// Orders voters by age. Refutations and tag changes do not affect it.
+    pub(super) instance: Instance,
+}
+
+/// Identifies a voter set. Nodes adopt the greatest version they hear of.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(super) struct Version {
+    /// How often voting was suspended for a member that cannot vote.
+    pub(super) generation: u32,
+    /// When the first set of this history was formed. `None`: the node has no set.
+    pub(super) founded: Option<Instance>,
+    /// Number of votes in this history; 0 for a node that started alone.
+    pub(super) epoch: u64,
+    /// Separates two sets of one epoch, which only `force-leave` can produce.
+    digest: u64,
+}
+
+/// The members that quorum is counted against.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(super) struct VoterSet {
+    pub(super) version: Version,
+    /// Whether quorums follow `keep-oldest`. It is voted on like the voters, because the quorums of
+    /// that policy need not intersect majorities.
+    pub(super) keep_oldest: bool,
+    /// Sorted by id. A voter's index is its seat.
+    #[serde(deserialize_with = "well_formed")]
+    pub(super) voters: Vec<Voter>,
+}
+
+/// A subset of one voter set, by seat.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Seats(u128);
+
+impl Voter {
+    pub(super) fn of(profile: &Profile) -> Self {
+        Self {
+            name: profile.name.clone(),
+            life: profile.life,
+            instance: profile.instance,
+        }
+    }
+
+    pub(super) fn id(&self) -> NodeId {
+        self.name.id()
+    }
+
+    /// Sort key: the oldest voter comes first.
+    pub(super) fn seniority(&self) -> (Instance, NodeId) {
+        (self.instance, self.id())
+    }
+}
+
+impl Version {
+    /// The version of a node that has no set.
+    pub(super) fn none(generation: u32) -> Self {
+        Self {
+            generation,
+            ..Self::default()
+        }
+    }
+
+    /// The same version, starting a history if it has none.
+    pub(super) fn found(self, now: Instant, random: u64) -> Self {
+        let founded = self
+            .founded
+            .or(Some(Instance::new(now.as_micros() / 1000, random)));
+        Self { founded, ..self }
+    }
+
+    pub(super) fn next(self) -> Self {
+        Self {
+            epoch: self.epoch.saturating_add(1),
+            ..self
+        }
+    }
+}
+
+/// When separately founded groups meet, a cluster wins over a lone node, then the older history.
+impl Ord for Version {
+    fn cmp(&self, other: &Self) -> Ordering {
+        let key = |v: &Self| {
+            (
+                v.generation,
+                v.epoch > 0,
+                v.founded.map(Reverse),
+                v.epoch,
+                v.digest,
+            )
+        };
+        key(self).cmp(&key(other))
+    }
+}
+
+impl PartialOrd for Version {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl VoterSet {
+    pub(super) fn new(version: Version, keep_oldest: bool, mut voters: Vec<Voter>) -> Self {
+        voters.sort_unstable_by_key(Voter::id);
+        let bytes = postcard::to_stdvec(&(keep_oldest, &voters)).expect("a Vec takes every byte");
+        let version = Version {
+            digest: xxh3_64(&bytes),
+            ..version
+        };
+        Self {
+            version,
+            keep_oldest,
+            voters,
+        }
+    }
+
+    pub(super) fn seat(&self, id: NodeId) -> Option<usize> {
+        self.voters.binary_search_by_key(&id, Voter::id).ok()
+    }
+
+    pub(super) fn voter(&self, id: NodeId) -> Option<&Voter> {
+        self.seat(id).map(|seat| &self.voters[seat])
+    }
+
+    /// The seats of the voters that match.
+    pub(super) fn seats(&self, matches: impl Fn(&Voter) -> bool) -> Seats {
+        let mut seats = Seats::default();
+        for (seat, voter) in self.voters.iter().enumerate() {
+            seats.set(seat, matches(voter));
+        }
+        seats
+    }
+
+    pub(super) fn seated(&self, seats: Seats) -> impl Iterator<Item = &Voter> {
+        let all = self.voters.iter().enumerate();
+        all.filter_map(move |(seat, voter)| seats.contains(seat).then_some(voter))
+    }
+
+    /// Whether `side` may act for `base`, the voters that no operator has removed.
+    ///
+    /// Under `keep-oldest` a quorum is the oldest voter with any other, or all but the oldest.
+    pub(super) fn is_quorum(&self, side: Seats, base: Seats, tie: QuorumTie) -> bool {
+        if !self.keep_oldest {
+            return self.is_majority(side, base, tie);
+        }
+        match (side.and(base).len(), base.len()) {
+            (here, all) if here == all => true,
+            (_, ..=2) => self.has_oldest(side, base),
+            (here, all) => here + 1 == all || (here >= 2 && self.has_oldest(side, base)),
+        }
+    }
+
+    /// Whether `side` is more than half of `base`, or wins the tie. Nodes may differ in `tie`.
+    pub(super) fn is_majority(&self, side: Seats, base: Seats, tie: QuorumTie) -> bool {
+        match (side.and(base).len() * 2).cmp(&base.len()) {
+            Ordering::Greater => true,
+            Ordering::Equal if base.len() == 0 => true,
+            Ordering::Equal => tie == QuorumTie::Oldest && self.has_oldest(side, base),
+            Ordering::Less => false,
+        }
+    }
+
+    fn has_oldest(&self, side: Seats, base: Seats) -> bool {
+        let oldest = |seats| self.seated(seats).map(Voter::seniority).min();
+        oldest(side.and(base)) == oldest(base)
+    }
+}
+
+impl Seats {
+    pub(super) fn set(&mut self, seat: usize, taken: bool) {
+        self.0 = self.0 & !(1 << seat) | u128::from(taken) << seat;
+    }
+
+    pub(super) fn contains(self, seat: usize) -> bool {
+        self.0 >> seat & 1 == 1
+    }
+
+    pub(super) fn and(self, other: Self) -> Self {
+        Self(self.0 & other.0)
+    }
+
+    pub(super) fn without(self, other: Self) -> Self {
+        Self(self.0 & !other.0)
+    }
+
+    pub(super) fn len(self) -> usize {
+        self.0.count_ones() as usize
+    }
+}
+
+fn well_formed<'de, D: serde::Deserializer<'de>>(input: D) -> Result<Vec<Voter>, D::Error> {
+    let voters = Vec::<Voter>::deserialize(input)?;
+    if (1..=VOTERS_MAX).contains(&voters.len()) && voters.is_sorted_by(|a, b| a.id() < b.id()) {
+        return Ok(voters);
+    }
+    Err(serde::de::Error::custom(format_args!(
+        "expected 1 to {VOTERS_MAX} distinct voters, sorted by id"
+    )))
+}
