@@ -1,0 +1,295 @@
+//! Pins the wire format of voting messages and the stored format of the vote record.
+//!
+//! Other releases read both. Add fixtures to `golden/`, but never change an existing one.
+
+mod stored;
+
+use std::sync::Arc;
+
+use super::message::{Body, Sender, Vote, VotePacket};
+use super::record::{Ballot, Proposal};
+use super::voters::{VOTERS_MAX, Version, Voter, VoterSet};
+use crate::codec::{DecodeError, HEADER_BYTES, decode, decode_vote, encode_vote};
+use crate::member::{Admission, Incarnation, Instance, Life};
+use crate::message::{ClusterTag, Message};
+use crate::time::Instant;
+
+const MESSAGES: &str = include_str!("golden/messages.txt");
+
+const KIND: u8 = 17;
+const MALFORMED: DecodeError = DecodeError::Malformed { kind: KIND };
+const STARTED_MS: u64 = 1_782_120_000_000;
+const BALLOT: Ballot = Ballot {
+    round: 3,
+    nonce: 500,
+};
+const HIGHER_BALLOT: Ballot = Ballot {
+    round: 4,
+    nonce: 600,
+};
+
+fn voter(number: u32) -> Voter {
+    let started = STARTED_MS + u64::from(number);
+    Voter {
+        name: format!("n{number}@host").parse().unwrap(),
+        life: Life {
+            admission: Admission(number),
+            incarnation: Incarnation(started),
+        },
+        instance: Instance::new(started, number.into()),
+    }
+}
+
+fn set_of(voters: usize) -> VoterSet {
+    let version = Version::none(2).found(Instant::from_micros(STARTED_MS * 1000), 9);
+    VoterSet::new(
+        version.next(),
+        false,
+        (1..=voters as u32).map(voter).collect(),
+    )
+}
+
+fn proposal() -> Proposal {
+    let set = VoterSet::new(set_of(2).version.next(), true, vec![voter(3)]);
+    Proposal {
+        ballot: BALLOT,
+        set: Arc::new(set),
+    }
+}
+
+fn ill_formed_sets() -> [VoterSet; 4] {
+    let (mut unsorted, mut repeated) = (set_of(2), set_of(1));
+    unsorted.voters.reverse();
+    repeated.voters.push(voter(1));
+    [set_of(0), set_of(VOTERS_MAX + 1), unsorted, repeated]
+}
+
+fn confirmed() -> Sender {
+    Sender {
+        version: set_of(2).version,
+        confirmed: true,
+        intact: true,
+        pending: false,
+        overdue: false,
+    }
+}
+
+fn packet(sender: Sender, body: Body) -> VotePacket {
+    VotePacket {
+        cluster: ClusterTag(0xa1b2_c3d4),
+        vote: Vote { sender, body },
+    }
+}
+
+fn packets() -> [VotePacket; 11] {
+    let pending = Sender {
+        confirmed: false,
+        pending: true,
+        ..confirmed()
+    };
+    let overdue = Sender {
+        overdue: true,
+        ..pending
+    };
+    let without_set = Sender {
+        version: Version::none(2),
+        confirmed: false,
+        intact: false,
+        pending: false,
+        overdue: false,
+    };
+    [
+        packet(confirmed(), Body::Query(300)),
+        packet(confirmed(), Body::Status(Some(300))),
+        packet(overdue, Body::Status(None)),
+        packet(without_set, Body::Fetch),
+        packet(confirmed(), Body::Chosen(Arc::new(set_of(2)))),
+        packet(confirmed(), Body::Prepare(BALLOT)),
+        packet(confirmed(), Body::Promise(BALLOT, None)),
+        packet(pending, Body::Promise(HIGHER_BALLOT, Some(proposal()))),
+        packet(confirmed(), Body::Accept(proposal())),
+        packet(pending, Body::Accepted(BALLOT)),
+        packet(pending, Body::Rejected(HIGHER_BALLOT)),
+    ]
+}
+
+/// Exhaustive, so that a new message does not compile until it names a fixture.
+fn fixture_name(body: &Body) -> &'static str {
+    match body {
+        Body::Query(_) => "query",
+        Body::Status(Some(_)) => "status",
+        Body::Status(None) => "status-unsolicited",
+        Body::Fetch => "fetch",
+        Body::Chosen(_) => "chosen",
+        Body::Prepare(_) => "prepare",
+        Body::Promise(_, None) => "promise",
+        Body::Promise(_, Some(_)) => "promise-with-proposal",
+        Body::Accept(_) => "accept",
+        Body::Accepted(_) => "accepted",
+        Body::Rejected(_) => "rejected",
+    }
+}
+
+fn fixtures() -> impl Iterator<Item = (&'static str, Vec<u8>)> {
+    MESSAGES.lines().map(|line| {
+        let (name, hex) = line.split_once(' ').unwrap();
+        let byte = |at: usize| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
+        (name, (0..hex.len()).step_by(2).map(byte).collect())
+    })
+}
+
+fn fixture(name: &str) -> Vec<u8> {
+    fixtures().find(|fixture| fixture.0 == name).unwrap().1
+}
+
+fn body_of(packet: &[u8]) -> &[u8] {
+    postcard::from_bytes(&packet[HEADER_BYTES + 1..]).unwrap()
+}
+
+/// Decodes a correctly framed packet with this body.
+fn decode_body(body: &[u8]) -> Result<Option<VotePacket>, DecodeError> {
+    let mut bytes = fixture("fetch")[..=HEADER_BYTES].to_vec();
+    bytes.extend(postcard::to_stdvec(body).unwrap());
+    decode_vote(&bytes)
+}
+
+#[test]
+fn every_message_matches_its_golden_bytes() {
+    assert_eq!(fixtures().count(), packets().len());
+    for packet in packets() {
+        let name = fixture_name(&packet.vote.body);
+        assert_eq!(encode_vote(&packet), fixture(name), "{name}");
+        assert_eq!(decode_vote(&fixture(name)), Ok(Some(packet)), "{name}");
+    }
+}
+
+#[test]
+fn the_gossip_decoder_skips_voting_messages() {
+    const WRONG_CLUSTER: [u8; 2] = [14, 0];
+    for (name, mut bytes) in fixtures() {
+        assert!(decode(&bytes).unwrap().messages.is_empty(), "{name}");
+        bytes.extend(WRONG_CLUSTER);
+        let messages = decode(&bytes).unwrap().messages;
+        assert!(matches!(messages[..], [Message::WrongCluster]), "{name}");
+    }
+}
+
+#[test]
+fn the_vote_decoder_passes_on_other_kinds() {
+    let mut bytes = fixture("query");
+    for kind in (0..=u8::MAX).filter(|&kind| kind != KIND) {
+        bytes[HEADER_BYTES] = kind;
+        assert_eq!(decode_vote(&bytes), Ok(None), "{kind}");
+    }
+}
+
+#[test]
+fn appended_fields_are_ignored() {
+    for packet in packets() {
+        let mut body = body_of(&encode_vote(&packet)).to_vec();
+        body.extend([0xff; 3]);
+        assert_eq!(decode_body(&body), Ok(Some(packet)));
+    }
+}
+
+#[test]
+fn truncated_messages_are_refused() {
+    for (name, bytes) in fixtures() {
+        for length in 0..bytes.len() {
+            let expected = match length {
+                ..=HEADER_BYTES => Ok(None),
+                _ => Err(DecodeError::Truncated { kind: KIND }),
+            };
+            assert_eq!(
+                decode_vote(&bytes[..length]),
+                expected,
+                "{name}, {length} bytes"
+            );
+        }
+        let body = body_of(&bytes);
+        for length in 0..body.len() {
+            assert_eq!(
+                decode_body(&body[..length]),
+                Err(MALFORMED),
+                "{name}, {length} bytes"
+            );
+        }
+    }
+}
+
+#[test]
+fn invalid_fields_are_refused() {
+    let (fetch, chosen) = (fixture("fetch"), fixture("chosen"));
+    let at_sign = chosen.windows(5).position(|text| text == b"@host").unwrap();
+    for (field, bytes, at, error) in [
+        (
+            "wire version",
+            &fetch,
+            0,
+            DecodeError::Version { theirs: 127 },
+        ),
+        ("variant", &fetch, fetch.len() - 1, MALFORMED),
+        ("flag", &fetch, fetch.len() - 2, MALFORMED),
+        ("voter name", &chosen, at_sign, MALFORMED),
+        ("voter count", &chosen, at_sign - 4, MALFORMED),
+    ] {
+        let mut bytes = bytes.clone();
+        bytes[at] = 127;
+        assert_eq!(decode_vote(&bytes), Err(error), "{field}");
+    }
+}
+
+#[test]
+fn ill_formed_voter_sets_are_refused_in_every_message() {
+    for set in ill_formed_sets().map(Arc::new) {
+        let proposal = Proposal {
+            ballot: BALLOT,
+            set: set.clone(),
+        };
+        for body in [
+            Body::Chosen(set),
+            Body::Accept(proposal.clone()),
+            Body::Promise(BALLOT, Some(proposal)),
+        ] {
+            assert_eq!(
+                decode_vote(&encode_vote(&packet(confirmed(), body))),
+                Err(MALFORMED)
+            );
+        }
+    }
+}
+
+#[test]
+fn the_largest_voter_set_is_accepted() {
+    let set = Arc::new(set_of(VOTERS_MAX));
+    assert_eq!(set.voters.len(), 127, "the limit is part of the format");
+    let packet = packet(
+        Sender {
+            version: set.version,
+            ..confirmed()
+        },
+        Body::Chosen(set),
+    );
+    assert_eq!(decode_vote(&encode_vote(&packet)), Ok(Some(packet)));
+}
+
+#[test]
+fn contradictory_versions_are_inconsistent() {
+    assert!(packets().iter().all(|packet| packet.vote.is_consistent()));
+    let unfounded = Version::none(2).next();
+    let sender = |version| Sender {
+        version,
+        ..confirmed()
+    };
+    let ahead = sender(proposal().set.version);
+    let set = Arc::new(VoterSet::new(unfounded, false, vec![voter(1)]));
+    for (sender, body) in [
+        (sender(unfounded), Body::Fetch),
+        (confirmed(), Body::Chosen(set)),
+        (ahead, Body::Accept(proposal())),
+        (ahead, Body::Promise(BALLOT, Some(proposal()))),
+    ] {
+        let vote = Vote { sender, body };
+        assert!(!vote.is_consistent(), "{vote:?}");
+    }
+}
