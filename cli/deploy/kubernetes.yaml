@@ -45,6 +45,8 @@ data:
 
     [cluster]
     discovery = "k8s"
+    # The initial number of replicas: a new pod has no quorum on its own.
+    expect = 3
 
     [cluster.k8s]
     service_name = "convoke"

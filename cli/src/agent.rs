@@ -1,18 +1,19 @@
 //! Puts a node together: the node itself, its discovery, its control socket, its entry among the
 //! running nodes; and takes it apart again when a signal says so.
 
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use convoke::{Node, Options, Secret, StartError, View};
+use convoke::{Health, Node, Options, Secret, StartError, View};
 use convoke_core::NodeName;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tracing::{error, info, warn};
 
+use crate::api::health::PANICKED;
 use crate::api::journal::Journal;
 use crate::api::model::Details;
 use crate::api::server::{self, Service};
@@ -27,8 +28,10 @@ use crate::signals::{Heard, Signals};
 
 /// How long open answers may take once the node has ended.
 const ANSWERS_WAIT: Duration = Duration::from_millis(500);
-/// The longest that a graceful leave may take.
-const LEAVE_WAIT: Duration = Duration::from_secs(10);
+/// The longest that a graceful leave may take: more than the largest `leave_linger` plus 4 s.
+const LEAVE_WAIT: Duration = Duration::from_secs(15);
+/// How long a reload waits for the engine.
+const RELOAD_WAIT: Duration = Duration::from_secs(5);
 
 /// Runs a node until a signal ends it. The node itself runs on `thread`, all that serves it on the
 /// caller's.
@@ -53,11 +56,12 @@ pub(crate) async fn run(
     notify(&[sd_notify::NotifyState::Ready]);
     let ended = agent.serve(sources, effective, &level, &mut signals).await;
     notify(&[sd_notify::NotifyState::Stopping]);
-    match ended {
-        Ended::Signal => tokio::select! {
-            () = agent.end(true) => Ok(()),
-            number = signals.end() => at_once(number),
-        },
+    let node = agent.node.clone();
+    let result = match ended {
+        Ended::Signal => {
+            agent.end(true).await;
+            Ok(())
+        }
         Ended::Downed => {
             let message = downed(&agent.node);
             tokio::select! {
@@ -68,7 +72,9 @@ pub(crate) async fn run(
         Ended::ByItself => Err(anyhow::anyhow!(
             "the node stopped unexpectedly: see its log"
         )),
-    }
+    };
+    anyhow::ensure!(!matches!(node.health(), Health::Panicked), PANICKED);
+    result
 }
 
 /// Why the node is to end.
@@ -180,8 +186,9 @@ impl Agent {
             text += &format!("  warning         {warning}\n");
             warn!("{warning}");
         }
-        let mut out = io::stdout().lock();
-        let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+        if let Err(error) = logging::print(&text) {
+            warn!(%error, "cannot write to stdout");
+        }
     }
 
     /// Runs until a signal says to end.
@@ -239,12 +246,26 @@ impl Agent {
         match changed {
             Ok(effective) => {
                 let autoclean = effective.settings.cluster.autoclean;
-                self.node.set_autoclean(autoclean.0).await;
+                let applied = self.reconfigure(&running.settings, &effective.settings);
+                if tokio::time::timeout(RELOAD_WAIT, applied).await.is_err() {
+                    error!("reload incomplete: the membership engine did not respond");
+                    return;
+                }
                 self.tell_reloaded(&running.differing(&effective), &autoclean.print());
             }
             Err(error) => {
                 error!("reload failed, keeping the current configuration: {error:#}");
             }
+        }
+    }
+
+    async fn reconfigure(&self, running: &Settings, reloaded: &Settings) {
+        self.node.set_autoclean(reloaded.cluster.autoclean.0).await;
+        // A change of strategy waits for a restart, and must not lift the wait for seeds before it.
+        if reloaded.cluster.expect.is_some()
+            || reloaded.cluster.discovery == running.cluster.discovery
+        {
+            self.node.set_bootstrap(reloaded.bootstrap()).await;
         }
     }
 
@@ -259,6 +280,9 @@ impl Agent {
         let applied =
             |key: &str| config::is_reloadable(key) && (uses_seeds || key != "cluster.static.seeds");
         info!("configuration reloaded: applied {taken}; autoclean is {autoclean}");
+        if changed.contains(&"cluster.expect") {
+            info!("applied cluster.expect; it has no effect once the cluster has formed");
+        }
         // A profile changes many numbers: it stands for them.
         let profile = changed.contains(&"detector.profile");
         let implied =
@@ -322,6 +346,7 @@ fn options(
         advertise: node.advertise,
         data_dir: Some(data_dir),
         engine: settings.engine(),
+        bootstrap: settings.bootstrap(),
         tags: node
             .tags
             .iter()
@@ -439,3 +464,6 @@ fn notify(states: &[sd_notify::NotifyState<'_>]) {
         warn!(%error, "cannot notify systemd");
     }
 }
+
+#[cfg(test)]
+mod tests;

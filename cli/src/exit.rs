@@ -2,10 +2,11 @@
 
 use std::error::Error;
 use std::fmt;
-use std::io::{self, Write};
+use std::io;
 use std::process::ExitCode;
 
 use crate::config::ConfigError;
+use crate::logging;
 
 /// The exit codes. They are a contract with scripts and service managers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,8 +78,7 @@ pub(crate) fn report(result: anyhow::Result<()>) -> ExitCode {
         true => "cannot write to stdout: ",
         false => "",
     };
-    // Where stderr is closed as well, there is nobody left to tell.
-    let _ = writeln!(io::stderr(), "convoke: {of_stdout}{error:#}");
+    logging::print_error(&format!("convoke: {of_stdout}{error:#}\n"));
     ExitCode::from(code(&error) as u8)
 }
 

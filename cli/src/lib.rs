@@ -30,8 +30,10 @@ use clap::Parser;
 /// 1 refused or failed, 2 usage, 3 no node, 4 timed out, 78 a configuration error at start, 79
 /// downed by `cluster.split_brain`.
 pub fn run() -> ExitCode {
+    let _flush = logging::FlushOnExit;
     match args::Cli::try_parse() {
         Ok(cli) => exit::report(commands::run(cli)),
+        Err(help) if !help.use_stderr() => exit::report(help.print().map_err(Into::into)),
         Err(error) => {
             // Where its stream is closed, there is nobody left to tell.
             let _ = error.print();

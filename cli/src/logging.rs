@@ -1,5 +1,8 @@
 //! Logs go to stderr, as text or JSON, at a level that can change while the node runs.
 
+mod output;
+mod queue;
+
 use std::io::{self, IsTerminal};
 
 use anyhow::Context as _;
@@ -8,6 +11,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, fmt, reload};
 
+pub(crate) use self::output::{FlushOnExit, dropped_lines, print, print_error};
 use crate::config::LogFormat;
 
 /// Changes the level of the logs that [`start`] began.
@@ -20,15 +24,16 @@ pub(crate) struct LevelHandle(reload::Handle<Targets, Registry>);
 /// When the level can't be read, or logs were begun before.
 pub(crate) fn start(level: &str, format: LogFormat) -> anyhow::Result<LevelHandle> {
     let (filter, handle) = reload::Layer::new(filter(level)?);
+    let queue = output::queue_stderr(format).context("cannot start the log writer")?;
     let layer = match format {
         LogFormat::Json => fmt::layer()
             .json()
             .flatten_event(true)
-            .with_writer(io::stderr)
+            .with_writer(move || queue)
             .boxed(),
         LogFormat::Text => fmt::layer()
             .with_ansi(colour(&io::stderr()))
-            .with_writer(io::stderr)
+            .with_writer(move || queue)
             .boxed(),
     };
     tracing_subscriber::registry()

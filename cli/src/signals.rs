@@ -2,7 +2,11 @@
 //! configuration again.
 
 use std::io;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
+use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::flag;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// What a signal says.
@@ -21,16 +25,24 @@ pub(crate) struct Signals {
 }
 
 impl Signals {
-    /// Listens from now on: none of them ends the process by itself any more.
+    /// Installs the handlers. A second SIGINT or SIGTERM exits with 128 plus its number, from within
+    /// the handler and so without the help of any runtime.
     ///
     /// # Errors
     /// When the system refuses.
     pub(crate) fn listen() -> io::Result<Self> {
-        Ok(Self {
+        let signals = Self {
             interrupt: signal(SignalKind::interrupt())?,
             terminate: signal(SignalKind::terminate())?,
             hangup: signal(SignalKind::hangup())?,
-        })
+        };
+        let ending = Arc::new(AtomicBool::new(false));
+        for number in [SIGINT, SIGTERM] {
+            // Handlers run in the order of registration: the first signal finds the flag unset.
+            flag::register_conditional_shutdown(number, 128 + number, ending.clone())?;
+            flag::register(number, ending.clone())?;
+        }
+        Ok(signals)
     }
 
     /// The next signal. Cancel safe.

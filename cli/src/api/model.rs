@@ -14,6 +14,9 @@ use convoke_core::NodeName;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::health::Health;
+use super::voting::{SeedFailure, Voting};
+
 /// `GET /v1/status`: the cluster as the local node sees it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Status {
@@ -22,6 +25,9 @@ pub(crate) struct Status {
     pub(crate) running_nodes: Vec<NodeName>,
     pub(crate) stopped_nodes: Vec<NodeName>,
     pub(crate) members: Vec<Member>,
+    /// Absent in version 0.1.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) health: Option<Health>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -35,6 +41,9 @@ pub(crate) struct Cluster {
     /// Why the local node is down, by `cluster.split_brain`.
     #[serde(default)]
     pub(crate) down: Option<Down>,
+    /// Absent in version 0.1.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) voting: Option<Voting>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -264,23 +273,21 @@ pub(crate) struct Detail {
 
 impl Status {
     /// What the node sees now.
-    pub(crate) fn of(node: &Node) -> Self {
-        let view = node.view();
+    pub(crate) fn of(node: &Node, seed_failures: Vec<SeedFailure>) -> Self {
+        let (health, view) = (Health::of(node), node.view());
         Self {
-            cluster: Cluster::of(&view),
+            cluster: Cluster::of(&view, seed_failures),
             local: view.local().clone(),
             running_nodes: view.running().cloned().collect(),
             stopped_nodes: view.stopped().cloned().collect(),
-            members: view
-                .members()
-                .map(|member| Member::of(member, node.rtt(&member.name)))
-                .collect(),
+            members: Member::all(node, &view),
+            health: Some(health),
         }
     }
 }
 
 impl Cluster {
-    fn of(view: &View) -> Self {
+    fn of(view: &View, seed_failures: Vec<SeedFailure>) -> Self {
         Self {
             name: view.cluster_name().to_owned(),
             id: view.cluster_id().to_string(),
@@ -289,6 +296,7 @@ impl Cluster {
             quorum: view.quorum(),
             partition: view.partition().map(Partition::of),
             down: view.down().map(Down::of),
+            voting: Some(Voting::of(view, seed_failures)),
         }
     }
 }
@@ -328,6 +336,13 @@ impl Down {
 }
 
 impl Member {
+    /// Every member of a view.
+    pub(crate) fn all(node: &Node, view: &View) -> Vec<Self> {
+        view.members()
+            .map(|member| Self::of(member, node.rtt(&member.name)))
+            .collect()
+    }
+
     /// A member of a view, with the round trip time to it where that is known.
     pub(crate) fn of(member: &MemberView, rtt: Option<Duration>) -> Self {
         Self {

@@ -27,6 +27,7 @@ use super::model::{
     Details, DiscoveryAction, DiscoveryRequest, Done, FingerprintOf, Fingerprints, Forgotten,
     Member, NodeRequest, Status,
 };
+use super::probes::{live, ready};
 use super::problem::Problem;
 use super::why::Account;
 use crate::config::{local_name, parse_peer};
@@ -35,8 +36,6 @@ use crate::epmd::Epmd;
 
 /// How long other members are given to answer a question.
 const ANSWER_WAIT: Duration = Duration::from_secs(1);
-/// How long the engine's loop may take to answer before it counts as stuck.
-const LIVENESS_WAIT: Duration = Duration::from_secs(1);
 /// Between two signs of life on a stream of events.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 /// The largest body of a request in bytes: a name fits many times.
@@ -103,7 +102,7 @@ pub(crate) fn bind(socket: &Path) -> io::Result<UnixListener> {
 }
 
 async fn status(State(service): State<Service>) -> Json<Status> {
-    Json(Status::of(&service.node))
+    Json(Status::of(&service.node, service.discovery.seed_failures()))
 }
 
 async fn node(State(service): State<Service>) -> Json<Details> {
@@ -134,7 +133,7 @@ async fn members(
 ) -> Json<Members> {
     Json(match query.forgotten {
         true => Members::Forgotten(service.journal.forgotten()),
-        false => Members::Known(Status::of(&service.node).members),
+        false => Members::Known(Member::all(&service.node, &service.node.view())),
     })
 }
 
@@ -232,7 +231,10 @@ async fn join(
     let peer = parse_peer(&request(body)?.node).map_err(|error| malformed(error.to_string()))?;
     let _changing = Changing::begin(&service);
     match service.node.join(&peer).await {
-        Ok(()) => Ok(done(true, Vec::new())),
+        Ok(()) => {
+            persist(&service.node, "join").await?;
+            Ok(done(true, Vec::new()))
+        }
         Err(JoinError::Cluster(output::JoinError::Myself)) => Ok(done(false, Vec::new())),
         Err(error) => Err(join_problem(&error)),
     }
@@ -245,10 +247,9 @@ async fn leave(State(service): State<Service>) -> Answer<Done> {
         .leave()
         .await
         .map_err(|error| leave_problem(&error))?;
-    Ok(done(
-        true,
-        service.discovery.stopped_by_leave().into_iter().collect(),
-    ))
+    let note = service.discovery.stopped_by_leave();
+    persist(&service.node, "leave").await?;
+    Ok(done(true, note.into_iter().collect()))
 }
 
 async fn force_leave(
@@ -259,9 +260,12 @@ async fn force_leave(
     let runs = |member: &convoke::MemberView| member.state == convoke::MemberState::Alive;
     let hears = service.node.view().member(&name).is_some_and(runs);
     match service.node.force_leave(&name).await {
-        // Who runs is told itself, and does not come back.
-        Ok(()) if hears => Ok(done(true, Vec::new())),
-        Ok(()) => Ok(done(true, unheard(&service.node).into_iter().collect())),
+        Ok(()) => {
+            persist(&service.node, "removal").await?;
+            // A running member is told directly, and does not come back.
+            let note = unheard(&service.node).filter(|_| !hears);
+            Ok(done(true, note.into_iter().collect()))
+        }
         Err(ForceLeaveError::Cluster(output::ForceLeaveError::Myself)) => {
             Ok(done(false, Vec::new()))
         }
@@ -301,6 +305,7 @@ async fn discovery(
     };
     let refused = |reason| Problem::new(StatusCode::CONFLICT, "discovery-refused", reason);
     let (notes, seeds) = outcome.map_err(refused)?;
+    persist(&service.node, "discovery command").await?;
     Ok(Json(Done {
         changed: true,
         notes,
@@ -308,29 +313,12 @@ async fn discovery(
     }))
 }
 
-/// A command that the engine always refuses: that it answers shows that its loop runs.
-async fn live(State(service): State<Service>) -> Result<&'static str, Problem> {
-    let answer = service.node.force_leave(service.node.name());
-    match tokio::time::timeout(LIVENESS_WAIT, answer).await {
-        Ok(Err(ForceLeaveError::Cluster(_))) => Ok("ok\n"),
-        Ok(_) => Err(stopped("the node has stopped")),
-        Err(_) => Err(stopped("the membership engine did not respond within 1 s")),
-    }
-}
-
-async fn ready(State(service): State<Service>) -> Result<&'static str, Problem> {
-    let not_yet = |reason: &str| Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", reason);
-    if service.changing.load(Ordering::Relaxed) > 0 {
-        return Err(not_yet("the node is joining or leaving a cluster"));
-    }
-    if service.node.view().down().is_some() {
-        let reason = "this node is down: cluster.split_brain downed its side of a partition";
-        return Err(not_yet(reason));
-    }
-    match service.node.view().quorum() {
-        true => Ok("ok\n"),
-        false => Err(not_yet("this side of the cluster has no quorum")),
-    }
+/// Fails unless the effect of a command has reached the disk.
+async fn persist(node: &Node, change: &str) -> Result<(), Problem> {
+    node.flush().await.map_err(|error| {
+let detail = format!("the {change} took effect but was not written to disk, so a restart may undo it: {error}");
+Problem::new(StatusCode::INSUFFICIENT_STORAGE, "not-persisted", detail)
+})
 }
 
 async fn unknown_path() -> Problem {
@@ -375,7 +363,7 @@ fn malformed(detail: String) -> Problem {
     Problem::new(StatusCode::BAD_REQUEST, "malformed", detail)
 }
 
-fn stopped(detail: &str) -> Problem {
+pub(super) fn stopped(detail: &str) -> Problem {
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "stopped", detail)
 }
 

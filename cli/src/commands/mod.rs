@@ -14,6 +14,7 @@ mod status;
 mod why;
 
 use std::io::{self, Write};
+use std::time::Duration;
 
 use anyhow::Context as _;
 use tokio::runtime::{self, Runtime};
@@ -23,6 +24,9 @@ use crate::client::Client;
 use crate::config::Environment;
 use crate::exit::{Code, Exit};
 use crate::paths::Places;
+
+/// How long the exit of a node waits for the threads of each runtime.
+const THREADS_WAIT: Duration = Duration::from_secs(1);
 
 /// Carries a command line out.
 ///
@@ -35,7 +39,11 @@ pub(crate) fn run(cli: Cli) -> anyhow::Result<()> {
         Command::Start(args) => {
             wanted.refuse("start", "use --node-name to name the new node")?;
             let (node, main) = (thread_of_node()?, one_thread()?);
-            main.block_on(start::run(&args, node.handle()))
+            let ended = main.block_on(start::run(&args, node.handle()));
+            // Dropping a runtime would wait forever for a thread that is stuck.
+            main.shutdown_timeout(THREADS_WAIT);
+            node.shutdown_timeout(THREADS_WAIT);
+            ended
         }
         Command::Demo(args) => {
             wanted.refuse("demo", "it starts its own nodes")?;

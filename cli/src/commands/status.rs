@@ -7,7 +7,9 @@ use convoke_core::NodeName;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::print_json;
+use crate::api::health::Health;
 use crate::api::model::{Details, DiscoveryState, Fingerprints, Status, Trouble};
+use crate::api::voting::{Escaped, Voting};
 use crate::args::StatusArgs;
 use crate::client::Client;
 use crate::exit::{Code, Exit};
@@ -68,6 +70,9 @@ fn print(out: &mut dyn Write, status: &Status, details: &Details) -> anyhow::Res
         writeln!(out, "epmd:        {epmd}")?;
     }
     write_discovery(&details.discovery, out)?;
+    if let Some(voting) = &cluster.voting {
+        write_voting(voting, out)?;
+    }
     if let Some(partition) = &cluster.partition {
         let (kind, since, share) = (&partition.kind, &partition.since, partition.share * 100.0);
         let unreachable = join(&partition.unreachable);
@@ -85,10 +90,43 @@ fn print(out: &mut dyn Write, status: &Status, details: &Details) -> anyhow::Res
             down.since, down.policy, down.present, down.all
         )?;
     }
+    if let Some(health) = &status.health {
+        write_health(health, out)?;
+    }
     for warning in &details.warnings {
         writeln!(out, "Warning:     {warning}")?;
     }
     Ok(())
+}
+
+fn write_voting(voting: &Voting, out: &mut dyn Write) -> io::Result<()> {
+    if let Some(epoch) = voting.epoch {
+        write!(out, "Voters:      {} (epoch {epoch})", voting.voters)?;
+        match voting.unreachable.as_slice() {
+            [] => writeln!(out)?,
+            names => writeln!(out, ", unreachable: [{}]", join(names))?,
+        }
+    }
+    if let Some(reason) = &voting.reason {
+        writeln!(out, "No quorum:   {}", Escaped(reason))?;
+        for line in voting.seed_lines() {
+            writeln!(out, "             {line}")?;
+        }
+    }
+    Ok(())
+}
+
+fn write_health(health: &Health, out: &mut dyn Write) -> io::Result<()> {
+    if let Some(reason) = &health.reason {
+        writeln!(out, "UNHEALTHY:   {reason}")?;
+    }
+    match health.log_lines_dropped {
+        0 => Ok(()),
+        count => writeln!(
+            out,
+            "Warning:     dropped {count} log lines: stderr was blocked or not writable"
+        ),
+    }
 }
 
 fn write_discovery(discovery: &DiscoveryState, out: &mut dyn Write) -> io::Result<()> {
@@ -213,6 +251,7 @@ mod tests {
             quorum: true,
             partition: None,
             down: None,
+            voting: None,
         };
         let (running_nodes, stopped_nodes) = (names(running), names(stopped));
         let local = "a@10.0.0.1".parse().unwrap();
@@ -222,6 +261,7 @@ mod tests {
             running_nodes,
             stopped_nodes,
             members: Vec::new(),
+            health: None,
         }
     }
 

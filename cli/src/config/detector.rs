@@ -252,7 +252,7 @@ fn membership() -> Vec<Key> {
         key(
             "detector.join_members_max",
             |s| &mut s.engine.join_members_max,
-            "Maximum number of members in a join response. The joining node fetches the full member list from them.",
+            "Maximum number of members in a join response; values above 1024 act as 1024. The joining node fetches the full member list from them.",
         )
         .within(1, 4096),
         key(

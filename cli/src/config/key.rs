@@ -85,7 +85,13 @@ pub(crate) fn find(path: &str) -> Option<&'static Key> {
 
 /// Whether a running node applies a change to this key on SIGHUP.
 pub(crate) fn is_reloadable(path: &str) -> bool {
-    ["log.level", "cluster.autoclean", "cluster.static.seeds"].contains(&path)
+    [
+        "log.level",
+        "cluster.autoclean",
+        "cluster.expect",
+        "cluster.static.seeds",
+    ]
+    .contains(&path)
 }
 
 const SECOND: u64 = 1000;
@@ -135,28 +141,35 @@ fn cluster() -> Vec<Key> {
         key(
             "cluster.autoclean",
             |s| &mut s.cluster.autoclean,
-            "Time after which a failed or left member is reaped from the member list; \"never\" disables reaping. Use the same value on all nodes.",
+            "Time after which a failed or left member is reaped from the member list; \"never\" disables reaping. Only a side with quorum reaps failed members. Use the same value on all nodes.",
         )
         .within(SECOND, 365 * DAY),
         key(
+            "cluster.expect",
+            |s| &mut s.cluster.expect,
+            "Initial cluster size. A new node has no quorum until it joins a member that has quorum, or meets a majority of this many nodes, itself included. If unset, static discovery waits for a majority of the seeds and other strategies do not wait. No effect once the cluster has formed.",
+        )
+        .example("3")
+        .within(1, 1_000_000),
+        key(
             "cluster.quorum",
             |s| &mut s.engine.quorum,
-            "When the node reports quorum: majority (more than half of all members, counting failed ones, are running), static:<n> (at least n are running) or none (always).",
+            "When the node reports quorum: majority (more than half of the voters are reachable; the voter set follows the member list, but changes only with the consent of a quorum), static:<n> (at least n members are reachable) or none (always).",
         ),
         key(
             "cluster.quorum_tie",
             |s| &mut s.engine.quorum_tie,
-            "Which side of an even split has majority quorum: none (neither) or oldest (the side with the member whose process started first).",
+            "Which side of an even split of the voters has majority quorum: none (neither) or oldest (the side with the oldest voter). Use the same value on all nodes.",
         ),
         key(
             "cluster.split_brain",
             |s| &mut s.cluster.split_brain,
-            "Which side of a partition stays up: off (all sides), keep-majority, static-quorum (size taken from cluster.quorum), keep-oldest or down-all. Nodes on the other sides mark themselves down.",
+            "Which side of a partition stays up: off (all sides), keep-majority, static-quorum (size taken from cluster.quorum), keep-oldest or down-all. Nodes on the other sides mark themselves down. A crashed member counts as unreachable, like one behind a partition. Use the same value on all nodes.",
         ),
         key(
             "cluster.stable_after",
             |s| &mut s.cluster.stable_after,
-            "How long a partition must remain unchanged before split_brain acts. Must be at least detector.suspicion_max unless split_brain is off.",
+            "How long a node must be on the losing side before split_brain downs it. Must be at least detector.suspicion_max unless split_brain is off.",
         )
         .within(SECOND, DAY),
         key(
@@ -167,7 +180,7 @@ fn cluster() -> Vec<Key> {
         key(
             "cluster.static.seeds",
             |s| &mut s.cluster.seeds,
-            "Names or addresses of the nodes to join with static discovery; other strategies ignore it. One reachable seed is enough.",
+            "Names or addresses of the nodes to join with static discovery; other strategies ignore it. One reachable seed is enough to join a cluster that has quorum. A new cluster has quorum once a majority of the seeds have met, unless cluster.expect is set.",
         )
         .example("[\"convoke1@10.0.0.1\", \"convoke2@10.0.0.2\"]"),
     ]

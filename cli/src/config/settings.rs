@@ -4,7 +4,8 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use convoke::Peer;
+use convoke::{Bootstrap, BootstrapSeed, Peer};
+use convoke_core::codec::GRANTED_MEMBERS_MAX;
 use convoke_core::config::Tuning;
 use convoke_core::{Config as EngineConfig, NodeName};
 use convoke_discovery::etcd::{EtcdOptions, Server};
@@ -55,6 +56,7 @@ pub(crate) struct Cluster {
     pub(crate) discovery: Discovery,
     pub(crate) discovery_interval: Duration,
     pub(crate) autoclean: Autoclean,
+    pub(crate) expect: Option<u32>,
     pub(crate) split_brain: SplitBrain,
     pub(crate) stable_after: Duration,
     pub(crate) on_down: OnDown,
@@ -164,6 +166,7 @@ impl Default for Cluster {
             discovery: Discovery::Manual,
             discovery_interval: Duration::from_secs(5),
             autoclean: Autoclean(EngineConfig::lan().autoclean),
+            expect: None,
             split_brain: SplitBrain::Off,
             stable_after: Duration::from_secs(20),
             on_down: OnDown::Stay,
@@ -278,12 +281,29 @@ impl Settings {
         }
     }
 
+    /// What a new node waits for before it has quorum.
+    pub(crate) fn bootstrap(&self) -> Bootstrap {
+        let seed = |peer: &Peer| match peer {
+            Peer::Name(name) => BootstrapSeed::Name(name.clone()),
+            Peer::Address(address) => BootstrapSeed::Address(*address),
+        };
+        match (self.cluster.expect, self.cluster.discovery) {
+            (Some(nodes), _) => Bootstrap::Expect(nodes),
+            (None, Discovery::Static) => {
+                Bootstrap::Seeds(self.cluster.seeds.iter().map(seed).collect())
+            }
+            (None, _) => Bootstrap::Alone,
+        }
+    }
+
     /// The engine's numbers with what `cluster.*` keys say of them.
     pub(crate) fn engine(&self) -> EngineConfig {
         EngineConfig {
             autoclean: self.cluster.autoclean.0,
             split_brain: self.split_brain(),
             stable_after: self.cluster.stable_after,
+            // The key accepts more than peers can decode, for compatibility with version 0.1.0.
+            join_members_max: self.engine.join_members_max.min(GRANTED_MEMBERS_MAX),
             ..self.engine.clone()
         }
     }

@@ -1043,3 +1043,42 @@ fn every_choice_has_one_word() {
     holds::<ProbeTargets>();
     holds::<QuorumTie>();
 }
+
+#[test]
+fn expect_takes_precedence_over_seeds_which_count_only_under_static_discovery() {
+    use convoke::{Bootstrap, BootstrapSeed};
+    let bootstrap = |keys: &str| {
+        let text = format!("[cluster]\nstatic.seeds = ['a@h', '192.0.2.1:4370']\n{keys}");
+        from_text(&text).unwrap().settings.bootstrap()
+    };
+    let seeds = vec![
+        BootstrapSeed::Name("a@h".parse().unwrap()),
+        BootstrapSeed::Address("192.0.2.1:4370".parse().unwrap()),
+    ];
+    assert_eq!(bootstrap(""), Bootstrap::Alone);
+    assert_eq!(bootstrap("discovery = 'mcast'"), Bootstrap::Alone);
+    assert_eq!(bootstrap("discovery = 'static'"), Bootstrap::Seeds(seeds));
+    assert_eq!(
+        bootstrap("discovery = 'static'\nexpect = 5"),
+        Bootstrap::Expect(5)
+    );
+}
+
+#[test]
+fn expect_must_be_a_possible_cluster_size() {
+    assert!(problem("cluster.expect = 0").contains("out of range"));
+    let too_many = problem("cluster.expect = 9\ndetector.members_max = 8");
+    assert!(
+        too_many.contains("cluster.expect: 9 must not exceed"),
+        "{too_many}"
+    );
+}
+
+#[test]
+fn the_engine_validates_the_effective_configuration() {
+    let mut effective = from_text("detector.join_members_max = 4096").unwrap();
+    assert_eq!(effective.settings.engine().join_members_max, 1024);
+    effective.settings.engine.heal_interval = Duration::ZERO;
+    let problems = validate::problems(&effective);
+    assert_eq!(problems[0].key.as_deref(), Some("detector.heal_interval"));
+}

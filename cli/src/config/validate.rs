@@ -48,11 +48,17 @@ pub(super) fn show_range((least, most): (u64, u64), field: &dyn Setting) -> Stri
 
 /// What contradicts itself, or is not in this version. `effective` is otherwise right.
 pub(super) fn problems(effective: &Effective) -> Vec<Problem> {
-    let found = unavailable(&effective.settings)
+    let mut found: Vec<_> = unavailable(&effective.settings)
         .into_iter()
         .chain(contradictions(&effective.settings))
-        .chain(seeds(effective));
+        .chain(seeds(effective))
+        .collect();
+    // The engine would repeat some of these findings.
+    if found.is_empty() {
+        found.extend(engine(&effective.settings));
+    }
     found
+        .into_iter()
         .map(|(key, message)| Problem {
             origin: effective.origin(key),
             key: Some(key.into()),
@@ -140,6 +146,7 @@ fn contradictions(settings: &Settings) -> Vec<Finding> {
             "must not exceed node.dist_listen_max".into(),
         ));
     }
+    found.extend(expect(settings));
     found.extend(tags(settings));
     found.extend(names(settings));
     match settings.cluster.discovery {
@@ -150,6 +157,19 @@ fn contradictions(settings: &Settings) -> Vec<Finding> {
     found.extend(mcast(settings));
     found.extend(dns(settings));
     found
+}
+
+/// The check that a starting node applies, so that `config check` agrees with `start`.
+fn engine(settings: &Settings) -> Option<Finding> {
+    let error = settings.engine().validate().err()?;
+    let key = super::paths().find(|path| path.rsplit('.').next() == Some(error.field()));
+    Some((key.unwrap_or("detector"), error.to_string()))
+}
+
+fn expect(settings: &Settings) -> Option<Finding> {
+    let (nodes, most) = (settings.cluster.expect?, settings.engine.members_max);
+    let message = format!("{nodes} must not exceed detector.members_max, which is {most}");
+    (nodes as usize > most).then_some(("cluster.expect", message))
 }
 
 /// Half of what etcd needs to know.

@@ -16,6 +16,7 @@ use convoke_discovery::{Seed, Static, Strategy, Watch, WatchOptions, watch};
 
 use self::unresolved::Unresolved;
 use crate::api::model::{DiscoveryState, SeedState, Trouble};
+use crate::api::voting::SeedFailure;
 use crate::config::{self, Settings};
 
 /// How often the loop's switch is compared with the engine's: a removal by another node turns
@@ -84,6 +85,19 @@ impl Discovery {
             unregistered,
             remark: self.asked.remark(),
         }
+    }
+
+    /// The seeds that could not be resolved or joined. Empty while discovery is disabled.
+    pub(crate) fn seed_failures(&self) -> Vec<SeedFailure> {
+        if !self.node.discovery_enabled() {
+            return Vec::new();
+        }
+        let failed = self.node.seed_failures().into_iter();
+        failed
+            .map(|(address, reason)| (address.to_string(), reason))
+            .chain(self.unresolved.all())
+            .map(|(seed, reason)| SeedFailure { seed, reason })
+            .collect()
     }
 
     /// Whether there is a strategy other than manual.

@@ -41,6 +41,10 @@ impl Unresolved {
         self.reasons().get(&seed.to_string()).cloned()
     }
 
+    pub(super) fn all(&self) -> BTreeMap<String, String> {
+        self.reasons().clone()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.reasons().is_empty()
     }

@@ -345,6 +345,7 @@ fn status_as_json_has_exactly_the_keys_of_the_contract() {
         names
     };
     let top = [
+        "health",
         "cluster",
         "local",
         "running_nodes",
@@ -360,6 +361,7 @@ fn status_as_json_has_exactly_the_keys_of_the_contract() {
         "quorum",
         "partition",
         "down",
+        "voting",
     ];
     assert_eq!(keys(&status["cluster"]), sorted(&cluster));
     let member = [

@@ -1,0 +1,43 @@
+//! Whether the node itself is working: `health` in the status document.
+
+use convoke::Node;
+use serde::{Deserialize, Serialize};
+
+use crate::logging;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Health {
+    /// `running`, `stalled`, `panicked` or `stopped`.
+    pub(crate) engine: String,
+    /// What is wrong with the engine; null while it is running.
+    pub(crate) reason: Option<String>,
+    pub(crate) log_lines_dropped: u64,
+}
+
+impl Health {
+    /// Does not wait for the engine.
+    pub(crate) fn of(node: &Node) -> Self {
+        let (engine, reason) = match node.health() {
+            convoke::Health::Running => ("running", None),
+            convoke::Health::Stalled(span) => {
+                let reason = format!(
+                    "the membership engine has been stalled for {:.1} s: check the host's CPU and \
+                     memory, and restart the node if this persists",
+                    span.as_secs_f64()
+                );
+                ("stalled", Some(reason))
+            }
+            convoke::Health::Panicked => ("panicked", Some(PANICKED.to_owned())),
+            _ => ("stopped", Some("the node has stopped".to_owned())),
+        };
+        Self {
+            engine: engine.to_owned(),
+            reason,
+            log_lines_dropped: logging::dropped_lines(),
+        }
+    }
+}
+
+/// Also the final error of the process.
+pub(crate) const PANICKED: &str =
+    "the membership engine panicked: restart the node, and report the panic message in its log";

@@ -1,0 +1,83 @@
+//! What quorum is counted against, and why it is missing: `cluster.voting` in the status document.
+
+use std::fmt;
+
+use convoke::View;
+use convoke_core::NodeName;
+use serde::{Deserialize, Serialize};
+
+/// The most seed failures that an explanation lists. The JSON has all of them.
+const SEEDS_SHOWN_MAX: usize = 8;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Voting {
+    /// The version of the voter set; null while the node has none.
+    pub(crate) epoch: Option<u64>,
+    pub(crate) voters: usize,
+    pub(crate) unreachable: Vec<NodeName>,
+    /// What the node is waiting for, and the remedy; null if the voters give it quorum.
+    pub(crate) reason: Option<String>,
+    pub(crate) seed_failures: Vec<SeedFailure>,
+}
+
+/// A seed that could not be joined.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SeedFailure {
+    pub(crate) seed: String,
+    /// Names the seed, and may quote the peer.
+    pub(crate) reason: String,
+}
+
+impl Voting {
+    pub(crate) fn of(view: &View, seed_failures: Vec<SeedFailure>) -> Self {
+        let status = view.quorum_status();
+        Self {
+            epoch: status.epoch(),
+            voters: status.voters().count(),
+            unreachable: status.unreachable(),
+            reason: status.reason().map(ToString::to_string),
+            seed_failures,
+        }
+    }
+
+    /// One line per failed seed, safe to print on a terminal.
+    pub(crate) fn seed_lines(&self) -> impl Iterator<Item = String> {
+        let more = self.seed_failures.len().saturating_sub(SEEDS_SHOWN_MAX);
+        let shown = self.seed_failures.iter().take(SEEDS_SHOWN_MAX);
+        shown
+            .map(|failure| format!("cannot join seed: {}", Escaped(&failure.reason)))
+            .chain((more > 0).then(|| format!("and {more} more")))
+    }
+}
+
+/// Displays control and other unprintable characters as escape sequences.
+pub(crate) struct Escaped<'a>(pub(crate) &'a str);
+
+impl fmt::Display for Escaped<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.chars().try_for_each(|c| match c {
+            '"' | '\'' | '\\' => write!(f, "{c}"),
+            _ => write!(f, "{}", c.escape_debug()),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn seed_failures_are_escaped_and_limited() {
+        let failure = SeedFailure {
+            seed: "a@h".into(),
+            reason: "\"zürich\"\x1b[2J\n\u{202e}".into(),
+        };
+        let voting = Voting {
+            seed_failures: vec![failure; SEEDS_SHOWN_MAX + 2],
+            ..Voting::default()
+        };
+        let lines: Vec<_> = voting.seed_lines().collect();
+        assert_eq!(lines[0], r#"cannot join seed: "zürich"\u{1b}[2J\n\u{202e}"#);
+        assert_eq!(lines[SEEDS_SHOWN_MAX..], ["and 2 more"]);
+    }
+}

@@ -1,0 +1,96 @@
+//! The standard streams of a running node. Logs, panic messages, the banner and the final error all
+//! pass through a [`Queue`], so a stream that nobody reads can stop neither the node nor its exit.
+
+use std::backtrace::{Backtrace, BacktraceStatus};
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::fd::AsFd;
+use std::panic::{self, PanicHookInfo};
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use super::queue::Queue;
+use crate::config::LogFormat;
+
+/// How long the exit waits for queued log lines.
+const EXIT_WAIT: Duration = Duration::from_secs(2);
+/// How long the banner and a panic message wait to be written before their thread continues.
+const MESSAGE_WAIT: Duration = Duration::from_millis(200);
+
+static STDERR: OnceLock<Queue> = OnceLock::new();
+
+/// Waits for the queued log lines when dropped, up to a deadline.
+pub(crate) struct FlushOnExit;
+
+impl Drop for FlushOnExit {
+    fn drop(&mut self) {
+        if let Some(queue) = STDERR.get() {
+            queue.drain(EXIT_WAIT);
+        }
+    }
+}
+
+/// Puts a queue in front of stderr and routes panic messages through it.
+pub(super) fn queue_stderr(format: LogFormat) -> io::Result<&'static Queue> {
+    let queue = Queue::start(duplicate(io::stderr())?, move |count| {
+        let message = format!("dropped {count} log lines: stderr was blocked or not writable");
+        log_line(format, "WARN", &message)
+    })?;
+    let queue = STDERR.get_or_init(|| queue);
+    panic::set_hook(Box::new(move |panic| {
+        queue.push(log_line(format, "ERROR", &describe(panic)).as_bytes());
+        // A panic that aborts never reaches `FlushOnExit`.
+        queue.drain(MESSAGE_WAIT);
+    }));
+    Ok(queue)
+}
+
+/// Writes to stdout, in the background if it is blocked.
+pub(crate) fn print(text: &str) -> io::Result<()> {
+    let queue = Queue::start(duplicate(io::stdout())?, |_| String::new())?;
+    queue.push(text.as_bytes());
+    queue.drain(MESSAGE_WAIT);
+    Ok(())
+}
+
+/// Writes to stderr, after the queued log lines if logging has started.
+pub(crate) fn print_error(text: &str) {
+    match STDERR.get() {
+        Some(queue) => queue.push(text.as_bytes()),
+        // A failure of stderr cannot be reported anywhere.
+        None => drop(io::stderr().write_all(text.as_bytes())),
+    }
+}
+
+/// Log lines lost since the process started.
+pub(crate) fn dropped_lines() -> u64 {
+    STDERR.get().map_or(0, Queue::dropped)
+}
+
+/// A handle that bypasses the standard library's lock, which a blocked write would hold forever.
+fn duplicate(stream: impl AsFd) -> io::Result<File> {
+    stream.as_fd().try_clone_to_owned().map(File::from)
+}
+
+fn describe(panic: &PanicHookInfo<'_>) -> String {
+    let (thread, backtrace) = (std::thread::current(), Backtrace::capture());
+    let message = format!("thread '{}' {panic}", thread.name().unwrap_or("unnamed"));
+    match backtrace.status() {
+        BacktraceStatus::Captured => format!("{message}\n{backtrace}"),
+        _ => message,
+    }
+}
+
+/// Formats a line without the subscriber, which might filter it out or be the code that panicked.
+fn log_line(format: LogFormat, level: &str, message: &str) -> String {
+    let (timestamp, target) = (format!("{:.6}", jiff::Timestamp::now()), module_path!());
+    match format {
+        LogFormat::Text => format!("{timestamp} {level:>5} {target}: {message}\n"),
+        LogFormat::Json => {
+            let object = serde_json::json!({
+                "timestamp": timestamp, "level": level, "message": message, "target": target,
+            });
+            format!("{object}\n")
+        }
+    }
+}
