@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Write;
+use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
@@ -43,6 +44,18 @@ impl Node {
             node.wait_until_serving();
         }
         nodes
+    }
+
+    /// Starts a node whose stdout and stderr go to `output`, and waits until it serves.
+    pub fn start_with_output(launch: Launch, output: OwnedFd) -> Self {
+        let mut node = Self {
+            name: launch.name().to_owned(),
+            child: spawn_with_output(&launch, output),
+            log: launch.log_file(),
+            launch,
+        };
+        node.wait_until_serving();
+        node
     }
 
     fn spawn(launch: Launch) -> Self {
@@ -215,7 +228,8 @@ impl Node {
         status.code()
     }
 
-    fn signal(&self, signal: Signal) {
+    /// Sends a signal to the process.
+    pub fn signal(&self, signal: Signal) {
         let pid = Pid::from_child(&self.child);
         kill_process(pid, signal).expect("the child is ours and not waited for");
     }
@@ -292,6 +306,10 @@ fn spawn(launch: &Launch, log: &std::path::Path) -> Child {
         .append(true)
         .open(log)
         .expect("the folder is writable");
+    spawn_with_output(launch, log.into())
+}
+
+fn spawn_with_output(launch: &Launch, log: OwnedFd) -> Child {
     let mut command = launch.start_command();
     command.stdin(Stdio::null());
     command

@@ -36,6 +36,22 @@ pub struct Cluster {
     pub partition: Option<Partition>,
     /// Why it is down, where it is.
     pub down: Option<Down>,
+    /// The voter set; empty on version 0.1.0.
+    #[serde(default)]
+    pub voting: Voting,
+}
+
+/// The set that quorum is counted against.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub struct Voting {
+    /// Its version.
+    pub epoch: Option<u64>,
+    /// Its size.
+    pub voters: usize,
+    /// The unreachable voters, sorted.
+    pub unreachable: Vec<String>,
+    /// Why the node has no quorum.
+    pub reason: Option<String>,
 }
 
 /// Why a node is down.

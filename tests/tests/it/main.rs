@@ -23,6 +23,8 @@ mod readme;
 mod refusal;
 mod removal;
 mod scale;
+mod stuck;
 mod tour;
 mod upgrade;
+mod voting;
 mod why;

@@ -1,0 +1,111 @@
+//! A node whose output, main thread or disk is stuck.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::net::{UnixDatagram, UnixStream};
+use std::time::Duration;
+
+use convoke_tests::{Fleet, Launch, Node, eventually};
+use rustix::process::Signal;
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Starts a node whose stdout and stderr are a full socket, and returns the reading end too.
+fn start_blocked(launch: Launch) -> std::io::Result<(Node, UnixStream)> {
+    let (reader, mut writer) = UnixStream::pair()?;
+    reader.set_read_timeout(Some(PATIENCE))?;
+    writer.set_nonblocking(true)?;
+    while writer.write(b"\n").is_ok() {}
+    writer.set_nonblocking(false)?;
+    Ok((Node::start_with_output(launch, writer.into()), reader))
+}
+
+#[test]
+fn a_node_with_blocked_output_stays_a_member_and_exits_gracefully() {
+    let fleet = Fleet::new();
+    let (first, mut second) = (fleet.start(1), fleet.start(2));
+    let (mut blocked, _reader) = start_blocked(fleet.launch(3)).unwrap();
+    blocked.join(&first.name);
+    second.join(&blocked.name);
+    second.terminate();
+    second.restart();
+    Node::wait_until_one_within(&[&first, &second, &blocked], PATIENCE);
+    eventually("the node is ready", PATIENCE, || blocked.ready());
+    assert_eq!(blocked.terminate().0, Some(0));
+    first.wait_for_state(&blocked.name, "left", PATIENCE);
+}
+
+#[test]
+fn dropped_lines_are_reported_in_the_status_and_in_the_log() {
+    let fleet = Fleet::new();
+    let (node, reader) = start_blocked(fleet.launch(1).args(&["--log-format", "json"])).unwrap();
+    // Each reload logs an error that quotes the duplicate tag.
+    let config = format!("node.tags = ['{0}=1', '{0}=2']", "k".repeat(200_000));
+    fs::write(fleet.folder().join("convoke.toml"), config).unwrap();
+    let is_report = |line: &str| line.contains("log lines: stderr was blocked");
+    eventually("the status reports dropped lines", PATIENCE, || {
+        node.reload();
+        let status = node.convoke(&["cluster", "status"]).stdout;
+        is_report(&status).then_some(()).ok_or(status)
+    });
+    let mut lines = BufReader::new(reader).lines().map(Result::unwrap);
+    let report = lines.find(|line| is_report(line)).unwrap();
+    let report: serde_json::Value = serde_json::from_str(&report).unwrap();
+    assert_eq!(report["level"], "WARN");
+}
+
+#[test]
+fn a_second_signal_ends_a_node_whose_main_thread_is_blocked() {
+    let fleet = Fleet::new();
+    let path = fleet.folder().join("notify");
+    let _manager = UnixDatagram::bind(&path).unwrap();
+    let mut node = fleet
+        .launch(1)
+        .env("NOTIFY_SOCKET", path.display().to_string())
+        .start();
+    // With the service manager's queue full, the STOPPING notification blocks.
+    let send = || {
+        let sender = UnixDatagram::unbound()?;
+        sender.set_nonblocking(true)?;
+        sender.send_to(b"\n", &path)
+    };
+    while send().is_ok() {}
+    node.signal(Signal::TERM);
+    eventually("the first signal is handled", PATIENCE, || {
+        node.log()
+            .find("send a second signal")
+            .ok_or_else(|| node.log())
+    });
+    assert_eq!(node.terminate().0, Some(143));
+}
+
+#[test]
+fn commands_fail_while_the_state_file_cannot_be_written() {
+    let fleet = Fleet::new();
+    let mut others = fleet.start_cluster(3);
+    let node = fleet.launch(4).args(&["--seed", &fleet.name(1)]).start();
+    Node::wait_until_one_within(&others.iter().chain([&node]).collect::<Vec<_>>(), PATIENCE);
+    others[2].kill();
+    // Not even root can rename a file over a directory.
+    let state = node.data_dir().join("state.json");
+    eventually("a directory replaces the state file", PATIENCE, || {
+        fs::remove_file(&state)
+            .and_then(|()| fs::create_dir(&state))
+            .map_err(|error| error.to_string())
+    });
+    let commands: [&[&str]; 4] = [
+        &["cluster", "discovery", "disable"],
+        &["cluster", "force-leave", &others[2].name],
+        &["cluster", "leave"],
+        &["cluster", "join", &others[0].name],
+    ];
+    for command in commands {
+        let run = node.convoke(command);
+        run.expect_code(1)
+            .expect_complaint(&["not written to disk", "is a directory"]);
+        assert_eq!(run.stdout, "");
+    }
+    fs::remove_dir(&state).unwrap();
+    node.convoke(&["cluster", "leave"]).expect_code(0);
+    assert!(state.is_file());
+}

@@ -1,0 +1,53 @@
+//! Recovery after the permanent loss of a majority.
+
+use convoke_tests::{Fleet, Node};
+
+use super::support::{is_down, reaping, wait, wait_for_explanation, wait_until_settled};
+
+/// Starts five nodes and kills all but two.
+fn lose_majority(fleet: &Fleet) -> Vec<Node> {
+    let start = |n| {
+        reaping(fleet.launch(n))
+            .args(&["--seed", &fleet.name(1)])
+            .start()
+    };
+    let mut nodes: Vec<_> = (1..=5).map(start).collect();
+    wait_until_settled(&nodes);
+    nodes.truncate(2);
+    wait("the survivors are down", &nodes, is_down);
+    nodes
+}
+
+fn recover(fleet: &Fleet, survivors: &[Node]) {
+    let lost = [3, 4, 5].map(|n| fleet.name(n));
+    wait_for_explanation(&survivors[0], &[&lost.join(", "), "cluster force-leave"]);
+    wait("the lost voters are listed", survivors, |status| {
+        status.cluster.voting.unreachable == lost
+    });
+    let epoch = || survivors[0].view().cluster.voting.epoch;
+    let before = epoch();
+    for name in &lost[..2] {
+        survivors[0]
+            .convoke(&["cluster", "force-leave", name])
+            .expect_code(0);
+    }
+    // Two of the remaining three are a quorum, and autoclean removes the third.
+    wait_until_settled(survivors);
+    assert!(epoch() > before);
+}
+
+#[test]
+fn force_leave_restores_quorum() {
+    let fleet = Fleet::new();
+    recover(&fleet, &lose_majority(&fleet));
+}
+
+#[test]
+fn force_leave_accepts_a_voter_that_is_not_in_the_member_list() {
+    let fleet = Fleet::new();
+    let mut survivors = lose_majority(&fleet);
+    survivors.iter_mut().for_each(Node::kill);
+    survivors.iter_mut().for_each(Node::restart);
+    assert_eq!(survivors[0].view().state_of(&fleet.name(3)), "unknown");
+    recover(&fleet, &survivors);
+}

@@ -1,0 +1,93 @@
+//! Short timers, and the conditions that the voting tests wait for.
+
+use std::time::Duration;
+
+use convoke_tests::{Launch, Node, Status, eventually, throughout};
+
+pub(super) const PATIENCE: Duration = Duration::from_secs(60);
+/// Longer than `stable_after` and `autoclean` together.
+const OBSERVATION: Duration = Duration::from_secs(8);
+
+pub(super) fn short_timers(launch: Launch) -> Launch {
+    launch
+        .env("CONVOKE_DETECTOR_SUSPICION_MIN", "2s")
+        .env("CONVOKE_DETECTOR_SUSPICION_MAX", "5s")
+        .env("CONVOKE_CLUSTER_STABLE_AFTER", "5s")
+        .env("CONVOKE_CLUSTER_DISCOVERY_INTERVAL", "500ms")
+}
+
+pub(super) fn keep_majority(launch: Launch) -> Launch {
+    short_timers(launch).env("CONVOKE_CLUSTER_SPLIT_BRAIN", "keep-majority")
+}
+
+pub(super) fn reaping(launch: Launch) -> Launch {
+    keep_majority(launch).env("CONVOKE_CLUSTER_AUTOCLEAN", "2s")
+}
+
+pub(super) fn serves(status: &Status) -> bool {
+    status.cluster.quorum && !is_down(status)
+}
+
+pub(super) fn lacks_quorum(status: &Status) -> bool {
+    !status.cluster.quorum
+}
+
+pub(super) fn is_down(status: &Status) -> bool {
+    status.cluster.down.is_some()
+}
+
+pub(super) fn all(nodes: &[Node], holds: impl Fn(&Status) -> bool) -> Result<(), String> {
+    nodes.iter().try_for_each(|node| {
+        let status = node.status()?;
+        holds(&status)
+            .then_some(())
+            .ok_or_else(|| format!("{status:?}"))
+    })
+}
+
+pub(super) fn wait(what: &str, nodes: &[Node], holds: impl Fn(&Status) -> bool) {
+    eventually(what, PATIENCE, || all(nodes, &holds));
+}
+
+pub(super) fn observe(what: &str, probe: impl FnMut() -> Result<(), String>) {
+    throughout(what, OBSERVATION, probe);
+}
+
+/// Waits until exactly these nodes are the members and the voters, and all of them serve.
+pub(super) fn wait_until_settled(nodes: &[Node]) {
+    let size = nodes.len();
+    wait(&format!("{size} nodes are the voters"), nodes, |status| {
+        let voting = &status.cluster.voting;
+        serves(status)
+            && voting.voters == size
+            && voting.unreachable.is_empty()
+            && status.cluster.size == size
+            && status.stopped_nodes.is_empty()
+            && nodes
+                .iter()
+                .all(|node| status.state_of(&node.name) == "alive")
+    });
+}
+
+/// Waits until `/readyz` and both forms of `cluster status` explain the missing quorum in these words.
+pub(super) fn wait_for_explanation(node: &Node, words: &[&str]) {
+    eventually(
+        &format!("{} reports {words:?}", node.name),
+        PATIENCE,
+        || {
+            let has_words = |text: String| {
+                words
+                    .iter()
+                    .all(|word| text.contains(word))
+                    .then_some(())
+                    .ok_or(text)
+            };
+            match node.ready() {
+                Err(text) if text.contains("503") && text.contains("no quorum") => has_words(text)?,
+                other => return Err(format!("{other:?}")),
+            }
+            has_words(node.convoke(&["cluster", "status"]).stdout)?;
+            has_words(node.convoke(&["cluster", "status", "--json"]).stdout)
+        },
+    );
+}
