@@ -1,10 +1,12 @@
 //! The engine's numbers: what each one means, and what it costs.
 
 mod tuning;
+mod validate;
 
 use std::time::Duration;
 
 pub use tuning::{Tuning, TuningError};
+pub use validate::ConfigError;
 
 const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
@@ -59,7 +61,7 @@ pub struct Config {
     /// packets. The others, unless they show that they know it, hear it after [`Config::gossip_interval`]. Default
     /// 2, and 4 across regions, where each pass takes long.
     pub goodbye_fanout: usize,
-    /// How long news wait for company, at rest. Grows under load up to
+    /// Batching delay for updates on an idle node. Grows under load up to
     /// [`Config::gossip_interval`]. Default 3 ms.
     pub coalesce_min: Duration,
     /// Time between repetitions of news to random ring neighbours. Default 200 ms.
@@ -96,8 +98,7 @@ pub struct Config {
     pub quorum_tie: QuorumTie,
     /// Which side of a partition gives up. Default: none does.
     pub split_brain: SplitBrain,
-    /// How long a partition must have looked the same before that is decided. Longer than its sides
-    /// take to be found dead, and nodes to tell each other. Default 20 s.
+    /// How long a side must have been losing before its nodes go down. Default 20 s.
     pub stable_after: Duration,
     /// Members that fall silent within this time of each other look like a cut. Default 6 s.
     pub cut_window: Duration,
@@ -107,7 +108,8 @@ pub struct Config {
     /// How many members a join's answer names: whom the joiner compares with, so that a storm does
     /// not read the whole list from one node. Default 32.
     pub join_members_max: usize,
-    /// How long a leaver waits for its goodbyes to be heard. Default 1 s.
+    /// How long a leaving node waits for acknowledgements. A voter waits up to twice as long to be
+    /// voted out. Default 1 s.
     pub leave_linger: Duration,
 
     /// The most members that are held; more are refused. Default 131,072.
@@ -135,7 +137,7 @@ pub enum ProbeTargets {
 /// When a side has quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QuorumRule {
-    /// More than half of all members, the failed included.
+    /// More than half of the voters, the failed included: see [`crate::voting`].
     Majority,
     /// At least so many members.
     Static(u32),
@@ -148,10 +150,8 @@ pub enum QuorumRule {
 pub enum QuorumTie {
     /// Neither side has quorum.
     None,
-    /// The side with the oldest member has: the one of the lowest incarnation (of equal ones, the
-    /// lowest id), which is the one whose process started first, by its own clock. All nodes know
-    /// it alike, for it is in every fingerprint, and it never falls: a restart makes a member the
-    /// youngest, so that no member grows older on one side only.
+    /// The side with the oldest voter has quorum: the one whose process started first, by its own
+    /// clock. A restart makes a voter the youngest; refutations and tag changes have no effect.
     Oldest,
 }
 
