@@ -11,25 +11,29 @@
 //! taken to have expired, and after a pause (a stopped process, a starved host) the tasks that
 //! read the sockets get time to catch up first.
 
+mod commands;
+mod outputs;
+
+use std::net::SocketAddr;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-use convoke_core::output::{JoinError, LeaveError};
-use convoke_core::{
-    Class, Engine, Event, Instant, NodeId, Output, Signal, Target, Transmit, codec,
-};
+use convoke_core::{Engine, Instant, Member, NodeId, Target};
+use futures_util::FutureExt;
 use tokio::sync::mpsc;
 
 use crate::alarm::Alarm;
-use crate::callbacks::{Call, Caller};
+use crate::callbacks::Caller;
 use crate::dial::Dials;
-use crate::input::{Command, Input, Reply};
+use crate::health::{Health, Lease};
+use crate::input::Input;
 use crate::knock::Knocker;
-use crate::link::Close;
 use crate::mail::Mail;
 use crate::memory::Memory;
 use crate::options::Callbacks;
 use crate::publish::Publisher;
+use crate::replies::Replies;
 use crate::rim::Rim;
 use crate::seeds::{self, Seeds};
 
@@ -47,10 +51,6 @@ const CATCH_UP_STEPS_MAX: u32 = 25;
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// … and where there is not.
 const SWEEP_INTERVAL_MAX: Duration = Duration::from_millis(2500);
-/// How long the connections to a member that left stay open, for what is under way.
-const PARTING: Duration = Duration::from_millis(500);
-/// How long an answer waits for the disk.
-const DISK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The engine, and everything that its outputs go to.
 pub(crate) struct Driver {
@@ -65,8 +65,8 @@ pub(crate) struct Driver {
     caller: Caller,
     deadline: Option<Instant>,
     swept: Instant,
-    joining: Option<Reply<Result<(), JoinError>>>,
-    leaving: Option<Reply<Result<(), LeaveError>>>,
+    replies: Replies,
+    lease: Lease,
 }
 
 impl Driver {
@@ -80,11 +80,15 @@ impl Driver {
         callbacks: Callbacks,
     ) -> Self {
         let knocker = Arc::new(knocker);
+        let now = rim.now();
+        let lease = Lease::new(now, now, engine.config().suspicion_min);
+        rim.heartbeat.renew(lease);
         Self {
             dials: Dials::new(rim.clone(), knocker.clone(), engine.config()),
             seeds: Seeds::default(),
             caller: Caller::start(callbacks, rim.clone()),
-            swept: rim.now(),
+            replies: Replies::new(memory.journal(), rim.tasks.clone()),
+            swept: now,
             rim,
             engine,
             mail: Mail::new(),
@@ -92,17 +96,25 @@ impl Driver {
             publisher,
             memory,
             deadline: None,
-            joining: None,
-            leaving: None,
+            lease,
         }
     }
 
     /// Runs until the node ends. Boxed, for its future would hold room for it twice.
     pub(crate) async fn run(mut self: Box<Self>, mut inputs: mpsc::Receiver<Input>) {
-        self.drain();
-        let mut alarm = Alarm::new(self.wake());
+        // The engine's state is never read after a panic.
+        let serving = AssertUnwindSafe(self.serve(&mut inputs));
+        if serving.catch_unwind().await.is_err() {
+            self.rim.heartbeat.end(Health::Panicked);
+            self.rim.abort();
+            tracing::error!(node = %self.rim.name(), "the protocol task panicked, so the node has stopped");
+        }
+    }
+
+    async fn serve(&mut self, inputs: &mut mpsc::Receiver<Input>) {
+        let mut wake = self.end_turn();
+        let mut alarm = Alarm::new(wake);
         loop {
-            let wake = self.wake();
             if !alarm.awaits(wake) {
                 alarm.change(wake);
             }
@@ -115,20 +127,33 @@ impl Driver {
                 Some(input) = self.mail.next() => self.on_input(self.rim.now(), input),
                 () = &mut alarm => {}
             }
-            self.take_waiting(&mut inputs, BATCH_MAX);
-            self.judge(&mut inputs).await;
-            self.drain();
+            self.take_waiting(inputs, BATCH_MAX);
+            self.judge(inputs).await;
+            wake = self.end_turn();
         }
     }
 
-    /// When there is something to do without an input.
-    fn wake(&self) -> tokio::time::Instant {
-        let sweep = self.swept + SWEEP_INTERVAL_MAX;
+    /// Publishes the results of a turn, renews the lease on them, and returns the time to wake up.
+    fn end_turn(&mut self) -> tokio::time::Instant {
+        let now = self.rim.now();
+        self.check_lease(now);
+        self.drain();
         let wake = [self.deadline, self.memory.due()]
             .into_iter()
             .flatten()
-            .fold(sweep, Instant::min);
+            .fold(self.swept + SWEEP_INTERVAL_MAX, Instant::min);
+        self.lease = Lease::new(now, wake, self.engine.config().suspicion_min);
+        self.rim.heartbeat.renew(self.lease);
         self.rim.clock.timer(wake)
+    }
+
+    /// Makes the engine confirm its quorum again after a stall. Readers keep seeing the expired
+    /// lease until the end of the turn.
+    fn check_lease(&mut self, now: Instant) {
+        if self.lease.has_expired(now) {
+            self.lease = Lease::new(now, now, self.engine.config().suspicion_min);
+            self.engine.handle_pause(now);
+        }
     }
 
     /// Lets time pass, after everything that already waits.
@@ -179,6 +204,7 @@ impl Driver {
     }
 
     fn on_input(&mut self, now: Instant, input: Input) {
+        self.check_lease(now);
         match input {
             Input::Packet {
                 from,
@@ -187,13 +213,15 @@ impl Driver {
             } => {
                 self.engine.handle_packet(now, &from, class, packet);
             }
+            Input::Vote(from, packet) => self.engine.handle_vote(now, &from, *packet),
+            Input::VotesStored(revision) => self.engine.votes_stored(now, revision),
             Input::Opened(link) => self.mail.open(&self.rim, link),
             Input::Dialed {
                 target,
                 result: Ok(link),
             } => {
                 self.dials.end(&target, Ok(&link));
-                self.tell_of_seed(&target, Ok(()));
+                self.tell_of_seed(&target, Ok(link.contact().id()));
             }
             Input::Dialed {
                 target,
@@ -201,23 +229,27 @@ impl Driver {
             } => {
                 if self.dials.end(&target, Err(())) {
                     self.tell_of_seed(&target, Err(&cause));
-                    self.engine.handle_unreachable(now, &target, &cause);
+                    self.on_unreachable(now, &target, &cause);
                 }
             }
             Input::Unreachable { target, cause } => {
-                self.engine.handle_unreachable(now, &target, &cause);
+                self.on_unreachable(now, &target, &cause);
             }
             Input::Refused(contact) => self.engine.handle_refused(now, &contact),
             Input::HungUp(contact) => self.engine.handle_hung_up(now, &contact),
-            Input::Prepared => self.engine.prepared(now),
+            Input::Prepared => {
+                if self.caller.on_prepared() {
+                    self.engine.prepared(now);
+                }
+            }
             Input::Parted(id) => self.on_parted(id),
             Input::Command(command) => self.on_command(now, command),
         }
     }
 
-    fn tell_of_seed(&mut self, target: &Target, result: Result<(), &str>) {
+    fn tell_of_seed(&mut self, target: &Target, result: Result<NodeId, &str>) {
         let node = self.rim.name();
-        match (self.seeds.dialed(target, result.is_ok()), result) {
+        match (self.seeds.dialed(target, result.ok()), result) {
             (Some(seeds::Change::Found), _) => {
                 tracing::info!(%node, seed = %seeds::address(target), "seed is now reachable");
             }
@@ -228,239 +260,19 @@ impl Driver {
         }
     }
 
-    fn on_command(&mut self, now: Instant, command: Command) {
-        match command {
-            Command::Join(target, reply) => match self.engine.join(now, target) {
-                Ok(()) => self.joining = Some(reply),
-                Err(error) => answer(reply, Err(error)),
-            },
-            Command::Leave(departure, reply) => match self.engine.leave(now, departure) {
-                Ok(()) => self.leaving = Some(reply),
-                Err(error) => answer(reply, Err(error)),
-            },
-            Command::ForceLeave(name, reply) => {
-                let removed = self.engine.force_leave(now, &name);
-                self.drain();
-                match removed {
-                    Ok(()) => {
-                        self.memory.write(&self.engine);
-                        self.answer_when_written(reply, Ok(()));
-                    }
-                    refused => answer(reply, refused),
-                }
-            }
-            Command::SetTags(tags, reply) => {
-                let set = self.engine.set_tags(now, tags);
-                self.drain();
-                answer(reply, set);
-            }
-            Command::SetDiscovery(on, reply) => {
-                self.engine.set_discovery(on);
-                self.drain();
-                answer(reply, ());
-            }
-            Command::SetAutoclean(autoclean, reply) => {
-                self.engine.set_autoclean(now, autoclean);
-                answer(reply, ());
-            }
-            Command::Propose(target) => {
-                self.seeds.propose(&target);
-                self.engine.propose(now, target);
-            }
-            Command::Persist(reply) => {
-                self.memory.write(&self.engine);
-                self.answer_when_written(reply, ());
-            }
-        }
+    fn on_seed_failed(&mut self, address: SocketAddr, reason: &str) {
+        let is_present = |id| self.engine.member(id).is_some_and(Member::is_present);
+        self.seeds.failed(address, reason, is_present);
     }
 
-    /// Does what the engine wants done, then shows what has changed.
-    fn drain(&mut self) {
-        let now = self.rim.now();
-        let mut ended = Vec::new();
-        loop {
-            match self.engine.poll_output() {
-                Output::Transmit(transmit) => self.transmit(now, transmit),
-                Output::Knock(contact) => {
-                    self.dials.expect_silence(now);
-                    self.knocker.knock(contact);
-                }
-                Output::Event(event) => self.on_event(now, event),
-                Output::Signal(signal) => self.on_signal(now, signal, &mut ended),
-                Output::Changed(id) => {
-                    self.memory.on_members(now);
-                    self.publisher.on_changed(&self.engine, id);
-                }
-                Output::Timeout(deadline) => {
-                    self.deadline = deadline;
-                    break;
-                }
-            }
-        }
-        self.publisher.publish(&self.engine, now);
-        // Whoever waits for a join or a leave finds it in the view.
-        for outcome in ended {
-            match outcome {
-                Outcome::Join(result) => {
-                    if let Some(reply) = self.joining.take() {
-                        // Whom it met there, it finds again after a crash.
-                        self.memory.write(&self.engine);
-                        self.answer_when_written(reply, result);
-                    }
-                }
-                Outcome::Leave => {
-                    if let Some(reply) = self.leaving.take() {
-                        self.answer_when_written(reply, Ok(()));
-                    }
-                }
-            }
-        }
-    }
-
-    fn transmit(&mut self, now: Instant, transmit: Transmit) {
-        let Transmit { to, class, packet } = transmit;
-        let bytes = codec::encode(&packet);
-        let Target::Node(contact) = &to else {
-            return self.dials.send(to, class, bytes);
-        };
-        let Some(link) = self.rim.pool.best(contact.id(), contact.address, now) else {
-            return self.dials.send(to, class, bytes);
-        };
-        if class == Class::Reliable
-            && link.liveness().is_stale(now)
-            && self.dials.may_redial(contact.id(), now)
-        {
-            self.dials.send(to.clone(), class, bytes.clone());
-        }
-        link.send(&self.rim, class, bytes);
-    }
-
-    fn on_event(&mut self, now: Instant, event: Event) {
-        match &event {
-            Event::MemberSuspected(_) => self.dials.expect_silence(now),
-            // Another try at it is to be a fresh connection: an old one would be backing off.
-            Event::MemberFailed { member, .. } => {
-                self.dials.expect_silence(now);
-                self.rim.pool.close(
-                    member.name.id(),
-                    Close::Failed,
-                    "this node is held as failed",
-                );
-            }
-            Event::MemberLeft(member) | Event::MemberRemoved(member) => {
-                let id = member.name.id();
-                self.memory.on_members(now);
-                if matches!(event, Event::MemberRemoved(_)) {
-                    self.memory.on_removed(now);
-                }
-                // Most nodes have none to it.
-                if self.rim.pool.knows(id) {
-                    let rim = self.rim.clone();
-                    self.rim.tasks.spawn(async move {
-                        tokio::time::sleep(PARTING).await;
-                        rim.hand_in(Input::Parted(id)).await;
-                    });
-                }
-            }
-            _ => {}
-        }
-        self.publisher.on_event(event);
-    }
-
-    fn on_parted(&mut self, id: NodeId) {
-        let back = self
-            .engine
-            .member(id)
-            .is_some_and(|member| member.is_present());
-        if !back && id != self.rim.name().id() {
-            self.rim
-                .pool
-                .close(id, Close::Gone, "this node is no member any more");
-        }
-    }
-
-    fn on_signal(&mut self, _now: Instant, signal: Signal, ended: &mut Vec<Outcome>) {
-        let node = self.rim.name();
-        match signal {
-            Signal::Prepare(change) => {
-                if !self.caller.call(Call::Prepare(change)) {
-                    tracing::warn!(%node, "callbacks are stalled; continuing without them");
-                    self.engine.prepared(self.rim.now());
-                }
-            }
-            Signal::Resume(change, done) => {
-                if !self.caller.call(Call::Resume(change, done)) {
-                    tracing::warn!(%node, "callbacks are stalled; skipping one call");
-                }
-            }
-            Signal::Down(down) => {
-                if !self.caller.call(Call::Down(down)) {
-                    tracing::warn!(%node, "callbacks are stalled; skipping one call");
-                }
-            }
-            Signal::JoinEnded(result) => {
-                match &result {
-                    Ok(()) => tracing::info!(%node, "joined the cluster"),
-                    Err(error) => tracing::warn!(%node, "join failed: {error}"),
-                }
-                ended.push(Outcome::Join(result));
-            }
-            Signal::LeaveEnded => {
-                tracing::info!(%node, "left the cluster");
-                ended.push(Outcome::Leave);
-            }
-            Signal::Membership(membership) => {
-                self.memory.on_membership(&self.engine, &membership);
-                self.publisher.on_whole_changed();
-            }
-            Signal::Removed => {
-                tracing::warn!(%node, "this node was removed from its cluster by force-leave and continues as a single-node cluster");
-            }
-            Signal::NameConflict { winner } => {
-                tracing::error!(%node, "name conflict: an older process at {winner} has this node's name, so this node continues as a single-node cluster. Stop or rename it");
-            }
-            Signal::Refused {
-                peer,
-                by_us: true,
-                refusal,
-            } => {
-                self.rim.log_limited(peer.address, || {
-                    format!("({}) was refused: {refusal}", peer.name)
-                });
-            }
-            Signal::Refused {
-                peer,
-                by_us: false,
-                refusal,
-            } => {
-                self.rim.log_limited(peer.address, || {
-                    format!("({}) refused this node: {refusal}", peer.name)
-                });
-            }
-        }
-    }
-
-    /// Answers once everything that was to be remembered is on the disk; a disk that fails is not
-    /// waited for (the journal logs it and goes on trying).
-    fn answer_when_written<T: Send + 'static>(&self, reply: Reply<T>, value: T) {
-        let journal = self.memory.journal();
-        if !journal.is_kept() {
-            return answer(reply, value);
-        }
-        self.rim.tasks.spawn(async move {
-            let _ = tokio::time::timeout(DISK_TIMEOUT, journal.written()).await;
-            answer(reply, value);
-        });
+    fn on_unreachable(&mut self, now: Instant, target: &Target, cause: &str) {
+        self.on_seed_failed(seeds::address(target), cause);
+        self.engine.handle_unreachable(now, target, cause);
     }
 }
 
-/// The end of something that a program waits for.
-enum Outcome {
-    Join(Result<(), JoinError>),
-    Leave,
-}
-
-/// Answers, if anybody still waits.
-fn answer<T>(reply: Reply<T>, value: T) {
-    let _ = reply.send(value);
+impl Drop for Driver {
+    fn drop(&mut self) {
+        self.rim.heartbeat.end(Health::Stopped);
+    }
 }

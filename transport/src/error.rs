@@ -2,9 +2,11 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use convoke_core::codec::CLUSTER_NAME_BYTES_MAX;
+use convoke_core::config::ConfigError;
 use convoke_core::name::OffsetError;
 use convoke_core::{NodeName, output};
 use thiserror::Error;
@@ -80,6 +82,12 @@ pub enum StartError {
     /// The node's certificate could not be made.
     #[error("cannot generate the node certificate: {0}")]
     Identity(String),
+    /// The engine cannot run with [`Options::engine`](crate::Options::engine).
+    #[error("invalid engine configuration: {0}")]
+    Config(ConfigError),
+    /// The cluster name does not fit in a join request.
+    #[error("the cluster name is too long: the limit is {CLUSTER_NAME_BYTES_MAX} bytes")]
+    ClusterName,
 }
 
 /// Why a data directory can't be used.
@@ -150,6 +158,21 @@ pub enum StoreError {
         /// What the system said.
         cause: io::Error,
     },
+    /// A write did not finish in time. It may still succeed.
+    #[error("the state file was not written within {0:?}: check the disk that holds node.data_dir")]
+    Timeout(Duration),
+    /// The node ended before it confirmed the write.
+    #[error("the node has stopped")]
+    Stopped,
+}
+
+pub(crate) fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StoreError {
+    let path = path.to_owned();
+    move |cause| StoreError::Io {
+        action,
+        path,
+        cause,
+    }
 }
 
 /// What an operator can do about a failing file.

@@ -5,9 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use convoke_core::output::{ForceLeaveError, JoinError, LeaveError, TagsError};
+use convoke_core::voting::{Bootstrap, VotePacket};
 use convoke_core::{Class, Contact, Departure, NodeId, NodeName, Packet, Target};
 use tokio::sync::oneshot;
 
+use crate::journal::Journal;
 use crate::link::Link;
 
 /// Inputs that may wait for the driver. Beyond it streams and commands wait. Datagrams wait in
@@ -26,6 +28,10 @@ pub(crate) enum Input {
         /// What it says.
         packet: Packet,
     },
+    /// A voting packet from this authenticated peer.
+    Vote(Contact, Box<VotePacket>),
+    /// This revision of the vote record is durable.
+    VotesStored(u64),
     /// A connection is open, and its datagrams are to be read.
     Opened(Arc<Link>),
     /// A dial has ended.
@@ -72,8 +78,10 @@ pub(crate) enum Command {
     SetDiscovery(bool, Reply<()>),
     /// Forget the absent after another time from now on.
     SetAutoclean(Option<Duration>, Reply<()>),
+    /// Replace the bootstrap condition.
+    SetBootstrap(Bootstrap, Reply<()>),
     /// Discovery found an address.
     Propose(Target),
-    /// Write down what is to be remembered.
-    Persist(Reply<()>),
+    /// Write down what is to be remembered. The journal reports the result.
+    Persist(Reply<Journal>),
 }

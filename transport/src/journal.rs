@@ -4,13 +4,16 @@
 //! Only the newest state counts: what was not written yet when a newer one comes is skipped. A
 //! disk that fails is tried again and again; the node goes on meanwhile.
 
+use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
-use crate::error::StoreError;
+use crate::error::{StoreError, failed};
+use crate::input::Input;
 use crate::store::{Remembered, Store};
 use crate::tasks::Tasks;
 
@@ -23,10 +26,25 @@ pub(crate) struct Journal(Option<Open>);
 
 #[derive(Clone, Debug)]
 struct Open {
-    /// The newest state, numbered.
-    newest: Arc<watch::Sender<(u64, Option<Arc<Remembered>>)>>,
-    /// The number of the last one that is on the disk.
-    written: watch::Receiver<u64>,
+    newest: watch::Sender<Entry>,
+    progress: watch::Receiver<Progress>,
+}
+
+/// A state to write.
+#[derive(Clone, Debug, Default)]
+struct Entry {
+    number: u64,
+    state: Option<Arc<Remembered>>,
+    /// The revision of its vote record, if the engine waits for it.
+    votes: Option<u64>,
+}
+
+/// The numbers of the last entries that were written and attempted.
+#[derive(Debug, Default)]
+struct Progress {
+    written: u64,
+    attempted: u64,
+    error: Option<StoreError>,
 }
 
 impl Journal {
@@ -35,78 +53,132 @@ impl Journal {
         Self(None)
     }
 
-    pub(crate) fn start(store: Store, tasks: &Tasks) -> Self {
-        let (newest, states) = watch::channel((0, None));
-        let (done, written) = watch::channel(0);
-        tasks.spawn(keep(Arc::new(store), states, done));
-        Self(Some(Open {
-            newest: Arc::new(newest),
-            written,
-        }))
+    /// Sends [`Input::VotesStored`] to `inputs` whenever a new vote record is durable.
+    pub(crate) fn start(store: Store, tasks: &Tasks, inputs: mpsc::Sender<Input>) -> Self {
+        let (newest, entries) = watch::channel(Entry::default());
+        let (report, progress) = watch::channel(Progress::default());
+        let writer = Writer {
+            store: Arc::new(store),
+            tasks: tasks.clone(),
+            progress: report,
+            inputs,
+        };
+        tasks.spawn(writer.run(entries));
+        Self(Some(Open { newest, progress }))
     }
 
     pub(crate) fn is_kept(&self) -> bool {
         self.0.is_some()
     }
 
-    /// Has a state written soon.
-    pub(crate) fn write(&self, remembered: Remembered) {
+    /// Has a state written soon. `votes` is the revision of its vote record, if that is not stored.
+    pub(crate) fn write(&self, remembered: Remembered, votes: Option<u64>) {
         if let Some(open) = &self.0 {
-            open.newest.send_modify(|(number, newest)| {
-                *number += 1;
-                *newest = Some(Arc::new(remembered));
+            open.newest.send_modify(|newest| {
+                *newest = Entry {
+                    number: newest.number + 1,
+                    state: Some(Arc::new(remembered)),
+                    votes,
+                };
             });
         }
     }
 
-    /// Waits until everything handed in so far is on the disk. Cancel safe.
-    pub(crate) async fn written(&self) {
-        if let Some(open) = &self.0 {
-            let number = open.newest.borrow().0;
-            // An error means that the task has ended: nothing will be written any more.
-            let _ = open
-                .written
-                .clone()
-                .wait_for(|written| *written >= number)
-                .await;
-        }
-    }
-}
-
-async fn keep(
-    store: Arc<Store>,
-    mut states: watch::Receiver<(u64, Option<Arc<Remembered>>)>,
-    done: watch::Sender<u64>,
-) {
-    let mut failing = false;
-    while states.changed().await.is_ok() {
-        loop {
-            let (number, state) = states.borrow_and_update().clone();
-            let Some(state) = state else { break };
-            match write(store.clone(), state).await {
-                Ok(()) => {
-                    if std::mem::take(&mut failing) {
-                        tracing::info!("the data directory is writable again");
-                    }
-                    done.send_replace(number);
-                    break;
-                }
-                Err(error) => {
-                    if !std::mem::replace(&mut failing, true) {
-                        tracing::error!("{error}. The node keeps running and will retry");
-                    }
-                }
+    /// The result of writing the state that is the newest at the time of this call. Cancel safe.
+    pub(crate) fn written(&self) -> impl Future<Output = Result<(), StoreError>> + use<> {
+        let awaited = self
+            .0
+            .as_ref()
+            .map(|open| (open.newest.borrow().number, open.progress.clone()));
+        async move {
+            let Some((number, mut progress)) = awaited else {
+                return Ok(());
+            };
+            let attempted = progress.wait_for(|progress| progress.attempted >= number);
+            let progress = attempted.await.map_err(|_| StoreError::Stopped)?;
+            match &progress.error {
+                Some(error) if progress.written < number => Err(duplicate(error)),
+                _ => Ok(()),
             }
-            // A newer state is tried at once: what failed may have been mended with it.
-            let _ = timeout(RETRY_INTERVAL, states.changed()).await;
         }
     }
 }
 
-async fn write(store: Arc<Store>, state: Arc<Remembered>) -> Result<(), StoreError> {
-    let writing = tokio::task::spawn_blocking(move || store.write(&state));
-    // A panic in there is a bug that the runtime reports; a cancelled write ends with the node.
-    writing.await.unwrap_or(Ok(()))
+/// The journal's task.
+struct Writer {
+    store: Arc<Store>,
+    tasks: Tasks,
+    progress: watch::Sender<Progress>,
+    inputs: mpsc::Sender<Input>,
+}
+
+impl Writer {
+    async fn run(self, mut entries: watch::Receiver<Entry>) {
+        loop {
+            // A newer state is tried at once: what failed may have been mended with it.
+            let next = match self.is_failing() {
+                true => timeout(RETRY_INTERVAL, entries.changed())
+                    .await
+                    .unwrap_or(Ok(())),
+                false => entries.changed().await,
+            };
+            let entry = entries.borrow_and_update().clone();
+            let (Ok(()), Some(state)) = (next, entry.state) else {
+                return;
+            };
+            let store = self.store.clone();
+            let result = attempt(&self.tasks, store.file(), move || store.write(&state)).await;
+            let stored = entry.votes.filter(|_| result.is_ok());
+            self.report(entry.number, result);
+            if let Some(revision) = stored {
+                let _ = self.inputs.send(Input::VotesStored(revision)).await;
+            }
+        }
+    }
+
+    fn is_failing(&self) -> bool {
+        self.progress.borrow().error.is_some()
+    }
+
+    fn report(&self, number: u64, result: Result<(), StoreError>) {
+        match (&result, self.is_failing()) {
+            (Ok(()), true) => tracing::info!("the data directory is writable again"),
+            (Err(error), false) => {
+                tracing::error!("{error}. The node keeps running and will retry");
+            }
+            _ => {}
+        }
+        self.progress.send_modify(|progress| {
+            if result.is_ok() {
+                progress.written = number;
+            }
+            progress.attempted = number;
+            progress.error = result.err();
+        });
+    }
+}
+
+/// Runs a blocking write. One that panics or is cancelled has failed.
+async fn attempt(
+    tasks: &Tasks,
+    file: PathBuf,
+    write: impl FnOnce() -> Result<(), StoreError> + Send + 'static,
+) -> Result<(), StoreError> {
+    let ended = tasks.spawn_blocking(write).await;
+    ended.map_err(|error| failed("write", &file)(io::Error::other(error.to_string())))?
+}
+
+/// Copies a write error for one of its waiters; `io::Error` is not `Clone`.
+fn duplicate(error: &StoreError) -> StoreError {
+    let StoreError::Io {
+        action,
+        path,
+        cause,
+    } = error
+    else {
+        unreachable!("a write fails only with an I/O error")
+    };
+    failed(action, path)(io::Error::new(cause.kind(), cause.to_string()))
 }
 
 #[cfg(test)]
@@ -131,7 +203,14 @@ mod tests {
             discovery_stopped: false,
             contacts: Vec::new(),
             tombstones: Vec::new(),
+            votes: None,
         }
+    }
+
+    #[tokio::test]
+    async fn a_write_that_panics_has_failed() {
+        let result = attempt(&Tasks::new(), "state.json".into(), || panic!("in a write")).await;
+        assert!(result.unwrap_err().to_string().contains("panicked"));
     }
 
     #[tokio::test(start_paused = true)]
@@ -141,15 +220,21 @@ mod tests {
         let name = "a@10.0.0.1".parse().unwrap();
         let (store, _) = Store::open(&dir, &name, "convoke").unwrap();
         let tasks = Tasks::new();
-        let journal = Journal::start(store, &tasks);
-        journal.write(remembered(1));
-        journal.written().await;
+        let (sender, mut inputs) = mpsc::channel(1);
+        let journal = Journal::start(store, &tasks, sender);
+        journal.write(remembered(1), None);
+        journal.written().await.unwrap();
         std::fs::rename(&dir, &away).unwrap();
-        journal.write(remembered(2));
-        let waited = timeout(3 * RETRY_INTERVAL, journal.written()).await;
-        assert!(waited.is_err(), "it can't have been written");
+        journal.write(remembered(2), Some(7));
+        assert!(matches!(
+            journal.written().await,
+            Err(StoreError::Io { .. })
+        ));
+        let released = timeout(2 * RETRY_INTERVAL + RETRY_INTERVAL / 2, inputs.recv()).await;
+        assert!(released.is_err(), "votes wait for a successful write");
         std::fs::rename(&away, &dir).unwrap();
-        journal.written().await;
+        assert!(matches!(inputs.recv().await, Some(Input::VotesStored(7))));
+        journal.written().await.unwrap();
         tasks.abort();
         tasks.ended().await;
         // The lock is free once the store is dropped, and with it the newest state can be read.

@@ -38,6 +38,7 @@ mod callbacks;
 mod clock;
 #[cfg(test)]
 mod compatibility;
+mod data_dir;
 pub mod diagnose;
 mod dial;
 mod driver;
@@ -46,6 +47,7 @@ pub mod error;
 pub mod events;
 pub mod faults;
 mod hail;
+mod health;
 pub mod identity;
 mod input;
 mod introduction;
@@ -67,6 +69,7 @@ pub mod port_map;
 mod ports;
 mod publish;
 mod refusal;
+mod replies;
 mod rim;
 mod rpc;
 pub mod secret;
@@ -79,8 +82,9 @@ pub mod view;
 pub mod why;
 
 pub use convoke_core::case::{Way, What};
-pub use convoke_core::config::SplitBrain;
+pub use convoke_core::config::{ConfigError, SplitBrain};
 pub use convoke_core::output::{Change, Downed, MemberEvent, PartitionKind};
+pub use convoke_core::voting::{Bootstrap, NoQuorum, QuorumStatus, Seed as BootstrapSeed};
 pub use convoke_core::{
     ClusterId, Config as EngineConfig, Event, Fingerprint, Host, Incarnation, Life, NodeId,
     NodeName, Profile,
@@ -90,6 +94,7 @@ pub use error::{
     ForceLeaveError, JoinError, LeaveError, RpcError, StartError, StoreError, TagsError,
 };
 pub use events::{Notice, Received, Subscription};
+pub use health::Health;
 pub use identity::Identity;
 #[doc(hidden)]
 pub use lone_publisher::LonePublisher;

@@ -244,15 +244,23 @@ impl Link {
         });
     }
 
+    fn decode(&self, class: Class, bytes: &[u8]) -> Result<Input, codec::DecodeError> {
+        let from = self.contact.clone();
+        Ok(match codec::decode_vote(bytes)? {
+            Some(vote) => Input::Vote(from, Box::new(vote)),
+            None => Input::Packet {
+                from,
+                class,
+                packet: codec::decode(bytes)?,
+            },
+        })
+    }
+
     fn receive(&self, rim: &Rim, class: Class, bytes: &[u8]) -> Option<Input> {
         self.liveness.hears(rim.clock.now());
         rim.counters.packets_received.add();
-        match codec::decode(bytes) {
-            Ok(packet) => Some(Input::Packet {
-                from: self.contact.clone(),
-                class,
-                packet,
-            }),
+        match self.decode(class, bytes) {
+            Ok(input) => Some(input),
             Err(error) => {
                 rim.counters.malformed.add();
                 rim.log_limited(self.contact.address, || {

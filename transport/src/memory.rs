@@ -27,6 +27,8 @@ pub(crate) struct Memory {
     discovery: bool,
     discovery_stopped: bool,
     written: Option<Membership>,
+    /// The unstored revision of the vote record that the journal was last given.
+    votes: Option<u64>,
     /// When the address book was changed and not written yet, the moment to write it.
     due: Option<Instant>,
 }
@@ -40,6 +42,7 @@ impl Memory {
             discovery: options.discovery,
             discovery_stopped,
             written: None,
+            votes: None,
             due: None,
         }
     }
@@ -68,6 +71,18 @@ impl Memory {
             same == *membership && left >= RESERVE / 2
         });
         if !enough {
+            self.write(engine);
+        }
+    }
+
+    /// Writes a changed vote record at once. Without a data directory it counts as stored.
+    pub(crate) fn store_votes(&mut self, engine: &mut Engine, now: Instant) {
+        if !self.journal.is_kept() {
+            // Releasing the node's own vote can change the record again.
+            while let Some(revision) = engine.unstored_votes() {
+                engine.votes_stored(now, revision);
+            }
+        } else if engine.unstored_votes() > self.votes {
             self.write(engine);
         }
     }
@@ -102,7 +117,8 @@ impl Memory {
     pub(crate) fn write(&mut self, engine: &Engine) {
         if self.journal.is_kept() {
             let remembered = self.compose(engine);
-            self.journal.write(remembered);
+            self.votes = engine.unstored_votes();
+            self.journal.write(remembered, self.votes);
         }
     }
 
@@ -126,6 +142,7 @@ impl Memory {
             discovery_stopped: self.discovery_stopped,
             contacts: engine.acquaintances(),
             tombstones: engine.tombstones(),
+            votes: engine.vote_record().cloned(),
         }
     }
 }

@@ -7,13 +7,17 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
+use convoke_core::voting::Bootstrap;
 use convoke_core::{Departure, Fingerprint, NodeName, Target};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use crate::diagnose::{self, Diagnosis};
-use crate::error::{ForceLeaveError, JoinError, LeaveError, RpcError, StartError, TagsError};
+use crate::error::{
+    ForceLeaveError, JoinError, LeaveError, RpcError, StartError, StoreError, TagsError,
+};
 use crate::events::Subscription;
+use crate::health::Health;
 use crate::input::{Command, Input, Reply};
 use crate::link::Close;
 use crate::options::Options;
@@ -24,8 +28,15 @@ use crate::stats::NodeStats;
 use crate::view::View;
 use crate::why::{self, Witness};
 
-/// How long a goodbye may take, all in all.
-const GOODBYE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a shutdown waits for the engine beyond its own deadline.
+const GOODBYE_MARGIN: Duration = Duration::from_secs(1);
+/// How long a shutdown waits for its last streams, and how often it checks them.
+const SENDING_TIMEOUT: Duration = Duration::from_millis(200);
+const SENDING_POLL: Duration = Duration::from_millis(2);
+/// How long a node that ends waits for its last write.
+const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The deadline of [`Node::flush`].
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the closing of connections may take to be heard.
 const CLOSING_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -48,8 +59,8 @@ impl Node {
     /// directory made.
     ///
     /// # Errors
-    /// When the name gives no port, a port is taken, the data directory can't be used, or the tags
-    /// are too large. Nothing is left running.
+    /// When the name gives no port, a port is taken, the data directory can't be used, the tags or
+    /// the cluster name are too large, or [`Options::engine`] is invalid. Nothing is left running.
     pub async fn start(options: Options) -> Result<Self, StartError> {
         Self::start_subscribed(options).await.map(|(node, _)| node)
     }
@@ -86,8 +97,23 @@ impl Node {
     }
 
     /// The cluster as the node sees it now. Waits for nobody.
+    ///
+    /// Unless the node is [`Health::Running`], this is its last view, without quorum.
     pub fn view(&self) -> Arc<View> {
-        self.0.started.published.view.load_full()
+        // In this order: a lease covers the view that was published before it.
+        let is_current = self.health() == Health::Running;
+        let mut view = self.0.started.published.view.load_full();
+        if view.quorum && !is_current {
+            Arc::make_mut(&mut view).quorum = false;
+        }
+        view
+    }
+
+    /// Whether the node's protocol task is making progress. Computed on the calling thread, so it
+    /// also answers while that task is stuck.
+    pub fn health(&self) -> Health {
+        let rim = &self.0.started.rim;
+        rim.heartbeat.health(rim.now())
     }
 
     /// What happens from now on.
@@ -126,7 +152,8 @@ impl Node {
     }
 
     /// Removes a member from the cluster, running or not. It stays out until it joins anew. Returns
-    /// when the removal is on this node's disk and under way to the others. Where there are none
+    /// when the removal is on this node's disk (see [`Node::flush`]) and under way to the others.
+    /// Where there are none
     /// ([`View::size`] is 1), it is told to them once they are met, unless this node leaves first.
     ///
     /// # Errors
@@ -187,6 +214,31 @@ impl Node {
         Ok(())
     }
 
+    /// The [proposed](Node::propose) seeds that could not be joined, sorted by address, each with
+    /// the latest reason. The reason includes the address.
+    pub fn seed_failures(&self) -> Vec<(SocketAddr, String)> {
+        self.0.started.rim.seed_failures.load().to_vec()
+    }
+
+    /// Replaces [`Options::bootstrap`]. No effect once the node has a voter set.
+    ///
+    /// Dropping the future does not undo the change.
+    pub async fn set_bootstrap(&self, bootstrap: Bootstrap) {
+        let set = self.command(|reply| Command::SetBootstrap(bootstrap, reply));
+        let _ = set.await;
+    }
+
+    /// Writes the node's state to its data directory, if it has one. Cancel safe.
+    ///
+    /// [`Node::join`], [`Node::leave`], [`Node::force_leave`] and [`Node::set_discovery`] take effect
+    /// even if the disk fails. Call this afterwards to learn whether they will survive a restart.
+    ///
+    /// # Errors
+    /// The write failed or took more than 5 s, or the node has ended. A running node keeps retrying.
+    pub async fn flush(&self) -> Result<(), StoreError> {
+        self.flush_within(FLUSH_TIMEOUT).await
+    }
+
     /// Asks every running member over its RPC port for its fingerprint, this node included. Equal
     /// ones mean that all hold the same. Waits for each `limit` at the most. Cancel safe.
     pub async fn fingerprints(
@@ -239,13 +291,22 @@ impl Node {
 
     /// Says goodbye, so that the others see this node as left at once, and ends it. Its cluster
     /// is remembered: a node that starts on the same data directory returns to it. Returns when
-    /// the ports are free, after about four seconds at the most.
+    /// the ports are free, within about 4 s plus twice `leave_linger`, which a voter may need
+    /// to have itself voted out.
     ///
     /// Not cancel safe: a shutdown that is dropped leaves the node somewhere on the way.
     pub async fn shutdown(&self) {
         let goodbye = self.command(|reply| Command::Leave(Departure::Shutdown, reply));
-        let _ = timeout(GOODBYE_TIMEOUT, goodbye).await;
-        let _ = timeout(GOODBYE_TIMEOUT, self.command(Command::Persist)).await;
+        let linger = self.0.started.leave_linger.saturating_mul(2);
+        let limit = linger.saturating_add(GOODBYE_MARGIN);
+        let _ = timeout(limit, goodbye).await;
+        // Closing discards unsent streams, and the last ones announce the new voter set.
+        let sent = async {
+            while self.0.started.rim.is_sending() {
+                tokio::time::sleep(SENDING_POLL).await;
+            }
+        };
+        let _ = timeout(SENDING_TIMEOUT, sent).await;
         self.0.started.rim.pool.close_all(Close::Bye, "goodbye");
         if let Some(endpoints) = self.0.started.rim.endpoints() {
             endpoints
@@ -256,8 +317,8 @@ impl Node {
                 async { tokio::join!(endpoints.gossip.wait_idle(), endpoints.rpc.wait_idle()) };
             let _ = timeout(CLOSING_TIMEOUT, idle).await;
         }
-        self.abort();
-        self.closed().await;
+        // With the connections closed, the vote record is final.
+        self.halt().await;
     }
 
     /// Ends the node without a goodbye: the others will find it failed, and it stays one of those
@@ -266,7 +327,7 @@ impl Node {
     ///
     /// Not cancel safe: what is dropped leaves the node running, or ends as [`Node::abort`] does.
     pub async fn halt(&self) {
-        let _ = timeout(GOODBYE_TIMEOUT, self.command(Command::Persist)).await;
+        let _ = self.flush_within(LAST_WRITE_TIMEOUT).await;
         self.abort();
         self.closed().await;
     }
@@ -277,9 +338,25 @@ impl Node {
         self.0.end();
     }
 
-    /// Waits until the node has ended and its ports are free. Cancel safe.
+    /// Waits until the node has ended and its ports are free. A panic in its protocol task also
+    /// ends it: see [`Node::health`]. Cancel safe.
     pub async fn closed(&self) {
         self.0.started.rim.tasks.ended().await;
+        // After a panic, cached RPC connections still hold their socket.
+        self.0.callers.clear();
+    }
+
+    async fn flush_within(&self, limit: Duration) -> Result<(), StoreError> {
+        if !self.0.started.has_data_dir {
+            return Ok(());
+        }
+        let written = async {
+            let journal = self.command(Command::Persist).await;
+            journal.ok_or(StoreError::Stopped)?.written().await
+        };
+        timeout(limit, written)
+            .await
+            .map_err(|_| StoreError::Timeout(limit))?
     }
 
     async fn resolve(&self, peer: &Peer) -> Result<Target, ResolveError> {

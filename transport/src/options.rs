@@ -9,6 +9,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use convoke_core::output::Change;
+use convoke_core::voting::Bootstrap;
 use convoke_core::{Config, NodeName};
 
 use crate::network::{Network, Udp};
@@ -47,6 +48,9 @@ pub struct Options {
     /// derives its cluster's id from the cluster's name, so that nodes which start together find
     /// themselves in one cluster. Default no.
     pub discovery: bool,
+    /// What a node that has never been in a cluster waits for before it has quorum. Default:
+    /// [`Bootstrap::Alone`], a cluster of one.
+    pub bootstrap: Bootstrap,
     /// What the program does around a change of cluster. Default nothing.
     pub callbacks: Callbacks,
     /// What carries datagrams. Default: UDP.
@@ -70,6 +74,7 @@ impl Options {
             engine: Config::lan(),
             tags: BTreeMap::new(),
             discovery: false,
+            bootstrap: Bootstrap::Alone,
             callbacks: Callbacks::default(),
             network: Arc::new(Udp),
             port_map: Arc::new(PortRule),
@@ -85,7 +90,7 @@ type Down = dyn Fn(bool) -> BoxFuture + Send + Sync;
 
 /// What a program does around a change of cluster: before it, stop and clear what it keeps of the
 /// old cluster; after it, go on in the new one. And what it does when this node is downed. They run one after the other, in a task of their
-/// own.
+/// own. One that has run for more than 8 s is cancelled when the next one is due.
 #[derive(Clone, Default)]
 pub struct Callbacks {
     pub(crate) prepare: Option<Arc<Prepare>>,

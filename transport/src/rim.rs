@@ -12,10 +12,12 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Semaphore, mpsc};
 
 use crate::clock::Clock;
+use crate::health::{Health, Heartbeat};
 use crate::identity::Identity;
 use crate::input::Input;
 use crate::pool::Pool;
 use crate::refusal::LogLimit;
+use crate::seeds::SeedFailures;
 use crate::stats::Counters;
 use crate::tasks::Tasks;
 
@@ -34,6 +36,8 @@ pub(crate) struct Rim {
     pub(crate) pool: Pool,
     pub(crate) counters: Counters,
     pub(crate) tasks: Tasks,
+    pub(crate) heartbeat: Heartbeat,
+    pub(crate) seed_failures: SeedFailures,
     pub(crate) streams: Arc<Semaphore>,
     /// Room for introductions.
     pub(crate) introductions: Semaphore,
@@ -59,6 +63,8 @@ impl Rim {
             inputs,
             counters: Counters::default(),
             tasks,
+            heartbeat: Heartbeat::default(),
+            seed_failures: SeedFailures::default(),
             streams: Arc::new(Semaphore::new(STREAMS_KILOBYTES_MAX)),
             introductions: Semaphore::new(INTRODUCTIONS_MAX),
             log_limit: LogLimit::default(),
@@ -97,6 +103,11 @@ impl Rim {
         }
     }
 
+    /// Whether a packet on a stream is still unacknowledged.
+    pub(crate) fn is_sending(&self) -> bool {
+        self.streams.available_permits() < STREAMS_KILOBYTES_MAX
+    }
+
     /// Logs about a peer, unless that was done a moment ago.
     pub(crate) fn log_limited(&self, address: SocketAddr, words: impl FnOnce() -> String) {
         if self.log_limit.allows(self.now(), address) {
@@ -107,6 +118,7 @@ impl Rim {
     /// Ends everything at once and without a goodbye.
     pub(crate) fn abort(&self) {
         if !self.ended.swap(true, Ordering::SeqCst) {
+            self.heartbeat.end(Health::Stopped);
             self.tasks.abort();
             self.endpoints.store(None);
             self.pool.clear();

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use convoke_core::codec::CLUSTER_NAME_BYTES_MAX;
 use convoke_core::member::tags_fit;
 use convoke_core::{ClusterId, Engine, Incarnation, Instance, Membership, Start, output};
 use futures_util::{StreamExt, stream};
@@ -41,11 +42,17 @@ pub(crate) struct Started {
     pub(crate) rpc_address: SocketAddr,
     pub(crate) warnings: Vec<String>,
     pub(crate) port_map: Arc<dyn PortMap>,
+    pub(crate) leave_linger: Duration,
+    pub(crate) has_data_dir: bool,
 }
 
 /// Starts a node, with a subscription from before its first word. Nothing is left running when it
 /// fails.
 pub(crate) async fn start(options: Options) -> Result<(Started, Subscription), StartError> {
+    options.engine.validate().map_err(StartError::Config)?;
+    if options.cluster_name.len() > CLUSTER_NAME_BYTES_MAX {
+        return Err(StartError::ClusterName);
+    }
     if !tags_fit(&options.tags) {
         return Err(TagsError::from(output::TagsError).into());
     }
@@ -68,12 +75,16 @@ pub(crate) async fn start(options: Options) -> Result<(Started, Subscription), S
     let stopped = remembered
         .as_ref()
         .is_some_and(|remembered| remembered.discovery_stopped);
-    let engine = engine(&options, &rim, &ports, remembered, stopped);
+    let mut engine = engine(&options, &rim, &ports, remembered, stopped);
     let mut memory = Memory::new(&options, stopped);
     if let Some(store) = store {
         let store = first_write(store, memory.compose(&engine)).await?;
-        memory.keep(Journal::start(store, &rim.tasks));
+        memory.keep(Journal::start(store, &rim.tasks, rim.inputs.clone()));
+        if let Some(revision) = engine.unstored_votes() {
+            engine.votes_stored(rim.now(), revision);
+        }
     }
+    memory.store_votes(&mut engine, rim.now());
     let cluster_name = options.cluster_name.as_str().into();
     let (publisher, published) =
         Publisher::new(&engine, rim.clock, cluster_name, options.name.clone());
@@ -93,6 +104,8 @@ pub(crate) async fn start(options: Options) -> Result<(Started, Subscription), S
         rpc_address: ports.rpc_address,
         warnings: ports.warnings,
         port_map,
+        leave_linger: options.engine.leave_linger,
+        has_data_dir: options.data_dir.is_some(),
     };
     Ok((started, notices))
 }
@@ -180,7 +193,7 @@ fn engine(
 ) -> Engine {
     let started_ms = rim.clock.started_ms();
     let discovery = options.discovery && !discovery_stopped;
-    let (membership, contacts, tombstones) = match remembered {
+    let (membership, contacts, tombstones, votes) = match remembered {
         Some(remembered) if remembered.cluster_name == options.cluster_name => {
             let above = Incarnation(remembered.membership.incarnation.0.saturating_add(1));
             let incarnation = above.max(Incarnation(started_ms));
@@ -189,7 +202,12 @@ fn engine(
                 discovery,
                 ..remembered.membership
             };
-            (membership, remembered.contacts, remembered.tombstones)
+            (
+                membership,
+                remembered.contacts,
+                remembered.tombstones,
+                remembered.votes,
+            )
         }
         _ => {
             let cluster = match discovery {
@@ -201,6 +219,7 @@ fn engine(
                 Membership::founding(cluster, incarnation, discovery),
                 Vec::new(),
                 Vec::new(),
+                None,
             )
         }
     };
@@ -216,9 +235,11 @@ fn engine(
         contacts,
         tombstones,
     };
-    Engine::new(
+    Engine::with_voting(
         options.engine.clone(),
         start,
+        votes,
+        options.bootstrap.clone(),
         u64::from_le_bytes(random()),
         rim.now(),
     )

@@ -1,29 +1,31 @@
 //! What a node remembers over restarts, in its data directory.
 //!
 //! One file holds it all: which cluster the node is in, an incarnation that no former life has
-//! used, the addresses of others, and who was removed. It is replaced as a whole and in a way that
+//! used, the addresses of others, who was removed, and its votes.
+//! It is replaced as a whole and in a way that
 //! a crash at any moment leaves either the old or the new one (write beside, fsync, rename, fsync
 //! the folder), and carries a checksum, so that damage is told from content. A lock on the folder
 //! keeps a second process out for as long as this one lives.
 
-use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
+use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use convoke_core::voting::VoteRecord;
 use convoke_core::{Acquaintance, Admission, ClusterId, Incarnation, Membership, NodeId, NodeName};
 use ring::digest;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use crate::error::StoreError;
+use crate::data_dir::{lock, make_private};
+use crate::error::{StoreError, failed};
 
 const FORMAT: u32 = 1;
 const FILE: &str = "state.json";
 const FILE_BESIDE: &str = "state.json.new";
-const LOCK: &str = "lock";
-/// A full address book and all tombstones take less than a tenth.
-const FILE_BYTES_MAX: u64 = 64 << 20;
+/// The limit for reading and writing alike. A member takes less than 700 bytes.
+const FILE_BYTES_MAX: u64 = 1 << 30;
 
 /// What is remembered.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,6 +42,8 @@ pub(crate) struct Remembered {
     pub(crate) contacts: Vec<Acquaintance>,
     /// Removals, the oldest first.
     pub(crate) tombstones: Vec<(NodeId, Admission)>,
+    /// `None` in a file that version 0.1.0 wrote.
+    pub(crate) votes: Option<VoteRecord>,
 }
 
 /// A data directory that this process holds.
@@ -58,12 +62,12 @@ impl Store {
         name: &NodeName,
         cluster_name: &str,
     ) -> Result<(Self, Option<Remembered>), StoreError> {
-        make_private(dir).map_err(failed("create the data directory", dir))?;
+        make_private(dir, || Ok(Self::read(dir)?.is_some()))?;
         let store = Self {
             dir: dir.to_owned(),
             _lock: lock(dir)?,
         };
-        let Some(remembered) = store.read()? else {
+        let Some(remembered) = Self::read(dir)? else {
             return Ok((store, None));
         };
         if remembered.node != *name {
@@ -87,10 +91,17 @@ impl Store {
         Ok((store, Some(remembered)))
     }
 
+    pub(crate) fn file(&self) -> PathBuf {
+        self.dir.join(FILE)
+    }
+
     /// Replaces what is remembered. On the disk when it returns. Blocks.
     pub(crate) fn write(&self, remembered: &Remembered) -> Result<(), StoreError> {
-        let (file, beside) = (self.dir.join(FILE), self.dir.join(FILE_BESIDE));
+        let (file, beside) = (self.file(), self.dir.join(FILE_BESIDE));
         let text = to_text(remembered);
+        if text.len() as u64 > FILE_BYTES_MAX {
+            return Err(failed("write", &file)(io::ErrorKind::FileTooLarge.into()));
+        }
         let write = || {
             let mut options = OpenOptions::new();
             options.write(true).create(true).truncate(true).mode(0o600);
@@ -108,8 +119,8 @@ impl Store {
         synced.map_err(failed("write", &self.dir))
     }
 
-    fn read(&self) -> Result<Option<Remembered>, StoreError> {
-        let file = self.dir.join(FILE);
+    fn read(dir: &Path) -> Result<Option<Remembered>, StoreError> {
+        let file = dir.join(FILE);
         let opened = match File::open(&file) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             opened => opened.map_err(failed("read", &file))?,
@@ -130,63 +141,6 @@ impl Store {
                 },
             })
     }
-}
-
-fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StoreError {
-    let path = path.to_owned();
-    move |cause| StoreError::Io {
-        action,
-        path,
-        cause,
-    }
-}
-
-/// Makes the folder, for this user alone. One that is there and open to others is closed only
-/// where it is empty or holds a node's state: `/srv` or a home folder is not ours to close.
-fn make_private(dir: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-    let mode = fs::metadata(dir)?.permissions().mode();
-    if mode & 0o077 == 0 {
-        return Ok(());
-    }
-    let ours = [FILE, LOCK].iter().any(|file| dir.join(file).exists());
-    if !ours && fs::read_dir(dir)?.next().is_some() {
-        return Err(io::Error::other(
-            "the directory contains unrelated files and is accessible to other users: use an empty or new directory",
-        ));
-    }
-    fs::set_permissions(dir, Permissions::from_mode(0o700))
-}
-
-/// The lock belongs to the open file: it ends with the process, however that ends.
-fn lock(dir: &Path) -> Result<File, StoreError> {
-    let path = dir.join(LOCK);
-    let mut options = OpenOptions::new();
-    options
-        .read(true)
-        .write(true)
-        .create(true)
-        .truncate(false)
-        .mode(0o600);
-    let mut file = options.open(&path).map_err(failed("open", &path))?;
-    match file.try_lock() {
-        Ok(()) => {}
-        Err(TryLockError::WouldBlock) => {
-            let mut text = String::new();
-            let read = file.take(16).read_to_string(&mut text);
-            let holder = read.ok().and_then(|_| text.trim().parse().ok());
-            return Err(StoreError::InUse {
-                dir: dir.to_owned(),
-                holder,
-            });
-        }
-        Err(TryLockError::Error(cause)) => return Err(failed("lock", &path)(cause)),
-    }
-    // The process id serves the message above only: the lock holds without it.
-    let _ = file
-        .set_len(0)
-        .and_then(|()| writeln!(file, "{}", std::process::id()));
-    Ok(file)
 }
 
 /// The file: a frame that says how to read the rest, and the rest as text, which the checksum is
@@ -221,6 +175,9 @@ struct Content {
     down: bool,
     address_book: Vec<Acquaintance>,
     tombstones: Vec<(String, Admission)>,
+    /// Version 0.1.0 erases this, as it must: the record is out of date once that version has run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    votes: Option<VoteRecord>,
 }
 
 enum Unreadable {
@@ -236,6 +193,7 @@ fn to_text(remembered: &Remembered) -> String {
         discovery_stopped,
         contacts,
         tombstones,
+        votes,
     } = remembered;
     let content = Content {
         node: node.clone(),
@@ -253,6 +211,7 @@ fn to_text(remembered: &Remembered) -> String {
             .iter()
             .map(|(id, stay)| (id.to_string(), *stay))
             .collect(),
+        votes: votes.clone(),
     };
     let state = serde_json::to_string_pretty(&content).expect("the content is plain data");
     let state = RawValue::from_string(state).expect("JSON: written above");
@@ -299,6 +258,7 @@ fn from_bytes(bytes: &[u8]) -> Result<Remembered, Unreadable> {
         discovery_stopped: content.discovery_stopped,
         contacts: content.address_book,
         tombstones: tombstones.map_err(|error| damaged(&error))?,
+        votes: content.votes,
     })
 }
 
@@ -312,6 +272,8 @@ fn checksum(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
     use convoke_core::Life;
     use convoke_core::member::Standing;
 
@@ -349,6 +311,7 @@ mod tests {
                 crashed: true,
             }],
             tombstones: vec![(NodeId(u64::MAX - 1), Admission(7))],
+            votes: None,
         }
     }
 
@@ -383,6 +346,18 @@ mod tests {
             0o600
         );
         assert!(!dir.join(FILE_BESIDE).exists());
+    }
+
+    #[test]
+    fn the_largest_member_list_is_read_back() {
+        let host = vec!["h".repeat(62); 4].join(".");
+        let mut large = remembered();
+        large.contacts[0].name = name(&format!("{}@{host}", "n".repeat(64)));
+        large.contacts = vec![large.contacts[0].clone(); convoke_core::Config::lan().members_max];
+        let dir = tempfile::tempdir().unwrap();
+        open(dir.path()).unwrap().0.write(&large).unwrap();
+        assert!(fs::metadata(dir.path().join(FILE)).unwrap().len() > 64 << 20);
+        assert!(open(dir.path()).unwrap().1 == Some(large));
     }
 
     #[test]

@@ -11,17 +11,20 @@ use std::net::UdpSocket;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use dashmap::DashMap;
 use futures_util::FutureExt as _;
 use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime};
 use tokio::runtime::Handle;
-use tokio::task::{AbortHandle, Id};
+use tokio::task::{AbortHandle, Id, JoinHandle};
 use tokio_util::task::TaskTracker;
 
 use crate::alarm::Alarm;
 use crate::eager::Eager;
+
+/// How long blocking work can delay the end of a node.
+const BLOCKING_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The tasks that run now. Touched when a task begins or ends.
 #[derive(Clone, Debug)]
@@ -59,6 +62,22 @@ impl Tasks {
     /// Runs a task until it ends or all are aborted.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.spawn_as(Kind::Own, task);
+    }
+
+    /// Runs blocking work. It cannot be aborted, so [`Tasks::ended`] waits a limited time for it to
+    /// release what it holds.
+    pub(crate) fn spawn_blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> JoinHandle<T> {
+        let (running, ended) = tokio::sync::oneshot::channel::<()>();
+        self.0
+            .tracker
+            .spawn_on(tokio::time::timeout(BLOCKING_TIMEOUT, ended), &self.0.home);
+        self.0.home.spawn_blocking(move || {
+            let _running = running;
+            work()
+        })
     }
 
     /// What a quinn endpoint is to run its own tasks with.

@@ -11,6 +11,7 @@ use std::time::SystemTime;
 
 use convoke_core::config::SplitBrain;
 use convoke_core::output::PartitionKind;
+use convoke_core::voting::QuorumStatus;
 use convoke_core::{ClusterId, Fingerprint, Incarnation, Member, NodeName, Profile, State};
 
 use crate::members::Members;
@@ -23,6 +24,7 @@ pub struct View {
     pub(crate) local: NodeName,
     pub(crate) fingerprint: Fingerprint,
     pub(crate) quorum: bool,
+    pub(crate) quorum_status: QuorumStatus,
     pub(crate) partition: Option<Arc<Partition>>,
     pub(crate) down: Option<Down>,
     pub(crate) size: usize,
@@ -112,9 +114,16 @@ impl View {
         self.fingerprint
     }
 
-    /// Whether this node's side of the cluster has quorum.
+    /// Whether this node's side of the cluster has quorum. False in a view taken while the node
+    /// was not [`Health::Running`](crate::Health::Running).
     pub fn quorum(&self) -> bool {
         self.quorum
+    }
+
+    /// The voter set, and why the node has no quorum. A stalled or stopped node cannot update it, so
+    /// check [`Node::health`](crate::Node::health) first.
+    pub fn quorum_status(&self) -> &QuorumStatus {
+        &self.quorum_status
     }
 
     /// The partition that stands, if any.

@@ -1,7 +1,9 @@
 //! Integration tests of the embeddable node, over real sockets.
 
 mod acknowledging;
+mod commands;
 mod common;
+mod health;
 mod introduction;
 mod knock;
 mod membership;
@@ -9,3 +11,5 @@ mod port_map;
 mod refusal;
 mod restart;
 mod stall;
+mod start;
+mod voting;

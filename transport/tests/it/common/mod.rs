@@ -1,6 +1,8 @@
 //! Nodes on loopback, and waiting for what is to become true.
 #![allow(dead_code)] // Each test file uses its own part.
+#![allow(clippy::unwrap_used)] // A failing test is to panic.
 
+use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -65,6 +67,20 @@ pub(crate) async fn converged(nodes: &[Node]) {
             let view = node.view();
             let same = view.size() == nodes.len() && view.fingerprint() == first;
             (!same).then(|| format!("{node:?} holds {:?}", view.running().collect::<Vec<_>>()))
+        })
+    })
+    .await;
+}
+
+/// Waits until all these nodes have quorum, with exactly themselves as the voters.
+pub(crate) async fn voted(nodes: &[Node]) {
+    let expected: BTreeSet<_> = nodes.iter().map(Node::name).collect();
+    until("all are voters and have quorum", || {
+        nodes.iter().find_map(|node| {
+            let view = node.view();
+            let status = view.quorum_status();
+            let agreed = view.quorum() && BTreeSet::from_iter(status.voters()) == expected;
+            (!agreed).then(|| format!("{node:?} has {status:?}"))
         })
     })
     .await;

@@ -1,0 +1,85 @@
+//! Claims a data directory: makes it private and locks it, without changing another program's files.
+
+use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
+use std::io::{self, Read, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
+use std::path::Path;
+
+use crate::error::{StoreError, failed};
+
+const LOCK: &str = "lock";
+const LOCK_BYTES_MAX: u64 = 16;
+
+/// Creates the directory with mode 0700. An existing one is given that mode only if it is empty or
+/// a node has used it. File names do not prove that: `/run` has an entry named `lock`.
+pub(crate) fn make_private(
+    dir: &Path,
+    has_state: impl FnOnce() -> Result<bool, StoreError>,
+) -> Result<(), StoreError> {
+    let failed = || failed("create the data directory", dir);
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(dir)
+        .map_err(failed())?;
+    let mode = fs::metadata(dir).map_err(failed())?.permissions().mode();
+    if mode & 0o077 == 0 {
+        return Ok(());
+    }
+    if !has_state()? && !is_unshared(dir).map_err(failed())? {
+        return Err(failed()(io::Error::other(
+            "the directory contains unrelated files and is accessible to other users: use an empty or new directory",
+        )));
+    }
+    fs::set_permissions(dir, Permissions::from_mode(0o700)).map_err(failed())
+}
+
+/// Whether a directory without a state file is empty, or has a lock file as [`lock`] leaves it.
+/// The lock's group permissions are ignored, because container runtimes add them to volumes.
+fn is_unshared(dir: &Path) -> io::Result<bool> {
+    let (entries, path) = (fs::read_dir(dir)?.take(2).count(), dir.join(LOCK));
+    if !is_pid_file(&path) {
+        return Ok(entries == 0);
+    }
+    let lock = fs::metadata(path)?;
+    Ok(entries == 1 || (lock.len() > 0 && lock.permissions().mode() & 0o007 == 0))
+}
+
+/// Whether this is a regular file that is empty or holds only a process id.
+fn is_pid_file(path: &Path) -> bool {
+    fs::symlink_metadata(path).is_ok_and(|file| file.is_file() && file.len() <= LOCK_BYTES_MAX)
+        && fs::read(path).is_ok_and(|text| text.trim_ascii_end().iter().all(u8::is_ascii_digit))
+}
+
+/// The lock belongs to the open file: it ends with the process, however that ends.
+pub(crate) fn lock(dir: &Path) -> Result<File, StoreError> {
+    let path = dir.join(LOCK);
+    let mut options = OpenOptions::new();
+    options
+        .read(true)
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .mode(0o600);
+    let mut file = options.open(&path).map_err(failed("open", &path))?;
+    match file.try_lock() {
+        Ok(()) => {}
+        Err(TryLockError::WouldBlock) => {
+            let mut text = String::new();
+            let read = file.take(LOCK_BYTES_MAX).read_to_string(&mut text);
+            let holder = read.ok().and_then(|_| text.trim().parse().ok());
+            return Err(StoreError::InUse {
+                dir: dir.to_owned(),
+                holder,
+            });
+        }
+        Err(TryLockError::Error(cause)) => return Err(failed("lock", &path)(cause)),
+    }
+    // The process id serves the message above only: the lock holds without it.
+    if is_pid_file(&path) {
+        let _ = file
+            .set_len(0)
+            .and_then(|()| writeln!(file, "{}", std::process::id()));
+    }
+    Ok(file)
+}

@@ -1,0 +1,62 @@
+//! Applies the application's commands to the engine.
+
+use convoke_core::Instant;
+
+use super::Driver;
+use crate::input::Command;
+use crate::replies::answer;
+
+impl Driver {
+    pub(super) fn on_command(&mut self, now: Instant, command: Command) {
+        // The end of an earlier join or leave must not be taken for the end of this command.
+        self.drain();
+        match command {
+            Command::Join(target, reply) => match self.engine.join(now, target) {
+                Ok(()) => self.replies.await_join(reply),
+                Err(error) => answer(reply, Err(error)),
+            },
+            Command::Leave(departure, reply) => match self.engine.leave(now, departure) {
+                Ok(()) => self.replies.await_leave(departure, reply),
+                Err(error) => answer(reply, Err(error)),
+            },
+            Command::ForceLeave(name, reply) => {
+                let removed = self.engine.force_leave(now, &name);
+                self.drain();
+                match removed {
+                    Ok(()) => {
+                        self.memory.write(&self.engine);
+                        self.replies.answer_when_written(reply, Ok(()));
+                    }
+                    refused => answer(reply, refused),
+                }
+            }
+            Command::SetTags(tags, reply) => {
+                let set = self.engine.set_tags(now, tags);
+                self.drain();
+                answer(reply, set);
+            }
+            Command::SetDiscovery(on, reply) => {
+                self.engine.set_discovery(on);
+                self.drain();
+                self.replies.answer_when_written(reply, ());
+            }
+            Command::SetAutoclean(autoclean, reply) => {
+                self.engine.set_autoclean(now, autoclean);
+                answer(reply, ());
+            }
+            Command::SetBootstrap(bootstrap, reply) => {
+                self.engine.set_bootstrap(now, bootstrap);
+                self.drain();
+                answer(reply, ());
+            }
+            Command::Propose(target) => {
+                self.seeds.propose(&target);
+                self.engine.propose(now, target);
+            }
+            Command::Persist(reply) => {
+                self.memory.write(&self.engine);
+                answer(reply, self.memory.journal());
+            }
+        }
+    }
+}

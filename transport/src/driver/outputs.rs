@@ -1,0 +1,185 @@
+//! Executes the engine's outputs: sends packets, stores state and publishes changes.
+
+use std::time::Duration;
+
+use convoke_core::output::JoinError;
+use convoke_core::{Class, Event, Instant, NodeId, Output, Signal, Target, Transmit, codec};
+
+use super::Driver;
+use crate::callbacks::Call;
+use crate::input::Input;
+use crate::link::Close;
+
+/// How long the connections to a member that left stay open, for what is under way.
+const PARTING: Duration = Duration::from_millis(500);
+
+/// The end of something that a program waits for.
+enum Outcome {
+    Join(Result<(), JoinError>),
+    Leave,
+}
+
+impl Driver {
+    /// Does what the engine wants done, then shows what has changed.
+    pub(super) fn drain(&mut self) {
+        let now = self.rim.now();
+        self.memory.store_votes(&mut self.engine, now);
+        let mut ended = Vec::new();
+        loop {
+            match self.engine.poll_output() {
+                Output::Transmit(Transmit { to, class, packet }) => {
+                    self.transmit(now, to, class, codec::encode(&packet));
+                }
+                Output::Knock(contact) => {
+                    self.dials.expect_silence(now);
+                    self.knocker.knock(contact);
+                }
+                Output::Event(event) => self.on_event(now, event),
+                Output::Signal(signal) => self.on_signal(signal, &mut ended),
+                Output::Changed(id) => {
+                    self.memory.on_members(now);
+                    self.publisher.on_changed(&self.engine, id);
+                }
+                Output::Timeout(deadline) => {
+                    self.deadline = deadline;
+                    break;
+                }
+            }
+        }
+        while let Some((to, vote)) = self.engine.poll_vote() {
+            self.transmit(
+                now,
+                Target::Node(to),
+                vote.class(),
+                codec::encode_vote(&vote),
+            );
+        }
+        self.seeds.publish(&self.rim.seed_failures);
+        self.publisher.publish(&self.engine, now);
+        // Whoever waits for a join or a leave finds it in the view.
+        for outcome in ended {
+            match outcome {
+                Outcome::Join(result) => {
+                    // Whom it met there, it finds again after a crash.
+                    self.memory.write(&self.engine);
+                    self.replies.end_join(result);
+                }
+                Outcome::Leave => self.replies.end_leave(self.engine.membership().withdrawn),
+            }
+        }
+    }
+
+    fn transmit(&mut self, now: Instant, to: Target, class: Class, bytes: Vec<u8>) {
+        let Target::Node(contact) = &to else {
+            return self.dials.send(to, class, bytes);
+        };
+        let Some(link) = self.rim.pool.best(contact.id(), contact.address, now) else {
+            return self.dials.send(to, class, bytes);
+        };
+        if class == Class::Reliable
+            && link.liveness().is_stale(now)
+            && self.dials.may_redial(contact.id(), now)
+        {
+            self.dials.send(to.clone(), class, bytes.clone());
+        }
+        link.send(&self.rim, class, bytes);
+    }
+
+    fn on_event(&mut self, now: Instant, event: Event) {
+        match &event {
+            Event::MemberJoined(member) => self.seeds.joined(member),
+            Event::MemberSuspected(_) => self.dials.expect_silence(now),
+            // Another try at it is to be a fresh connection: an old one would be backing off.
+            Event::MemberFailed { member, .. } => {
+                self.dials.expect_silence(now);
+                self.rim.pool.close(
+                    member.name.id(),
+                    Close::Failed,
+                    "this node is held as failed",
+                );
+            }
+            Event::MemberLeft(member) | Event::MemberRemoved(member) => {
+                let id = member.name.id();
+                self.memory.on_members(now);
+                if matches!(event, Event::MemberRemoved(_)) {
+                    self.memory.on_removed(now);
+                }
+                // Most nodes have none to it.
+                if self.rim.pool.knows(id) {
+                    // A leaving voter needs its connections until it has been voted out.
+                    let linger = match event {
+                        Event::MemberLeft(_) => self.engine.config().leave_linger.saturating_mul(2),
+                        _ => Duration::ZERO,
+                    };
+                    let rim = self.rim.clone();
+                    self.rim.tasks.spawn(async move {
+                        tokio::time::sleep(linger.saturating_add(PARTING)).await;
+                        rim.hand_in(Input::Parted(id)).await;
+                    });
+                }
+            }
+            _ => {}
+        }
+        self.publisher.on_event(event);
+    }
+
+    pub(super) fn on_parted(&mut self, id: NodeId) {
+        let back = self
+            .engine
+            .member(id)
+            .is_some_and(|member| member.is_present());
+        if !back && id != self.rim.name().id() {
+            self.rim
+                .pool
+                .close(id, Close::Gone, "this node is no member any more");
+        }
+    }
+
+    fn on_signal(&mut self, signal: Signal, ended: &mut Vec<Outcome>) {
+        let node = self.rim.name();
+        match signal {
+            Signal::Prepare(change) => self.caller.call(Call::Prepare(change)),
+            Signal::Resume(change, done) => self.caller.call(Call::Resume(change, done)),
+            Signal::Down(down) => self.caller.call(Call::Down(down)),
+            Signal::JoinEnded(result) => {
+                match &result {
+                    Ok(()) => tracing::info!(%node, "joined the cluster"),
+                    Err(error) => tracing::warn!(%node, "join failed: {error}"),
+                }
+                ended.push(Outcome::Join(result));
+            }
+            Signal::LeaveEnded => {
+                tracing::info!(%node, "left the cluster");
+                ended.push(Outcome::Leave);
+            }
+            Signal::Membership(membership) => {
+                self.memory.on_membership(&self.engine, &membership);
+                self.publisher.on_whole_changed();
+            }
+            Signal::Removed => {
+                tracing::warn!(%node, "this node was removed from its cluster by force-leave and continues as a single-node cluster");
+            }
+            Signal::NameConflict { winner } => {
+                tracing::error!(%node, "name conflict: an older process at {winner} has this node's name, so this node continues as a single-node cluster. Stop or rename it");
+            }
+            Signal::Refused {
+                peer,
+                by_us: true,
+                refusal,
+            } => {
+                self.rim.log_limited(peer.address, || {
+                    format!("({}) was refused: {refusal}", peer.name)
+                });
+            }
+            Signal::Refused {
+                peer,
+                by_us: false,
+                refusal,
+            } => {
+                let reason = format!("({}) refused this node: {refusal}", peer.name);
+                self.on_seed_failed(peer.address, &format!("{} {reason}", peer.address));
+                self.rim.log_limited(peer.address, || reason);
+            }
+        }
+    }
+}
