@@ -22,6 +22,7 @@ mod knocking;
 mod leaving;
 #[cfg(feature = "sim")]
 pub(crate) mod limits;
+mod policy;
 mod receiving;
 mod returning;
 mod spreading;
@@ -343,7 +344,10 @@ impl Engine {
         if !tags_fit(&tags) {
             return Err(TagsError);
         }
-        if tags != self.profile.tags {
+        if self.is_departing() {
+            // An announcement would outrank the leave message. The tags apply if the node runs on.
+            Arc::make_mut(&mut self.profile).tags = tags;
+        } else if tags != self.profile.tags {
             let life = self.profile.life.above(Incarnation(0));
             self.announce(
                 now,

@@ -354,7 +354,7 @@ impl Prober {
         let (min, max) = (config.probe_timeout_min, config.probe_timeout_max);
         self.round_trips
             .get(&target)
-            .map_or(max, |rt| (rt.smoothed + rt.variation * 4).clamp(min, max))
+            .map_or(max, |rt| (rt.smoothed + rt.variation * 4).max(min).min(max))
     }
 
     /// A direct answer came after `sample`.

@@ -350,12 +350,13 @@ impl Engine {
         }
         if restarted {
             self.prober.forget(id);
-            self.event(Event::MemberJoined(profile));
+            self.event(Event::MemberJoined(profile.clone()));
         } else if was_suspected {
             self.flaps.add(id, self.config.flap_half_life, now);
             let name = profile.name.clone();
             self.event(Event::MemberRefuted(MemberEvent { name, life }));
-        } else if retagged {
+        }
+        if retagged && !restarted {
             self.event(Event::TagsChanged(profile));
         }
         self.on_view_changed(now, id);

@@ -263,6 +263,7 @@ impl Engine {
 
     fn grant(&mut self, now: Instant, to: &Contact, request: &JoinRequest) {
         let id = to.id();
+        self.check_for_pause(now);
         let (highest, floor) = self.roster.highest(id);
         let stay = request.profile.life.admission;
         let known = request.admitted
@@ -310,7 +311,10 @@ impl Engine {
 
     /// This node and some others, for a joiner to learn the rest from.
     fn some_members(&mut self, but: NodeId) -> Vec<Arc<Profile>> {
-        let most = self.config.join_members_max;
+        let most = self
+            .config
+            .join_members_max
+            .clamp(1, crate::codec::GRANTED_MEMBERS_MAX);
         let mut others: Vec<_> = self
             .roster
             .members()

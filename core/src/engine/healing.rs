@@ -248,6 +248,34 @@ mod tests {
     use crate::sim::World;
 
     #[test]
+    fn a_leaving_node_with_no_live_member_survives_an_ack_from_a_failed_one() {
+        let mut world = World::cluster(1, 3);
+        world.network.cut_into_one_way(&[vec![1, 2], vec![0]]);
+        let is_unheard = |world: &World<Engine>| {
+            let engine = world.nodes[0].engine();
+            engine.size() == 1
+                && engine
+                    .partition()
+                    .is_some_and(|partition| partition.kind == PartitionKind::OneWay)
+        };
+        assert!(
+            world
+                .run_until(Duration::from_secs(60), is_unheard)
+                .is_some()
+        );
+        world.leave(0, crate::Departure::Shutdown);
+        world.network.mend();
+        let ack = crate::message::Ack {
+            seq: Default::default(),
+            absent: 0,
+            turn: 0,
+        };
+        world.forge(1, 0, vec![Message::Ack(ack)]);
+        world.run_for(Duration::from_secs(1));
+        assert_eq!(world.health(0, 0), crate::sim::Health::Left);
+    }
+
+    #[test]
     fn whoever_comes_itself_finds_room_that_hearsay_leaves() {
         let mut world = World::cluster(1, 5);
         let bridged = world.tell(0, |engine, now| {

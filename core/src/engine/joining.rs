@@ -359,7 +359,10 @@ impl Engine {
             && self.must_hand_over()
             && !self.is_resigning()
         {
-            self.timers.set(Timer::Join, now + self.config.leave_linger);
+            self.timers.set(
+                Timer::Join,
+                now + self.config.leave_linger.saturating_mul(2),
+            );
             return self.vote(now, Election::resign);
         }
         match std::mem::replace(&mut self.phase, Phase::Settled) {

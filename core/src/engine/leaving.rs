@@ -177,8 +177,12 @@ impl Engine {
         let Phase::Departing(farewell) = &self.phase else {
             return true;
         };
-        let waits = farewell.heard.len() < farewell.enough || self.must_hand_over();
-        if waits && now < farewell.deadline {
+        let waits = match farewell.heard.len() < farewell.enough {
+            true => now < farewell.deadline,
+            // The others are reachable, and may lose quorum unless the vote completes.
+            false => self.must_hand_over() && now < farewell.deadline + self.config.leave_linger,
+        };
+        if waits {
             return false;
         }
         let departure = farewell.departure;

@@ -64,7 +64,10 @@ impl Engine {
         if let Some(until) = self.silent_until().filter(|&until| until > now) {
             return self.timers.set(Timer::Flush, until);
         }
-        let fanout = self.config.fanout + usize::from(self.prober.is_lossy());
+        let fanout = self
+            .config
+            .fanout
+            .saturating_add(self.prober.is_lossy().into());
         let members = self.roster.len();
         let may_leave_out = self.may_leave_out(now, fanout);
         let leisurely = self.gossip.leisure().is_some();

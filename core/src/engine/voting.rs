@@ -2,10 +2,10 @@
 
 use super::joining::Phase;
 use super::{Engine, Start};
-use crate::config::{Config, QuorumRule, SplitBrain};
+use crate::config::{Config, QuorumRule};
 use crate::message::Contact;
 use crate::name::NodeId;
-use crate::output::Downed;
+use crate::ring::OBSERVERS_MAX;
 use crate::time::Instant;
 use crate::timers::Timer;
 use crate::voting::{
@@ -97,14 +97,7 @@ impl Engine {
 
     /// The next voting packet to send, with its recipient.
     pub fn poll_vote(&mut self) -> Option<(Contact, VotePacket)> {
-        let (to, vote) = self.election.as_mut()?.poll()?;
-        Some((
-            to,
-            VotePacket {
-                cluster: self.cluster.tag(),
-                vote,
-            },
-        ))
+        self.election.as_mut()?.poll()
     }
 
     /// The voting state to store. `None` without [`Engine::with_voting`].
@@ -153,7 +146,7 @@ impl Engine {
         let (before, fleet) = (election.outcome(), self.fleet(now));
         input(&mut election, fleet);
         election.settle(fleet);
-        match election.deadline() {
+        match election.deadline(fleet) {
             Some(at) => self.timers.set(Timer::Vote, at.max(now)),
             None => self.timers.stop(Timer::Vote),
         }
@@ -170,6 +163,7 @@ impl Engine {
     fn fleet(&self, now: Instant) -> Fleet<'_> {
         Fleet {
             now,
+            cluster: self.cluster.tag(),
             config: &self.config,
             local: &self.profile,
             roster: &self.roster,
@@ -209,6 +203,11 @@ impl Engine {
     }
 
     pub(super) fn sweep_votes(&mut self, now: Instant) {
+        // In a cluster larger than the neighbourhood, a small side is slow to reach the voters with
+        // its probes. Its own silent neighbours show sooner that it may be a minority.
+        if self.roster.present() > OBSERVERS_MAX + 1 && self.is_doubtful(now) {
+            self.vote(now, Election::on_neighbours_silent);
+        }
         // Stale rings and a joiner's rings lead to cold connections; a later sweep is soon enough.
         let is_warm = !self.rings.is_stale() && !self.newcomer.is_new(now);
         let neighbours =
@@ -223,13 +222,18 @@ impl Engine {
         if self
             .timers
             .next()
-            .is_none_or(|due| now.since(due) < self.config.suspicion_min)
+            .is_some_and(|due| now.since(due) >= self.config.suspicion_min)
         {
-            return;
+            self.handle_pause(now);
         }
+    }
+
+    /// Reports that the driver may have been paused for [`Config::suspicion_min`]. The node has no
+    /// quorum until other members confirm it.
+    pub fn handle_pause(&mut self, now: Instant) {
         self.vote(now, |election, _| election.on_pause());
         let counts_members =
-            self.vote_outcome().is_none() || self.config.quorum != QuorumRule::Majority;
+            self.vote_outcome().is_none() || matches!(self.config.quorum, QuorumRule::Static(_));
         if counts_members && self.roster.present() > 1 {
             self.watch.doubt(now);
             self.update_quorum();
@@ -241,9 +245,10 @@ impl Engine {
     /// Whether the members that stay still have to vote this node out.
     pub(super) fn must_hand_over(&self) -> bool {
         let others = self.roster.present() - usize::from(self.is_present(self.me));
-        others > 0
-            && self.is_voter(self.me)
-            && self.vote_outcome().is_some_and(|outcome| outcome.confirmed)
+        let outcome = self
+            .vote_outcome()
+            .filter(|outcome| others > 0 && outcome.confirmed);
+        outcome.is_some_and(|outcome| self.is_voter(self.me) || !outcome.shared)
     }
 
     pub(super) fn is_resigning(&self) -> bool {
@@ -261,65 +266,5 @@ impl Engine {
         if waits && self.timers.is_set(timer) && !self.must_hand_over() {
             self.timers.set(timer, now);
         }
-    }
-
-    // ---- split-brain policies ----
-
-    /// Whether the policy keeps this side up. `None` while the engine counts members.
-    pub(super) fn policy_keeps(&self) -> Option<bool> {
-        let election = self.election.as_ref()?;
-        let outcome = election.outcome()?;
-        Some(match self.config.split_brain {
-            SplitBrain::Off => true,
-            // A node that is down refuses joins, so a cluster that is still forming stays up.
-            _ if !election.has_voters() => true,
-            SplitBrain::KeepMajority => outcome.majority,
-            SplitBrain::KeepOldest => outcome.confirmed,
-            SplitBrain::DownAll => {
-                // Beyond `VOTERS_MAX` members, a small side may hold no voter.
-                let is_cut =
-                    self.everybody() > crate::voting::VOTERS_MAX && self.watch.lost().len() > 1;
-                outcome.majority && outcome.missing() <= 1 && !is_cut
-            }
-            SplitBrain::StaticQuorum(least) => {
-                let sides = self.sides();
-                !sides.alone
-                    && (sides.present >= least as usize || (sides.lost == 0 && outcome.confirmed))
-            }
-        })
-    }
-
-    /// Takes the node down once its side has been losing for `stable_after`, and up when it wins.
-    pub(super) fn apply_policy(&mut self, now: Instant) {
-        if self.is_departing() || self.is_down_since_before(now) {
-            return;
-        }
-        match self.policy_keeps() {
-            Some(true) => self.come_up_for_good(),
-            Some(false) if self.down.is_none() => {
-                let due = *self.losing.get_or_insert(now) + self.config.stable_after;
-                match now < due {
-                    true => self.timers.set_by(Timer::Policy, due),
-                    false => self.go_down_now(now, false),
-                }
-            }
-            _ => {}
-        }
-    }
-
-    fn go_down_now(&mut self, now: Instant, resumed: bool) {
-        let present = if self.watch.is_alone() {
-            1
-        } else {
-            self.roster.present()
-        };
-        let missing = self.vote_outcome().map_or(0, |outcome| outcome.missing());
-        self.go_down(Downed {
-            policy: self.config.split_brain,
-            present,
-            all: self.everybody().max(present + missing),
-            since: now,
-            resumed,
-        });
     }
 }

@@ -302,11 +302,12 @@ impl Engine {
     /// Whether this side has quorum now.
     pub(super) fn computed_quorum(&self) -> bool {
         let (rule, tie) = (self.config.quorum, self.config.quorum_tie);
-        if let (QuorumRule::Majority, Some(outcome)) = (rule, self.vote_outcome()) {
-            return outcome.majority;
-        }
-        self.sides()
-            .has_quorum(rule, tie, || self.has_oldest(Among::All))
+        let sides = match (rule, self.vote_outcome()) {
+            (QuorumRule::Majority, Some(outcome)) => return outcome.majority,
+            (QuorumRule::Static(least), _) => self.sides_for_static(least),
+            _ => self.sides(),
+        };
+        sides.has_quorum(rule, tie, || self.has_oldest(Among::All))
     }
 
     pub(super) fn sides(&self) -> Sides {

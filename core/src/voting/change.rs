@@ -17,6 +17,8 @@ pub(super) struct Change<'a> {
     pub(super) bootstrap: &'a Bootstrap,
     /// The node is about to join another cluster.
     pub(super) resigning: bool,
+    /// A vote is needed even if the voters stay the same.
+    pub(super) renewing: bool,
 }
 
 impl Change<'_> {
@@ -33,7 +35,7 @@ impl Change<'_> {
         };
         let same =
             current.is_some_and(|set| set.voters == voters && set.keep_oldest == keep_oldest);
-        if same || voters.is_empty() {
+        if (same && !self.renewing) || voters.is_empty() {
             return None;
         }
         let version = self.record.version().found(fleet.now, random).next();

@@ -1,6 +1,8 @@
 //! The voting state machine of one node: routes membership changes, timers and messages to the
 //! parts of this module. After every input the engine calls [`Election::settle`].
 
+mod paxos;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -8,11 +10,11 @@ use super::bootstrap::Bootstrap;
 use super::change::Change;
 use super::confirm::Inquiry;
 use super::fleet::{Fleet, cannot_vote};
-use super::message::{Body, Sender, Vote};
+use super::message::{Body, Sender, Vote, VotePacket};
 use super::outbox::Outbox;
-use super::proposer::{Attempt, Proposer};
+use super::proposer::Proposer;
 use super::record::{Basis, VoteRecord};
-use super::round::Progress;
+use super::renewal::Renewal;
 use super::spread::Spread;
 use super::status::{NoQuorum, QuorumStatus};
 use super::tally::Tally;
@@ -33,6 +35,7 @@ pub(crate) struct Election {
     outcome: Outcome,
     /// Runs while the tally shows a quorum that is not yet confirmed.
     inquiry: Option<Inquiry>,
+    renewal: Renewal,
     proposer: Proposer,
     spread: Spread,
     outbox: Outbox,
@@ -48,6 +51,10 @@ pub(crate) struct Outcome {
     pub(crate) confirmed: bool,
     /// That quorum is a majority, as it always is except under `keep-oldest`.
     pub(crate) majority: bool,
+    /// The member list shows a quorum that the voters have not confirmed.
+    pub(crate) doubtful: bool,
+    /// Another node is known to have this voter set.
+    pub(crate) shared: bool,
     missing: Seats,
     version: Version,
 }
@@ -70,19 +77,20 @@ impl Election {
     ) -> Self {
         let has_voted =
             |record: &VoteRecord| record.promised().round > 0 || record.version().epoch > 0;
-        let basis = if is_new {
-            Basis::Bootstrap
-        } else {
-            Basis::Members
-        };
+        let mut blank = VoteRecord::new(fleet.local.life.incarnation, Basis::Bootstrap);
+        if !is_new {
+            // The data directory was last written by a release without voting.
+            blank.suspend(1);
+        }
         let record = stored.filter(|record| !is_new || has_voted(record));
         let mut election = Self {
-            record: record.unwrap_or_else(|| VoteRecord::new(fleet.local.life.incarnation, basis)),
+            record: record.unwrap_or(blank),
             bootstrap: bootstrap.normalized(),
             rng: fastrand::Rng::with_seed(seed),
             tally: Tally::default(),
             outcome: Outcome::default(),
             inquiry: None,
+            renewal: Renewal::Unneeded,
             proposer: Proposer::default(),
             spread: Spread::default(),
             outbox: Outbox::default(),
@@ -146,7 +154,7 @@ impl Election {
             Basis::Members => None,
             Basis::Bootstrap => Some(NoQuorum::bootstrap(&self.bootstrap, roster)),
             Basis::Joined => Some(NoQuorum::NoVoterSet),
-            Basis::Voters(_) if self.inquiry.is_some() => {
+            Basis::Voters(_) if self.outcome.doubtful => {
                 Some(NoQuorum::Unconfirmed(status.unreachable()))
             }
             Basis::Voters(_) => Some(NoQuorum::VotersUnreachable(status.unreachable())),
@@ -154,9 +162,10 @@ impl Election {
         status
     }
 
-    pub(crate) fn deadline(&self) -> Option<Instant> {
+    pub(crate) fn deadline(&self, fleet: Fleet<'_>) -> Option<Instant> {
         let others = [
             self.tally.expires(),
+            self.renewal.deadline(fleet),
             self.proposer.deadline(),
             self.query_at(),
         ];
@@ -176,7 +185,7 @@ impl Election {
         self.outbox.unstored()
     }
 
-    pub(crate) fn poll(&mut self) -> Option<(Contact, Vote)> {
+    pub(crate) fn poll(&mut self) -> Option<(Contact, VotePacket)> {
         self.outbox.pop()
     }
 
@@ -214,7 +223,10 @@ impl Election {
                 let Version {
                     generation, epoch, ..
                 } = self.record.version();
-                self.suspend(fleet, generation.saturating_add(u32::from(epoch > 0)));
+                self.suspend(
+                    fleet,
+                    generation.saturating_add(u32::from(epoch > 0)).max(1),
+                );
             }
             return;
         }
@@ -222,6 +234,9 @@ impl Election {
         let seated = self.record.set().and_then(|set| Some((set, set.seat(id)?)));
         if let Some((set, seat)) = seated {
             self.tally.count(fleet, seat, &set.voters[seat]);
+            if fleet.restarted(&set.voters[seat]).is_some() {
+                self.renewal.require(fleet.now);
+            }
         }
         self.review_soon(
             fleet,
@@ -239,6 +254,13 @@ impl Election {
     /// The node was paused for long enough to have been declared failed.
     pub(crate) fn on_pause(&mut self) {
         (self.outcome.confirmed, self.inquiry) = (false, None);
+    }
+
+    /// Nearly all of the node's recent probes went unanswered.
+    pub(crate) fn on_neighbours_silent(&mut self, fleet: Fleet<'_>) {
+        if self.outcome.confirmed {
+            self.require_renewal(fleet, fleet.now);
+        }
     }
 
     /// Proposes a set without this node.
@@ -268,6 +290,10 @@ impl Election {
             self.tally
                 .recount(fleet, self.record.set().map(Arc::as_ref));
         }
+        if is_due(self.renewal.deadline(fleet)) {
+            self.renewal.escalate();
+            self.spread.announce(fleet.now);
+        }
         if is_due(self.spread.due()) {
             let targets = self.spread.targets(neighbours);
             self.query(fleet, targets);
@@ -293,15 +319,18 @@ impl Election {
             let targets = self.spread.targets(neighbours);
             self.query(fleet, targets);
         }
-        if !self.has_voters() || (self.outcome.confirmed && self.outcome.missing() > 0) {
+        if !self.has_voters()
+            || self.renewal.is_overdue()
+            || (self.outcome.confirmed && self.outcome.missing() > 0)
+        {
             self.review_soon(fleet, false);
         }
     }
 
     /// Delivers the node's messages to itself, and updates the outcome.
     pub(crate) fn settle(&mut self, fleet: Fleet<'_>) {
-        while let Some((me, vote)) = self.outbox.pop_own(fleet.me()) {
-            self.on_vote(fleet, &me, vote);
+        while let Some((me, packet)) = self.outbox.pop_own(fleet.me()) {
+            self.on_vote(fleet, &me, packet.vote);
         }
         let (me, version) = (self.sender(fleet), self.record.version());
         let Some(set) = self.record.set() else {
@@ -309,8 +338,8 @@ impl Election {
             self.outcome = Outcome {
                 confirmed,
                 majority: confirmed,
-                missing: Seats::default(),
                 version,
+                ..Outcome::default()
             };
             return;
         };
@@ -319,7 +348,8 @@ impl Election {
             self.tally.base(),
             fleet.config.quorum_tie,
         );
-        let is_quorum = set.is_quorum(side, base, tie);
+        let looks_quorate = set.is_quorum(side, base, tie);
+        let is_quorum = looks_quorate && self.renewal != Renewal::Expired;
         let mut confirmed = is_quorum && me.confirmed;
         if is_quorum && !confirmed {
             let inquiry = self
@@ -336,6 +366,8 @@ impl Election {
         self.outcome = Outcome {
             confirmed,
             majority,
+            doubtful: looks_quorate && !confirmed,
+            shared: self.outcome.shared,
             missing: base.without(side),
             version,
         };
@@ -347,15 +379,11 @@ impl Election {
 
     // ---- messages ----
 
-    pub(crate) fn on_vote(
-        &mut self,
-        fleet: Fleet<'_>,
-        from: &Contact,
-        Vote { sender, body }: Vote,
-    ) {
-        if !self.non_voting.is_empty() {
+    pub(crate) fn on_vote(&mut self, fleet: Fleet<'_>, from: &Contact, vote: Vote) {
+        if !self.non_voting.is_empty() || !vote.is_consistent() {
             return;
         }
+        let Vote { sender, body } = vote;
         match &body {
             Body::Chosen(set) => self.adopt(fleet, set.clone(), sender.confirmed),
             _ if sender.version <= self.record.version() => {}
@@ -364,13 +392,14 @@ impl Election {
             _ => {}
         }
         let agrees = sender.version == self.record.version();
-        if agrees {
+        if agrees && from.id() != fleet.me() {
             self.on_agreement(fleet, from.id(), sender, &body);
         }
         let reply = match body {
             Body::Query(nonce) => Some(Body::Status(Some(nonce))),
             Body::Fetch => self.record.set().cloned().map(Body::Chosen),
-            Body::Status(_) | Body::Chosen(_) => None,
+            Body::Status(_) => None,
+            Body::Chosen(_) => Some(Body::Status(None)),
             _ if !agrees => Some(Body::Status(None)),
             body => self.on_paxos(fleet, from.id(), sender, body),
         };
@@ -381,7 +410,15 @@ impl Election {
 
     /// A peer has the same voter set.
     fn on_agreement(&mut self, fleet: Fleet<'_>, from: NodeId, sender: Sender, body: &Body) {
-        self.spread.on_agreed(from);
+        if sender.overdue {
+            self.require_renewal(fleet, fleet.now.before(fleet.config.suspicion_min));
+        }
+        if sender.overdue == self.renewal.is_overdue() {
+            self.spread.on_agreed(from);
+        }
+        if !std::mem::replace(&mut self.outcome.shared, true) {
+            self.review_soon(fleet, false);
+        }
         match &mut self.inquiry {
             Some(inquiry) if *body == Body::Status(Some(inquiry.nonce())) => {
                 inquiry.on_answer(from, sender)
@@ -391,97 +428,7 @@ impl Election {
         }
     }
 
-    fn on_paxos(
-        &mut self,
-        fleet: Fleet<'_>,
-        from: NodeId,
-        sender: Sender,
-        body: Body,
-    ) -> Option<Body> {
-        if let Body::Rejected(ballot) = body {
-            self.proposer.on_ballot(fleet, ballot);
-            return None;
-        }
-        let before = self.record.clone();
-        let Some(vote) = self.record.vote(&body) else {
-            let mut attempt = self.proposer.take(fleet.now)?;
-            attempt.round.on_answer(from, sender.intact, body);
-            self.drive(fleet, attempt, false);
-            return None;
-        };
-        if self.record != before {
-            self.outbox.on_record_changed();
-        }
-        // If the proposer dies, this node finishes the vote.
-        self.proposer.on_ballot(fleet, self.record.promised());
-        self.review_soon(fleet, false);
-        Some(vote)
-    }
-
     // ---- changing the voter set ----
-
-    fn review_soon(&mut self, fleet: Fleet<'_>, urgent: bool) {
-        // Without a set, or once every voter was removed, any member may propose.
-        let may_propose = self.tally.base().len() == 0 || self.seated_at(fleet.me()).is_some();
-        if may_propose && self.non_voting.is_empty() {
-            self.proposer.review_soon(fleet, urgent);
-        }
-    }
-
-    /// Starts a vote if one is needed, can succeed, and is this node's to start.
-    fn review(&mut self, fleet: Fleet<'_>) -> Option<Attempt> {
-        let (change, pending) = (self.change(fleet), self.record.accepted().is_some());
-        let may_change = self.outcome.confirmed || !self.has_voters();
-        let needed =
-            self.non_voting.is_empty() && (pending || (may_change && change.wanted(0).is_some()));
-        let Some(electorate) = needed.then(|| change.electorate()).flatten() else {
-            self.proposer.rest();
-            return None;
-        };
-        let rank = match fleet.rank(self.record.set().map(Arc::as_ref)) {
-            _ if self.resigning => 0,
-            // The voters ranked before this one may not know of the unfinished vote.
-            rank if pending => (rank + 1).ilog2() as usize,
-            rank => rank,
-        };
-        let is_turn = self.proposer.is_turn(fleet, rank);
-        is_turn.then(|| {
-            self.proposer
-                .begin(fleet, self.record.promised(), self.rng.u64(..), electorate)
-        })
-    }
-
-    /// Advances an attempt as far as its answers allow. `send`: its request is due.
-    fn drive(&mut self, fleet: Fleet<'_>, mut attempt: Attempt, mut send: bool) {
-        let change = self.change(fleet);
-        while change.is_decided(&attempt.electorate, attempt.round.answers()) {
-            let random = attempt.round.ballot().nonce;
-            match attempt.round.advance(|| change.wanted(random)) {
-                Progress::Proposed => send = true,
-                Progress::Abandoned => return,
-                Progress::Chosen(set) => {
-                    let told: BTreeSet<_> = set
-                        .voters
-                        .iter()
-                        .map(Voter::id)
-                        .chain(attempt.electorate)
-                        .collect();
-                    // The founding vote is itself fresh evidence of a quorum.
-                    self.outcome.confirmed |= !self.has_voters();
-                    self.adopt(fleet, set.clone(), true);
-                    let told = told
-                        .into_iter()
-                        .filter(|&id| id != fleet.me() && fleet.may_answer(id));
-                    return self.send(fleet, told, &Body::Chosen(set));
-                }
-            }
-        }
-        if send {
-            let (request, targets) = attempt.requests(fleet);
-            self.send(fleet, targets, &request);
-        }
-        self.proposer.resume(attempt);
-    }
 
     /// `vouched`: the node that the set came from is confirmed.
     fn adopt(&mut self, fleet: Fleet<'_>, set: Arc<VoterSet>, vouched: bool) {
@@ -511,9 +458,14 @@ impl Election {
     fn on_basis_changed(&mut self, fleet: Fleet<'_>) {
         let set = self.record.set().map(Arc::as_ref);
         let mut voters = set.iter().flat_map(|set| &set.voters);
+        let restarted = voters.clone().any(|voter| fleet.restarted(voter).is_some());
         let leaving = voters.any(|voter| fleet.state(voter.id()) == Some(State::Left));
         self.tally = Tally::new(fleet, set);
-        (self.inquiry, self.proposer, self.spread) = Default::default();
+        (self.inquiry, self.renewal, self.proposer, self.spread) = Default::default();
+        self.outcome.shared = false;
+        if restarted || self.record.accepted().is_some() {
+            self.require_renewal(fleet, fleet.now);
+        }
         self.outbox.drop_held();
         self.outbox.on_record_changed();
         self.review_soon(fleet, leaving || self.resigning);
@@ -526,6 +478,7 @@ impl Election {
             tally: &self.tally,
             bootstrap: &self.bootstrap,
             resigning: self.resigning,
+            renewing: self.renewal != Renewal::Unneeded,
         }
     }
 
@@ -537,6 +490,7 @@ impl Election {
             confirmed: self.outcome.confirmed,
             intact: self.record.is_intact(fleet.me()),
             pending: self.record.accepted().is_some(),
+            overdue: self.renewal.is_overdue(),
         }
     }
 
@@ -557,7 +511,13 @@ impl Election {
     fn reply(&mut self, fleet: Fleet<'_>, to: &Contact, body: Body) {
         if self.non_voting.is_empty() {
             let sender = self.sender(fleet);
-            self.outbox.push(to.clone(), Vote { sender, body });
+            self.outbox.push(
+                to.clone(),
+                VotePacket {
+                    cluster: fleet.cluster,
+                    vote: Vote { sender, body },
+                },
+            );
         }
     }
 }

@@ -3,6 +3,7 @@
 use super::voters::{Voter, VoterSet};
 use crate::config::Config;
 use crate::member::{Member, Profile, State};
+use crate::message::ClusterTag;
 use crate::name::NodeId;
 use crate::roster::Roster;
 use crate::time::Instant;
@@ -10,6 +11,7 @@ use crate::time::Instant;
 #[derive(Clone, Copy)]
 pub(crate) struct Fleet<'a> {
     pub(crate) now: Instant,
+    pub(crate) cluster: ClusterTag,
     pub(crate) config: &'a Config,
     pub(crate) local: &'a Profile,
     pub(crate) roster: &'a Roster,
@@ -41,6 +43,18 @@ impl Fleet<'_> {
             .is_some()
     }
 
+    /// The profile of a live voter that has restarted or rejoined since it was seated.
+    pub(super) fn restarted(&self, voter: &Voter) -> Option<&Profile> {
+        let member = self
+            .roster
+            .member(voter.id())
+            .filter(|member| member.is_present())?;
+        let profile = &*member.profile;
+        let differs =
+            profile.instance != voter.instance || profile.life.admission != voter.life.admission;
+        (differs && profile.life > voter.life).then_some(profile)
+    }
+
     pub(super) fn is_reaped(&self, id: NodeId) -> bool {
         self.roster
             .acquaintance(id)
@@ -52,7 +66,7 @@ impl Fleet<'_> {
         self.roster
             .member(id)
             .is_some_and(|member| match member.standing.state {
-                State::Left => self.now.since(member.since) <= self.config.leave_linger,
+                State::Left => self.now.since(member.since) <= self.config.suspicion_min,
                 state => state == State::Alive,
             })
     }

@@ -33,6 +33,8 @@ pub(super) struct Sender {
     pub(super) intact: bool,
     /// It accepted a successor to that version.
     pub(super) pending: bool,
+    /// It has been waiting too long for a successor to that version.
+    pub(super) overdue: bool,
 }
 
 /// Append variants only: their order is the wire format.
@@ -50,6 +52,20 @@ pub(super) enum Body {
     Accepted(Ballot),
     /// The sender has promised this higher ballot.
     Rejected(Ballot),
+}
+
+impl Vote {
+    /// Whether the versions in the message are consistent.
+    pub(super) fn is_consistent(&self) -> bool {
+        let version = self.sender.version;
+        let follows = |set: &VoterSet| set.version.founded.is_some() && set.version > version;
+        let carried = match &self.body {
+            Body::Chosen(set) => set.version.founded.is_some(),
+            Body::Accept(proposal) | Body::Promise(_, Some(proposal)) => follows(&proposal.set),
+            _ => true,
+        };
+        carried && (version.founded.is_some() || version == Version::none(version.generation))
+    }
 }
 
 impl VotePacket {

@@ -13,6 +13,7 @@
 //! 3. A vote leaves the node only after it has reached the disk.
 //! 4. A node loses quorum on the failure detector's evidence (`tally`), but gains it only through
 //!    a fresh round trip (`confirm`).
+//! 5. A set that may have been replaced unnoticed gives quorum for a bounded time (`renewal`).
 //!
 //! An idle cluster sends no voting messages. Sources: Jajodia and Mutchler, "Dynamic Voting";
 //! Lamport, "Paxos Made Simple".
@@ -24,10 +25,15 @@ mod change;
 mod confirm;
 mod election;
 mod fleet;
+#[cfg(test)]
+mod golden;
 mod message;
+#[cfg(test)]
+mod model;
 mod outbox;
 mod proposer;
 mod record;
+mod renewal;
 mod round;
 mod selection;
 mod spread;

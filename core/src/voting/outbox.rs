@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::message::{Body, Vote};
+use super::message::{Body, VotePacket};
 use crate::message::Contact;
 use crate::name::NodeId;
 
@@ -12,8 +12,8 @@ pub(super) struct Outbox {
     revision: u64,
     stored: u64,
     /// The latest vote for each proposer, with the revision that it waits for.
-    held: BTreeMap<NodeId, (u64, Contact, Vote)>,
-    ready: VecDeque<(Contact, Vote)>,
+    held: BTreeMap<NodeId, (u64, Contact, VotePacket)>,
+    ready: VecDeque<(Contact, VotePacket)>,
 }
 
 impl Outbox {
@@ -31,24 +31,24 @@ impl Outbox {
             .held
             .extract_if(.., |_, (needed, ..)| *needed <= revision);
         self.ready
-            .extend(released.map(|(_, (_, to, vote))| (to, vote)));
+            .extend(released.map(|(_, (_, to, packet))| (to, packet)));
     }
 
-    pub(super) fn push(&mut self, to: Contact, vote: Vote) {
-        match (&vote.body, self.unstored()) {
+    pub(super) fn push(&mut self, to: Contact, packet: VotePacket) {
+        match (&packet.vote.body, self.unstored()) {
             (Body::Promise(..) | Body::Accepted(_), Some(revision)) => {
-                self.held.insert(to.id(), (revision, to, vote));
+                self.held.insert(to.id(), (revision, to, packet));
             }
-            _ => self.ready.push_back((to, vote)),
+            _ => self.ready.push_back((to, packet)),
         }
     }
 
-    pub(super) fn pop(&mut self) -> Option<(Contact, Vote)> {
+    pub(super) fn pop(&mut self) -> Option<(Contact, VotePacket)> {
         self.ready.pop_front()
     }
 
     /// Takes a message that the node addressed to itself.
-    pub(super) fn pop_own(&mut self, me: NodeId) -> Option<(Contact, Vote)> {
+    pub(super) fn pop_own(&mut self, me: NodeId) -> Option<(Contact, VotePacket)> {
         let position = self.ready.iter().position(|(to, _)| to.id() == me)?;
         self.ready.remove(position)
     }

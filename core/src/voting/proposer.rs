@@ -76,6 +76,7 @@ impl Proposer {
     ) -> Attempt {
         let round = above.max(self.highest.0).round.saturating_add(1);
         let ballot = Ballot { round, nonce };
+        self.highest = Default::default();
         self.on_ballot(fleet, ballot);
         Attempt {
             round: Round::new(ballot),

@@ -125,9 +125,9 @@ impl VoteRecord {
 
     /// Falls back to counting members. Sets of earlier generations are never adopted again.
     pub(super) fn suspend(&mut self, generation: u32) {
-        *self = Self {
-            generation,
-            ..Self::new(self.since, Basis::Members)
-        };
+        if Version::none(generation) != self.version() {
+            (self.promised, self.accepted) = Default::default();
+        }
+        (self.generation, self.basis) = (generation, Basis::Members);
     }
 }

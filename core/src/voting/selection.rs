@@ -5,7 +5,7 @@ use super::record::VoteRecord;
 use super::tally::Tally;
 use super::voters::{VOTERS_MAX, Voter};
 use crate::config::{QuorumTie, SplitBrain};
-use crate::member::{Member, State};
+use crate::member::State;
 
 /// The members with the lowest ids, failed ones included. Ids are hashes, so this is a random
 /// sample on which all nodes with the same member list agree.
@@ -33,9 +33,25 @@ pub(super) fn successors(fleet: Fleet<'_>, record: &VoteRecord, tally: &Tally) -
             .filter(|member| member.is_healthy())
     };
     let age_decides = set.keep_oldest || fleet.config.quorum_tie == QuorumTie::Oldest;
-    let oldest = age_decides.then(|| healthy().min_by_key(|member| member.profile.instance));
+    let oldest =
+        age_decides.then(|| healthy().min_by_key(|member| member.profile.instance.started_ms()));
     let candidates = healthy().take(VOTERS_MAX).chain(oldest.flatten());
     voters.extend(candidates.map(|member| Voter::of(&member.profile)));
+    // Seniority must not pass to a voter on another side when the oldest leaves or restarts.
+    if age_decides {
+        let oldest = voters
+            .iter()
+            .filter(|voter| fleet.is_healthy(voter.id()))
+            .map(Voter::seniority)
+            .min();
+        let incumbent = set.voters.iter().map(Voter::seniority).min();
+        if !voters
+            .iter()
+            .any(|voter| Some(voter.seniority()) == incumbent)
+        {
+            voters.retain(|voter| Some(voter.seniority()) >= oldest);
+        }
+    }
     // The sort is stable, so a sitting voter keeps its entry.
     voters.sort_by_key(Voter::id);
     voters.dedup_by_key(|voter| voter.id());
@@ -76,12 +92,8 @@ fn stays(fleet: Fleet<'_>, voter: &Voter, tally: &Tally) -> bool {
 /// A voter that restarted or rejoined is seated again, in case it lost its record.
 fn renewed(fleet: Fleet<'_>, record: &VoteRecord, voter: &Voter) -> Voter {
     let lost_record = voter.id() == fleet.me() && !record.is_intact(fleet.me());
-    let is_new = |member: &&Member| {
-        let profile = &member.profile;
-        let replaced =
-            profile.instance != voter.instance || profile.life.admission != voter.life.admission;
-        lost_record || (replaced && member.is_present() && profile.life > voter.life)
-    };
-    let member = fleet.roster.member(voter.id()).filter(is_new);
-    member.map_or_else(|| voter.clone(), |member| Voter::of(&member.profile))
+    let profile = lost_record
+        .then_some(fleet.local)
+        .or(fleet.restarted(voter));
+    profile.map_or_else(|| voter.clone(), Voter::of)
 }

@@ -66,8 +66,8 @@ impl Voter {
     }
 
     /// Sort key: the oldest voter comes first.
-    pub(super) fn seniority(&self) -> (Instance, NodeId) {
-        (self.instance, self.id())
+    pub(super) fn seniority(&self) -> (u64, NodeId) {
+        (self.instance.started_ms(), self.id())
     }
 }
 
@@ -80,10 +80,11 @@ impl Version {
         }
     }
 
-    /// The same version, starting a history if it has none.
+    /// The same version, starting a history unless a vote has. Running alone earns no seniority.
     pub(super) fn found(self, now: Instant, random: u64) -> Self {
         let founded = self
             .founded
+            .filter(|_| self.epoch > 0)
             .or(Some(Instance::new(now.as_micros() / 1000, random)));
         Self { founded, ..self }
     }
@@ -165,7 +166,10 @@ impl VoterSet {
         match (side.and(base).len(), base.len()) {
             (here, all) if here == all => true,
             (_, ..=2) => self.has_oldest(side, base),
-            (here, all) => here + 1 == all || (here >= 2 && self.has_oldest(side, base)),
+            // A removed voter may still run beside the oldest, and the two would be a quorum.
+            (here, _) => {
+                here + 1 == self.voters.len() || (here >= 2 && self.has_oldest(side, base))
+            }
         }
     }
 

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser};
+use convoke_core::sim::chaos::quorum::{self, Report, Rule};
 use convoke_core::sim::chaos::{Outcome, Schedule, minimise, run};
 
 /// Of so many seeds that break something the schedule is made smaller.
@@ -20,7 +21,8 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
 /// Runs random storms over fleets of the engine in virtual time: crashes, restarts, pauses, cuts,
 /// loss, joins, leaves, removals. Checks after every step what must always hold, and at the end
-/// that those who belong together find together. Exit status 1 where something did not hold.
+/// that those who belong together find together. Each seed also runs the two quorum trials.
+/// Exits with status 1 on a violation.
 #[derive(Parser)]
 #[command(name = "tests/chaos", allow_negative_numbers = true)]
 struct Arguments {
@@ -106,12 +108,34 @@ fn replay(seed: u64, out: &mut impl Write) -> std::io::Result<bool> {
         "{} of {steps} steps applied; {:?} of virtual time; {together}; trace {:016x}",
         outcome.applied, outcome.lasted, outcome.trace
     )?;
+    let mut passed = true;
+    for (name, report) in quorum_trials(seed) {
+        let result = report.violation.as_deref().unwrap_or("passed");
+        writeln!(out, "\nquorum trial with {name}:\n{}{result}", report.log)?;
+        passed &= report.violation.is_none();
+    }
     if outcome.violations.is_empty() {
-        writeln!(out, "nothing was violated")?;
-        return Ok(true);
+        if passed {
+            writeln!(out, "nothing was violated")?;
+        }
+        return Ok(passed);
     }
     tell_smallest(&schedule, out)?;
     Ok(false)
+}
+
+fn quorum_trials(seed: u64) -> [(&'static str, Report); 2] {
+    let run = |trial: fn(u64, Rule) -> Report| {
+        std::panic::catch_unwind(|| trial(seed, Rule::Voting)).unwrap_or_else(|_| {
+            let mut report = Report::default();
+            report.violation = Some("panicked".into());
+            report
+        })
+    };
+    [
+        ("partitions", run(quorum::partitions)),
+        ("replacements", run(quorum::replacements)),
+    ]
 }
 
 fn tell_smallest(schedule: &Schedule, out: &mut impl Write) -> std::io::Result<()> {
@@ -141,6 +165,10 @@ struct Campaign {
     trace: u64,
     converged_after: Vec<Duration>,
     broken: BTreeMap<u64, Outcome>,
+    /// Seeds that failed a quorum trial, with the violation.
+    quorum_broken: BTreeMap<u64, String>,
+    /// The longest time for which two sides both had quorum.
+    overlap: Duration,
     took: Duration,
 }
 
@@ -165,7 +193,10 @@ impl Campaign {
                             break;
                         }
                         let seed = first + nth;
-                        if sender.send((seed, run(&Schedule::draw(seed)))).is_err() {
+                        if sender
+                            .send((seed, run(&Schedule::draw(seed)), quorum_trials(seed)))
+                            .is_err()
+                        {
                             break;
                         }
                     }
@@ -173,7 +204,13 @@ impl Campaign {
             }
             drop(sender);
             let mut told = began;
-            for (seed, outcome) in outcomes {
+            for (seed, outcome, trials) in outcomes {
+                for (_, report) in trials {
+                    campaign.overlap = campaign.overlap.max(report.overlap);
+                    campaign
+                        .quorum_broken
+                        .extend(report.violation.map(|violation| (seed, violation)));
+                }
                 campaign.note(seed, outcome);
                 if told.elapsed() >= PROGRESS_EVERY {
                     told = Instant::now();
@@ -197,8 +234,16 @@ impl Campaign {
         }
     }
 
+    fn failed_seeds(&self) -> usize {
+        let only_quorum = self
+            .quorum_broken
+            .keys()
+            .filter(|seed| !self.broken.contains_key(seed));
+        self.broken.len() + only_quorum.count()
+    }
+
     fn tell_progress(&self, count: u64, so_far: Duration) {
-        let (done, broken) = (self.seeds, self.broken.len());
+        let (done, broken) = (self.seeds, self.failed_seeds());
         let left = so_far.mul_f64((count - done) as f64 / done.max(1) as f64);
         let _ = writeln!(
             std::io::stderr(),
@@ -227,8 +272,12 @@ impl Campaign {
             self.seeds,
             arguments.first_seed,
             arguments.first_seed + (arguments.seeds - 1),
-            self.broken.len()
+            self.failed_seeds()
         )?;
+        writeln!(out, "longest quorum overlap: {:.1?}", self.overlap)?;
+        for (seed, violation) in &self.quorum_broken {
+            writeln!(out, "  {violation}: tests/chaos --replay {seed}")?;
+        }
         for (seed, outcome) in &self.broken {
             writeln!(
                 out,
@@ -250,6 +299,6 @@ impl Campaign {
             self.took.as_secs_f64(),
             self.trace
         )?;
-        Ok(self.broken.is_empty())
+        Ok(self.failed_seeds() == 0)
     }
 }

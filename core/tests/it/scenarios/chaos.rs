@@ -14,7 +14,7 @@ use super::World;
 use super::{ms, s};
 
 /// How many storms: `CHAOS_SEEDS` in the environment, 24 where it says nothing.
-fn seeds() -> u64 {
+pub(super) fn seeds() -> u64 {
     let set = std::env::var("CHAOS_SEEDS").ok();
     set.map_or(24, |set| set.parse().expect("CHAOS_SEEDS is a number"))
 }

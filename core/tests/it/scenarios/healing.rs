@@ -235,7 +235,10 @@ fn a_partition_longer_than_the_cleaning_heals() {
     for number in 0..20 {
         let node = &world.nodes[number];
         assert_eq!(node.engine().partition(), None, "n{number}");
-        let healed = |e: &Event| matches!(e, Event::PartitionHealed { sides: 2, .. });
+        // For the majority, the partition ended when it reaped the other side.
+        let expected = if number < 12 { 1 } else { 2 };
+        let healed =
+            |e: &Event| matches!(e, Event::PartitionHealed { sides, .. } if *sides == expected);
         let told = node.events.iter().filter(|(_, e)| healed(e)).count();
         assert_eq!(told, 1, "n{number}");
     }
@@ -279,8 +282,9 @@ fn who_found_everybody_dead_takes_it_back_as_soon_as_it_meets_one() {
 }
 
 #[test]
-fn a_majority_that_is_parted_again_has_not_forgotten_whom_it_lost() {
+fn without_voting_a_majority_does_not_reap_the_other_side() {
     let mut world = World::new(23);
+    world.voting = false;
     world.config.autoclean = Some(s(30));
     world.grow(5);
     cut(&mut world, &[group(0, 3), group(3, 5)]);

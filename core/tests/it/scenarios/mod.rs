@@ -22,11 +22,13 @@ mod regions;
 mod removing;
 mod restarting;
 mod splitting;
+mod tags;
 mod telling;
 mod thousand;
 mod tuning;
 mod unmet;
 mod verdicts;
+mod voting;
 
 use std::time::Duration;
 

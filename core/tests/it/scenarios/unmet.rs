@@ -266,7 +266,11 @@ fn who_is_restarted_long_after_a_cut_began_sees_it_as_the_others_do() {
             autoclean: Some(s(10)),
             ..Config::lan()
         };
-        let mut world = settled(seed, 5, config);
+        let mut world = World::empty(seed, config);
+        // With voting, a majority that stays up reaps the other side.
+        world.voting = split_brain != SplitBrain::Off;
+        world.settle_cluster(5);
+        world.run_for(s(20));
         let age = |n: &usize| {
             let profile = world.nodes[*n].engine().profile();
             (profile.life.incarnation, profile.id())
@@ -285,7 +289,7 @@ fn who_is_restarted_long_after_a_cut_began_sees_it_as_the_others_do() {
                     .find(|n| world.nodes[**n].engine().downed().is_none());
                 assert!(split_brain == SplitBrain::Off || up.is_none(), "{up:?}");
             }
-            sees_the_cut(&world, &[number], &few, 5, true);
+            sees_the_cut(&world, &[number], &few, 5, split_brain == SplitBrain::Off);
         }
         world.network.mend();
         let one = world.run_until(s(15), World::is_converged);

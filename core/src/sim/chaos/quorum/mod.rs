@@ -53,6 +53,8 @@ struct Trial {
     world: World<Engine>,
     rng: fastrand::Rng,
     report: Report,
+    /// Every stop is a silent crash, as when an autoscaler powers hosts off.
+    only_crashes: bool,
 }
 
 impl Trial {
@@ -91,6 +93,7 @@ impl Trial {
         world.voting = rule == Rule::Voting;
         world.grow(nodes as usize);
         let mut trial = Self {
+            only_crashes: rng.u8(..4) == 0,
             world,
             rng,
             report: Report::default(),
@@ -125,7 +128,9 @@ impl Trial {
             ("is killed", World::kill),
             ("shuts down", World::shut_down),
         ];
-        let (way, stop) = ways[self.rng.usize(..ways.len())];
+        let (way, stop) = ways[self
+            .rng
+            .usize(..if self.only_crashes { 1 } else { ways.len() })];
         self.log(format_args!("n{node} {way}"));
         stop(&mut self.world, node);
     }

@@ -24,11 +24,18 @@ pub fn partitions(seed: u64, rule: Rule) -> Report {
         disturbed: trial.world.now,
         erased: false,
         with_quorum: Overlap::default(),
-        up: Overlap::default(),
+
         trial,
     };
     let result = run.play().and_then(|()| run.recover());
     run.trial.finish(result)
+}
+
+/// A cluster that shrank below its static quorum through graceful leaves has no quorum, but stays
+/// up so that it can admit members.
+fn is_scaled_down(engine: &Engine) -> bool {
+    matches!(engine.config().quorum, QuorumRule::Static(least) if engine.size() < least as usize)
+        && !engine.members().any(|(_, member)| member.is_failed())
 }
 
 struct Run {
@@ -41,7 +48,6 @@ struct Run {
     /// Whether a node has lost its record. The guarantee assumes that no whole quorum does.
     erased: bool,
     with_quorum: Overlap,
-    up: Overlap,
 }
 
 impl Run {
@@ -218,9 +224,13 @@ impl Run {
                 ));
             }
         }
-        let up =
-            claimants(&|engine| config.split_brain != SplitBrain::Off && engine.downed().is_none());
-        match self.up.sample(world, &up, self.disturbed) {
+        let up = claimants(&|engine| {
+            config.split_brain != SplitBrain::Off
+                && engine.downed().is_none()
+                && !is_scaled_down(engine)
+        });
+        // A node that changes sides within `stable_after` may stay up, so this has no memory.
+        match Overlap::default().sample(world, &up, self.disturbed) {
             Some((time, (a, b))) if time > config.quorum_overlap_max() + config.stable_after => {
                 Err(format!(
                     "n{a} and n{b} are disconnected and both up after {time:?}"

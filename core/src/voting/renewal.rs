@@ -1,0 +1,49 @@
+//! A deadline for replacing a voter set that the tally can no longer be trusted on.
+//!
+//! A voter that accepted a successor, or that restarted and may have forgotten one, still looks
+//! alive. If the successor was chosen across a partition, this side holds a quorum of a replaced
+//! set. The next vote settles the question, normally within milliseconds. A side that cannot
+//! complete one within `suspicion_max` gives up quorum. A node whose probes nearly all go
+//! unanswered asks for the same proof.
+
+use super::fleet::Fleet;
+use crate::time::Instant;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Renewal {
+    #[default]
+    Unneeded,
+    /// Needed since this moment.
+    Needed(Instant),
+    /// Still needed after `suspicion_min`. The node tells its neighbours, and they tell theirs.
+    Overdue(Instant),
+    Expired,
+}
+
+impl Renewal {
+    pub(super) fn require(&mut self, since: Instant) {
+        if *self == Self::Unneeded {
+            *self = Self::Needed(since);
+        }
+    }
+
+    pub(super) fn is_overdue(self) -> bool {
+        matches!(self, Self::Overdue(_) | Self::Expired)
+    }
+
+    pub(super) fn deadline(self, fleet: Fleet<'_>) -> Option<Instant> {
+        match self {
+            Self::Needed(since) => Some(since + fleet.config.suspicion_min),
+            Self::Overdue(since) => Some(since + fleet.config.suspicion_max),
+            Self::Unneeded | Self::Expired => None,
+        }
+    }
+
+    /// Call at the deadline.
+    pub(super) fn escalate(&mut self) {
+        *self = match *self {
+            Self::Needed(since) => Self::Overdue(since),
+            _ => Self::Expired,
+        };
+    }
+}
