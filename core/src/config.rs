@@ -106,7 +106,7 @@ pub struct Config {
     /// The longest time that a join takes; pauses of this process do not count. Default 10 s.
     pub join_timeout: Duration,
     /// How many members a join's answer names: whom the joiner compares with, so that a storm does
-    /// not read the whole list from one node. Default 32.
+    /// not read the whole list from one node. Default 32; the wire format caps it at 1,024.
     pub join_members_max: usize,
     /// How long a leaving node waits for acknowledgements. A voter waits up to twice as long to be
     /// voted out. Default 1 s.

@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use convoke::{Bootstrap, BootstrapSeed, Peer};
-use convoke_core::codec::GRANTED_MEMBERS_MAX;
 use convoke_core::config::Tuning;
 use convoke_core::{Config as EngineConfig, NodeName};
 use convoke_discovery::etcd::{EtcdOptions, Server};
@@ -302,8 +301,6 @@ impl Settings {
             autoclean: self.cluster.autoclean.0,
             split_brain: self.split_brain(),
             stable_after: self.cluster.stable_after,
-            // The key accepts more than peers can decode, for compatibility with version 0.1.0.
-            join_members_max: self.engine.join_members_max.min(GRANTED_MEMBERS_MAX),
             ..self.engine.clone()
         }
     }

@@ -1077,7 +1077,6 @@ fn expect_must_be_a_possible_cluster_size() {
 #[test]
 fn the_engine_validates_the_effective_configuration() {
     let mut effective = from_text("detector.join_members_max = 4096").unwrap();
-    assert_eq!(effective.settings.engine().join_members_max, 1024);
     effective.settings.engine.heal_interval = Duration::ZERO;
     let problems = validate::problems(&effective);
     assert_eq!(problems[0].key.as_deref(), Some("detector.heal_interval"));

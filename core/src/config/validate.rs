@@ -1,9 +1,8 @@
-//! Rejects settings that would make the engine panic, spin, or send packets that peers drop.
+//! Rejects settings that would make the engine panic or spin.
 
 use std::time::Duration;
 
 use super::{Config, SplitBrain};
-use crate::codec::GRANTED_MEMBERS_MAX;
 
 /// A timer with a shorter period is due again at every tick of the driver's clock.
 const PERIOD_MIN: Duration = Duration::from_millis(1);
@@ -30,7 +29,7 @@ impl Config {
     /// network: a valid configuration can still detect failures too early or too late.
     ///
     /// # Errors
-    /// The first setting that would cause a panic, a busy loop, or packets that peers drop.
+    /// The first setting that would cause a panic or a busy loop.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let invalid = |field, requirement| Err(ConfigError { field, requirement });
         for (field, value, min) in self.scaled_durations() {
@@ -46,13 +45,6 @@ impl Config {
             return invalid(
                 "probe_timeout_min",
                 format!("at most probe_timeout_max ({max:?}), but is {min:?}"),
-            );
-        }
-        let members = self.join_members_max;
-        if !(1..=GRANTED_MEMBERS_MAX).contains(&members) {
-            return invalid(
-                "join_members_max",
-                format!("between 1 and {GRANTED_MEMBERS_MAX}, but is {members}"),
             );
         }
         Ok(())
@@ -97,7 +89,7 @@ mod tests {
             changed(|c| c.suspicion_min = c.suspicion_max * 2),
             changed(|c| c.autoclean = Some(Duration::MAX)),
             changed(|c| c.stable_after = Duration::MAX),
-            changed(|c| c.join_members_max = GRANTED_MEMBERS_MAX),
+            changed(|c| c.join_members_max = 4096),
         ] {
             assert_eq!(config.validate(), Ok(()));
         }
@@ -112,8 +104,6 @@ mod tests {
                 "suspicion_max",
                 changed(|c| c.suspicion_max = Duration::MAX),
             ),
-            ("join_members_max", changed(|c| c.join_members_max = 0)),
-            ("join_members_max", changed(|c| c.join_members_max = 1025)),
         ] {
             assert_eq!(config.validate().unwrap_err().field(), field);
         }

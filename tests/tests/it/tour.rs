@@ -78,6 +78,7 @@ fn three_shells_on_one_machine() {
         keys(&status),
         [
             "cluster",
+            "health",
             "local",
             "members",
             "running_nodes",
@@ -95,7 +96,8 @@ fn three_shells_on_one_machine() {
             "name",
             "partition",
             "quorum",
-            "size"
+            "size",
+            "voting"
         ]
         .into()
     );

@@ -348,3 +348,12 @@ fn of_two_clusters_that_discovery_brings_together_the_smaller_one_joins_the_larg
     }
     assert_eq!(world.wrong_failures(since).len(), 0);
 }
+
+#[test]
+fn a_join_response_stays_within_the_wire_limit() {
+    let mut world = World::new(1);
+    world.config.join_members_max = 4096;
+    world.settle_cluster(convoke_core::codec::GRANTED_MEMBERS_MAX + 10);
+    let joiner = world.add();
+    assert_eq!(world.join(joiner, 0), Ok(()));
+}
