@@ -101,7 +101,7 @@ spec:
         app.kubernetes.io/name: convoke
     spec:
       serviceAccountName: convoke
-      # A node says goodbye within seconds.
+      # A graceful leave takes a few seconds.
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
@@ -155,7 +155,7 @@ spec:
             - name: rpc
               protocol: UDP
               containerPort: 5370
-          # The node answers: its loop makes progress.
+          # Checks only that the agent responds.
           livenessProbe:
             exec:
               command: ["convoke", "cluster", "status"]

@@ -307,12 +307,18 @@ impl Node {
             }
         };
         let _ = timeout(SENDING_TIMEOUT, sent).await;
-        self.0.started.rim.pool.close_all(Close::Bye, "goodbye");
+        self.0
+            .started
+            .rim
+            .pool
+            .close_all(Close::Bye, "shutting down");
         if let Some(endpoints) = self.0.started.rim.endpoints() {
             endpoints
                 .gossip
-                .close((Close::Bye as u32).into(), b"goodbye");
-            endpoints.rpc.close((Close::Bye as u32).into(), b"goodbye");
+                .close((Close::Bye as u32).into(), b"shutting down");
+            endpoints
+                .rpc
+                .close((Close::Bye as u32).into(), b"shutting down");
             let idle =
                 async { tokio::join!(endpoints.gossip.wait_idle(), endpoints.rpc.wait_idle()) };
             let _ = timeout(CLOSING_TIMEOUT, idle).await;

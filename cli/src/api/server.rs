@@ -316,9 +316,12 @@ async fn discovery(
 /// Fails unless the effect of a command has reached the disk.
 async fn persist(node: &Node, change: &str) -> Result<(), Problem> {
     node.flush().await.map_err(|error| {
-let detail = format!("the {change} took effect but was not written to disk, so a restart may undo it: {error}");
-Problem::new(StatusCode::INSUFFICIENT_STORAGE, "not-persisted", detail)
-})
+        let detail = format!(
+            "the {change} took effect but was not written to disk, \
+             so a restart may undo it: {error}"
+        );
+        Problem::new(StatusCode::INSUFFICIENT_STORAGE, "not-persisted", detail)
+    })
 }
 
 async fn unknown_path() -> Problem {

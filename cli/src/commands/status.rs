@@ -86,7 +86,8 @@ fn print(out: &mut dyn Write, status: &Status, details: &Details) -> anyhow::Res
             out,
             "DOWN:        since {}: split_brain = {:?}, with {} of {} members on this side. \
              Do not route traffic to this node; it recovers automatically when the partition \
-             heals",
+             heals. If the unreachable members are permanently gone, run \
+             `convoke cluster force-leave NODE` for each, on this side only",
             down.since, down.policy, down.present, down.all
         )?;
     }

@@ -15,15 +15,11 @@ impl Engine {
         Some(match self.config.split_brain {
             SplitBrain::Off => true,
             // A node that is down refuses joins, so a cluster that is still forming stays up.
-            _ if !election.has_voters() => true,
+            _ if election.is_bootstrapping() => true,
+            _ if !election.has_voters() => !self.watch.is_alone() && self.roster.failed() == 0,
             SplitBrain::KeepMajority => outcome.majority,
             SplitBrain::KeepOldest => outcome.confirmed,
-            SplitBrain::DownAll => {
-                // Beyond `VOTERS_MAX` members, a small side may hold no voter.
-                let is_cut =
-                    self.everybody() > crate::voting::VOTERS_MAX && self.watch.lost().len() > 1;
-                outcome.majority && outcome.missing() <= 1 && !is_cut
-            }
+            SplitBrain::DownAll => outcome.majority && outcome.missing() <= 1,
             SplitBrain::StaticQuorum(least) => {
                 let sides = self.sides_for_static(least);
                 !sides.alone

@@ -36,6 +36,8 @@ pub(crate) struct Election {
     /// Runs while the tally shows a quorum that is not yet confirmed.
     inquiry: Option<Inquiry>,
     renewal: Renewal,
+    /// Limits how often a node with a bad link makes the cluster vote.
+    demand_after: Instant,
     proposer: Proposer,
     spread: Spread,
     outbox: Outbox,
@@ -91,6 +93,7 @@ impl Election {
             outcome: Outcome::default(),
             inquiry: None,
             renewal: Renewal::Unneeded,
+            demand_after: fleet.now,
             proposer: Proposer::default(),
             spread: Spread::default(),
             outbox: Outbox::default(),
@@ -128,6 +131,10 @@ impl Election {
     /// `None` while voting is suspended and the engine counts members.
     pub(crate) fn outcome(&self) -> Option<Outcome> {
         (!matches!(self.record.basis(), Basis::Members)).then_some(self.outcome)
+    }
+
+    pub(crate) fn is_bootstrapping(&self) -> bool {
+        matches!(self.record.basis(), Basis::Bootstrap)
     }
 
     pub(crate) fn has_voters(&self) -> bool {
@@ -258,7 +265,8 @@ impl Election {
 
     /// Nearly all of the node's recent probes went unanswered.
     pub(crate) fn on_neighbours_silent(&mut self, fleet: Fleet<'_>) {
-        if self.outcome.confirmed {
+        if self.outcome.confirmed && fleet.now >= self.demand_after {
+            self.demand_after = fleet.now + fleet.config.suspicion_max;
             self.require_renewal(fleet, fleet.now);
         }
     }

@@ -367,7 +367,9 @@ fn sigterm_leaves_gracefully_and_the_next_start_rejoins() {
     let before = incarnation(&members[0], &name);
 
     let (code, took) = members[2].terminate();
-    assert_eq!(code, Some(0), "{}", members[2].log());
+    let log = members[2].log();
+    assert_eq!(code, Some(0), "{log}");
+    assert!(!log.contains("graceful leave timed out"), "{log}");
     assert!(took < deadline(Duration::from_secs(5)), "{took:?}");
     for other in &members[..2] {
         other.wait_for_state(&name, "left", AT_ONCE);

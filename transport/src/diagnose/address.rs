@@ -37,7 +37,7 @@ impl Walk<'_> {
         match name.host() {
             Host::Ip(ip) => findings.good(Check::Name, format!("{ip} is an IP address")),
             Host::Domain(domain) => {
-                findings.good(Check::Name, format!("{domain} resolves to {host}"))
+                findings.good(Check::Name, format!("{domain} resolves to {host}"));
             }
         }
         match self.ports.look_up(name, host).await {

@@ -95,7 +95,7 @@ impl Driver {
                 self.rim.pool.close(
                     member.name.id(),
                     Close::Failed,
-                    "this node is held as failed",
+                    "this node was declared failed",
                 );
             }
             Event::MemberLeft(member) | Event::MemberRemoved(member) => {
@@ -131,7 +131,7 @@ impl Driver {
         if !back && id != self.rim.name().id() {
             self.rim
                 .pool
-                .close(id, Close::Gone, "this node is no member any more");
+                .close(id, Close::Gone, "this node is no longer a member");
         }
     }
 

@@ -145,6 +145,25 @@ fn the_oldest_keeps_its_age_through_tag_changes_and_may_restart_after_winning() 
 }
 
 #[test]
+fn a_crash_at_any_moment_after_the_joins_leaves_at_most_one_quorum() {
+    for delay in 0..120 {
+        let mut world = World::new(delay);
+        world.add_many(5);
+        (1..5).for_each(|node| world.join(node, 0).unwrap());
+        world.run_for(ms(delay));
+        (0..2).for_each(|node| world.kill(node));
+        world.network.cut_into(&[group(0, 2), group(2, 5)]);
+        (0..2).for_each(|node| world.start(node));
+        world.run_for(world.config.quorum_overlap_max());
+        let holders = with_quorum(&world);
+        assert!(
+            holders.iter().all(|&node| (node < 2) == (holders[0] < 2)),
+            "after {delay} ms: {holders:?}"
+        );
+    }
+}
+
+#[test]
 fn a_paused_node_has_no_quorum_until_it_is_answered() {
     let mut world = settled(4, 3, Config::lan());
     world.pause(2);
