@@ -13,7 +13,7 @@ use super::key::Key;
 use super::kinds::Switched;
 use super::origin::Origin;
 use super::settings::Etcd;
-use super::value::{Setting, show_duration};
+use super::value::{Parse, Setting, show_duration};
 use super::{Effective, Settings};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -38,7 +38,9 @@ pub(super) fn range(key: &Key, field: &dyn Setting) -> Result<(), String> {
 pub(super) fn show_range((least, most): (u64, u64), field: &dyn Setting) -> String {
     let is_integer = field
         .show()
-        .is_some_and(|shown| shown.parse::<u64>().is_ok());
+        .map_or(field.expects() == <u32 as Parse>::expects(), |shown| {
+            shown.parse::<u64>().is_ok()
+        });
     let print = |number: u64| match is_integer {
         true => number.to_string(),
         false => format!("{:?}", show_duration(Duration::from_millis(number))),
