@@ -75,7 +75,7 @@ fn a_pause_of_two_seconds_is_no_failure() {
     std::thread::sleep(Duration::from_secs(2));
     members[7].thaw();
     // A suspicion that the pause raised would end, at the latest, within its maximum.
-    throughout("nor afterwards", Duration::from_secs(13), || {
+    throughout("nobody is failed", Duration::from_secs(13), || {
         for other in all_but_last(&members) {
             let seen = other.status()?;
             if !seen.stopped_nodes.is_empty() {
