@@ -100,6 +100,7 @@ impl Fleet {
             node.join(&nodes[0].name);
         }
         Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
+        Node::wait_until_voters(&nodes);
         nodes
     }
 

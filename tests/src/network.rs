@@ -139,6 +139,7 @@ impl Network {
             node.join(&nodes[0].name);
         }
         Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
+        Node::wait_until_voters(&nodes);
         nodes
     }
 

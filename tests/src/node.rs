@@ -282,6 +282,18 @@ impl Node {
         });
     }
 
+    /// Waits until each of these nodes counts all of them as voters. The vote follows the joins.
+    pub fn wait_until_voters(nodes: &[Self]) {
+        for node in nodes {
+            eventually("all nodes are voters", PATIENCE, || {
+                let voting = node.status()?.cluster.voting;
+                (voting.voters == nodes.len())
+                    .then_some(())
+                    .ok_or_else(|| format!("{voting:?}"))
+            });
+        }
+    }
+
     /// Asserts that it is alone in a cluster.
     #[track_caller]
     pub fn expect_alone(&self) {

@@ -59,7 +59,7 @@ impl Config {
             ("gossip_interval", self.gossip_interval, PERIOD_MIN),
             ("heal_interval", self.heal_interval, PERIOD_MIN),
             ("suspicion_min", self.suspicion_min, PERIOD_MIN),
-            ("suspicion_max", self.suspicion_max, Duration::ZERO),
+            ("suspicion_max", self.suspicion_max, PERIOD_MIN),
             ("probe_timeout_max", self.probe_timeout_max, Duration::ZERO),
             ("silence_min", self.silence_min, Duration::ZERO),
             ("coalesce_min", self.coalesce_min, Duration::ZERO),

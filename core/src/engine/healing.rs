@@ -49,7 +49,7 @@ impl Engine {
             return;
         }
         let lost = self.roster.failed() + self.roster.strangers();
-        if self.rng.usize(..self.roster.present()) >= CALLS_A_LOST * lost {
+        if self.rng.usize(..self.roster.present().max(1)) >= CALLS_A_LOST * lost {
             return;
         }
         self.heal_turns = self.heal_turns.wrapping_add(1);
@@ -140,7 +140,7 @@ impl Engine {
         let answers = |message: &Message| matches!(message, Message::Ack(_));
         if unheard
             && packet.messages.iter().any(answers)
-            && self.rng.usize(..self.roster.present()) < COMPARED_FROM
+            && self.rng.usize(..self.roster.present().max(1)) < COMPARED_FROM
         {
             self.compare_with(now, id);
         }

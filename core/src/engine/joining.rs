@@ -400,7 +400,7 @@ impl Engine {
         });
         self.settle(now);
         self.vote(now, |election, fleet| {
-            election.on_joined(fleet, granted.quorum)
+            election.on_joined(fleet, granted.quorum);
         });
         self.signal_membership();
         self.newcomer = Newcomer::of(from.id(), waited, now);
@@ -488,7 +488,7 @@ impl Engine {
         );
         self.spread(now, myself, Some(target.id()), true);
         self.vote(now, |election, fleet| {
-            election.on_admitted(fleet, target.id())
+            election.on_admitted(fleet, target.id());
         });
         self.timers.set(Timer::Join, now);
     }

@@ -18,7 +18,7 @@ impl Engine {
             _ if election.is_bootstrapping() => true,
             _ if !election.has_voters() => !self.watch.is_alone() && self.roster.failed() == 0,
             SplitBrain::KeepMajority => outcome.majority,
-            SplitBrain::KeepOldest => outcome.confirmed,
+            SplitBrain::KeepOldest => election.wins_by_age(),
             SplitBrain::DownAll => outcome.majority && outcome.missing() <= 1,
             SplitBrain::StaticQuorum(least) => {
                 let sides = self.sides_for_static(least);

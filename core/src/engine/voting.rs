@@ -18,7 +18,7 @@ impl Engine {
     ///
     /// After every input the driver must also send what [`Engine::poll_vote`] returns and store the
     /// record if [`Engine::unstored_votes`] asks for it. Voting is suspended while any member's
-    /// [`Start::version`] begins with `0.1.`.
+    /// [`Start::version`] is `0.1.0`.
     pub fn with_voting(
         config: Config,
         start: Start,
@@ -90,7 +90,7 @@ impl Engine {
         } else {
             self.check_for_pause(now);
             self.vote(now, |election, fleet| {
-                election.on_vote(fleet, from, packet.vote)
+                election.on_vote(fleet, from, packet.vote);
             });
         }
     }
@@ -119,7 +119,7 @@ impl Engine {
     pub fn set_bootstrap(&mut self, now: Instant, bootstrap: Bootstrap) {
         self.changed.insert(self.me);
         self.vote(now, |election, fleet| {
-            election.set_bootstrap(fleet, bootstrap)
+            election.set_bootstrap(fleet, bootstrap);
         });
     }
 
@@ -213,7 +213,7 @@ impl Engine {
         let neighbours =
             is_warm.then(|| smallvec::SmallVec::<[NodeId; 8]>::from(self.rings.beside()));
         self.vote(now, |election, fleet| {
-            election.on_sweep(fleet, neighbours.as_deref())
+            election.on_sweep(fleet, neighbours.as_deref());
         });
     }
 

@@ -137,6 +137,18 @@ impl Election {
         matches!(self.record.basis(), Basis::Bootstrap)
     }
 
+    /// Whether `keep-oldest` keeps this side. While the voters follow another policy, as during a
+    /// change of configuration, the tally alone decides.
+    pub(crate) fn wins_by_age(&self) -> bool {
+        let base = self.tally.base();
+        match self.record.set() {
+            Some(set) if !set.keep_oldest => {
+                set.wins_by_age(base.without(self.outcome.missing), base)
+            }
+            _ => self.outcome.confirmed,
+        }
+    }
+
     pub(crate) fn has_voters(&self) -> bool {
         self.record.set().is_some()
     }
@@ -300,6 +312,7 @@ impl Election {
         }
         if is_due(self.renewal.deadline(fleet)) {
             self.renewal.escalate();
+            self.review_soon(fleet, true);
             self.spread.announce(fleet.now);
         }
         if is_due(self.spread.due()) {
@@ -370,6 +383,7 @@ impl Election {
         if confirmed || !is_quorum {
             self.inquiry = None;
         }
+        let was_doubtful = self.outcome.doubtful;
         let majority = confirmed && set.is_majority(side, base, tie);
         self.outcome = Outcome {
             confirmed,
@@ -379,7 +393,8 @@ impl Election {
             missing: base.without(side),
             version,
         };
-        if confirmed && !me.confirmed {
+        let needs_vote = self.outcome.doubtful && !is_quorum && !was_doubtful;
+        if needs_vote || (confirmed && !me.confirmed) {
             self.spread.announce(fleet.now);
             self.review_soon(fleet, false);
         }
@@ -429,7 +444,7 @@ impl Election {
         }
         match &mut self.inquiry {
             Some(inquiry) if *body == Body::Status(Some(inquiry.nonce())) => {
-                inquiry.on_answer(from, sender)
+                inquiry.on_answer(from, sender);
             }
             Some(_) if sender.confirmed => self.query(fleet, vec![from]),
             _ => {}

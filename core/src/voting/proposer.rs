@@ -15,7 +15,7 @@ use crate::time::Instant;
 
 /// Batching delay per voter.
 const BATCH_PER_VOTER: Duration = Duration::from_millis(10);
-/// Batching delay per voter while a leaving voter waits for the result.
+/// Batching delay per voter while a leaving voter or a side without quorum waits for the result.
 const URGENT_BATCH_PER_VOTER: Duration = Duration::from_millis(1);
 
 #[derive(Debug, Default)]

@@ -157,12 +157,15 @@ impl VoterSet {
     }
 
     /// Whether `side` may act for `base`, the voters that no operator has removed.
-    ///
-    /// Under `keep-oldest` a quorum is the oldest voter with any other, or all but the oldest.
     pub(super) fn is_quorum(&self, side: Seats, base: Seats, tie: QuorumTie) -> bool {
-        if !self.keep_oldest {
-            return self.is_majority(side, base, tie);
+        match self.keep_oldest {
+            true => self.wins_by_age(side, base),
+            false => self.is_majority(side, base, tie),
         }
+    }
+
+    /// The quorums of `keep-oldest`: the oldest voter with any other, or all but the oldest.
+    pub(super) fn wins_by_age(&self, side: Seats, base: Seats) -> bool {
         match (side.and(base).len(), base.len()) {
             (here, all) if here == all => true,
             (_, ..=2) => self.has_oldest(side, base),

@@ -40,8 +40,9 @@ pub(super) fn sees_cut(view: &View, (left, right): &(Vec<NodeName>, Vec<NodeName
         return kind == Some(PartitionKind::Isolated) && !view.quorum();
     }
     let failed = other.iter().all(|name| is(view, name, MemberState::Failed));
-    let all = own.len() + other.len();
-    let quorum = view.quorum() == (own.len() * 2 > all);
+    let voters = || view.quorum_status().voters();
+    let here = voters().filter(|name| own.contains(name)).count();
+    let quorum = view.quorum() == (here * 2 > voters().count());
     // One silent member is a failure, not a partition.
     let named = match view.partition() {
         Some(partition) => {

@@ -54,7 +54,8 @@ impl Election {
         // Without a set, or once every voter was removed, any member may propose.
         let may_propose = self.tally.base().len() == 0 || self.seated_at(fleet.me()).is_some();
         if may_propose && self.non_voting.is_empty() {
-            self.proposer.review_soon(fleet, urgent);
+            self.proposer
+                .review_soon(fleet, urgent || self.renewal.is_overdue());
         }
     }
 

@@ -1,8 +1,5 @@
 //! Members that say what no honest member says.
 
-#[path = "../messages/mod.rs"]
-mod messages;
-
 use convoke_core::message::{Failed, Message, Rumor, Suspect};
 use convoke_core::sim::Health;
 use convoke_core::{Admission, ClusterId, Config, Incarnation};
@@ -16,7 +13,7 @@ proptest! {
 
     #[test]
     fn whatever_a_member_says_nobody_panics(
-        said in prop::collection::vec((1..5usize, messages::any_message()), 1..40),
+        said in prop::collection::vec((1..5usize, crate::messages::any_message()), 1..40),
     ) {
         let mut world = World::cluster(1, 5);
         for (to, message) in said {
@@ -33,7 +30,7 @@ fn a_flood_of_invented_members_is_bounded() {
     world.config.members_max = 64;
     world.grow(4);
     let rumors: Vec<_> = (0..500)
-        .map(|n| messages::profile(&format!("ghost{n}@10.66.0.1"), 1))
+        .map(|n| crate::messages::profile(&format!("ghost{n}@10.66.0.1"), 1))
         .map(Rumor::Alive)
         .collect();
     world.forge(0, 1, vec![Message::Records(rumors)]);
@@ -159,7 +156,7 @@ fn a_life_beyond_which_there_is_none_shuts_a_name_out() {
 fn members_that_were_made_up_are_found_dead_and_no_others() {
     let mut world = settled(7, 24, Config::lan());
     let since = world.now;
-    let ghost = |n: u32| messages::profile(&format!("ghost{n}@10.66.0.{}", n % 250 + 1), 1);
+    let ghost = |n: u32| crate::messages::profile(&format!("ghost{n}@10.66.0.{}", n % 250 + 1), 1);
     let ghosts = (0..100).map(|n| {
         let mut ghost = (*ghost(n)).clone();
         ghost.address = format!("10.66.0.{}:4371", n + 1).parse().unwrap();

@@ -84,7 +84,12 @@ pub(crate) fn splits_and_heals(seed: u64, groups: &[Vec<usize>]) {
 /// The same with a cut that lasts this long.
 pub(crate) fn splits_for(length: Duration, seed: u64, groups: &[Vec<usize>]) {
     let size = groups.concat().len();
-    let mut world = settled(seed, size, Config::lan());
+    // A side with quorum would reap the others, and stop reporting the partition.
+    let config = Config {
+        autoclean: Some(length * 2),
+        ..Config::lan()
+    };
+    let mut world = settled(seed, size, config);
     world.checks = true;
     let since = world.now;
     world.network.cut_into(groups);
@@ -110,11 +115,13 @@ pub(crate) fn splits_for(length: Duration, seed: u64, groups: &[Vec<usize>]) {
     assert!(took.is_some_and(|t| t <= s(3)), "{took:?}");
     let well = |w: &World| {
         let mut engines = w.nodes.iter().map(|node| node.engine());
-        engines.all(|engine| engine.has_quorum() && engine.partition().is_none())
+        engines.all(|engine| engine.partition().is_none())
     };
     let over = world.run_until(s(5), well);
     assert!(over.is_some_and(|t| t <= s(1)), "shown for long: {over:?}");
     world.run_for(s(3));
+    // The losing side may first have to fetch a newer voter set.
+    assert!(world.nodes.iter().all(|node| node.engine().has_quorum()));
     none_failed_by_its_own(&world, groups, since);
     assert_eq!(world.checked.violations, []);
     for group in groups {
@@ -432,6 +439,8 @@ fn a_restart_makes_a_member_the_youngest() {
     world.start(oldest);
     let back = world.run_until(s(20), World::is_converged);
     assert!(back.is_some(), "{}", world.describe());
+    // The new age takes effect with the next vote.
+    world.run_for(s(1));
     let next = (0..4)
         .min_by_key(|&n| age(&world, n))
         .expect("there is one");

@@ -260,6 +260,7 @@ pub(crate) fn start_last_first(mut launches: Vec<Launch>) -> Vec<Node> {
         node.join(&nodes[0].name);
     }
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
+    Node::wait_until_voters(&nodes);
     nodes
 }
 

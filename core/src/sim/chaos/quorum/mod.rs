@@ -79,13 +79,13 @@ impl Trial {
         } else {
             QuorumTie::None
         };
-        let autoclean = rng.choice([3, 10, 40]).map(Duration::from_secs);
+        let autoclean = Duration::from_secs([3, 10, 40][rng.usize(..3)]);
         let stable_after = Config::lan().suspicion_max;
         let config = Config {
             split_brain,
             quorum,
             quorum_tie,
-            autoclean,
+            autoclean: Some(autoclean),
             stable_after,
             ..Config::lan()
         };
