@@ -113,7 +113,7 @@ spec:
       initContainers:
         # A Secret's file can be read by the pod's group; the node wants it for itself alone.
         - name: secret
-          image: convoke:0.2.0
+          image: convoke:0.1.1
           command: ["install", "-m", "0600", "/etc/convoke-secret/secret", "/run/convoke-secret/secret"]
           securityContext:
             allowPrivilegeEscalation: false
@@ -128,7 +128,7 @@ spec:
               mountPath: /run/convoke-secret
       containers:
         - name: convoke
-          image: convoke:0.2.0
+          image: convoke:0.1.1
           args: ["start", "--config", "/etc/convoke/convoke.toml"]
           env:
             - name: POD_NAME

@@ -15,7 +15,7 @@
 //!     address: "127.0.0.1:4371".parse()?,
 //!     rpc_port: 5371,
 //!     instance: Instance::new(1_782_120_000_000, 42),
-//!     version: "0.2.0".into(),
+//!     version: "0.1.1".into(),
 //!     tags: Default::default(),
 //!     cluster_name: "convoke".into(),
 //!     membership: Membership::founding(ClusterId(7), Incarnation(1_782_120_000_000), false),

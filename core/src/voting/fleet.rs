@@ -88,7 +88,7 @@ impl Fleet<'_> {
     }
 }
 
-/// Whether a member runs a release that predates voting and counts in that release's quorum.
+/// Whether a member runs the release that predates voting and counts in that release's quorum.
 pub(super) fn cannot_vote(member: &Member) -> bool {
-    member.profile.version.starts_with("0.1.") && member.standing.state != State::Left
+    &*member.profile.version == "0.1.0" && member.standing.state != State::Left
 }
