@@ -22,9 +22,9 @@ const JOIN_MAX: u64 = 3600;
 /// The longest rest, in seconds.
 const IDLE_MAX: u64 = 24 * 3600;
 
-/// Measures real nodes over real QUIC: how long they take to know, what they cost, and what they get
-/// wrong. All nodes of a round run in one process (`kill`, `convoke-processes` and `serf`: in one each),
-/// each on a loopback address of its own, in a network namespace of their own; every round in a fresh one.
+/// Measures convergence time, resource use and false failures of real nodes over QUIC. Each round runs in
+/// a new network namespace, with all nodes in one process (one process per node for `kill`,
+/// `convoke-processes` and `serf`).
 #[derive(Clone, Debug, Parser)]
 #[command(name = "convergence")]
 pub(super) struct Arguments {
@@ -35,7 +35,7 @@ pub(super) struct Arguments {
     /// What is measured [default: all]
     #[arg(long, num_args = 1.., value_delimiter = ',', value_enum)]
     pub(super) figures: Vec<Figure>,
-    /// Measure what Convoke is held to, at the sizes that this is said of, and fail where it misses any of it.
+    /// Measure every performance target at its cluster size, and fail if one is missed.
     /// Three rounds take an hour on two cores
     #[arg(long, conflicts_with_all = ["nodes", "figures", "processes", "at_once", "join_within", "idle", "quick"])]
     pub(super) aims: bool,
@@ -46,7 +46,7 @@ pub(super) struct Arguments {
     /// How often each figure is measured
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=ROUNDS_MAX))]
     pub(super) rounds: u64,
-    /// Decides who leaves, who falls silent and who is on which side
+    /// Seed for choosing the nodes that leave or crash, and the sides of a partition
     #[arg(long, default_value_t = 1)]
     pub(super) seed: u64,
     /// How many `convoke` processes there are, of which one is killed
@@ -55,17 +55,17 @@ pub(super) struct Arguments {
     /// How many nodes join at the same time, as where a fleet is rolled out [default: all]
     #[arg(long, value_name = "NODES", value_parser = clap::value_parser!(u64).range(1..=NODES_MAX))]
     pub(super) at_once: Option<u64>,
-    /// How long all may take to join before that is given up, in seconds [default: 150]
+    /// Timeout for all nodes to join, in seconds [default: 150]
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=JOIN_MAX))]
     pub(super) join_within: Option<u64>,
-    /// How long nothing happens in the figure `idle`, in seconds [default: 25]. Beside an
-    /// engine that exchanges all it knows now and then, all rest for whole intervals of that, but not with --quick
+    /// Duration of the `idle` measurement, in seconds [default: 25]. Without --quick, it is
+    /// extended to whole push/pull intervals of the other engines
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=IDLE_MAX))]
     pub(super) idle: Option<u64>,
-    /// Shorter rests, losses and cuts: to see that everything works
+    /// Shorten every phase, as a smoke test
     #[arg(long)]
     pub(super) quick: bool,
-    /// Write all that was measured here, for programs
+    /// Write the results to this file as JSON
     #[arg(long, value_name = "FILE")]
     pub(super) json: Option<PathBuf>,
     /// Write a report with plots here
@@ -274,7 +274,7 @@ mod tests {
             [
                 "left out: a process is killed (kill -9), serf (only Convoke makes use of it)",
                 "left out: serf N=21 (it has a process for each node)",
-                "left out: one node says goodbye, chitchat (it says no goodbye)",
+                "left out: one node leaves, chitchat (it has no graceful leave)",
                 "left out: a process is killed (kill -9), chitchat (only Convoke makes use of it)",
             ]
         );

@@ -14,7 +14,7 @@ pub(super) enum Engine {
     Convoke,
     /// The same, a `convoke` process for each of at most 20 nodes.
     ConvokeProcesses,
-    /// No engine: as many datagrams over QUIC, and back, as Convoke's probes, and goodbyes that are passed
+    /// No engine: as many datagrams over QUIC, and back, as Convoke's probes, and leave messages that are passed
     /// on. What any engine over QUIC pays for these.
     BareQuic,
     /// foca over bare UDP, `Config::new_lan`.

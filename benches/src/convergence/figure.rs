@@ -17,7 +17,7 @@ pub(super) enum Figure {
     Join,
     /// Nothing happens.
     Idle,
-    /// One node says goodbye.
+    /// One node leaves gracefully.
     Leave,
     /// One node falls silent: no packet passes to or from it.
     Crash,
@@ -86,7 +86,7 @@ impl Figure {
         match self {
             Self::Join => "join storm: all nodes join one at once",
             Self::Idle => "at rest",
-            Self::Leave => "one node says goodbye",
+            Self::Leave => "one node leaves",
             Self::Crash => "one node falls silent",
             Self::Crash10 => "a tenth of the nodes fall silent at once",
             Self::Kill => "a process is killed (kill -9)",
@@ -116,7 +116,7 @@ impl Figure {
             (_, Engine::BareQuic) => Some("it keeps no list of members"),
             (Self::Kill, Engine::Convoke | Engine::ConvokeProcesses) => None,
             (Self::Kill, _) => Some("only Convoke makes use of it"),
-            (Self::Leave, Engine::Chitchat) => Some("it says no goodbye"),
+            (Self::Leave, Engine::Chitchat) => Some("it has no graceful leave"),
             (Self::Partition, Engine::MemberlistTcp | Engine::Serf) => {
                 Some("all its connections come from 127.0.0.1, so that no cut parts two nodes")
             }

@@ -53,7 +53,7 @@ impl Subject for Chitchat {
     }
 
     async fn leave(_: Node) -> Result<(), String> {
-        Err("chitchat says no goodbye".to_owned())
+        Err("chitchat has no graceful leave".to_owned())
     }
 
     fn abort(node: &Node) {
