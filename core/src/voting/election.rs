@@ -446,7 +446,10 @@ impl Election {
             Some(inquiry) if *body == Body::Status(Some(inquiry.nonce())) => {
                 inquiry.on_answer(from, sender);
             }
-            Some(_) if sender.confirmed => self.query(fleet, vec![from]),
+            // A late answer must not cause another query, or a slow node would never catch up.
+            Some(_) if sender.confirmed && !matches!(body, Body::Status(Some(_))) => {
+                self.query(fleet, vec![from]);
+            }
             _ => {}
         }
     }

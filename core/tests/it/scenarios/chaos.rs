@@ -48,6 +48,13 @@ fn those_who_belong_together_find_together() {
     assert!(broken.is_empty(), "{}", broken.join("\n\n"));
 }
 
+#[test]
+fn a_slow_node_does_not_drown_in_its_own_quorum_queries() {
+    for seed in [626, 6104] {
+        assert_eq!(run(&Schedule::draw(seed)).violations, [], "seed {seed}");
+    }
+}
+
 fn force_leave(world: &mut World, by: usize, subject: usize) {
     let name = world.nodes[subject].name.clone();
     let done = world.tell(by, |engine, now| engine.force_leave(now, &name));

@@ -1,12 +1,14 @@
 //! The safety trial: growing, moving and rejecting partitions, with stops, pauses and joins.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::overlap::Overlap;
 use super::{Report, Rule, SAMPLE_INTERVAL, Trial};
-use crate::config::{QuorumRule, SplitBrain};
+use crate::config::{QuorumRule, QuorumTie, SplitBrain};
 use crate::engine::{Departure, Engine};
 use crate::message::ClusterId;
+use crate::name::{NodeId, NodeName};
 use crate::sim::Node;
 use crate::time::Instant;
 
@@ -23,6 +25,7 @@ pub fn partitions(seed: u64, rule: Rule) -> Report {
         sides: vec![0; trial.world.nodes.len()],
         disturbed: trial.world.now,
         erased: false,
+        decisive: BTreeSet::new(),
         with_quorum: Overlap::default(),
 
         trial,
@@ -47,13 +50,17 @@ struct Run {
     disturbed: Instant,
     /// Whether a node has lost its record. The guarantee assumes that no whole quorum does.
     erased: bool,
+    /// Voters that may have been a quorum on their own, and so must keep their records.
+    decisive: BTreeSet<NodeId>,
     with_quorum: Overlap,
 }
 
 impl Run {
     fn play(&mut self) -> Result<(), String> {
         for _ in 0..self.trial.rng.u32(6..24) {
+            self.note_decisive();
             self.step();
+            self.note_decisive();
             let longest = [100, 3_000, 15_000, 15_000, 50_000][self.trial.rng.usize(..5)];
             let millis = self.trial.rng.u64(..longest);
             self.pass(Duration::from_millis(millis))?;
@@ -96,6 +103,18 @@ impl Run {
             _ => self.erase()?,
         }
         Some(())
+    }
+
+    fn note_decisive(&mut self) {
+        let world = &self.trial.world;
+        let by_age = world.config.quorum_tie == QuorumTie::Oldest
+            || world.config.split_brain == SplitBrain::KeepOldest;
+        for node in self.members_and_outsiders().0 {
+            let status = world.nodes[node].engine().quorum_status();
+            if status.voters().count() <= 1 + usize::from(by_age) {
+                self.decisive.extend(status.voters().map(NodeName::id));
+            }
+        }
     }
 
     fn pick(&mut self, fits: impl Fn(&Node<Engine>) -> bool) -> Option<usize> {
@@ -164,6 +183,9 @@ impl Run {
     /// A node leaves the cluster, or restarts without its data directory.
     fn erase(&mut self) -> Option<()> {
         let node = self.pick(Node::is_running).filter(|_| !self.erased)?;
+        if self.decisive.contains(&self.trial.world.nodes[node].id()) {
+            return None;
+        }
         self.erased = true;
         if self.trial.rng.bool() {
             let begun = self
