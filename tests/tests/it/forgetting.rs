@@ -43,6 +43,7 @@ fn one_cluster(nodes: &[Node]) {
         node.join(&nodes[0].name);
     }
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
+    Node::wait_until_voters(nodes);
 }
 
 #[test]
@@ -126,6 +127,7 @@ fn a_fleet_that_is_restarted_whole_does_not_wait_for_those_whom_it_forgot() {
         for node in &nodes {
             node.wait_for_state(&victim.name, "unknown", PATIENCE);
         }
+        Node::wait_until_voters(&nodes);
     }
     for node in &mut nodes {
         assert_eq!(node.terminate().0, Some(0));
