@@ -96,6 +96,7 @@ fn without_autoheal_a_newcomer_whom_discovery_leads_to_both_sides_is_on_one() {
     for node in &nodes[1..] {
         node.join(&nodes[0].name);
     }
+    Node::wait_until_voters(&nodes);
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
     let sides: [Hosts; 2] = [1..=2, 3..=4];
     network.cut(&Cut::sides(&sides));
@@ -137,6 +138,7 @@ fn a_side_without_quorum_lets_newcomers_in_who_see_what_it_lacks() {
     for node in &nodes[1..] {
         node.join(&nodes[0].name);
     }
+    Node::wait_until_voters(&nodes);
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
     let (most, few): (Hosts, Hosts) = (1..=3, 4..=5);
     network.cut(&Cut::sides(&[most.clone(), 4..=6]));
