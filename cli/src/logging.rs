@@ -1,5 +1,8 @@
 //! Logs go to stderr, as text or JSON, at a level that can change while the node runs.
 
+#[path = "escape.rs"]
+pub(crate) mod escape;
+mod escaped;
 mod output;
 mod queue;
 
@@ -29,9 +32,10 @@ pub(crate) fn start(level: &str, format: LogFormat) -> anyhow::Result<LevelHandl
         LogFormat::Json => fmt::layer()
             .json()
             .flatten_event(true)
-            .with_writer(move || queue)
+            .with_writer(move || escaped::JsonLines(queue))
             .boxed(),
         LogFormat::Text => fmt::layer()
+            .fmt_fields(escaped::TextFields)
             .with_ansi(colour(&io::stderr()))
             .with_writer(move || queue)
             .boxed(),

@@ -11,6 +11,7 @@ use crate::api::model::{
 };
 use crate::args::{ClusterCommand, DiscoveryArg};
 use crate::client::Client;
+use crate::logging::escape;
 
 /// What a join may take, its diagnosis included.
 const JOIN_TIMEOUT: Duration = Duration::from_millis(9500);
@@ -106,7 +107,9 @@ async fn discovery(
             SeedStanding::NotAMember => "not a member",
             SeedStanding::Unresolvable => "unresolvable",
         };
-        let reason = reason.as_ref().map(|reason| format!(": {reason}"));
+        let reason = reason
+            .as_ref()
+            .map(|reason| format!(": {}", escape::line(reason)));
         writeln!(out, "  {seed}: {state}{}", reason.unwrap_or_default())?;
     }
     Ok(())
@@ -114,7 +117,7 @@ async fn discovery(
 
 fn notes(out: &mut dyn Write, done: &Done) -> anyhow::Result<()> {
     for note in &done.notes {
-        writeln!(out, "{note}")?;
+        writeln!(out, "{}", escape::line(note))?;
     }
     Ok(())
 }

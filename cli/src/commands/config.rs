@@ -1,21 +1,28 @@
 //! `convoke config`: what a configuration says, before a node runs on it.
 
-use std::io::Write;
+use std::io::{ErrorKind, Write};
+use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 
+use anyhow::Context as _;
+use convoke::{Secret, SecretError};
+
 use crate::args::{ConfigCommand, StartArgs};
-use crate::config::{self, Effective, Environment, Sources};
+use crate::config::{self, ConfigError, Effective, Environment, Problem, Sources};
 use crate::exit::Exit;
+use crate::logging::print_error;
 use crate::paths::Places;
 
 pub(super) fn run(command: &ConfigCommand, out: &mut dyn Write) -> anyhow::Result<()> {
     match command {
         ConfigCommand::Check { file: Some(file) } => {
-            config::check_file(file).map_err(Exit::from)?;
+            let effective = config::check_file(file).map_err(Exit::from)?;
+            check(&effective, None)?;
             Ok(writeln!(out, "{} is valid.", file.display())?)
         }
         ConfigCommand::Check { file: None } => {
             let effective = load(&StartArgs::default())?;
+            check(&effective, Some(&Places::of_process().secret_file()))?;
             let file = effective
                 .file
                 .as_deref()
@@ -27,6 +34,7 @@ pub(super) fn run(command: &ConfigCommand, out: &mut dyn Write) -> anyhow::Resul
         }
         ConfigCommand::Show(args) => {
             let effective = load(args)?;
+            effective.warnings.iter().for_each(warn);
             Ok(write!(
                 out,
                 "{}",
@@ -34,6 +42,66 @@ pub(super) fn run(command: &ConfigCommand, out: &mut dyn Write) -> anyhow::Resul
             )?)
         }
         ConfigCommand::Default => Ok(write!(out, "{}", config::template())?),
+    }
+}
+
+/// Prints the warnings. Fails on an ambiguous value or a secret file that a node would refuse.
+fn check(effective: &Effective, default_secret: Option<&Path>) -> Result<(), Exit> {
+    const SECRET_FILE: &str = "security.secret_file";
+    let mut problems = effective.ambiguities.clone();
+    let warnings = effective.warnings.iter();
+    warnings
+        .filter(|warning| !problems.contains(warning))
+        .for_each(warn);
+
+    let file = effective
+        .settings
+        .security
+        .secret_file
+        .as_deref()
+        .or(default_secret);
+    // Reading a pipe would take the secret from the node.
+    let is_pipe = |file: &Path| file.metadata().is_ok_and(|of| of.file_type().is_fifo());
+    if let Some(Err(error)) = file.filter(|file| !is_pipe(file)).map(Secret::load) {
+        let problem = Problem::of_key(
+            effective.origin(SECRET_FILE),
+            SECRET_FILE,
+            error.to_string(),
+        );
+        match error {
+            SecretError::Missing { .. } => {}
+            // The node may run as another user.
+            SecretError::Io { cause, .. } if cause.kind() == ErrorKind::PermissionDenied => {
+                warn(&problem);
+            }
+            _ => problems.push(problem),
+        }
+    }
+    match problems.is_empty() {
+        true => Ok(()),
+        false => Err(ConfigError { problems }.into()),
+    }
+}
+
+fn warn(warning: &Problem) {
+    print_error(&format!("convoke: warning: {warning}\n"));
+}
+
+/// The report goes to stderr, so that stdout can be redirected to a file.
+fn import(file: &Path, out: &mut dyn Write) -> anyhow::Result<()> {
+    let imported = config::import(file).map_err(Exit::from)?;
+    write!(out, "{}", imported.toml)?;
+    if !imported.skipped.is_empty() {
+        print_error(&format!(
+            "Not carried over:\n  {}\n",
+            imported.skipped.join("\n  ")
+        ));
+    }
+    match imported.incomplete {
+        None => Ok(()),
+        Some(error) => {
+            Err(Exit::from(error)).context("edit the converted configuration before use")
+        }
     }
 }
 

@@ -9,6 +9,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::Wanted;
 use crate::api::model::{Detail, EventObject};
+use crate::logging::escape;
 
 /// The longest line of a stream that is kept, in bytes.
 const LINE_BYTES_MAX: usize = 16 << 20;
@@ -30,9 +31,9 @@ pub(super) async fn run(json: bool, wanted: &Wanted, out: &mut dyn Write) -> any
             bail!("{} has stopped", client.name())
         };
         let line = if json {
-            event
+            escape::json(&event)
         } else {
-            human(&serde_json::from_str(&event)?)
+            escape::line(&human(&serde_json::from_str(&event)?)).into_owned()
         };
         writeln!(out, "{line}")?;
         out.flush()?;

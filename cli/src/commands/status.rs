@@ -9,10 +9,11 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::print_json;
 use crate::api::health::Health;
 use crate::api::model::{Details, DiscoveryState, Fingerprints, Status, Trouble};
-use crate::api::voting::{Escaped, Voting};
+use crate::api::voting::Voting;
 use crate::args::StatusArgs;
 use crate::client::Client;
 use crate::exit::{Code, Exit};
+use crate::logging::escape;
 
 /// Between two looks while waiting.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
@@ -50,7 +51,12 @@ fn join(names: &[NodeName]) -> String {
 fn print(out: &mut dyn Write, status: &Status, details: &Details) -> anyhow::Result<()> {
     let cluster = &status.cluster;
     writeln!(out, "{}", line(status))?;
-    writeln!(out, "Cluster:     {} ({})", cluster.name, cluster.id)?;
+    writeln!(
+        out,
+        "Cluster:     {} ({})",
+        escape::line(&cluster.name),
+        cluster.id
+    )?;
     let quorum = if cluster.quorum {
         "quorum"
     } else {
@@ -67,7 +73,7 @@ fn print(out: &mut dyn Write, status: &Status, details: &Details) -> anyhow::Res
         status.local, details.gossip, details.rpc
     )?;
     if let Some(epmd) = &details.epmd {
-        writeln!(out, "epmd:        {epmd}")?;
+        writeln!(out, "epmd:        {}", escape::line(&epmd.to_string()))?;
     }
     write_discovery(&details.discovery, out)?;
     if let Some(voting) = &cluster.voting {
@@ -95,7 +101,7 @@ fn print(out: &mut dyn Write, status: &Status, details: &Details) -> anyhow::Res
         write_health(health, out)?;
     }
     for warning in &details.warnings {
-        writeln!(out, "Warning:     {warning}")?;
+        writeln!(out, "Warning:     {}", escape::line(warning))?;
     }
     Ok(())
 }
@@ -109,7 +115,7 @@ fn write_voting(voting: &Voting, out: &mut dyn Write) -> io::Result<()> {
         }
     }
     if let Some(reason) = &voting.reason {
-        writeln!(out, "No quorum:   {}", Escaped(reason))?;
+        writeln!(out, "No quorum:   {}", escape::line(reason))?;
         for line in voting.seed_lines() {
             writeln!(out, "             {line}")?;
         }
@@ -138,7 +144,8 @@ fn write_discovery(discovery: &DiscoveryState, out: &mut dyn Write) -> io::Resul
         (_, true, Some(Trouble { reason, since })) => {
             writeln!(
                 out,
-                "Discovery:   {strategy}, FAILING since {since}: {reason}"
+                "Discovery:   {strategy}, FAILING since {since}: {}",
+                escape::line(reason)
             )?;
         }
         (_, true, None) => match discovery.found {
@@ -148,12 +155,13 @@ fn write_discovery(discovery: &DiscoveryState, out: &mut dyn Write) -> io::Resul
         },
     }
     if let Some(remark) = &discovery.remark {
-        writeln!(out, "             {remark}")?;
+        writeln!(out, "             {}", escape::line(remark))?;
     }
     if let Some(Trouble { reason, since }) = &discovery.unregistered {
         writeln!(
             out,
-            "             registration of this node FAILING since {since}: {reason}"
+            "             registration of this node FAILING since {since}: {}",
+            escape::line(reason)
         )?;
     }
     Ok(())
@@ -224,7 +232,7 @@ fn disagreement(answers: &Fingerprints) -> String {
     nodes.sort_by_key(|node| node.fingerprint.is_some());
     let say = |node: &&crate::api::model::FingerprintOf| match (&node.fingerprint, &node.error) {
         (Some(fingerprint), _) => format!("{} has {fingerprint}", node.name),
-        (None, Some(error)) => format!("{}: {error}", node.name),
+        (None, Some(error)) => format!("{}: {}", node.name, escape::line(error)),
         (None, None) => format!("{} did not respond", node.name),
     };
     let said: Vec<String> = nodes.iter().take(NAMED_MAX).map(say).collect();

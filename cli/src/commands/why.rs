@@ -7,6 +7,7 @@ use convoke_core::NodeName;
 use super::{Wanted, print_json};
 use crate::api::why::{Account, Asked, Found};
 use crate::args::WhyArgs;
+use crate::logging::escape;
 
 pub(super) async fn run(
     args: &WhyArgs,
@@ -40,7 +41,7 @@ fn print(out: &mut dyn Write, account: &Account) -> anyhow::Result<()> {
     let heard: Vec<&NodeName> = heard.into_iter().map(|asked| &asked.name).collect();
     writeln!(out, "Queried: {}.", list(&heard))?;
     for asked in silent {
-        let error = asked.error.as_deref().unwrap_or_default();
+        let error = escape::line(asked.error.as_deref().unwrap_or_default());
         writeln!(out, "No response from {}: {error}.", asked.name)?;
     }
     writeln!(out)?;
@@ -58,7 +59,7 @@ fn print(out: &mut dyn Write, account: &Account) -> anyhow::Result<()> {
     let width = widest.unwrap_or_default();
     for found in told {
         let (at, node) = (&found.at, &found.node);
-        writeln!(out, "{at}  {node:width$}  {}", words(found))?;
+        writeln!(out, "{at}  {node:width$}  {}", escape::line(&words(found)))?;
     }
     match hearsay.len() {
         0 => Ok(()),

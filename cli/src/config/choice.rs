@@ -27,10 +27,10 @@ impl<T: Choice> Parse for T {
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
-        let (Raw::Text(text) | Raw::Word(text)) = raw else {
-            return Err(String::new());
-        };
-        let found = T::WORDS.iter().find(|(word, _)| word == text);
+        let text = &raw.keyword().ok_or_else(String::new)?.replace('_', "-");
+        let found = T::WORDS
+            .iter()
+            .find(|(word, _)| word.replace('_', "-") == *text);
         found
             .map(|(_, value)| *value)
             .ok_or_else(|| nearest_word::<T>(text))

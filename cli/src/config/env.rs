@@ -1,13 +1,13 @@
 //! The environment: every key has a variable, `node.name` is `CONVOKE_NODE_NAME`.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 
-use super::Assignment;
 use super::error::{ConfigError, Problem, nearest};
 use super::key;
 use super::origin::Origin;
-use super::value::Raw;
+use super::value::{Parse, Raw};
+use super::{Assignment, Effective, emqx, service_links};
 
 /// What every variable of ours begins with.
 const PREFIX: &str = "CONVOKE_";
@@ -15,10 +15,6 @@ const PREFIX: &str = "CONVOKE_";
 pub(super) const CONFIG: &str = "CONVOKE_CONFIG";
 /// Turns epmd mode on.
 const EPMD: &str = "WITH_EPMD";
-
-/// What Kubernetes puts into every pod's environment when a service is named `convoke`. Nobody
-/// wrote these for us, so they are no mistakes.
-const SERVICE_LINKS: [&str; 3] = ["CONVOKE_SERVICE_", "CONVOKE_PORT_", "CONVOKE_PORT"];
 
 /// A process's environment, or a made-up one.
 #[derive(Clone, Debug, Default)]
@@ -66,7 +62,11 @@ impl Environment {
     /// What the environment sets; an empty variable sets nothing.
     pub(super) fn assignments(&self, problems: &mut Vec<Problem>) -> Vec<Assignment> {
         let mut found = self.epmd();
-        for (variable, value) in self.variables.iter().filter(|(name, _)| is_ours(name)) {
+        for (variable, value) in self
+            .variables
+            .iter()
+            .filter(|(name, value)| is_ours(name, value))
+        {
             let origin = Origin::Environment(variable.clone());
             match (
                 key::all().iter().find(|key| key.variable() == *variable),
@@ -101,8 +101,10 @@ impl Environment {
     pub(crate) fn check_names(&self) -> Result<(), ConfigError> {
         let strange = self
             .variables
-            .keys()
-            .filter(|name| is_ours(name) && !key::all().iter().any(|key| key.variable() == **name));
+            .iter()
+            .filter(|(name, value)| is_ours(name, value))
+            .map(|(name, _)| name)
+            .filter(|name| !key::all().iter().any(|key| key.variable() == **name));
         let problems: Vec<Problem> = strange
             .map(|name| unknown(name, Origin::Environment(name.clone())))
             .collect();
@@ -110,6 +112,35 @@ impl Environment {
             true => Ok(()),
             false => Err(ConfigError { problems }),
         }
+    }
+
+    /// Variables that were probably meant for this node, but do not do what they suggest.
+    pub(super) fn warnings(&self, effective: &Effective) -> Vec<Problem> {
+        let warning = |name: &String| {
+            Some(Problem {
+                message: self.warning(name, effective)?,
+                origin: Origin::Environment(name.clone()),
+                key: None,
+            })
+        };
+        self.variables.keys().filter_map(warning).collect()
+    }
+
+    fn warning(&self, name: &str, effective: &Effective) -> Option<String> {
+        let value = self.text(name)?;
+        if is_tolerated(name) && !is_link(name, value.as_ref()) {
+            return Some("has no effect: to choose the address or port, set node.listen (CONVOKE_NODE_LISTEN)".into());
+        }
+        if name == EPMD
+            && !self.epmd().is_empty()
+            && bool::parse(&Raw::Word(value.into())) == Ok(false)
+        {
+            return Some(format!(
+                "{value:?} turns epmd mode on: use 0 to turn it off"
+            ));
+        }
+        let key = emqx_key(name).filter(|key| effective.origin(key.path) == Origin::Default)?;
+        Some(format!("has no effect: set {} instead", key.variable()))
     }
 
     fn epmd(&self) -> Vec<Assignment> {
@@ -126,10 +157,27 @@ impl Environment {
     }
 }
 
-fn is_ours(name: &str) -> bool {
-    let [service, ports, port] = SERVICE_LINKS;
-    let link = name.starts_with(service) || name.starts_with(ports) || name == port;
-    name.starts_with(PREFIX) && name != CONFIG && !link
+fn is_ours(name: &str, value: &OsStr) -> bool {
+    name.starts_with(PREFIX) && name != CONFIG && !is_link(name, value) && !is_tolerated(name)
+}
+
+fn is_link(name: &str, value: &OsStr) -> bool {
+    service_links::matches(name, &value.to_string_lossy())
+}
+
+/// Release 0.1.0 ignored these whatever their value, so they cannot stop a start.
+fn is_tolerated(name: &str) -> bool {
+    name == "CONVOKE_PORT"
+        || name.starts_with("CONVOKE_PORT_")
+        || name.starts_with("CONVOKE_SERVICE_")
+}
+
+/// The key that corresponds to one of EMQX's variables, such as `EMQX_CLUSTER__NAME`.
+fn emqx_key(variable: &str) -> Option<&'static key::Key> {
+    match variable.strip_prefix("EMQX_")? {
+        "NODE_NAME" | "NAME" | "HOST" => key::find("node.name"),
+        name => emqx::equivalent(&name.to_lowercase().replace("__", ".")),
+    }
 }
 
 fn unknown(variable: &str, origin: Origin) -> Problem {

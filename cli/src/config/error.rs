@@ -3,6 +3,11 @@
 use std::fmt;
 
 use super::origin::Origin;
+use super::value::shorten;
+use crate::logging::escape;
+
+/// How many problems are reported before checking stops.
+pub(super) const PROBLEMS_MAX: usize = 20;
 
 /// One thing that is wrong.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,6 +18,16 @@ pub(crate) struct Problem {
     pub(crate) key: Option<String>,
     /// What is wrong, and what would be right.
     pub(crate) message: String,
+}
+
+impl Problem {
+    pub(crate) fn of_key(origin: Origin, key: &str, message: String) -> Self {
+        Self {
+            origin,
+            key: Some(escape::line(&shorten(key)).into()),
+            message,
+        }
+    }
 }
 
 impl fmt::Display for Problem {
@@ -48,9 +63,12 @@ impl ConfigError {
 
 impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (index, problem) in self.problems.iter().enumerate() {
+        for (index, problem) in self.problems.iter().take(PROBLEMS_MAX).enumerate() {
             let separator = if index == 0 { "" } else { "\n" };
             write!(f, "{separator}{problem}")?;
+        }
+        if self.problems.len() > PROBLEMS_MAX {
+            write!(f, "\nstopped after {PROBLEMS_MAX} errors")?;
         }
         Ok(())
     }
@@ -65,6 +83,7 @@ pub(crate) fn nearest<'a>(
     text: &str,
     candidates: impl Iterator<Item = &'a str>,
 ) -> Option<&'a str> {
+    let candidates = candidates.filter(|candidate| text.len() <= 2 * candidate.len());
     let scored = candidates.filter_map(|candidate| {
         let common = common_tables(text, candidate);
         let (left, right) = (&text[common..], &candidate[common..]);

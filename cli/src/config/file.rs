@@ -1,18 +1,22 @@
-//! The configuration file: TOML, read with the place of every key and value.
+//! The configuration file: finding it, decoding it and matching its entries to keys.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use toml::de::{DeTable, DeValue};
-
-use super::error::{ConfigError, Problem};
+use super::error::{ConfigError, PROBLEMS_MAX, Problem};
+use super::key::{self, TAG_PREFIX, TAGS};
 use super::origin::Origin;
+use super::path::expand_home;
+use super::syntax::{self, Entry, SyntaxError};
 use super::value::Raw;
-use super::{Assignment, key, unknown_key, unknown_table};
+use super::{Assignment, unknown_key, unknown_table};
 
 /// The largest file that is read, in bytes.
 const FILE_BYTES_MAX: u64 = 1 << 20;
+/// How often the flat form may repeat a key.
+const REPEATS_MAX: usize = 8;
 
 /// The system's configuration file.
 const SYSTEM_FILE: &str = "/etc/convoke/convoke.toml";
@@ -32,7 +36,7 @@ pub(super) fn locate(flag: Option<&Path>, variable: Option<&str>) -> Option<Path
     let named = flag
         .map(Path::to_path_buf)
         .or_else(|| variable.map(PathBuf::from));
-    named.or_else(|| {
+    named.as_deref().map(expand_home).or_else(|| {
         [LOCAL_FILE, SYSTEM_FILE]
             .into_iter()
             .map(PathBuf::from)
@@ -44,15 +48,9 @@ impl Document {
     /// Reads a file.
     ///
     /// # Errors
-    /// When it is no regular file, can't be read, is too large, or is not UTF-8.
+    /// When it is no regular file, can't be read, is too large, or is not text.
     pub(super) fn open(path: &Path) -> Result<Self, ConfigError> {
-        let fail = |message: String| {
-            let origin = Origin::File {
-                path: path.to_path_buf(),
-                place: None,
-            };
-            ConfigError::of(origin, message)
-        };
+        let fail = |message: String| ConfigError::of(Origin::file(path), message);
         // Before it is opened: to open a pipe waits for a writer.
         let metadata = std::fs::metadata(path).map_err(|error| fail(unreadable(&error)))?;
         if !metadata.is_file() {
@@ -60,13 +58,13 @@ impl Document {
                 "is not a regular file: specify the path of a TOML file".into(),
             ));
         }
-        let text = read(path).map_err(|error| fail(unreadable(&error)))?;
-        if text.len() as u64 > FILE_BYTES_MAX {
+        let bytes = read(path).map_err(|error| fail(unreadable(&error)))?;
+        if bytes.len() as u64 > FILE_BYTES_MAX {
             return Err(fail(format!(
                 "the file is too large: the limit is {FILE_BYTES_MAX} bytes"
             )));
         }
-        Ok(Self::new(path, text))
+        Ok(Self::new(path, decode(&bytes).map_err(fail)?))
     }
 
     /// A file whose text is known.
@@ -77,104 +75,117 @@ impl Document {
         }
     }
 
+    /// The entries of the file in the given syntax.
+    pub(super) fn parse(
+        &self,
+        parser: fn(&str) -> Result<Vec<Entry>, SyntaxError>,
+    ) -> Result<Vec<Entry>, ConfigError> {
+        parser(&self.text).map_err(|error| ConfigError::of(self.origin(error.at), error.message))
+    }
+
     /// What the file sets; what is wrong goes to `problems`.
     pub(super) fn assignments(&self, problems: &mut Vec<Problem>) -> Vec<Assignment> {
+        let entries = self.parse(syntax::parse).unwrap_or_else(|error| {
+            problems.extend(error.problems);
+            Vec::new()
+        });
         let mut found = Vec::new();
-        match DeTable::parse(&self.text) {
-            Ok(table) => self.walk("", table.get_ref(), &mut found, problems),
-            Err(error) => problems.push(self.malformed(&error)),
-        }
-        found.sort_by_key(|(start, _)| *start);
-        found
-            .into_iter()
-            .map(|(_, assignment)| assignment)
-            .collect()
-    }
-
-    fn walk(
-        &self,
-        prefix: &str,
-        table: &DeTable<'_>,
-        found: &mut Vec<(usize, Assignment)>,
-        problems: &mut Vec<Problem>,
-    ) {
-        for (name, value) in table {
-            let path = join(prefix, name.get_ref());
-            let at = name.span().start;
-            match (key::find(&path), value.get_ref()) {
-                (Some(key), _) => {
-                    let (raw, origin) = (raw(value.get_ref()), self.origin(value.span().start));
-                    found.push((at, Assignment { key, raw, origin }));
-                }
-                (None, DeValue::Table(inner)) if is_table(&path) => {
-                    self.walk(&path, inner, found, problems);
-                }
-                (None, DeValue::Table(_)) => {
-                    problems.push(unknown_table(&path, self.origin(at)));
-                }
-                (None, _) => problems.push(unknown_key(&path, self.origin(at))),
+        let mut counts = BTreeMap::<&str, usize>::new();
+        for Entry {
+            path,
+            raw,
+            key_at,
+            value_at,
+        } in gather_tags(entries)
+        {
+            if problems.len() > PROBLEMS_MAX {
+                break;
             }
+            let Some(key) = key::find(&path) else {
+                let unknown = if raw == syntax::toml::TABLE {
+                    unknown_table
+                } else {
+                    unknown_key
+                };
+                problems.push(unknown(&path, self.origin(key_at)));
+                continue;
+            };
+            let (origin, count) = (self.origin(value_at), counts.entry(key.path).or_default());
+            *count += 1;
+            if *count > REPEATS_MAX {
+                let message = format!("set more than {REPEATS_MAX} times: keep one line");
+                problems.push(Problem::of_key(origin, key.path, message));
+                break;
+            }
+            found.push(Assignment { key, raw, origin });
         }
+        found
     }
 
-    fn origin(&self, offset: usize) -> Origin {
+    pub(super) fn origin(&self, offset: usize) -> Origin {
         Origin::File {
             path: self.path.clone(),
             place: Some(place(&self.text, offset)),
         }
     }
+}
 
-    fn malformed(&self, error: &toml::de::Error) -> Problem {
-        let place = error.span().map(|span| place(&self.text, span.start));
-        let origin = Origin::File {
-            path: self.path.clone(),
-            place,
-        };
-        Problem {
-            origin,
-            key: None,
-            message: format!("not valid TOML: {}", error.message()),
-        }
-    }
+/// Turns the `node.tags.NAME` entries into one list of `NAME=VALUE`.
+fn gather_tags(entries: Vec<Entry>) -> Vec<Entry> {
+    let (tags, mut entries): (Vec<_>, Vec<_>) = entries
+        .into_iter()
+        .partition(|entry| entry.path.starts_with(TAG_PREFIX));
+    let tag = |entry: &Entry| match (&entry.path[TAG_PREFIX.len()..], entry.raw.text()) {
+        (name, _) if name.contains('=') => Raw::Other("with `=` in its key"),
+        (name, Some(value)) => Raw::Text(format!("{name}={value}")),
+        (_, None) => entry.raw.clone(),
+    };
+    entries.extend(tags.first().map(|first| Entry {
+        path: TAGS.into(),
+        raw: Raw::List(tags.iter().map(tag).collect()),
+        ..*first
+    }));
+    entries
 }
 
 /// What was read is limited, not the size that the file claims: files of `/proc` claim none.
-fn read(path: &Path) -> io::Result<String> {
+fn read(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?
         .take(FILE_BYTES_MAX + 1)
         .read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > FILE_BYTES_MAX {
-        // Told by its size: the cut may lie within a character.
-        return Ok(String::from_utf8_lossy(&bytes).into_owned());
+    Ok(bytes)
+}
+
+/// Decodes UTF-8, or UTF-16 with a byte order mark, and normalizes line endings.
+fn decode(bytes: &[u8]) -> Result<String, String> {
+    let utf16 = |unit: fn([u8; 2]) -> u16| {
+        let units: Vec<_> = bytes
+            .chunks_exact(2)
+            .map(|pair| unit([pair[0], pair[1]]))
+            .collect();
+        let text = String::from_utf16(&units).ok();
+        text.filter(|_| 2 * units.len() == bytes.len())
+            .ok_or("the file is not UTF-8 or valid UTF-16: save it as UTF-8")
+    };
+    let text = match bytes {
+        [0xff, 0xfe, ..] => utf16(u16::from_le_bytes)?,
+        [0xfe, 0xff, ..] => utf16(u16::from_be_bytes)?,
+        _ => String::from_utf8(bytes.to_vec()).map_err(|error| {
+            let valid = &bytes[..error.utf8_error().valid_up_to()];
+            let line = valid.split(|byte| *byte == b'\n').count();
+            format!("line {line} is not UTF-8: save the file as UTF-8")
+        })?,
+    };
+    if text.contains('\0') {
+        return Err("the file has NUL bytes, so it is not UTF-8 text: save it as UTF-8".into());
     }
-    String::from_utf8(bytes).map_err(|_| io::Error::other("it is not UTF-8"))
+    let text = text.trim_start_matches('\u{feff}');
+    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
 fn unreadable(error: &io::Error) -> String {
     format!("cannot read the configuration file: {error}")
-}
-
-fn is_table(path: &str) -> bool {
-    key::all().iter().any(|key| {
-        key.path
-            .strip_prefix(path)
-            .is_some_and(|rest| rest.starts_with('.'))
-    })
-}
-
-/// A quoted key that contains a dot is one name, never a path.
-fn join(prefix: &str, name: &str) -> String {
-    let name = if name.contains('.') {
-        format!("{name:?}")
-    } else {
-        name.to_owned()
-    };
-    if prefix.is_empty() {
-        name
-    } else {
-        format!("{prefix}.{name}")
-    }
 }
 
 /// Line and column of an offset, counted from 1.
@@ -185,19 +196,4 @@ fn place(text: &str, offset: usize) -> (usize, usize) {
         before.matches('\n').count() + 1,
         before[line_start..].chars().count() + 1,
     )
-}
-
-fn raw(value: &DeValue<'_>) -> Raw {
-    match value {
-        DeValue::String(text) => Raw::Text(text.to_string()),
-        DeValue::Boolean(value) => Raw::Boolean(*value),
-        DeValue::Integer(integer) => match i64::from_str_radix(integer.as_str(), integer.radix()) {
-            Ok(number) => Raw::Integer(number),
-            Err(_) => Raw::Other("an integer that does not fit in 64 bits"),
-        },
-        DeValue::Array(items) => Raw::List(items.iter().map(|item| raw(item.get_ref())).collect()),
-        DeValue::Float(_) => Raw::Other("a float"),
-        DeValue::Datetime(_) => Raw::Other("a date"),
-        DeValue::Table(_) => Raw::Other("a table"),
-    }
 }

@@ -7,6 +7,11 @@ use std::sync::LazyLock;
 use super::settings::Settings;
 use super::value::Setting;
 
+/// The list of tags.
+pub(super) const TAGS: &str = "node.tags";
+/// A file may also set each tag as a key with this prefix.
+pub(super) const TAG_PREFIX: &str = "node.tags.";
+
 /// One key.
 pub(crate) struct Key {
     /// The dotted name, such as `cluster.static.seeds`.
@@ -107,7 +112,7 @@ fn node() -> Vec<Key> {
             .example("\"203.0.113.7:4370\""),
         key("node.rpc_listen", |s| &mut s.node.rpc_listen, "UDP bind address for RPC between nodes. Default: the host in node.name, port 5370 + offset, or any free port if that one is in use.")
             .example("\"0.0.0.0:5370\""),
-        key("node.tags", |s| &mut s.node.tags, "Metadata gossiped to every member, as \"key=value\" strings with unique keys."),
+        key("node.tags", |s| &mut s.node.tags, "Metadata gossiped to every member, as \"key=value\" strings with unique keys, or as a table. Limited to 512 bytes, counting key, value and 2 for each tag."),
         key("node.port_mapping", |s| &mut s.node.port_mapping, "How peers find the gossip port: conventional (4370 + offset) or epmd (registered with the host's Erlang port mapper on TCP 4369, or $ERL_EPMD_PORT). Setting WITH_EPMD=1 also selects epmd."),
         key("node.dist_listen_min", |s| &mut s.node.dist_listen_min, "First gossip port to try in epmd mode.").within(1, 65_535),
         key("node.dist_listen_max", |s| &mut s.node.dist_listen_max, "Last gossip port to try in epmd mode.").within(1, 65_535),
@@ -180,7 +185,7 @@ fn cluster() -> Vec<Key> {
         key(
             "cluster.static.seeds",
             |s| &mut s.cluster.seeds,
-            "Names or addresses of the nodes to join with static discovery; other strategies ignore it. One reachable seed is enough to join a cluster that has quorum. A new cluster has quorum once a majority of the seeds have met, unless cluster.expect is set.",
+            "Nodes to join with static discovery, by node name, host or host:port. One reachable seed is enough to join a cluster that has quorum. A new cluster has quorum once a majority of the seeds have met, unless cluster.expect is set.",
         )
         .example("[\"convoke1@10.0.0.1\", \"convoke2@10.0.0.2\"]"),
     ]
@@ -233,7 +238,7 @@ fn strategies() -> Vec<Key> {
 fn rest() -> Vec<Key> {
     vec![
         key("security.mode", |s| &mut s.security.mode, "Authentication mode. This version supports only secret (mutual TLS derived from a shared secret) and rejects pki."),
-        key("security.secret_file", |s| &mut s.security.secret_file, "File with the 256-bit secret shared by all nodes. Generated with mode 0600 if it does not exist. Default: $XDG_CONFIG_HOME/convoke/secret, otherwise ~/.config/convoke/secret.")
+        key("security.secret_file", |s| &mut s.security.secret_file, "File with the 256-bit secret shared by all nodes, in hexadecimal or base64. Generated with mode 0600 if it does not exist. Default: $XDG_CONFIG_HOME/convoke/secret, otherwise ~/.config/convoke/secret.")
             .example("\"/etc/convoke/secret\""),
         key("security.ca", |s| &mut s.security.ca, "PEM file with the CA certificate. Reserved for pki mode.").example("\"ca.pem\""),
         key("security.cert", |s| &mut s.security.cert, "PEM file with the node certificate. Reserved for pki mode.").example("\"node.pem\""),

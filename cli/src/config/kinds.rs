@@ -11,7 +11,7 @@ use convoke_core::config::QuorumRule;
 use convoke_core::name::GOSSIP_PORT_BASE;
 use convoke_discovery::etcd::Server;
 
-use super::value::{Parse, Raw, local_name, parse_duration};
+use super::value::{Caveat, Parse, Raw, local_name, parse_duration};
 
 /// A value that can be turned off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,8 +26,8 @@ impl Parse for Switched<SocketAddr> {
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
-        match raw {
-            Raw::Text(text) | Raw::Word(text) if text == "off" => Ok(Self::Off),
+        match raw.keyword().as_deref() {
+            Some("off") => Ok(Self::Off),
             _ => SocketAddr::parse(raw).map(Self::On),
         }
     }
@@ -72,8 +72,8 @@ impl Parse for Autoclean {
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
-        match raw {
-            Raw::Text(text) | Raw::Word(text) if text == "never" => Ok(Self(None)),
+        match raw.keyword().as_deref() {
+            Some("never") => Ok(Self(None)),
             _ => Duration::parse(raw).map(|duration| Self(Some(duration))),
         }
     }
@@ -86,6 +86,10 @@ impl Parse for Autoclean {
     fn measure(&self) -> Option<u64> {
         self.0.as_ref().and_then(Parse::measure)
     }
+
+    fn caveat(raw: &Raw) -> Option<Caveat> {
+        Duration::caveat(raw)
+    }
 }
 
 impl Parse for QuorumRule {
@@ -94,9 +98,7 @@ impl Parse for QuorumRule {
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
-        let (Raw::Text(text) | Raw::Word(text)) = raw else {
-            return Err(String::new());
-        };
+        let text = raw.keyword().ok_or_else(String::new)?;
         match (text.as_str(), text.strip_prefix("static:").map(str::parse)) {
             ("majority", _) => Ok(Self::Majority),
             ("none", _) => Ok(Self::None),
@@ -194,8 +196,8 @@ impl FromStr for Tag {
     fn from_str(text: &str) -> Result<Self, String> {
         match text.split_once('=').filter(|(key, _)| !key.is_empty()) {
             Some((key, value)) => Ok(Self {
-                key: key.into(),
-                value: value.into(),
+                key: key.trim().into(),
+                value: value.trim().into(),
             }),
             None => Err(format!("{text:?} is not of the form key=value")),
         }
@@ -319,7 +321,9 @@ impl Parse for LogLevel {
         let (Raw::Text(text) | Raw::Word(text)) = raw else {
             return Err(String::new());
         };
-        crate::logging::filter(text)
+        let directives: Vec<_> = text.split(',').map(log_directive).collect();
+        let text = directives.join(",");
+        crate::logging::filter(&text)
             .map(|_| Self(text.clone()))
             .map_err(|_| String::new())
     }
@@ -329,11 +333,27 @@ impl Parse for LogLevel {
     }
 }
 
+/// Rewrites `level` or `module=level` with the standard name of the level.
+fn log_directive(text: &str) -> String {
+    let (module, level) = text.split_at(text.rfind('=').map_or(0, |at| at + 1));
+    let level = level.trim().to_ascii_lowercase();
+    let level = match level.as_str() {
+        "notice" => "info",
+        "warning" => "warn",
+        "critical" => "error",
+        level => level,
+    };
+    format!("{}{level}", module.replace(' ', ""))
+}
+
 /// Reads a duration of the command line; a bare number counts seconds.
 ///
 /// # Errors
 /// When it is neither.
 pub(crate) fn cli_duration(text: &str) -> Result<Duration, String> {
+    if let Some(Caveat::Ambiguous(message)) = Duration::caveat(&Raw::Word(text.into())) {
+        return Err(message);
+    }
     let seconds = text
         .parse::<u32>()
         .ok()

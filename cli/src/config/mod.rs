@@ -7,14 +7,20 @@
 mod addresses;
 mod choice;
 mod detector;
+mod emqx;
 mod env;
 mod error;
 mod file;
+mod import;
 mod key;
 mod kinds;
 mod origin;
+mod path;
+mod service_links;
 pub(crate) mod settings;
+mod syntax;
 mod template;
+mod unused;
 mod validate;
 mod value;
 
@@ -23,7 +29,8 @@ use std::path::{Path, PathBuf};
 
 pub(crate) use choice::{Choice, Discovery, LogFormat, OnDown, PortMapping};
 pub(crate) use env::Environment;
-pub(crate) use error::{ConfigError, nearest};
+pub(crate) use error::{ConfigError, Problem, nearest};
+pub(crate) use import::import;
 pub(crate) use key::is_reloadable;
 pub(crate) use kinds::{Hidden, Tag, cli_duration, cli_name, cli_peer, parse_peer};
 pub(crate) use origin::Origin;
@@ -31,9 +38,9 @@ pub(crate) use settings::Settings;
 pub(crate) use template::{show, template};
 pub(crate) use value::{Parse, Raw, local_name, show_duration};
 
-use error::Problem;
 use file::Document;
 use key::Key;
+use value::Caveat;
 
 /// One value for one key.
 #[derive(Clone)]
@@ -72,6 +79,10 @@ pub(crate) struct Effective {
     pub(crate) settings: Settings,
     /// The file that was read, if any.
     pub(crate) file: Option<PathBuf>,
+    /// Settings that have no effect, or may not mean what was intended.
+    pub(crate) warnings: Vec<Problem>,
+    /// The warnings that `config check` treats as errors.
+    pub(crate) ambiguities: Vec<Problem>,
     origins: BTreeMap<&'static str, Origin>,
 }
 
@@ -79,6 +90,13 @@ impl Effective {
     /// The keys whose values differ in another configuration, in the order of the template.
     pub(crate) fn differing(&self, other: &Self) -> Vec<&'static str> {
         differing(&self.settings, &other.settings)
+    }
+
+    /// Logs the warnings, at the start of a node and after a reload.
+    pub(crate) fn log_warnings(&self) {
+        for warning in &self.warnings {
+            tracing::warn!("{warning}");
+        }
     }
 
     /// Where a key's value came from.
@@ -108,7 +126,10 @@ pub(crate) fn load(sources: &Sources) -> Result<Effective, ConfigError> {
             .iter()
             .filter_map(|flag| from_flag(flag, &mut problems)),
     );
-    finish(file, assignments, problems)
+    let mut effective = finish(file, &assignments, problems)?;
+    let ignored = sources.environment.warnings(&effective);
+    effective.warnings.extend(ignored);
+    Ok(effective)
 }
 
 /// What flags alone come to: neither a file nor the environment has a say.
@@ -120,8 +141,8 @@ pub(crate) fn from_flags(flags: &[Flag]) -> Result<Effective, ConfigError> {
     let assignments = flags
         .iter()
         .filter_map(|flag| from_flag(flag, &mut problems))
-        .collect();
-    finish(None, assignments, problems)
+        .collect::<Vec<_>>();
+    finish(None, &assignments, problems)
 }
 
 /// The dotted names of all keys, in the order of the template.
@@ -140,22 +161,25 @@ pub(crate) fn check_file(path: &Path) -> Result<Effective, ConfigError> {
 fn check(path: &Path, document: &Document) -> Result<Effective, ConfigError> {
     let mut problems = Vec::new();
     let assignments = document.assignments(&mut problems);
-    finish(Some(path.to_path_buf()), assignments, problems)
+    finish(Some(path.to_path_buf()), &assignments, problems)
 }
 
 fn finish(
     file: Option<PathBuf>,
-    assignments: Vec<Assignment>,
+    assignments: &[Assignment],
     mut problems: Vec<Problem>,
 ) -> Result<Effective, ConfigError> {
     let mut effective = Effective {
         settings: Settings::default(),
         file,
+        warnings: Vec::new(),
+        ambiguities: Vec::new(),
         origins: BTreeMap::new(),
     };
     // The profile sets what single values then change, so it comes first, from whichever source.
     let (profile, others): (Vec<_>, Vec<_>) = assignments
-        .into_iter()
+        .iter()
+        .cloned()
         .partition(|assignment| assignment.key.path == detector::PROFILE);
     effective.apply(profile, &mut problems);
     effective.take_profile();
@@ -170,6 +194,7 @@ fn finish(
         problems = validate::problems(&effective);
     }
     if problems.is_empty() {
+        effective.collect_warnings(assignments);
         Ok(effective)
     } else {
         problems.sort_by_key(|problem| problem.origin.order());
@@ -178,6 +203,38 @@ fn finish(
 }
 
 impl Effective {
+    fn collect_warnings(&mut self, assignments: &[Assignment]) {
+        self.warnings = unused::warnings(self);
+        let is_empty = |file: &&Path| file.metadata().is_ok_and(|of| of.len() == 0);
+        self.warnings
+            .extend(self.file.as_deref().filter(is_empty).map(|file| Problem {
+                origin: Origin::file(file),
+                key: None,
+                message: "the file is empty".into(),
+            }));
+        for Assignment { key, raw, origin } in assignments {
+            let problem = |message| Problem::of_key(origin.clone(), key.path, message);
+            let winner = self.origin(key.path);
+            if winner != *origin {
+                if matches!(winner, Origin::File { .. }) {
+                    self.warnings.push(problem(format!(
+                        "has no effect: it is set again at {winner}"
+                    )));
+                }
+                continue;
+            }
+            match (key.field)(&mut self.settings).caveat(raw) {
+                Some(Caveat::Surprising(message)) => self.warnings.push(problem(message)),
+                Some(Caveat::Ambiguous(message)) => {
+                    self.warnings.push(problem(message.clone()));
+                    self.ambiguities.push(problem(message));
+                }
+                None => {}
+            }
+        }
+        self.warnings.sort_by_key(|warning| warning.origin.order());
+    }
+
     fn take_profile(&mut self) {
         let before = self.settings.clone();
         self.settings.engine = self.settings.profile.engine();
@@ -222,12 +279,7 @@ impl Effective {
 
     fn apply(&mut self, assignments: Vec<Assignment>, problems: &mut Vec<Problem>) {
         for Assignment { key, raw, origin } in assignments {
-            let field = (key.field)(&mut self.settings);
-            let reason = match field.read(&raw) {
-                Ok(()) => validate::range(key, field),
-                Err(reason) => Err(mismatch(&field.expects(), &raw, &reason)),
-            };
-            match reason {
+            match assign(key, &raw, &mut self.settings) {
                 Ok(()) => {
                     self.origins.insert(key.path, origin);
                 }
@@ -238,6 +290,14 @@ impl Effective {
                 }),
             }
         }
+    }
+}
+
+fn assign(key: &Key, raw: &Raw, settings: &mut Settings) -> Result<(), String> {
+    let field = (key.field)(settings);
+    match field.read(raw) {
+        Ok(()) => validate::range(key, field),
+        Err(reason) => Err(mismatch(&field.expects(), raw, &reason)),
     }
 }
 
@@ -273,27 +333,34 @@ fn from_flag(flag: &Flag, problems: &mut Vec<Problem>) -> Option<Assignment> {
 }
 
 fn unknown_key(path: &str, origin: Origin) -> Problem {
-    let near = nearest(path, key::all().iter().map(|key| key.path));
-    let hint = near
-        .map(|near| format!(": did you mean {near}?"))
-        .unwrap_or_default();
-    Problem {
-        origin,
-        key: Some(path.to_owned()),
-        message: format!("unknown key{hint}"),
-    }
+    let lower = path.to_lowercase();
+    let near = emqx::equivalent(path)
+        .map(|key| key.path)
+        .or_else(|| nearest(&lower, paths()))
+        .or_else(|| misplaced(&lower));
+    let message = match (emqx::advice(path), near) {
+        (Some(advice), _) => {
+            format!("unknown key: {advice} (`convoke config import FILE` converts an EMQX file)")
+        }
+        (None, Some(near)) => format!("unknown key: did you mean {near}?"),
+        (None, None) => "unknown key".into(),
+    };
+    Problem::of_key(origin, path, message)
+}
+
+/// The only key with the same name in another table.
+fn misplaced(path: &str) -> Option<&'static str> {
+    let name = path.rsplit('.').next();
+    let mut keys = paths().filter(|known| known.rsplit('.').next() == name);
+    keys.next().filter(|_| keys.next().is_none())
 }
 
 fn unknown_table(path: &str, origin: Origin) -> Problem {
     let tables = key::all().iter().map(|key| key.split().0);
-    let hint = nearest(path, tables)
+    let hint = nearest(&path.to_lowercase(), tables)
         .map(|near| format!(": did you mean [{near}]?"))
         .unwrap_or_default();
-    Problem {
-        origin,
-        key: Some(path.to_owned()),
-        message: format!("unknown table{hint}"),
-    }
+    Problem::of_key(origin, path, format!("unknown table{hint}"))
 }
 
 #[cfg(test)]

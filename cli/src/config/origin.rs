@@ -1,7 +1,7 @@
 //! Where a value of the configuration came from.
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The source of a value, from the weakest to the strongest.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +24,14 @@ pub(crate) enum Origin {
 }
 
 impl Origin {
+    /// A file as a whole.
+    pub(super) fn file(path: &Path) -> Self {
+        Self::File {
+            path: path.to_path_buf(),
+            place: None,
+        }
+    }
+
     /// Where a problem stands among others: sources in their order, a file by its lines.
     pub(crate) fn order(&self) -> (u8, (usize, usize)) {
         match self {

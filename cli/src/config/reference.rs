@@ -20,8 +20,9 @@ on the command line.
 | Command | Purpose |
 |---|---|
 | `convoke config default` | Print a commented template |
-| `convoke config check FILE` | Validate a file |
+| `convoke config check FILE` | Validate a file and the secret that it names |
 | `convoke config show` | Print the effective value and the source of every key |
+| `convoke config import FILE` | [Convert an EMQX 4 or 5 file](emqx.md) |
 
 ## Precedence
 
@@ -37,20 +38,25 @@ Within `[detector]`, individual keys override the values derived from `detect_wi
 `tolerate_pause`, which override `profile`, regardless of where each is set.
 
 An unknown key, an unknown `CONVOKE_*` variable or an invalid value stops `convoke start` with exit
-code 78, even if another source overrides it. The variables that Kubernetes injects for a Service
-named `convoke` (`CONVOKE_SERVICE_*`, `CONVOKE_PORT` and `CONVOKE_PORT_*`) are ignored.
+code 78, even if another source overrides it. The variables that Kubernetes injects for Services
+(`*_SERVICE_HOST`, `*_PORT=udp://...` and the like) are ignored.
+
+A setting that has no effect, such as seeds without `cluster.discovery = "static"`, gets a warning from
+`config check`, from `config show` and in the log.
 
 ## Value syntax
 
-| Type | In the file | In a variable or flag |
+| Type | In TOML | In a variable, flag or flat file |
 |---|---|---|
-| String, path | `"production"` | `production` |
+| String | `"production"` | `production` |
+| Path (`~/` is expanded, `$VAR` is not) | `"~/convoke"` | `~/convoke` |
 | Integer | `4` | `4` |
-| Boolean | `true` or `false` | `true` or `false` |
+| Boolean | `true` or `false` | also `on`, `off`, `yes`, `no`, `1`, `0` |
 | Duration (unit required) | `"200ms"`, `"2.5s"`, `"1m 30s"`, `"1d 12h"` | `200ms` |
 | Address (IP, not hostname) | `"10.0.0.7:4370"`, `"[::1]:4370"` | `10.0.0.7:4370` |
 | List | `["zone=eu-1", "role=db"]` | `zone=eu-1,role=db` |
 
+Keywords are case-insensitive. `config check` rejects `1,800s` as ambiguous; a node warns and reads 1.8 s.
 A list replaces the list from a lower-precedence source. Ranges are inclusive.
 
 ```toml
@@ -62,6 +68,53 @@ tags = ["zone=eu-1", "role=db"]
 name = "production"
 autoclean = "1d"
 ```
+
+A file without `[table]` headers may use the flat form, with one setting per line and optional quotes.
+A `#` after a space starts a comment. If a key is repeated, the last line wins, with a warning.
+
+```ini
+node.name = convoke@10.0.0.7
+node.tags.zone = eu-1
+cluster.discovery = static
+cluster.static.seeds = 10.0.0.7, two.example.org, three.example.org:4999
+```
+
+Files are UTF-8, or UTF-16 with a byte order mark.
+
+## Seeds and join targets
+
+Seeds, `cluster join` and `diagnose` accept the same forms. `cluster join A B C` tries its targets in order
+until one succeeds.
+
+| Form | Meaning |
+|---|---|
+| `convoke2@host` | That node, at the [port for its name](ports.md) |
+| `convoke2@host:4999` | That node, at that port |
+| `10.0.0.7`, `fd00::7`, `one.example.org` | Any node at port 4370 of that host |
+| `host:4999`, `[fd00::7]:4999` | Any node at that port |
+| `web01` | The node `web01@127.0.0.1` if it runs, otherwise the host `web01` |
+
+Seed hosts are resolved in every discovery pass, and all their addresses are tried. Each counts as one
+seed for the [first quorum](quorum.md), so set `cluster.expect` if one name resolves to several nodes.
+
+## Secret file
+
+The file holds 32 random bytes in hexadecimal or base64, from `convoke secret generate` or
+`openssl rand -base64 32`. Only its owner may write it, and its group may read it. It may be
+world-readable only on a read-only mount or under `/run/secrets`, which is how Kubernetes and Docker
+provide secrets.
+
+## Limits
+
+| Input | Limit |
+|---|---|
+| Configuration file | 1 MiB; the first 20 errors are reported |
+| List | 4,096 entries |
+| Addresses tried per host | 32 |
+| Node name | 64 bytes before the `@`, 253 after it |
+| Cluster name | 255 bytes |
+| Tags | 512 bytes per node |
+| Secret file | The first 4 KiB are read |
 
 ## Reloading
 

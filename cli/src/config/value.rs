@@ -5,7 +5,6 @@
 //! the same values and complains in the same words.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use convoke_core::NodeName;
@@ -37,6 +36,11 @@ impl Raw {
         }
     }
 
+    /// The text in lower case and trimmed, for values that are keywords.
+    pub(super) fn keyword(&self) -> Option<String> {
+        self.text().map(|text| text.trim().to_ascii_lowercase())
+    }
+
     /// What was found, for an error.
     pub(crate) fn describe(&self) -> String {
         match self {
@@ -49,9 +53,18 @@ impl Raw {
     }
 }
 
-fn shorten(text: &str) -> String {
+/// Limits text that is repeated in a message.
+pub(crate) fn shorten(text: &str) -> String {
     const QUOTED_CHARS_MAX: usize = 80;
     text.chars().take(QUOTED_CHARS_MAX).collect()
+}
+
+/// Why an accepted value may not mean what its author intended.
+pub(crate) enum Caveat {
+    /// Worth a warning.
+    Surprising(String),
+    /// Fails `config check`. A node only warns, because release 0.1.0 started with it.
+    Ambiguous(String),
 }
 
 /// A type that a value can have.
@@ -66,6 +79,10 @@ pub(crate) trait Parse: Sized {
     fn measure(&self) -> Option<u64> {
         None
     }
+    /// What to tell the user about a value that [`Parse::parse`] accepted.
+    fn caveat(_raw: &Raw) -> Option<Caveat> {
+        None
+    }
 }
 
 /// A field of the configuration: a value, a list, or one that may be unset.
@@ -78,6 +95,8 @@ pub(crate) trait Setting {
     fn show(&self) -> Option<String>;
     /// As [`Parse::measure`].
     fn measure(&self) -> Option<u64>;
+    /// As [`Parse::caveat`].
+    fn caveat(&self, raw: &Raw) -> Option<Caveat>;
 }
 
 impl<T: Parse> Setting for T {
@@ -96,6 +115,10 @@ impl<T: Parse> Setting for T {
 
     fn measure(&self) -> Option<u64> {
         Parse::measure(self)
+    }
+
+    fn caveat(&self, raw: &Raw) -> Option<Caveat> {
+        <T as Parse>::caveat(raw)
     }
 }
 
@@ -116,6 +139,10 @@ impl<T: Parse> Setting for Option<T> {
     fn measure(&self) -> Option<u64> {
         self.as_ref().and_then(Parse::measure)
     }
+
+    fn caveat(&self, raw: &Raw) -> Option<Caveat> {
+        <T as Parse>::caveat(raw)
+    }
 }
 
 /// The most values that a list of the configuration may have.
@@ -127,11 +154,7 @@ impl<T: Parse> Parse for Vec<T> {
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
-        let items = match raw {
-            Raw::List(items) => items.clone(),
-            Raw::Word(words) => split(words),
-            _ => return Err(String::new()),
-        };
+        let items = items(raw).ok_or_else(String::new)?;
         if items.len() > LIST_MAX {
             return Err(format!(
                 "the list has {} entries, more than the limit of {LIST_MAX}",
@@ -146,24 +169,48 @@ impl<T: Parse> Parse for Vec<T> {
         let items: Vec<String> = self.iter().map(T::print).collect();
         format!("[{}]", items.join(", "))
     }
+
+    fn caveat(raw: &Raw) -> Option<Caveat> {
+        items(raw)?.iter().find_map(<T as Parse>::caveat)
+    }
+}
+
+/// The entries of a list. A single value is a list of one.
+fn items(raw: &Raw) -> Option<Vec<Raw>> {
+    match raw {
+        Raw::List(items) => Some(items.clone()),
+        Raw::Text(words) | Raw::Word(words) => Some(split(words)),
+        Raw::Integer(_) => Some(vec![raw.clone()]),
+        Raw::Boolean(_) | Raw::Other(_) => None,
+    }
 }
 
 /// Words with commas between them; also as a file has them, `["50ms", "250ms"]`.
 fn split(words: &str) -> Vec<Raw> {
     let list = words.trim().strip_prefix('[');
     let list = list.and_then(|list| list.strip_suffix(']'));
-    let bare = |word: &str| {
-        let quoted = word
-            .strip_prefix('"')
-            .and_then(|word| word.strip_suffix('"'));
-        quoted.filter(|_| list.is_some()).unwrap_or(word).to_owned()
-    };
-    let words = list
-        .unwrap_or(words)
-        .split(',')
-        .map(|word| bare(word.trim()))
-        .filter(|word| !word.is_empty());
-    words.map(Raw::Word).collect()
+    // `[::1]` is an address, not a list.
+    let list = list.filter(|_| !starts_with_ipv6(words));
+    let words = list.unwrap_or(words).split(',').map(str::trim);
+    words
+        .map(|word| if list.is_some() { unquote(word) } else { word })
+        .filter(|word| !word.is_empty())
+        .map(|word| Raw::Word(word.to_owned()))
+        .collect()
+}
+
+fn starts_with_ipv6(text: &str) -> bool {
+    let first = text
+        .trim()
+        .strip_prefix('[')
+        .and_then(|rest| rest.split_once(']'));
+    first.is_some_and(|(inner, _)| inner.parse::<std::net::Ipv6Addr>().is_ok())
+}
+
+/// Removes one pair of single or double quotes.
+pub(super) fn unquote(word: &str) -> &str {
+    let inner = |quote: char| word.strip_prefix(quote)?.strip_suffix(quote);
+    inner('"').or_else(|| inner('\'')).unwrap_or(word)
 }
 
 fn in_list(raw: &Raw, reason: &str) -> String {
@@ -191,29 +238,18 @@ impl Parse for String {
     }
 }
 
-impl Parse for PathBuf {
-    fn expects() -> String {
-        "a path".into()
-    }
-
-    fn parse(raw: &Raw) -> Result<Self, String> {
-        String::parse(raw).map(Self::from)
-    }
-
-    fn print(&self) -> String {
-        self.to_string_lossy().into_owned().print()
-    }
-}
-
 impl Parse for bool {
     fn expects() -> String {
         "true or false".into()
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
-        match raw {
-            Raw::Boolean(value) => Ok(*value),
-            Raw::Word(word) => word.parse().map_err(|_| String::new()),
+        match (raw, raw.keyword().as_deref()) {
+            (Raw::Boolean(true) | Raw::Integer(1), _) | (_, Some("true" | "on" | "yes" | "1")) => {
+                Ok(true)
+            }
+            (Raw::Boolean(false) | Raw::Integer(0), _)
+            | (_, Some("false" | "off" | "no" | "0")) => Ok(false),
             _ => Err(String::new()),
         }
     }
@@ -227,7 +263,7 @@ impl Parse for bool {
 fn integer<T: TryFrom<i64>>(raw: &Raw) -> Result<T, String> {
     let number = match raw {
         Raw::Integer(number) => *number,
-        Raw::Word(word) => word.parse().map_err(|_| String::new())?,
+        Raw::Text(word) | Raw::Word(word) => word.trim().parse().map_err(|_| String::new())?,
         _ => return Err(String::new()),
     };
     T::try_from(number).map_err(|_| "it is out of range".into())
@@ -323,6 +359,14 @@ impl Parse for Duration {
         // What does not fit is beyond every range, and must be seen to be.
         Some(u64::try_from(self.as_millis()).unwrap_or(u64::MAX))
     }
+
+    fn caveat(raw: &Raw) -> Option<Caveat> {
+        let text = raw.text()?;
+        let (_, fraction) = text.rsplit_once(',')?;
+        let digits = fraction.bytes().take_while(u8::is_ascii_digit).count();
+        (digits == 3).then(|| Caveat::Ambiguous(format!(
+"{text:?} is ambiguous, and a node reads the comma as a decimal point: write {:?} or {:?}", text.replace(',', ""), text.replace(',', "."))))
+    }
 }
 
 /// Reads "200ms", "5s", "1m 30s", "1d 12h"; `None` where it is something else or negative. A day
@@ -335,7 +379,7 @@ pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
             rest => days.checked_add(parse_clock(rest)?),
         }
     });
-    days.or_else(|| parse_clock(text))
+    days.or_else(|| parse_clock(text.trim()))
 }
 
 /// Hours and what is smaller.
@@ -396,7 +440,7 @@ impl Parse for NodeName {
 
     fn parse(raw: &Raw) -> Result<Self, String> {
         let text = raw.text().ok_or_else(String::new)?;
-        local_name(text).map_err(|error| error.to_string())
+        local_name(text.trim()).map_err(|error| error.to_string())
     }
 
     fn print(&self) -> String {

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use super::queue::Queue;
 use crate::config::LogFormat;
+use crate::logging::escape;
 
 /// How long the exit waits for queued log lines.
 const EXIT_WAIT: Duration = Duration::from_secs(2);
@@ -48,13 +49,14 @@ pub(super) fn queue_stderr(format: LogFormat) -> io::Result<&'static Queue> {
 /// Writes to stdout, in the background if it is blocked.
 pub(crate) fn print(text: &str) -> io::Result<()> {
     let queue = Queue::start(duplicate(io::stdout())?, |_| String::new())?;
-    queue.push(text.as_bytes());
+    queue.push(escape::lines(text).as_bytes());
     queue.drain(MESSAGE_WAIT);
     Ok(())
 }
 
 /// Writes to stderr, after the queued log lines if logging has started.
 pub(crate) fn print_error(text: &str) {
+    let text = escape::lines(text);
     match STDERR.get() {
         Some(queue) => queue.push(text.as_bytes()),
         // A failure of stderr cannot be reported anywhere.
@@ -85,12 +87,15 @@ fn describe(panic: &PanicHookInfo<'_>) -> String {
 fn log_line(format: LogFormat, level: &str, message: &str) -> String {
     let (timestamp, target) = (format!("{:.6}", jiff::Timestamp::now()), module_path!());
     match format {
-        LogFormat::Text => format!("{timestamp} {level:>5} {target}: {message}\n"),
+        LogFormat::Text => format!(
+            "{timestamp} {level:>5} {target}: {}\n",
+            escape::lines(message)
+        ),
         LogFormat::Json => {
             let object = serde_json::json!({
                 "timestamp": timestamp, "level": level, "message": message, "target": target,
             });
-            format!("{object}\n")
+            escape::json(&format!("{object}\n"))
         }
     }
 }

@@ -36,7 +36,7 @@ fn a_malformed_configuration_is_refused_with_file_and_line() {
         ),
         (
             "wrong type",
-            "[cluster]\nautoheal = \"yes\"\n",
+            "[cluster]\nautoheal = \"maybe\"\n",
             &["2", "autoheal", "true"],
         ),
         (

@@ -1,0 +1,58 @@
+//! Warnings about keys that are set but have no effect, given the other settings.
+
+use convoke_core::config::QuorumRule;
+
+use super::choice::{AddressType, Choice, Discovery, PortMapping, RecordType, SplitBrain};
+use super::error::Problem;
+use super::{Effective, Settings, differing};
+
+/// A key that is set to its default value gets no warning.
+pub(super) fn warnings(effective: &Effective) -> Vec<Problem> {
+    let changed = differing(&effective.settings, &Settings::default());
+    let warning = |path| {
+        let message = format!("has no effect {}", reason(path, &effective.settings)?);
+        Some(Problem::of_key(effective.origin(path), path, message))
+    };
+    changed.into_iter().filter_map(warning).collect()
+}
+
+/// Why a key is unused, to follow "has no effect".
+pub(super) fn reason(path: &str, settings: &Settings) -> Option<String> {
+    let (node, cluster) = (&settings.node, &settings.cluster);
+    let mut strategies = Discovery::WORDS.iter();
+    let owner = strategies.find(|(word, _)| path.starts_with(&format!("cluster.{word}.")));
+    if let Some((word, _)) = owner.filter(|(_, strategy)| *strategy != cluster.discovery) {
+        return Some(format!(
+            "with {} discovery: set cluster.discovery = \"{word}\" to use it",
+            cluster.discovery
+        ));
+    }
+    let reason = match path {
+        "security.ca" | "security.cert" | "security.key" | "security.crl" => {
+            "in this version: nodes authenticate with security.secret_file"
+        }
+        "node.dist_listen_min" | "node.dist_listen_max" | "node.epmd_embedded"
+            if node.port_mapping != PortMapping::Epmd =>
+        {
+            "unless node.port_mapping is \"epmd\""
+        }
+        "cluster.discovery_interval" if cluster.discovery == Discovery::Manual => {
+            "with manual discovery"
+        }
+        "cluster.stable_after" | "cluster.on_down" if cluster.split_brain == SplitBrain::Off => {
+            "while cluster.split_brain is \"off\""
+        }
+        "cluster.quorum_tie"
+            if settings.engine.quorum != QuorumRule::Majority
+                && cluster.split_brain == SplitBrain::Off =>
+        {
+            "unless cluster.quorum is \"majority\""
+        }
+        "cluster.dns.app" if cluster.dns.record_type == RecordType::Srv => "with SRV records",
+        "cluster.k8s.suffix" if cluster.k8s.address_type == AddressType::Ip => {
+            "while cluster.k8s.address_type is \"ip\""
+        }
+        _ => return None,
+    };
+    Some(reason.to_owned())
+}
