@@ -1,18 +1,20 @@
-//! The one task that owns the engine.
+//! The task that owns the engine.
 //!
 //! ```text
-//!   inputs (bounded) ──▶ take a batch ──▶ hand it in ──▶ due timers ──▶ drain outputs ──▶ publish
-//!        ▲                                                                   │
-//!        └──────────── dials and streams, in tasks of their own ◀────────────┘
+//!   inputs (bounded) ──▶ handle a batch ──▶ expired timers ──▶ drain outputs ──▶ publish
+//!        ▲                                                          │
+//!        └────────── dials and streams, in their own tasks ◀────────┘
 //! ```
 //!
-//! It waits for inputs and for the engine's next deadline, and for nothing else: no peer, no disk,
-//! no reader. It drains before it judges: what waits to be read is handed in before a timer is
-//! taken to have expired, and after a pause (a stopped process, a starved host) the tasks that
-//! read the sockets get time to catch up first.
+//! The driver waits only for inputs and deadlines, never for a peer, the disk or a subscriber. It
+//! handles queued inputs before expired timers, and after a stall it first lets the socket readers
+//! catch up, so a local delay is not mistaken for a peer's failure.
 
+mod callbacks;
 mod commands;
 mod outputs;
+mod replies;
+mod seeds;
 
 use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
@@ -23,19 +25,19 @@ use convoke_core::{Engine, Instant, Member, NodeId, Target};
 use futures_util::FutureExt;
 use tokio::sync::mpsc;
 
-use crate::alarm::Alarm;
-use crate::callbacks::Caller;
-use crate::dial::Dials;
+use crate::driver::callbacks::CallbackRunner;
+use crate::driver::replies::Replies;
+use crate::driver::seeds::Seeds;
 use crate::health::{Health, Lease};
-use crate::input::Input;
-use crate::knock::Knocker;
-use crate::mail::Mail;
-use crate::memory::Memory;
 use crate::options::Callbacks;
-use crate::publish::Publisher;
-use crate::replies::Replies;
-use crate::rim::Rim;
-use crate::seeds::{self, Seeds};
+use crate::quic::checker::PeerChecker;
+use crate::quic::datagrams::Datagrams;
+use crate::quic::dial::Dials;
+use crate::quic::input::Input;
+use crate::quic::shared::Shared;
+use crate::runtime::timer::Timer;
+use crate::storage::checkpoint::Checkpointer;
+use crate::view::publish::Publisher;
 
 /// Inputs that are handed in before outputs are drained …
 const BATCH_MAX: usize = 256;
@@ -54,15 +56,15 @@ const SWEEP_INTERVAL_MAX: Duration = Duration::from_millis(2500);
 
 /// The engine, and everything that its outputs go to.
 pub(crate) struct Driver {
-    rim: Arc<Rim>,
+    shared: Arc<Shared>,
     engine: Engine,
-    mail: Mail,
+    datagrams: Datagrams,
     dials: Dials,
-    knocker: Arc<Knocker>,
+    checker: Arc<PeerChecker>,
     seeds: Seeds,
     publisher: Publisher,
-    memory: Memory,
-    caller: Caller,
+    checkpointer: Checkpointer,
+    caller: CallbackRunner,
     deadline: Option<Instant>,
     swept: Instant,
     replies: Replies,
@@ -72,29 +74,29 @@ pub(crate) struct Driver {
 impl Driver {
     /// A driver that is about to [`Driver::run`].
     pub(crate) fn new(
-        rim: Arc<Rim>,
+        shared: Arc<Shared>,
         engine: Engine,
-        knocker: Knocker,
+        checker: PeerChecker,
         publisher: Publisher,
-        memory: Memory,
+        checkpointer: Checkpointer,
         callbacks: Callbacks,
     ) -> Self {
-        let knocker = Arc::new(knocker);
-        let now = rim.now();
+        let checker = Arc::new(checker);
+        let now = shared.now();
         let lease = Lease::new(now, now, engine.config().suspicion_min);
-        rim.heartbeat.renew(lease);
+        shared.heartbeat.renew(lease);
         Self {
-            dials: Dials::new(rim.clone(), knocker.clone(), engine.config()),
+            dials: Dials::new(shared.clone(), checker.clone(), engine.config()),
             seeds: Seeds::default(),
-            caller: Caller::start(callbacks, rim.clone()),
-            replies: Replies::new(memory.journal(), rim.tasks.clone()),
+            caller: CallbackRunner::start(callbacks, shared.clone()),
+            replies: Replies::new(checkpointer.writer(), shared.tasks.clone()),
             swept: now,
-            rim,
+            shared,
             engine,
-            mail: Mail::new(),
-            knocker,
+            datagrams: Datagrams::new(),
+            checker,
             publisher,
-            memory,
+            checkpointer,
             deadline: None,
             lease,
         }
@@ -105,27 +107,27 @@ impl Driver {
         // The engine's state is never read after a panic.
         let serving = AssertUnwindSafe(self.serve(&mut inputs));
         if serving.catch_unwind().await.is_err() {
-            self.rim.heartbeat.end(Health::Panicked);
-            self.rim.abort();
-            tracing::error!(node = %self.rim.name(), "the protocol task panicked, so the node has stopped");
+            self.shared.heartbeat.end(Health::Panicked);
+            self.shared.abort();
+            tracing::error!(node = %self.shared.name(), "the protocol task panicked, so the node has stopped");
         }
     }
 
     async fn serve(&mut self, inputs: &mut mpsc::Receiver<Input>) {
         let mut wake = self.end_turn();
-        let mut alarm = Alarm::new(wake);
+        let mut timer = Timer::new(wake);
         loop {
-            if !alarm.awaits(wake) {
-                alarm.change(wake);
+            if !timer.awaits(wake) {
+                timer.change(wake);
             }
             tokio::select! {
                 biased;
                 input = inputs.recv() => match input {
-                    Some(input) => self.on_input(self.rim.now(), input),
+                    Some(input) => self.on_input(self.shared.now(), input),
                     None => return,
                 },
-                Some(input) = self.mail.next() => self.on_input(self.rim.now(), input),
-                () = &mut alarm => {}
+                Some(input) = self.datagrams.next() => self.on_input(self.shared.now(), input),
+                () = &mut timer => {}
             }
             self.take_waiting(inputs, BATCH_MAX);
             self.judge(inputs).await;
@@ -135,16 +137,16 @@ impl Driver {
 
     /// Publishes the results of a turn, renews the lease on them, and returns the time to wake up.
     fn end_turn(&mut self) -> tokio::time::Instant {
-        let now = self.rim.now();
+        let now = self.shared.now();
         self.check_lease(now);
         self.drain();
-        let wake = [self.deadline, self.memory.due()]
+        let wake = [self.deadline, self.checkpointer.due()]
             .into_iter()
             .flatten()
             .fold(self.swept + SWEEP_INTERVAL_MAX, Instant::min);
         self.lease = Lease::new(now, wake, self.engine.config().suspicion_min);
-        self.rim.heartbeat.renew(self.lease);
-        self.rim.clock.timer(wake)
+        self.shared.heartbeat.renew(self.lease);
+        self.shared.clock.timer(wake)
     }
 
     /// Makes the engine confirm its quorum again after a stall. Readers keep seeing the expired
@@ -158,19 +160,19 @@ impl Driver {
 
     /// Lets time pass, after everything that already waits.
     async fn judge(&mut self, inputs: &mut mpsc::Receiver<Input>) {
-        let now = self.rim.now();
+        let now = self.shared.now();
         if let Some(deadline) = self.deadline.filter(|deadline| *deadline <= now) {
             if now - deadline >= PAUSE_MIN {
                 self.catch_up(inputs).await;
             } else {
                 self.take_waiting(inputs, BEFORE_JUDGING_MAX);
             }
-            self.engine.handle_timeout(self.rim.now());
+            self.engine.handle_timeout(self.shared.now());
         }
-        self.memory.on_time(&self.engine, now);
+        self.checkpointer.on_time(&self.engine, now);
         if now - self.swept >= SWEEP_INTERVAL {
             self.swept = now;
-            self.rim.pool.sweep(now);
+            self.shared.pool.sweep(now);
         }
     }
 
@@ -190,8 +192,8 @@ impl Driver {
     fn take_waiting(&mut self, inputs: &mut mpsc::Receiver<Input>, inputs_max: usize) -> usize {
         let mut taken = 0;
         while taken < inputs_max {
-            let waiting = [inputs.try_recv().ok(), self.mail.take()];
-            let (now, before) = (self.rim.now(), taken);
+            let waiting = [inputs.try_recv().ok(), self.datagrams.take()];
+            let (now, before) = (self.shared.now(), taken);
             for input in waiting.into_iter().flatten() {
                 self.on_input(now, input);
                 taken += 1;
@@ -215,7 +217,7 @@ impl Driver {
             }
             Input::Vote(from, packet) => self.engine.handle_vote(now, &from, *packet),
             Input::VotesStored(revision) => self.engine.votes_stored(now, revision),
-            Input::Opened(link) => self.mail.open(&self.rim, link),
+            Input::Opened(link) => self.datagrams.open(&self.shared, link),
             Input::Dialed {
                 target,
                 result: Ok(link),
@@ -248,7 +250,7 @@ impl Driver {
     }
 
     fn tell_of_seed(&mut self, target: &Target, result: Result<NodeId, &str>) {
-        let node = self.rim.name();
+        let node = self.shared.name();
         match (self.seeds.dialed(target, result.ok()), result) {
             (Some(seeds::Change::Found), _) => {
                 tracing::info!(%node, seed = %seeds::address(target), "seed is now reachable");
@@ -273,6 +275,6 @@ impl Driver {
 
 impl Drop for Driver {
     fn drop(&mut self) {
-        self.rim.heartbeat.end(Health::Stopped);
+        self.shared.heartbeat.end(Health::Stopped);
     }
 }

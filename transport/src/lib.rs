@@ -32,52 +32,28 @@
 //! | [`diagnose`], [`why`] | Connectivity checks and the failure detector's decision log |
 //! | [`network`], [`faults`] | Custom sockets and fault injection for tests |
 
-mod accept;
-mod alarm;
-mod callbacks;
-mod clock;
+mod command;
 #[cfg(test)]
 mod compatibility;
-mod data_dir;
 pub mod diagnose;
-mod dial;
 mod driver;
-mod eager;
 pub mod error;
 pub mod events;
 pub mod faults;
-mod hail;
 mod health;
 pub mod identity;
-mod input;
-mod introduction;
-mod journal;
-mod knock;
-mod link;
-mod liveness;
-mod lone_publisher;
-mod mail;
-mod members;
-mod memory;
 pub mod network;
 pub mod node;
 pub mod options;
-mod patience;
 pub mod peer;
-mod pool;
 pub mod port_map;
-mod ports;
-mod publish;
-mod refusal;
-mod replies;
-mod rim;
+mod quic;
+mod reachability;
 mod rpc;
+mod runtime;
 pub mod secret;
-mod seeds;
-mod start;
 pub mod stats;
-mod store;
-mod tasks;
+mod storage;
 pub mod view;
 pub mod why;
 
@@ -96,8 +72,6 @@ pub use error::{
 pub use events::{Notice, Received, Subscription};
 pub use health::Health;
 pub use identity::Identity;
-#[doc(hidden)]
-pub use lone_publisher::LonePublisher;
 pub use network::{Network, Udp};
 pub use node::Node;
 pub use options::{Callbacks, Options};
@@ -105,5 +79,7 @@ pub use peer::{Peer, ResolveError};
 pub use port_map::{PortError, PortMap, PortRule};
 pub use secret::{Secret, SecretError};
 pub use stats::NodeStats;
+#[doc(hidden)]
+pub use view::lone_publisher::LonePublisher;
 pub use view::{Down, MemberState, MemberView, Partition, View};
 pub use why::{Testimony, Witness};

@@ -29,7 +29,7 @@ pub trait Network: fmt::Debug + Send + Sync + 'static {
     /// Those of binding a UDP socket.
     fn bind(&self, address: SocketAddr) -> io::Result<Arc<dyn AsyncUdpSocket>>;
 
-    /// Whether a knock or a hail (datagrams by a socket of their own, to see whether the host refuses
+    /// Whether a knock or a reset probe (datagrams by a socket of their own, to see whether the host refuses
     /// them or the process answers) and its answer get through. Called with the gossip addresses of both ends.
     fn carries_knock(&self, _from: SocketAddr, _to: SocketAddr) -> bool {
         true

@@ -1,4 +1,9 @@
-//! The handle that programs hold.
+//! The application's handle to a running node.
+//!
+//! Reads use published snapshots and never wait. Changes are queued for the protocol task.
+
+mod bind;
+mod start;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,24 +17,25 @@ use convoke_core::{Departure, Fingerprint, NodeName, Target};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
+use crate::command::{Command, Reply};
 use crate::diagnose::{self, Diagnosis};
 use crate::error::{
     ForceLeaveError, JoinError, LeaveError, RpcError, StartError, StoreError, TagsError,
 };
 use crate::events::Subscription;
 use crate::health::Health;
-use crate::input::{Command, Input, Reply};
-use crate::link::Close;
+use crate::node::start::{Started, start};
 use crate::options::Options;
 use crate::peer::{Peer, ResolveError};
-use crate::rpc::Callers;
-use crate::start::{Started, start};
+use crate::quic::input::Input;
+use crate::quic::link::Close;
+use crate::rpc::RpcClient;
 use crate::stats::NodeStats;
 use crate::view::View;
 use crate::why::{self, Witness};
 
 /// How long a shutdown waits for the engine beyond its own deadline.
-const GOODBYE_MARGIN: Duration = Duration::from_secs(1);
+const LEAVE_MARGIN: Duration = Duration::from_secs(1);
 /// How long a shutdown waits for its last streams, and how often it checks them.
 const SENDING_TIMEOUT: Duration = Duration::from_millis(200);
 const SENDING_POLL: Duration = Duration::from_millis(2);
@@ -47,7 +53,7 @@ pub struct Node(Arc<Inner>);
 
 struct Inner {
     started: Started,
-    callers: Callers,
+    rpc: RpcClient,
 }
 
 impl Node {
@@ -72,13 +78,13 @@ impl Node {
     /// As of [`Node::start`].
     pub async fn start_subscribed(options: Options) -> Result<(Self, Subscription), StartError> {
         let (started, notices) = start(options).await?;
-        let callers = Callers::new(started.rim.clone());
-        Ok((Self(Arc::new(Inner { started, callers })), notices))
+        let rpc = RpcClient::new(started.shared.clone());
+        Ok((Self(Arc::new(Inner { started, rpc })), notices))
     }
 
     /// The node's name.
     pub fn name(&self) -> &NodeName {
-        self.0.started.rim.name()
+        self.0.started.shared.name()
     }
 
     /// Where the node listens for gossip.
@@ -112,8 +118,8 @@ impl Node {
     /// Whether the node's protocol task is making progress. Computed on the calling thread, so it
     /// also answers while that task is stuck.
     pub fn health(&self) -> Health {
-        let rim = &self.0.started.rim;
-        rim.heartbeat.health(rim.now())
+        let shared = &self.0.started.shared;
+        shared.heartbeat.health(shared.now())
     }
 
     /// What happens from now on.
@@ -176,7 +182,7 @@ impl Node {
         set.ok_or(TagsError::Stopped)?.map_err(TagsError::Cluster)
     }
 
-    /// Says whether discovery may bring this node together with others. Remembered over restarts
+    /// Says whether discovery may bring this node together with others. StoredState over restarts
     /// where a strategy is configured.
     pub async fn set_discovery(&self, on: bool) {
         // No answer means that the node has ended, and discovery with it.
@@ -208,8 +214,8 @@ impl Node {
         let target = self.resolve(peer).await?;
         self.0
             .started
-            .rim
-            .hand_in(Input::Command(Command::Propose(target)))
+            .shared
+            .submit(Input::Command(Command::Propose(target)))
             .await;
         Ok(())
     }
@@ -217,7 +223,7 @@ impl Node {
     /// The [proposed](Node::propose) seeds that could not be joined, sorted by address, each with
     /// the latest reason. The reason includes the address.
     pub fn seed_failures(&self) -> Vec<(SocketAddr, String)> {
-        self.0.started.rim.seed_failures.load().to_vec()
+        self.0.started.shared.seed_failures.load().to_vec()
     }
 
     /// Replaces [`Options::bootstrap`]. No effect once the node has a voter set.
@@ -245,7 +251,7 @@ impl Node {
         &self,
         limit: Duration,
     ) -> Vec<(NodeName, Result<Fingerprint, RpcError>)> {
-        self.0.callers.fingerprints(&self.view(), limit).await
+        self.0.rpc.fingerprints(&self.view(), limit).await
     }
 
     /// Asks this node, the member itself if it runs, its observers and some others what they found
@@ -256,9 +262,9 @@ impl Node {
         let (view, started) = (self.view(), &self.0.started);
         let findings = || started.published.findings.load_full();
         let others = why::witnesses(&view, about, &findings());
-        let others = self.0.callers.why(&view, about, others, limit).await;
+        let others = self.0.rpc.why(&view, about, others, limit).await;
         // Its own come last: something may have been found while the others were asked.
-        let told = why::tell(&findings(), about, started.rim.now());
+        let told = why::tell(&findings(), about, started.shared.now());
         let own = Witness {
             node: self.name().clone(),
             answer: Ok(why::read(&told, SystemTime::now())),
@@ -270,55 +276,64 @@ impl Node {
     /// socket, whether that is a member or not. Takes some seconds at the most, and changes
     /// nothing. Cancel safe.
     pub async fn diagnose(&self, peer: &Peer) -> Diagnosis {
-        diagnose::from_node(&self.0.started, peer).await
+        let Started {
+            shared,
+            gossip_address,
+            port_map,
+            ..
+        } = &self.0.started;
+        diagnose::from_node(shared, &self.view(), *gossip_address, &**port_map, peer).await
     }
 
     /// QUIC's estimate of the round trip to a member, where a connection to it is open.
     pub fn rtt(&self, name: &NodeName) -> Option<Duration> {
-        let rim = &self.0.started.rim;
-        rim.pool.any(name.id(), rim.now()).map(|link| link.rtt())
+        let shared = &self.0.started.shared;
+        shared
+            .pool
+            .any(name.id(), shared.now())
+            .map(|link| link.rtt())
     }
 
     /// Counters.
     pub fn stats(&self) -> NodeStats {
         let (engine, awareness) = &**self.0.started.published.stats.load();
-        self.0
-            .started
-            .rim
-            .counters
-            .together(engine, *awareness, self.0.started.rim.pool.len())
+        self.0.started.shared.counters.together(
+            engine,
+            *awareness,
+            self.0.started.shared.pool.len(),
+        )
     }
 
-    /// Says goodbye, so that the others see this node as left at once, and ends it. Its cluster
+    /// Announces a graceful leave, so that the others see this node as left at once, and ends it. Its cluster
     /// is remembered: a node that starts on the same data directory returns to it. Returns when
     /// the ports are free, within about 4 s plus twice `leave_linger`, which a voter may need
     /// to have itself voted out.
     ///
     /// Not cancel safe: a shutdown that is dropped leaves the node somewhere on the way.
     pub async fn shutdown(&self) {
-        let goodbye = self.command(|reply| Command::Leave(Departure::Shutdown, reply));
+        let leave = self.command(|reply| Command::Leave(Departure::Shutdown, reply));
         let linger = self.0.started.leave_linger.saturating_mul(2);
-        let limit = linger.saturating_add(GOODBYE_MARGIN);
-        let _ = timeout(limit, goodbye).await;
+        let limit = linger.saturating_add(LEAVE_MARGIN);
+        let _ = timeout(limit, leave).await;
         // Closing discards unsent streams, and the last ones announce the new voter set.
         let sent = async {
-            while self.0.started.rim.is_sending() {
+            while self.0.started.shared.is_sending() {
                 tokio::time::sleep(SENDING_POLL).await;
             }
         };
         let _ = timeout(SENDING_TIMEOUT, sent).await;
         self.0
             .started
-            .rim
+            .shared
             .pool
-            .close_all(Close::Bye, "shutting down");
-        if let Some(endpoints) = self.0.started.rim.endpoints() {
+            .close_all(Close::Shutdown, "shutting down");
+        if let Some(endpoints) = self.0.started.shared.endpoints() {
             endpoints
                 .gossip
-                .close((Close::Bye as u32).into(), b"shutting down");
+                .close((Close::Shutdown as u32).into(), b"shutting down");
             endpoints
                 .rpc
-                .close((Close::Bye as u32).into(), b"shutting down");
+                .close((Close::Shutdown as u32).into(), b"shutting down");
             let idle =
                 async { tokio::join!(endpoints.gossip.wait_idle(), endpoints.rpc.wait_idle()) };
             let _ = timeout(CLOSING_TIMEOUT, idle).await;
@@ -327,7 +342,7 @@ impl Node {
         self.halt().await;
     }
 
-    /// Ends the node without a goodbye: the others will find it failed, and it stays one of those
+    /// Ends the node without a leave message: the others will find it failed, and it stays one of those
     /// whom a quorum is of. Returns when all that is to be remembered is written and the ports are
     /// free.
     ///
@@ -347,9 +362,9 @@ impl Node {
     /// Waits until the node has ended and its ports are free. A panic in its protocol task also
     /// ends it: see [`Node::health`]. Cancel safe.
     pub async fn closed(&self) {
-        self.0.started.rim.tasks.ended().await;
+        self.0.started.shared.tasks.ended().await;
         // After a panic, cached RPC connections still hold their socket.
-        self.0.callers.clear();
+        self.0.rpc.clear();
     }
 
     async fn flush_within(&self, limit: Duration) -> Result<(), StoreError> {
@@ -357,8 +372,8 @@ impl Node {
             return Ok(());
         }
         let written = async {
-            let journal = self.command(Command::Persist).await;
-            journal.ok_or(StoreError::Stopped)?.written().await
+            let writer = self.command(Command::Persist).await;
+            writer.ok_or(StoreError::Stopped)?.written().await
         };
         timeout(limit, written)
             .await
@@ -376,8 +391,8 @@ impl Node {
         let (reply, outcome) = oneshot::channel();
         self.0
             .started
-            .rim
-            .hand_in(Input::Command(command(reply)))
+            .shared
+            .submit(Input::Command(command(reply)))
             .await;
         answer_or_end(outcome, self.closed()).await
     }
@@ -406,8 +421,8 @@ impl fmt::Debug for Node {
 
 impl Inner {
     fn end(&self) {
-        self.started.rim.abort();
-        self.callers.clear();
+        self.started.shared.abort();
+        self.rpc.clear();
     }
 }
 

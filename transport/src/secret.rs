@@ -4,6 +4,8 @@
 //! crosses the network itself. On disk it is 64 hexadecimal digits in a file that only its owner
 //! may read.
 
+mod keys;
+
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -15,7 +17,7 @@ use ring::rand::{SecureRandom, SystemRandom};
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-use crate::identity::Derived;
+pub(crate) use keys::DerivedKeys;
 
 /// How long a secret is.
 pub const SECRET_BYTES: usize = 32;
@@ -155,7 +157,7 @@ impl Secret {
     /// each other: the same on all of them, and of no use for anything else. `purpose` says what it
     /// is for; each has a key of its own, from which neither the secret nor another key follows.
     pub fn derive_key(&self, purpose: &str) -> Zeroizing<[u8; 32]> {
-        Zeroizing::new(Derived::from(self).key(&[b"purpose ", purpose.as_bytes()]))
+        Zeroizing::new(DerivedKeys::from(self).key(&[b"purpose ", purpose.as_bytes()]))
     }
 
     pub(crate) fn as_bytes(&self) -> &[u8; SECRET_BYTES] {

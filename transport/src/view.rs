@@ -1,7 +1,11 @@
-//! What a node knows about its cluster, as an immutable picture.
+//! Immutable snapshots of the cluster membership.
 //!
-//! The driver publishes a new picture whenever something changed; whoever holds an older one keeps
-//! it unharmed. A new picture shares all of the members but what changed.
+//! Every change publishes a new [`View`], which shares its unchanged members with the previous one.
+//! Holding a view never blocks the node.
+
+pub(crate) mod lone_publisher;
+mod members;
+pub(crate) mod publish;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,7 +18,7 @@ use convoke_core::output::PartitionKind;
 use convoke_core::voting::QuorumStatus;
 use convoke_core::{ClusterId, Fingerprint, Incarnation, Member, NodeName, Profile, State};
 
-use crate::members::Members;
+use crate::view::members::Members;
 
 /// The cluster as one node saw it at one moment.
 #[derive(Clone, Debug)]

@@ -12,7 +12,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 use tempfile::TempDir;
 
-use crate::store::{Remembered, Store};
+use crate::storage::file::{Store, StoredState};
 
 const MEMBER: &str = include_str!("state.json");
 const REMOVED: &str = include_str!("state-removed.json");
@@ -70,7 +70,7 @@ fn rewritten_state_keeps_the_format_checksum_and_released_fields() {
     }
 }
 
-fn open(text: &str, n: u8) -> (TempDir, Store, Remembered) {
+fn open(text: &str, n: u8) -> (TempDir, Store, StoredState) {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("state.json"), text).unwrap();
     let (store, state) = Store::open(folder.path(), &name(n), "prod").unwrap();

@@ -4,7 +4,7 @@ use super::Check;
 use super::findings::Findings;
 use super::walk::Walk;
 use crate::identity::GOSSIP_ALPN;
-use crate::introduction::Introduction;
+use crate::quic::hello::Hello;
 
 /// Characters of what the other end says that are shown.
 const CHARS_MAX: usize = 100;
@@ -17,7 +17,7 @@ fn printable(text: &str) -> String {
 
 impl Walk<'_> {
     /// Compares what it says with what is so here.
-    pub(super) fn compare(&self, heard: Option<Introduction>, findings: &mut Findings) {
+    pub(super) fn compare(&self, heard: Option<Hello>, findings: &mut Findings) {
         let Some(heard) = heard else {
             findings.bad(
                 Check::Version,
@@ -60,12 +60,12 @@ impl Walk<'_> {
         self.is_reached(&heard, findings);
     }
 
-    fn is_reached(&self, heard: &Introduction, findings: &mut Findings) {
+    fn is_reached(&self, heard: &Hello, findings: &mut Findings) {
         // Behind a translation of addresses it is the other address that counts.
         let Some(own) = self.advertised.filter(|own| *own == heard.seen_at) else {
             return;
         };
-        if heard.hailed {
+        if heard.reached_back {
             return findings.good(
                 Check::Return,
                 format!("the peer can initiate traffic to this node at {own}"),
@@ -78,8 +78,8 @@ impl Walk<'_> {
         );
     }
 
-    fn admits(&self, heard: &Introduction, findings: &mut Findings) {
-        match (heard.namesake, self.advertised) {
+    fn admits(&self, heard: &Hello, findings: &mut Findings) {
+        match (heard.same_name_at, self.advertised) {
             (Some(there), Some(own)) if there != own => findings.bad(
                 Check::Admission,
                 format!("the peer's cluster already has a member with this node's name at {there}"),

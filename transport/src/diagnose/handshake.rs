@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 
 use quinn::{Connection, ConnectionError, Endpoint};
 
-use crate::dial::as_family_of;
-use crate::identity::{GOSSIP_ALPN, Identity, RPC_ALPN};
-use crate::introduction::{self, INTRODUCTION_ALPN};
-use crate::refusal::{self, Refused};
+use crate::identity::{GOSSIP_ALPN, HELLO_ALPN, Identity, RPC_ALPN};
+use crate::quic::as_family_of;
+use crate::quic::errors::{self, Refused};
+use crate::quic::hello;
 
 /// Versions of the membership's protocol that a stranger may turn out to speak.
 const VERSIONS: std::ops::Range<u8> = 0..32;
@@ -31,10 +31,10 @@ pub(super) enum Shaken {
 
 /// Shakes hands. Waits for an answer as long as QUIC does: the caller has a limit.
 pub(super) async fn shake(identity: &Identity, endpoint: &Endpoint, to: SocketAddr) -> Shaken {
-    match offer(identity, endpoint, to, &[INTRODUCTION_ALPN.to_vec()]).await {
+    match offer(identity, endpoint, to, &[HELLO_ALPN.to_vec()]).await {
         Ok(connection) => Shaken::Hands(connection),
         Err(Failed::Undialed(error)) => Shaken::Undialed(error),
-        Err(Failed::Ended(error)) => match refusal::kind(&error) {
+        Err(Failed::Ended(error)) => match errors::kind(&error) {
             Refused::Protocol => what_it_speaks(identity, endpoint, to).await,
             kind => Shaken::Refused(kind, error),
         },
@@ -46,7 +46,7 @@ async fn what_it_speaks(identity: &Identity, endpoint: &Endpoint, to: SocketAddr
     let versions = VERSIONS.map(|n| format!("convoke/{n}").into_bytes());
     let offered: Vec<Vec<u8>> = versions.chain([RPC_ALPN.to_vec()]).collect();
     match offer(identity, endpoint, to, &offered).await {
-        Ok(connection) => match introduction::protocol(&connection) {
+        Ok(connection) => match hello::protocol(&connection) {
             Some(protocol) if protocol == RPC_ALPN => Shaken::Calls,
             Some(protocol) if protocol != GOSSIP_ALPN => {
                 Shaken::Version(String::from_utf8_lossy(&protocol).into_owned())
@@ -54,7 +54,7 @@ async fn what_it_speaks(identity: &Identity, endpoint: &Endpoint, to: SocketAddr
             _ => Shaken::Version("an older version of convoke/1".to_owned()),
         },
         Err(Failed::Undialed(error)) => Shaken::Undialed(error),
-        Err(Failed::Ended(error)) => match refusal::kind(&error) {
+        Err(Failed::Ended(error)) => match errors::kind(&error) {
             Refused::Protocol => Shaken::Stranger,
             kind => Shaken::Refused(kind, error),
         },
@@ -74,7 +74,7 @@ async fn offer(
 ) -> Result<Connection, Failed> {
     let undialed = |error: &dyn std::fmt::Display| Failed::Undialed(error.to_string());
     let local = endpoint.local_addr().map_err(|error| undialed(&error))?;
-    let config = identity.asking_config(protocols);
+    let config = identity.unnamed_client_config(protocols);
     let connecting = endpoint
         .connect_with(config, as_family_of(local, to), "any.convoke.internal")
         .map_err(|error| undialed(&error))?;

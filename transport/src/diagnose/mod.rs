@@ -18,15 +18,15 @@ mod walk;
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::Arc;
 
 use convoke_core::NodeName;
 
 use crate::identity::Identity;
 use crate::options::Options;
 use crate::peer::{Peer, resolve_host};
-use crate::rim::Rim;
-use crate::start::Started;
+use crate::port_map::PortMap;
+use crate::quic::shared::Shared;
+use crate::view::View;
 use walk::Walk;
 
 /// A step on the way to another node, in their order.
@@ -167,17 +167,20 @@ pub async fn diagnose(options: &Options, peer: &Peer) -> Result<Diagnosis, Strin
 }
 
 /// Diagnoses the way to a peer from a running node, by its own socket.
-pub(crate) async fn from_node(started: &Started, peer: &Peer) -> Diagnosis {
-    let rim: &Arc<Rim> = &started.rim;
-    let (own, view) = (rim.name(), started.published.view.load_full());
+pub(crate) async fn from_node(
+    shared: &Shared,
+    view: &View,
+    listen: SocketAddr,
+    ports: &dyn PortMap,
+    peer: &Peer,
+) -> Diagnosis {
+    let own = shared.name();
     let advertised = view.member(own).map(|own| own.address);
     let is_myself = match peer {
         Peer::Name(name) => name == own,
-        Peer::Address(address) => {
-            *address == started.gossip_address || advertised == Some(*address)
-        }
+        Peer::Address(address) => *address == listen || advertised == Some(*address),
     };
-    let endpoints = rim.endpoints().filter(|_| !is_myself);
+    let endpoints = shared.endpoints().filter(|_| !is_myself);
     let Some(endpoints) = endpoints else {
         return Diagnosis {
             peer: peer.clone(),
@@ -192,12 +195,12 @@ pub(crate) async fn from_node(started: &Started, peer: &Peer) -> Diagnosis {
         Peer::Address(_) => None,
     };
     let walk = Walk {
-        identity: &rim.identity,
+        identity: &shared.identity,
         cluster_name: view.cluster_name(),
         advertised,
         known,
         endpoint: &endpoints.gossip,
-        ports: &*started.port_map,
+        ports,
     };
     walk.to(peer).await
 }

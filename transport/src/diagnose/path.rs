@@ -11,12 +11,13 @@ use tokio::time::timeout;
 
 use super::Outcome;
 use crate::identity::Identity;
-use crate::knock::{self, Knocked};
+use crate::reachability::port_check::{self, PortState};
+use crate::reachability::reset_probe::ResetProbe;
 
 /// How long a host may take to say that it is there, by refusing TCP.
 const TCP_TIMEOUT: Duration = Duration::from_millis(1100);
 /// How long a process may take to answer small datagrams.
-const HAIL_TIMEOUT: Duration = Duration::from_millis(700);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(700);
 
 /// The size of the datagrams with which QUIC begins (RFC 9000 §14.1).
 const INITIAL_BYTES: usize = 1200;
@@ -26,7 +27,7 @@ const INITIAL_BYTES: usize = 1200;
 pub(super) struct Path {
     local: SocketAddr,
     to: SocketAddr,
-    knocked: Knocked,
+    state: PortState,
     hailed: Hailed,
     host: Host,
 }
@@ -60,25 +61,28 @@ pub(super) async fn look(
     identity: &Identity,
     meant: Option<&NodeName>,
 ) -> Path {
-    let hail = async {
-        let (Some(name), Ok(socket)) = (meant, knock::connected(local.ip(), to).await) else {
+    let probe = async {
+        let (Some(name), Ok(socket)) = (meant, port_check::connected(local.ip(), to).await) else {
             return Hailed::Nothing;
         };
-        if !identity.hail(name).is_answered(&socket, HAIL_TIMEOUT).await {
+        if !ResetProbe::new(identity, name)
+            .is_answered(&socket, PROBE_TIMEOUT)
+            .await
+        {
             return Hailed::Nothing;
         }
-        let long = identity.hail(name);
-        let long = long.is_answered_at_length::<INITIAL_BYTES>(&socket, HAIL_TIMEOUT);
+        let long = ResetProbe::new(identity, name);
+        let long = long.is_answered_at_length::<INITIAL_BYTES>(&socket, PROBE_TIMEOUT);
         match long.await {
             true => Hailed::Large,
             false => Hailed::Small,
         }
     };
-    let (knocked, hailed, host) = tokio::join!(knock::knock(local.ip(), to), hail, host(to));
+    let (state, hailed, host) = tokio::join!(port_check::check(local.ip(), to), probe, host(to));
     Path {
         local,
         to,
-        knocked,
+        state,
         hailed,
         host,
     }
@@ -104,7 +108,7 @@ async fn host(to: SocketAddr) -> Host {
 impl Path {
     /// Whether waiting for QUIC is over: nobody is there to speak it.
     pub(super) fn is_hopeless(&self) -> bool {
-        matches!(self.knocked, Knocked::Refused { .. } | Knocked::Failed(_))
+        matches!(self.state, PortState::Refused { .. } | PortState::Failed(_))
             || self.host == Host::Unreached
     }
 
@@ -112,12 +116,12 @@ impl Path {
     pub(super) fn judge(&self) -> Outcome {
         let (to, port) = (self.to, self.to.port());
         let bad = |found: String, fix: String| Outcome::Bad { found, fix };
-        match (&self.knocked, self.host) {
-            (Knocked::Refused { .. }, _) => bad(
+        match (&self.state, self.host) {
+            (PortState::Refused { .. }, _) => bad(
                 format!("{to} returned port unreachable: the host is up, but nothing is listening on UDP port {port}"),
                 "start the node; if it is running, check its gossip address (`convoke cluster status` on its host) and look for a firewall reject rule".to_owned(),
             ),
-            (Knocked::Failed(error), _) => self.unsent(error),
+            (PortState::Failed(error), _) => self.unsent(error),
             _ if self.hailed == Hailed::Large => {
                 let own = self.local.port();
                 bad(
@@ -129,23 +133,23 @@ impl Path {
                 format!("the node at {to} responds to small datagrams, but not to the {INITIAL_BYTES}-byte datagrams of a QUIC handshake"),
                 "raise the path MTU to at least 1280, as IPv6 and QUIC require; check tunnels and VPNs first".to_owned(),
             ),
-            (Knocked::Answered, _) => bad(
+            (PortState::Answered, _) => bad(
                 format!("the response from {to} is not QUIC: another program is using UDP port {port}"),
                 format!("find the program with `ss -ulpn 'sport = :{port}'` on that host and stop it, or move the node to another port (node.listen)"),
             ),
-            (Knocked::Silent, Host::Own) => bad(
+            (PortState::Silent, Host::Own) => bad(
                 format!("{to} is a local address, but the process on UDP port {port} does not respond"),
                 format!("run `ss -ulpn 'sport = :{port}'` to look for another program or a hung node, and check this host's firewall"),
             ),
-            (Knocked::Silent, Host::Up) => bad(
+            (PortState::Silent, Host::Up) => bad(
                 format!("no UDP response from {to}, but the host is up (it responds over TCP)"),
                 format!("open UDP port {port} in both directions in the firewalls on and between both hosts, or check whether another program is using the port (`ss -ulpn 'sport = :{port}'` on that host)"),
             ),
-            (Knocked::Silent, Host::Unreached) => bad(
+            (PortState::Silent, Host::Unreached) => bad(
                 format!("host {} is unreachable: the address is unused, or there is no route to it", to.ip()),
                 "check the node name and address, that the host is up, and the routes on both hosts".to_owned(),
             ),
-            (Knocked::Silent, Host::Silent) => bad(
+            (PortState::Silent, Host::Silent) => bad(
                 format!("no response from {to} or its host: a firewall is dropping packets, the host is down, or the address is wrong"),
                 format!("check that the host is up and has this address, then open UDP port {port} in both directions in the firewalls on and between both hosts"),
             ),

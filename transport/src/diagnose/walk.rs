@@ -12,10 +12,10 @@ use super::findings::Findings;
 use super::handshake::{Shaken, shake};
 use super::{Check, Diagnosis, Outcome, path};
 use crate::identity::{self, Identity};
-use crate::introduction;
 use crate::peer::Peer;
 use crate::port_map::PortMap;
-use crate::refusal::{self, Refused};
+use crate::quic::errors::{self, Refused};
+use crate::quic::hello;
 
 /// How long a handshake may go unanswered.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(2500);
@@ -143,7 +143,7 @@ impl Walk<'_> {
                 findings.good(Check::Tls, "mutual TLS 1.3 over QUIC");
                 let fingerprint = self.identity.fingerprint();
                 findings.good(Check::Secret, format!("the same on both sides (fingerprint {fingerprint})"));
-                let heard = introduction::hear(&connection).await;
+                let heard = hello::receive(&connection).await;
                 let name = identity::peer_name(&connection).ok();
                 let is_own = self.identity.is_own(&connection);
                 connection.close(VarInt::from_u32(0), b"thank you");
@@ -177,7 +177,7 @@ impl Walk<'_> {
         error: &ConnectionError,
         findings: &mut Findings,
     ) {
-        let words = format!("{to} {}", refusal::in_words(error));
+        let words = format!("{to} {}", errors::describe(error));
         match kind {
             Refused::Secret => {
                 findings.good(Check::Tls, "the peer is a Convoke node and responds over QUIC");

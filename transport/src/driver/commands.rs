@@ -3,8 +3,8 @@
 use convoke_core::Instant;
 
 use super::Driver;
-use crate::input::Command;
-use crate::replies::answer;
+use crate::command::Command;
+use crate::driver::replies::answer;
 
 impl Driver {
     pub(super) fn on_command(&mut self, now: Instant, command: Command) {
@@ -24,7 +24,7 @@ impl Driver {
                 self.drain();
                 match removed {
                     Ok(()) => {
-                        self.memory.write(&self.engine);
+                        self.checkpointer.write(&self.engine);
                         self.replies.answer_when_written(reply, Ok(()));
                     }
                     refused => answer(reply, refused),
@@ -54,8 +54,8 @@ impl Driver {
                 self.engine.propose(now, target);
             }
             Command::Persist(reply) => {
-                self.memory.write(&self.engine);
-                answer(reply, self.memory.journal());
+                self.checkpointer.write(&self.engine);
+                answer(reply, self.checkpointer.writer());
             }
         }
     }

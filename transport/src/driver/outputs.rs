@@ -6,9 +6,9 @@ use convoke_core::output::JoinError;
 use convoke_core::{Class, Event, Instant, NodeId, Output, Signal, Target, Transmit, codec};
 
 use super::Driver;
-use crate::callbacks::Call;
-use crate::input::Input;
-use crate::link::Close;
+use crate::driver::callbacks::Call;
+use crate::quic::input::Input;
+use crate::quic::link::Close;
 
 /// How long the connections to a member that left stay open, for what is under way.
 const PARTING: Duration = Duration::from_millis(500);
@@ -22,8 +22,8 @@ enum Outcome {
 impl Driver {
     /// Does what the engine wants done, then shows what has changed.
     pub(super) fn drain(&mut self) {
-        let now = self.rim.now();
-        self.memory.store_votes(&mut self.engine, now);
+        let now = self.shared.now();
+        self.checkpointer.store_votes(&mut self.engine, now);
         let mut ended = Vec::new();
         loop {
             match self.engine.poll_output() {
@@ -32,12 +32,12 @@ impl Driver {
                 }
                 Output::Knock(contact) => {
                     self.dials.expect_silence(now);
-                    self.knocker.knock(contact);
+                    self.checker.check_port(contact);
                 }
                 Output::Event(event) => self.on_event(now, event),
                 Output::Signal(signal) => self.on_signal(signal, &mut ended),
                 Output::Changed(id) => {
-                    self.memory.on_members(now);
+                    self.checkpointer.on_members(now);
                     self.publisher.on_changed(&self.engine, id);
                 }
                 Output::Timeout(deadline) => {
@@ -54,14 +54,14 @@ impl Driver {
                 codec::encode_vote(&vote),
             );
         }
-        self.seeds.publish(&self.rim.seed_failures);
+        self.seeds.publish(&self.shared.seed_failures);
         self.publisher.publish(&self.engine, now);
         // Whoever waits for a join or a leave finds it in the view.
         for outcome in ended {
             match outcome {
                 Outcome::Join(result) => {
                     // Whom it met there, it finds again after a crash.
-                    self.memory.write(&self.engine);
+                    self.checkpointer.write(&self.engine);
                     self.replies.end_join(result);
                 }
                 Outcome::Leave => self.replies.end_leave(self.engine.membership().withdrawn),
@@ -73,7 +73,7 @@ impl Driver {
         let Target::Node(contact) = &to else {
             return self.dials.send(to, class, bytes);
         };
-        let Some(link) = self.rim.pool.best(contact.id(), contact.address, now) else {
+        let Some(link) = self.shared.pool.best(contact.id(), contact.address, now) else {
             return self.dials.send(to, class, bytes);
         };
         if class == Class::Reliable
@@ -82,7 +82,7 @@ impl Driver {
         {
             self.dials.send(to.clone(), class, bytes.clone());
         }
-        link.send(&self.rim, class, bytes);
+        link.send(&self.shared, class, bytes);
     }
 
     fn on_event(&mut self, now: Instant, event: Event) {
@@ -92,7 +92,7 @@ impl Driver {
             // Another try at it is to be a fresh connection: an old one would be backing off.
             Event::MemberFailed { member, .. } => {
                 self.dials.expect_silence(now);
-                self.rim.pool.close(
+                self.shared.pool.close(
                     member.name.id(),
                     Close::Failed,
                     "this node was declared failed",
@@ -100,21 +100,21 @@ impl Driver {
             }
             Event::MemberLeft(member) | Event::MemberRemoved(member) => {
                 let id = member.name.id();
-                self.memory.on_members(now);
+                self.checkpointer.on_members(now);
                 if matches!(event, Event::MemberRemoved(_)) {
-                    self.memory.on_removed(now);
+                    self.checkpointer.on_removed(now);
                 }
                 // Most nodes have none to it.
-                if self.rim.pool.knows(id) {
+                if self.shared.pool.knows(id) {
                     // A leaving voter needs its connections until it has been voted out.
                     let linger = match event {
                         Event::MemberLeft(_) => self.engine.config().leave_linger.saturating_mul(2),
                         _ => Duration::ZERO,
                     };
-                    let rim = self.rim.clone();
-                    self.rim.tasks.spawn(async move {
+                    let shared = self.shared.clone();
+                    self.shared.tasks.spawn(async move {
                         tokio::time::sleep(linger.saturating_add(PARTING)).await;
-                        rim.hand_in(Input::Parted(id)).await;
+                        shared.submit(Input::Parted(id)).await;
                     });
                 }
             }
@@ -128,15 +128,15 @@ impl Driver {
             .engine
             .member(id)
             .is_some_and(|member| member.is_present());
-        if !back && id != self.rim.name().id() {
-            self.rim
+        if !back && id != self.shared.name().id() {
+            self.shared
                 .pool
                 .close(id, Close::Gone, "this node is no longer a member");
         }
     }
 
     fn on_signal(&mut self, signal: Signal, ended: &mut Vec<Outcome>) {
-        let node = self.rim.name();
+        let node = self.shared.name();
         match signal {
             Signal::Prepare(change) => self.caller.call(Call::Prepare(change)),
             Signal::Resume(change, done) => self.caller.call(Call::Resume(change, done)),
@@ -153,7 +153,7 @@ impl Driver {
                 ended.push(Outcome::Leave);
             }
             Signal::Membership(membership) => {
-                self.memory.on_membership(&self.engine, &membership);
+                self.checkpointer.on_membership(&self.engine, &membership);
                 self.publisher.on_whole_changed();
             }
             Signal::Removed => {
@@ -167,7 +167,7 @@ impl Driver {
                 by_us: true,
                 refusal,
             } => {
-                self.rim.log_limited(peer.address, || {
+                self.shared.log_limited(peer.address, || {
                     format!("({}) was refused: {refusal}", peer.name)
                 });
             }
@@ -178,7 +178,7 @@ impl Driver {
             } => {
                 let reason = format!("({}) refused this node: {refusal}", peer.name);
                 self.on_seed_failed(peer.address, &format!("{} {reason}", peer.address));
-                self.rim.log_limited(peer.address, || reason);
+                self.shared.log_limited(peer.address, || reason);
             }
         }
     }

@@ -1,5 +1,12 @@
 //! Pins key derivation and certificates to release 0.1.0.
 
+use std::time::Duration;
+
+use quinn_proto::{ConnectionIdGenerator, HashedConnectionIdGenerator};
+use ring::hmac;
+use rustls::client::danger::ServerCertVerifier;
+use rustls::pki_types::{ServerName, UnixTime};
+
 use super::*;
 use crate::compatibility::golden::{assert_golden, golden};
 
@@ -30,7 +37,7 @@ fn verify(certificate: &CertificateDer<'_>, authority: Arc<RootCertStore>, at: U
 
 #[test]
 fn derived_keys_match_the_release() {
-    let derived = Derived::from(&secret());
+    let derived = DerivedKeys::from(&secret());
     assert_golden("key.fingerprint", fingerprint(&secret()).as_bytes());
     assert_golden("key.mcast", &*secret().derive_key("mcast discovery"));
     let token = hmac::sign(&derived.reset_key(&name()), b"connection");
@@ -42,7 +49,7 @@ fn derived_keys_match_the_release() {
 /// A reset probe carries a connection id that the sender generates with the receiver's key.
 #[test]
 fn a_released_connection_id_is_valid() {
-    let key = Derived::from(&secret()).connection_id_key(&name());
+    let key = DerivedKeys::from(&secret()).connection_id_key(&name());
     let id = quinn_proto::ConnectionId::new(&golden("connection_id"));
     let generator = HashedConnectionIdGenerator::from_key(key);
     assert!(generator.validate(&id).is_ok());

@@ -2,7 +2,7 @@
 
 use convoke_core::{ClusterId, Fingerprint};
 
-use super::{MESSAGE_BYTES_MAX, Request, Response};
+use super::wire::{MESSAGE_BYTES_MAX, Request, Response};
 use crate::compatibility::golden::{assert_golden, golden};
 
 #[test]

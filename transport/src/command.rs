@@ -1,0 +1,39 @@
+//! Requests from a [`Node`](crate::Node) handle to the driver.
+//!
+//! Commands run in queue order. A dropped reply means that the node has stopped.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use convoke_core::output::{ForceLeaveError, JoinError, LeaveError, TagsError};
+use convoke_core::voting::Bootstrap;
+use convoke_core::{Departure, NodeName, Target};
+use tokio::sync::oneshot;
+
+use crate::storage::writer::StateWriter;
+
+/// Where the outcome of a command goes.
+pub(crate) type Reply<T> = oneshot::Sender<T>;
+
+/// A request from the application.
+#[derive(Debug)]
+pub(crate) enum Command {
+    /// Join the cluster of the target.
+    Join(Target, Reply<Result<(), JoinError>>),
+    /// Leave gracefully.
+    Leave(Departure, Reply<Result<(), LeaveError>>),
+    /// Remove a member.
+    ForceLeave(NodeName, Reply<Result<(), ForceLeaveError>>),
+    /// Replace this node's tags.
+    SetTags(BTreeMap<String, String>, Reply<Result<(), TagsError>>),
+    /// Turn discovery on or off.
+    SetDiscovery(bool, Reply<()>),
+    /// Change how long failed and left members are kept.
+    SetAutoclean(Option<Duration>, Reply<()>),
+    /// Replace the bootstrap condition.
+    SetBootstrap(Bootstrap, Reply<()>),
+    /// Discovery found an address.
+    Propose(Target),
+    /// Write a checkpoint. The writer reports the result.
+    Persist(Reply<StateWriter>),
+}

@@ -1,0 +1,158 @@
+//! Runs the application's callbacks in order, one at a time.
+//!
+//! The node stops waiting for a callback after a timeout. That callback may go on until the next
+//! one is due, and is cancelled then.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use convoke_core::output::Change;
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+use crate::options::{BoxFuture, Callbacks};
+use crate::quic::input::Input;
+use crate::quic::shared::Shared;
+
+/// How long a callback is waited for. A join as a whole may take 10 s.
+const CALLBACK_TIMEOUT: Duration = Duration::from_secs(8);
+/// The same, including its time in the queue. A callback that blocks its thread cannot be
+/// cancelled, so it holds up the queue.
+const QUEUED_TIMEOUT: Duration = CALLBACK_TIMEOUT.saturating_mul(2);
+/// Callbacks that may wait for the one that runs.
+const CALLS_MAX: usize = 16;
+
+/// A callback that is due.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Call {
+    Prepare(Change),
+    Resume(Change, bool),
+    Down(bool),
+}
+
+/// A call, and a sender that is dropped when the call has ended or timed out.
+type Queued = (Call, oneshot::Sender<()>);
+
+/// The way to the task that runs them.
+#[derive(Debug)]
+pub(crate) struct CallbackRunner {
+    shared: Arc<Shared>,
+    queue: mpsc::Sender<Queued>,
+    /// How many [`Input::Prepared`] are still to come.
+    preparing: usize,
+}
+
+impl CallbackRunner {
+    pub(crate) fn start(callbacks: Callbacks, shared: Arc<Shared>) -> Self {
+        let (queue, calls) = mpsc::channel(CALLS_MAX);
+        shared.tasks.spawn(run(callbacks, calls));
+        Self {
+            shared,
+            queue,
+            preparing: 0,
+        }
+    }
+
+    /// Queues a callback. If the engine waits for it, an [`Input::Prepared`] always follows.
+    pub(crate) fn call(&mut self, call: Call) {
+        let (running, ended) = oneshot::channel();
+        if self.queue.try_send((call, running)).is_err() {
+            tracing::warn!(node = %self.shared.name(), ?call, "callbacks are stalled; skipping one call");
+        }
+        if matches!(call, Call::Prepare(Change::Join | Change::Leave)) {
+            self.preparing += 1;
+            let shared = self.shared.clone();
+            self.shared.tasks.spawn(async move {
+                let _ = timeout(QUEUED_TIMEOUT, ended).await;
+                shared.submit(Input::Prepared).await;
+            });
+        }
+    }
+
+    /// Counts an [`Input::Prepared`]. False if it belongs to a change that a later one replaced.
+    pub(crate) fn on_prepared(&mut self) -> bool {
+        self.preparing -= 1;
+        self.preparing == 0
+    }
+}
+
+async fn run(callbacks: Callbacks, mut calls: mpsc::Receiver<Queued>) {
+    let mut overdue: Option<JoinHandle<()>> = None;
+    while let Some((call, _running)) = calls.recv().await {
+        let Some(callback) = bind(&callbacks, call) else {
+            continue;
+        };
+        if let Some(task) = overdue.take() {
+            task.abort();
+            let _ = task.await;
+        }
+        // Not one of the node's tasks: a callback may shut the node down and wait for that.
+        let mut task = tokio::spawn(callback);
+        match timeout(CALLBACK_TIMEOUT, &mut task).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => tracing::error!(?call, "callback failed: {error}"),
+            Err(_) => {
+                tracing::warn!(
+                    ?call,
+                    "callback timed out after {CALLBACK_TIMEOUT:?}; it will be cancelled when the next one is due"
+                );
+                overdue = Some(task);
+            }
+        }
+    }
+}
+
+/// The future also calls the closure, which can panic or block before it returns its own future.
+fn bind(callbacks: &Callbacks, call: Call) -> Option<BoxFuture> {
+    Some(match call {
+        Call::Prepare(change) => {
+            let prepare = callbacks.prepare.clone()?;
+            Box::pin(async move { prepare(change).await })
+        }
+        Call::Resume(change, done) => {
+            let resume = callbacks.resume.clone()?;
+            Box::pin(async move { resume(change, done).await })
+        }
+        Call::Down(is_down) => {
+            let down = callbacks.down.clone()?;
+            Box::pin(async move { down(is_down).await })
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn an_overdue_callback_is_cancelled_before_the_next_one_starts() {
+        let lock = Arc::new(tokio::sync::Mutex::new(()));
+        let (held, probed) = (lock.clone(), lock.clone());
+        let (report, mut was_free) = mpsc::channel(1);
+        let callbacks = Callbacks::default()
+            .on_prepare(move |_| {
+                let held = held.clone();
+                async move {
+                    let _guard = held.lock().await;
+                    std::future::pending::<()>().await;
+                }
+            })
+            .on_down(move |_| {
+                report.try_send(probed.try_lock().is_ok()).unwrap();
+                async {}
+            });
+        let (queue, calls) = mpsc::channel(1);
+        tokio::spawn(run(callbacks, calls));
+        let call = async |call| {
+            let (running, ended) = oneshot::channel();
+            queue.send((call, running)).await.unwrap();
+            let _ = ended.await;
+        };
+        call(Call::Prepare(Change::Join)).await;
+        call(Call::Resume(Change::Join, true)).await;
+        assert!(lock.try_lock().is_err(), "no other callback was due");
+        call(Call::Down(true)).await;
+        assert_eq!(was_free.try_recv(), Ok(true));
+    }
+}

@@ -1,0 +1,83 @@
+//! Replies to commands that wait for the engine or for the disk.
+
+use std::time::Duration;
+
+use convoke_core::Departure;
+use convoke_core::output::{JoinError, LeaveError};
+
+use crate::command::Reply;
+use crate::runtime::tasks::Tasks;
+use crate::storage::writer::StateWriter;
+
+/// How long a reply waits for the disk.
+const DISK_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The callers that wait for a command to finish.
+pub(crate) struct Replies {
+    writer: StateWriter,
+    tasks: Tasks,
+    /// The engine runs one join at a time.
+    joining: Option<Reply<Result<(), JoinError>>>,
+    /// Shutdowns can overlap a leave and each other. One signal ends them all.
+    leaving: Vec<(Departure, Reply<Result<(), LeaveError>>)>,
+}
+
+impl Replies {
+    pub(crate) fn new(writer: StateWriter, tasks: Tasks) -> Self {
+        Self {
+            writer,
+            tasks,
+            joining: None,
+            leaving: Vec::new(),
+        }
+    }
+
+    pub(crate) fn await_join(&mut self, reply: Reply<Result<(), JoinError>>) {
+        self.joining = Some(reply);
+    }
+
+    pub(crate) fn await_leave(
+        &mut self,
+        departure: Departure,
+        reply: Reply<Result<(), LeaveError>>,
+    ) {
+        self.leaving.retain(|(_, reply)| !reply.is_closed());
+        self.leaving.push((departure, reply));
+    }
+
+    pub(crate) fn end_join(&mut self, result: Result<(), JoinError>) {
+        if let Some(reply) = self.joining.take() {
+            self.answer_when_written(reply, result);
+        }
+    }
+
+    /// A leave that a shutdown overtook has not `withdrawn` the node, which will rejoin at its next
+    /// start. That reply is dropped, so its caller sees that the node has stopped.
+    pub(crate) fn end_leave(&mut self, withdrawn: bool) {
+        for (departure, reply) in std::mem::take(&mut self.leaving) {
+            match departure {
+                Departure::Shutdown => answer(reply, Ok(())),
+                Departure::Leave if withdrawn => self.answer_when_written(reply, Ok(())),
+                Departure::Leave => {}
+            }
+        }
+    }
+
+    /// Replies once the pending write has ended. The command has taken effect even if the write
+    /// failed; [`Node::flush`](crate::Node::flush) reports that.
+    pub(crate) fn answer_when_written<T: Send + 'static>(&self, reply: Reply<T>, value: T) {
+        if !self.writer.is_kept() {
+            return answer(reply, value);
+        }
+        let written = self.writer.written();
+        self.tasks.spawn(async move {
+            let _ = tokio::time::timeout(DISK_TIMEOUT, written).await;
+            answer(reply, value);
+        });
+    }
+}
+
+/// Replies, unless the caller has stopped waiting.
+pub(crate) fn answer<T>(reply: Reply<T>, value: T) {
+    let _ = reply.send(value);
+}

@@ -1,0 +1,138 @@
+//! The seeds that discovery proposed, and why any of them could not be joined.
+
+use std::collections::{BTreeMap, HashMap};
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use convoke_core::{NodeId, Profile, Target};
+
+use crate::quic::shared::SeedFailures;
+
+/// Seeds that are remembered. Before more all are forgotten: what is lost is told once more then.
+const SEEDS_MAX: usize = 1024;
+
+/// What is to be told of a seed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Change {
+    /// It can't be reached any more, or could not at the first try.
+    Lost,
+    /// It is reached after all.
+    Found,
+}
+
+/// Seeds by address.
+#[derive(Debug, Default)]
+pub(crate) struct Seeds {
+    seeds: HashMap<SocketAddr, Seed>,
+    failures: BTreeMap<SocketAddr, String>,
+    unpublished: bool,
+}
+
+#[derive(Debug, Default)]
+struct Seed {
+    /// Whether the last dial failed.
+    lost: bool,
+    /// The node that was named or that answered. It may advertise another address.
+    node: Option<NodeId>,
+}
+
+impl Seeds {
+    /// Discovery proposed it.
+    pub(crate) fn propose(&mut self, target: &Target) {
+        let address = address(target);
+        if self.seeds.len() >= SEEDS_MAX && !self.seeds.contains_key(&address) {
+            *self = Self {
+                unpublished: true,
+                ..Self::default()
+            };
+        }
+        let seed = self.seeds.entry(address).or_default();
+        if let Target::Node(contact) = target {
+            seed.node = Some(contact.id());
+        }
+    }
+
+    /// It was dialed, and this node answered or none did. Returns what has changed by that.
+    pub(crate) fn dialed(&mut self, target: &Target, answered: Option<NodeId>) -> Option<Change> {
+        let seed = self.seeds.get_mut(&address(target))?;
+        seed.node = answered.or(seed.node);
+        match (
+            std::mem::replace(&mut seed.lost, answered.is_none()),
+            answered,
+        ) {
+            (false, None) => Some(Change::Lost),
+            (true, Some(_)) => {
+                self.unpublished |= self.failures.remove(&address(target)).is_some();
+                Some(Change::Found)
+            }
+            _ => None,
+        }
+    }
+
+    /// Records a failure, if the address is a seed that is not a running member.
+    pub(crate) fn failed(
+        &mut self,
+        address: SocketAddr,
+        reason: &str,
+        is_present: impl FnOnce(NodeId) -> bool,
+    ) {
+        let seed = self.seeds.get(&address);
+        if seed.is_some_and(|seed| !seed.node.is_some_and(is_present)) {
+            let previous = self.failures.insert(address, reason.to_owned());
+            self.unpublished |= previous.as_deref() != Some(reason);
+        }
+    }
+
+    /// Clears the failure of a seed that became a member.
+    pub(crate) fn joined(&mut self, member: &Profile) {
+        if let Some(seed) = self.seeds.get_mut(&member.address) {
+            seed.node = Some(member.id());
+        }
+        let before = self.failures.len();
+        self.failures
+            .retain(|address, _| self.seeds[address].node != Some(member.id()));
+        self.unpublished |= self.failures.len() < before;
+    }
+
+    pub(crate) fn publish(&mut self, to: &SeedFailures) {
+        if std::mem::take(&mut self.unpublished) {
+            to.store(Arc::new(self.failures.clone().into_iter().collect()));
+        }
+    }
+}
+
+/// Where a target is.
+pub(crate) fn address(target: &Target) -> SocketAddr {
+    match target {
+        Target::Node(contact) => contact.address,
+        Target::Address(address) => *address,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_seed_is_told_of_once_until_it_changes() {
+        let seed = Target::Address(SocketAddr::from(([127, 0, 0, 1], 1)));
+        let mut seeds = Seeds::default();
+        assert_eq!(seeds.dialed(&seed, None), None, "nobody proposed it");
+        seeds.propose(&seed);
+        assert_eq!(seeds.dialed(&seed, Some(NodeId(1))), None);
+        assert_eq!(seeds.dialed(&seed, None), Some(Change::Lost));
+        assert_eq!(seeds.dialed(&seed, None), None);
+        assert_eq!(seeds.dialed(&seed, Some(NodeId(1))), Some(Change::Found));
+    }
+
+    #[test]
+    fn however_many_there_were_a_new_one_is_told_of() {
+        let seed = |n: u16| Target::Address(SocketAddr::from(([127, 0, 0, 1], n)));
+        let mut seeds = Seeds::default();
+        for n in 1..=4 * SEEDS_MAX as u16 {
+            seeds.propose(&seed(n));
+            assert_eq!(seeds.dialed(&seed(n), None), Some(Change::Lost));
+            assert!(seeds.seeds.len() <= SEEDS_MAX);
+        }
+    }
+}

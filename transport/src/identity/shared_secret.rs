@@ -1,0 +1,72 @@
+//! Issues the cluster authority and node certificates from the shared secret.
+//!
+//! The authority's key depends only on the secret. A node's key is random and never stored.
+
+use std::time::Duration;
+
+use convoke_core::NodeName;
+use rcgen::{
+    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
+    KeyUsagePurpose, SanType,
+};
+use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
+use time::OffsetDateTime;
+use zeroize::Zeroizing;
+
+use super::server_name;
+use crate::secret::DerivedKeys;
+
+/// How far before its making a certificate is valid: clocks of hosts differ.
+const VALID_BEFORE: Duration = Duration::from_secs(24 * 3600);
+/// How long it is valid. It lives in memory only, as long as its process.
+const VALID_FOR: Duration = Duration::from_secs(30 * 365 * 24 * 3600);
+
+type Authority = (Issuer<'static, KeyPair>, CertificateDer<'static>);
+
+/// The authority that all nodes of the cluster derive alike.
+pub(super) fn authority(derived: &DerivedKeys) -> Result<Authority, rcgen::Error> {
+    let seed = Zeroizing::new(derived.key::<32>(&[b"authority"]));
+    let key = ed25519_from_seed(&seed)?;
+    let mut params = CertificateParams::default();
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+    params
+        .distinguished_name
+        .push(DnType::CommonName, "convoke cluster");
+    let certificate = params.self_signed(&key)?.der().clone();
+    Ok((Issuer::new(params, key), certificate))
+}
+
+/// A seed in the frame of PKCS#8 (RFC 8410 §7), which is what the library takes.
+fn ed25519_from_seed(seed: &[u8; 32]) -> Result<KeyPair, rcgen::Error> {
+    const FRAME: [u8; 16] = [
+        0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20,
+    ];
+    let der = Zeroizing::new([&FRAME[..], seed].concat());
+    let der = PrivatePkcs8KeyDer::from(der.as_slice());
+    KeyPair::from_pkcs8_der_and_sign_algo(&der, &rcgen::PKCS_ED25519)
+}
+
+pub(super) fn certificate(
+    name: &NodeName,
+    issuer: &Issuer<'static, KeyPair>,
+) -> Result<(CertificateDer<'static>, KeyPair), rcgen::Error> {
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+    let mut params = CertificateParams::new(vec![server_name(name.id())])?;
+    params
+        .subject_alt_names
+        .push(SanType::URI(format!("convoke://{name}").try_into()?));
+    params
+        .distinguished_name
+        .push(DnType::CommonName, "convoke node");
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+    params.extended_key_usages = vec![
+        ExtendedKeyUsagePurpose::ServerAuth,
+        ExtendedKeyUsagePurpose::ClientAuth,
+    ];
+    let now = OffsetDateTime::now_utc();
+    params.not_before = now - VALID_BEFORE;
+    params.not_after = now + VALID_FOR;
+    let certificate = params.signed_by(&key, issuer)?;
+    Ok((certificate.der().clone(), key))
+}

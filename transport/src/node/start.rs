@@ -1,0 +1,264 @@
+//! Assembles a node: data directory, sockets, endpoints, engine and tasks.
+//!
+//! The state file is written before the first packet is sent. A failed start leaves no task running.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use convoke_core::codec::CLUSTER_NAME_BYTES_MAX;
+use convoke_core::member::tags_fit;
+use convoke_core::{ClusterId, Engine, Incarnation, Instance, Membership, Start, output};
+use futures_util::{StreamExt, stream};
+use tokio::sync::mpsc;
+
+use crate::driver::Driver;
+use crate::error::{StartError, TagsError};
+use crate::events::Subscription;
+use crate::identity::{GOSSIP_ALPN, Identity, RPC_ALPN};
+use crate::node::bind::Ports;
+use crate::options::Options;
+use crate::port_map::PortMap;
+use crate::quic::accept;
+use crate::quic::checker::PeerChecker;
+use crate::quic::input::{INPUTS_MAX, Input};
+use crate::quic::shared::{Endpoints, Shared};
+use crate::rpc;
+use crate::runtime::random;
+use crate::runtime::tasks::Tasks;
+use crate::storage::checkpoint::Checkpointer;
+use crate::storage::file::{Store, StoredState};
+use crate::storage::writer::StateWriter;
+use crate::view::publish::{Published, Publisher};
+
+/// How long the ports of remembered nodes are looked up before this one goes on with those that
+/// it remembers: a host that is gone does not delay a start.
+const RECALL_TIMEOUT: Duration = Duration::from_millis(500);
+/// Look-ups at a time.
+const LOOK_UPS_AT_ONCE: usize = 32;
+
+/// The parts of a node that runs.
+pub(crate) struct Started {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) published: Arc<Published>,
+    pub(crate) gossip_address: SocketAddr,
+    pub(crate) rpc_address: SocketAddr,
+    pub(crate) warnings: Vec<String>,
+    pub(crate) port_map: Arc<dyn PortMap>,
+    pub(crate) leave_linger: Duration,
+    pub(crate) has_data_dir: bool,
+}
+
+/// Starts a node, with a subscription from before its first word. Nothing is left running when it
+/// fails.
+pub(crate) async fn start(options: Options) -> Result<(Started, Subscription), StartError> {
+    options.engine.validate().map_err(StartError::Config)?;
+    if options.cluster_name.len() > CLUSTER_NAME_BYTES_MAX {
+        return Err(StartError::ClusterName);
+    }
+    if !tags_fit(&options.tags) {
+        return Err(TagsError::from(output::TagsError).into());
+    }
+    let identity = Identity::new(&options.name, &options.secret)
+        .map_err(|error| StartError::Identity(error.to_string()))?;
+    let (store, remembered) = open_store(&options).await?;
+    let ports = Ports::bind(&options).await?;
+    let port_map = options.port_map.clone();
+    let announced = port_map.announce(&options.name, ports.advertised.port());
+    announced.await.map_err(StartError::PortMap)?;
+    let remembered = match remembered {
+        Some(remembered) if !port_map.is_fixed() => Some(recall(remembered, &*port_map).await),
+        remembered => remembered,
+    };
+    let mut unwind = Unwind(Some(Tasks::new()));
+    let tasks = unwind.0.clone().expect("set above");
+    let (sender, inputs) = mpsc::channel(INPUTS_MAX);
+    let shared = Arc::new(Shared::new(identity, sender, tasks));
+    shared.open(endpoints(&shared, &ports)?);
+    let stopped = remembered
+        .as_ref()
+        .is_some_and(|remembered| remembered.discovery_stopped);
+    let mut engine = engine(&options, &shared, &ports, remembered, stopped);
+    let mut checkpointer = Checkpointer::new(&options, stopped);
+    if let Some(store) = store {
+        let store = first_write(store, checkpointer.compose(&engine)).await?;
+        checkpointer.keep(StateWriter::start(
+            store,
+            &shared.tasks,
+            shared.inputs.clone(),
+            Input::VotesStored,
+        ));
+        if let Some(revision) = engine.unstored_votes() {
+            engine.votes_stored(shared.now(), revision);
+        }
+    }
+    checkpointer.store_votes(&mut engine, shared.now());
+    let cluster_name = options.cluster_name.as_str().into();
+    let (publisher, published) =
+        Publisher::new(&engine, shared.clock, cluster_name, options.name.clone());
+    let notices = published.subscriptions.subscribe();
+    shared
+        .tasks
+        .spawn(accept::accept(shared.clone(), published.clone()));
+    shared
+        .tasks
+        .spawn(rpc::serve(shared.clone(), published.clone()));
+    let checker = PeerChecker::new(shared.clone(), options.network, ports.gossip_address);
+    let callbacks = options.callbacks;
+    let driver = Driver::new(
+        shared.clone(),
+        engine,
+        checker,
+        publisher,
+        checkpointer,
+        callbacks,
+    );
+    shared.tasks.spawn(Box::new(driver).run(inputs));
+    unwind.0 = None;
+    let started = Started {
+        shared,
+        published,
+        gossip_address: ports.gossip_address,
+        rpc_address: ports.rpc_address,
+        warnings: ports.warnings,
+        port_map,
+        leave_linger: options.engine.leave_linger,
+        has_data_dir: options.data_dir.is_some(),
+    };
+    Ok((started, notices))
+}
+
+/// What is remembered, with the ports that others have by now, where that is known at once.
+async fn recall(mut remembered: StoredState, ports: &dyn PortMap) -> StoredState {
+    let contacts = remembered.contacts.clone().into_iter().enumerate();
+    let look_ups = contacts.map(|(place, contact)| async move {
+        let port = ports.look_up(&contact.name, contact.address.ip()).await;
+        Some((place, port.ok()?))
+    });
+    let found = stream::iter(look_ups).buffer_unordered(LOOK_UPS_AT_ONCE);
+    let in_time = found.take_until(tokio::time::sleep(RECALL_TIMEOUT));
+    let found: Vec<_> = in_time.collect().await;
+    for (place, port) in found.into_iter().flatten() {
+        remembered.contacts[place].address.set_port(port);
+    }
+    remembered
+}
+
+/// Ends the tasks of a start that did not come to its end.
+struct Unwind(Option<Tasks>);
+
+impl Drop for Unwind {
+    fn drop(&mut self) {
+        if let Some(tasks) = &self.0 {
+            tasks.abort();
+        }
+    }
+}
+
+async fn open_store(options: &Options) -> Result<(Option<Store>, Option<StoredState>), StartError> {
+    let Some(dir) = options.data_dir.clone() else {
+        return Ok((None, None));
+    };
+    let (name, cluster_name) = (options.name.clone(), options.cluster_name.clone());
+    let opening = tokio::task::spawn_blocking(move || Store::open(&dir, &name, &cluster_name));
+    let (store, remembered) = opening.await.expect("opening a store does not panic")?;
+    Ok((Some(store), remembered))
+}
+
+/// What is to be remembered is on the disk before the node says a word: an incarnation that was
+/// used is never used again.
+async fn first_write(store: Store, remembered: StoredState) -> Result<Store, StartError> {
+    let writing = tokio::task::spawn_blocking(move || store.write(&remembered).map(|()| store));
+    Ok(writing.await.expect("writing a store does not panic")?)
+}
+
+fn endpoints(shared: &Shared, ports: &Ports) -> Result<Endpoints, StartError> {
+    let endpoint = |socket: &Arc<dyn quinn::AsyncUdpSocket>, alpn| {
+        quinn::Endpoint::new_with_abstract_socket(
+            shared.identity.endpoint_config(),
+            Some(shared.identity.server_config(alpn)),
+            socket.clone(),
+            shared.tasks.runtime(),
+        )
+    };
+    let failed = |purpose, address, setting| {
+        move |cause| StartError::Bind {
+            purpose,
+            address,
+            setting,
+            cause,
+        }
+    };
+    let gossip = endpoint(&ports.gossip, GOSSIP_ALPN).map_err(failed(
+        "gossip",
+        ports.gossip_address,
+        "node.listen",
+    ))?;
+    let rpc = endpoint(&ports.rpc, RPC_ALPN).map_err(failed(
+        "RPC",
+        ports.rpc_address,
+        "node.rpc_listen",
+    ))?;
+    Ok(Endpoints { gossip, rpc })
+}
+
+fn engine(
+    options: &Options,
+    shared: &Shared,
+    ports: &Ports,
+    remembered: Option<StoredState>,
+    discovery_stopped: bool,
+) -> Engine {
+    let started_ms = shared.clock.started_ms();
+    let discovery = options.discovery && !discovery_stopped;
+    let (membership, contacts, tombstones, votes) = match remembered {
+        Some(remembered) if remembered.cluster_name == options.cluster_name => {
+            let above = Incarnation(remembered.membership.incarnation.0.saturating_add(1));
+            let incarnation = above.max(Incarnation(started_ms));
+            let membership = Membership {
+                incarnation,
+                discovery,
+                ..remembered.membership
+            };
+            (
+                membership,
+                remembered.contacts,
+                remembered.tombstones,
+                remembered.votes,
+            )
+        }
+        _ => {
+            let cluster = match discovery {
+                true => ClusterId::from_name(&options.cluster_name),
+                false => ClusterId(u128::from_le_bytes(random())),
+            };
+            let incarnation = Incarnation(started_ms);
+            (
+                Membership::founding(cluster, incarnation, discovery),
+                Vec::new(),
+                Vec::new(),
+                None,
+            )
+        }
+    };
+    let start = Start {
+        name: options.name.clone(),
+        address: ports.advertised,
+        rpc_port: ports.rpc_address.port(),
+        instance: Instance::new(started_ms, u64::from_le_bytes(random())),
+        version: env!("CARGO_PKG_VERSION").into(),
+        tags: options.tags.clone(),
+        cluster_name: options.cluster_name.as_str().into(),
+        membership,
+        contacts,
+        tombstones,
+    };
+    Engine::with_voting(
+        options.engine.clone(),
+        start,
+        votes,
+        options.bootstrap.clone(),
+        u64::from_le_bytes(random()),
+        shared.now(),
+    )
+}

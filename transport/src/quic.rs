@@ -1,0 +1,35 @@
+//! Gossip connections: dialing, accepting, pooling, sending and receiving.
+//!
+//! Every packet is attributed to the name in its connection's certificate. Sending never blocks,
+//! and every queue is bounded. Nothing here calls the engine: results reach the driver as
+//! [`input::Input`]s.
+
+pub(crate) mod accept;
+pub(crate) mod checker;
+mod config;
+pub(crate) mod datagrams;
+pub(crate) mod dial;
+pub(crate) mod errors;
+pub(crate) mod hello;
+pub(crate) mod input;
+pub(crate) mod link;
+mod liveness;
+mod pool;
+pub(crate) mod shared;
+
+use std::net::{IpAddr, SocketAddr};
+
+/// An address in the family of the socket that sends: an IPv6 socket reaches IPv4 by mapping.
+pub(crate) fn as_family_of(socket: SocketAddr, address: SocketAddr) -> SocketAddr {
+    match (socket, address.ip()) {
+        (SocketAddr::V6(_), IpAddr::V4(v4)) => {
+            SocketAddr::new(v4.to_ipv6_mapped().into(), address.port())
+        }
+        _ => address,
+    }
+}
+
+/// The address without that mapping.
+pub(crate) fn canonical(address: SocketAddr) -> SocketAddr {
+    SocketAddr::new(address.ip().to_canonical(), address.port())
+}

@@ -1,0 +1,70 @@
+//! Runs port checks and reset probes for a node.
+//!
+//! They bypass the node's sockets, so each first asks the [`Network`] whether it may be sent.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use convoke_core::Contact;
+use tokio::sync::Semaphore;
+
+use crate::network::Network;
+use crate::quic::input::Input;
+use crate::quic::shared::Shared;
+use crate::reachability::port_check::{connected, is_refused};
+use crate::reachability::reset_probe::ResetProbe;
+
+/// Concurrent port checks. Further ones are dropped and counted; timeouts decide for those members.
+const SOCKETS_MAX: usize = 128;
+
+/// Checks peers from the gossip socket's IP address.
+#[derive(Debug)]
+pub(crate) struct PeerChecker {
+    shared: Arc<Shared>,
+    network: Arc<dyn Network>,
+    /// The gossip socket's address.
+    local: SocketAddr,
+    sockets: Arc<Semaphore>,
+}
+
+impl PeerChecker {
+    pub(crate) fn new(shared: Arc<Shared>, network: Arc<dyn Network>, local: SocketAddr) -> Self {
+        Self {
+            shared,
+            network,
+            local,
+            sockets: Arc::new(Semaphore::new(SOCKETS_MAX)),
+        }
+    }
+
+    /// Starts a port check. A closed port is reported as [`Input::Refused`].
+    pub(crate) fn check_port(&self, at: Contact) {
+        if !self.network.carries_knock(self.local, at.address) {
+            return;
+        }
+        let Ok(socket) = self.sockets.clone().try_acquire_owned() else {
+            return self.shared.counters.knocks_dropped.add();
+        };
+        let (shared, local) = (self.shared.clone(), self.local.ip());
+        self.shared.tasks.spawn(async move {
+            if is_refused(local, at.address).await {
+                shared.submit(Input::Refused(at)).await;
+            }
+            drop(socket);
+        });
+    }
+
+    /// Whether the node answers a reset probe before the timeout.
+    pub(crate) async fn answers_reset_probe(&self, at: &Contact, timeout: Duration) -> bool {
+        if !self.network.carries_knock(self.local, at.address) {
+            tokio::time::sleep(timeout).await;
+            return false;
+        }
+        let probe = ResetProbe::new(&self.shared.identity, &at.name);
+        match connected(self.local.ip(), at.address).await {
+            Ok(socket) => probe.is_answered(&socket, timeout).await,
+            Err(_) => false,
+        }
+    }
+}

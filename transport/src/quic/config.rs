@@ -1,0 +1,131 @@
+//! QUIC settings for endpoints, clients and servers, on top of an [`Identity`]'s TLS settings.
+//!
+//! Packets never exceed QUIC's minimum size of 1,200 bytes, and every buffer has a limit.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
+use quinn::{
+    AckFrequencyConfig, EndpointConfig, IdleTimeout, TransportConfig, ValidationTokenConfig, VarInt,
+};
+use quinn_proto::HashedConnectionIdGenerator;
+use rustls::client::Resumption;
+
+use crate::identity::{GOSSIP_ALPN, Identity, RPC_ALPN};
+
+/// Peers whose TLS session a client caches for resumption.
+const SESSIONS_MAX: usize = 256;
+/// Idle timeout. The protocol uses every connection that it needs more often than this.
+const IDLE_MAX: Duration = Duration::from_secs(30);
+/// Initial round-trip estimate, which times the first retransmission of a handshake.
+const RTT_GUESS: Duration = Duration::from_millis(100);
+/// Stream state is allocated up front for every connection.
+const UNI_STREAMS_MAX: u32 = 24;
+const BIDI_STREAMS_MAX: u32 = 16;
+const STREAM_WINDOW_BYTES: u32 = 1 << 20;
+const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
+const DATAGRAM_BUFFER_BYTES: usize = 256 << 10;
+/// Incoming handshakes that wait to be accepted.
+const INCOMING_MAX: usize = 1024;
+const INCOMING_BUFFER_BYTES: u64 = 64 << 10;
+const INCOMING_BUFFER_BYTES_TOTAL: u64 = 8 << 20;
+
+impl Identity {
+    /// Client settings for connections to named nodes. Connect with the peer's
+    /// [`server_name`](crate::identity::server_name), which keys the session cache, and check
+    /// [`peer_name`](crate::identity::peer_name) after the handshake.
+    pub fn client_config(&self, alpn: &[u8]) -> quinn::ClientConfig {
+        self.client(
+            &[alpn.to_vec()],
+            Resumption::in_memory_sessions(SESSIONS_MAX),
+            transport(alpn),
+        )
+    }
+
+    /// Client settings for a gossip port whose node name is unknown, so no session is cached.
+    pub(crate) fn unnamed_client_config(&self, protocols: &[Vec<u8>]) -> quinn::ClientConfig {
+        self.client(protocols, Resumption::disabled(), transport(GOSSIP_ALPN))
+    }
+
+    /// Server settings. A gossip server also accepts hello requests.
+    pub fn server_config(&self, alpn: &[u8]) -> quinn::ServerConfig {
+        let tls = self.tls_server(alpn);
+        let tls = QuicServerConfig::try_from(tls).expect("the provider has QUIC's initial suite");
+        let mut config = quinn::ServerConfig::with_crypto(Arc::new(tls));
+        config
+            .transport_config(Arc::new(server_transport(alpn)))
+            .migration(false)
+            .validation_token_config(no_tokens())
+            .max_incoming(INCOMING_MAX)
+            .incoming_buffer_size(INCOMING_BUFFER_BYTES)
+            .incoming_buffer_size_total(INCOMING_BUFFER_BYTES_TOTAL);
+        config
+    }
+
+    /// Endpoint settings. Their keys survive a restart, so a new process resets the old one's
+    /// connections.
+    pub fn endpoint_config(&self) -> EndpointConfig {
+        let mut config = EndpointConfig::new(Arc::new(self.keys().reset_key(self.name())));
+        let key = self.keys().connection_id_key(self.name());
+        config.cid_generator(move || Box::new(HashedConnectionIdGenerator::from_key(key)));
+        // No rate limit: many peers may probe at once, and a reset is smaller than its trigger.
+        config.min_reset_interval(Duration::ZERO);
+        config
+    }
+
+    fn client(
+        &self,
+        protocols: &[Vec<u8>],
+        resumption: Resumption,
+        transport: TransportConfig,
+    ) -> quinn::ClientConfig {
+        let tls = self.tls_client(protocols, resumption);
+        let tls = QuicClientConfig::try_from(tls).expect("the provider has QUIC's initial suite");
+        let mut config = quinn::ClientConfig::new(Arc::new(tls));
+        config.transport_config(Arc::new(transport));
+        config
+    }
+}
+
+/// Disables address validation tokens: they cost two frames per connection, and retries are rare.
+fn no_tokens() -> ValidationTokenConfig {
+    let mut config = ValidationTokenConfig::default();
+    config.sent(0);
+    config
+}
+
+/// Gossip travels in datagrams and one-way streams, calls in streams both ways.
+fn transport(alpn: &[u8]) -> TransportConfig {
+    let calls = alpn == RPC_ALPN;
+    let (uni_streams, bidi_streams) = if calls {
+        (0, BIDI_STREAMS_MAX)
+    } else {
+        (UNI_STREAMS_MAX, 0)
+    };
+    let mut config = TransportConfig::default();
+    let idle = IdleTimeout::try_from(IDLE_MAX).expect("half a minute is in range");
+    config
+        .max_idle_timeout(Some(idle))
+        .initial_rtt(RTT_GUESS)
+        // Gossip fits the minimum packet size, and MTU probes would outweigh it.
+        .mtu_discovery_config(None)
+        .max_concurrent_uni_streams(VarInt::from_u32(uni_streams))
+        .max_concurrent_bidi_streams(VarInt::from_u32(bidi_streams))
+        .stream_receive_window(VarInt::from_u32(STREAM_WINDOW_BYTES))
+        .receive_window(VarInt::from_u32(CONNECTION_WINDOW_BYTES))
+        .send_window(u64::from(CONNECTION_WINDOW_BYTES))
+        .datagram_receive_buffer_size(Some(DATAGRAM_BUFFER_BYTES))
+        .datagram_send_buffer_size(DATAGRAM_BUFFER_BYTES);
+    config
+}
+
+/// Asks the client to acknowledge immediately. The client is usually the prober and is awake when
+/// the answer arrives; a delayed acknowledgement would cost it another wake-up.
+fn server_transport(alpn: &[u8]) -> TransportConfig {
+    let mut acknowledgements = AckFrequencyConfig::default();
+    acknowledgements.ack_eliciting_threshold(VarInt::from_u32(0));
+    let mut config = transport(alpn);
+    config.ack_frequency_config(Some(acknowledgements));
+    config
+}

@@ -1,0 +1,43 @@
+//! Merges the datagrams of all connections into one stream, which the driver polls itself.
+//!
+//! ```text
+//!   socket ──▶ endpoint ──▶ connection ──▶ driver ──▶ connection ──▶ socket
+//! ```
+//!
+//! No task sits between a connection and the driver. Tokio keeps a chain of four wake-ups on one
+//! thread; a fifth would wake a second thread for every probe.
+
+use std::sync::Arc;
+
+use futures_util::stream::{BoxStream, SelectAll};
+use futures_util::{FutureExt, StreamExt, stream};
+
+use crate::quic::input::Input;
+use crate::quic::link::Link;
+use crate::quic::shared::Shared;
+
+/// What comes as datagrams on all connections. Each buffers a bounded number of bytes.
+pub(crate) struct Datagrams(SelectAll<BoxStream<'static, Input>>);
+
+impl Datagrams {
+    pub(crate) fn new() -> Self {
+        // Where all of a set were ready, it lets other tasks run first. One that never is keeps it
+        // from that: after a few packets there is nothing to wait for.
+        Self(stream::select_all([stream::pending().boxed()]))
+    }
+
+    /// Reads this connection too, until it ends.
+    pub(crate) fn open(&mut self, shared: &Arc<Shared>, link: Arc<Link>) {
+        self.0.push(link.datagrams(shared.clone()).boxed());
+    }
+
+    /// Waits for a packet. Cancel safe.
+    pub(crate) async fn next(&mut self) -> Option<Input> {
+        self.0.next().await
+    }
+
+    /// A packet that is there.
+    pub(crate) fn take(&mut self) -> Option<Input> {
+        self.0.next().now_or_never()?
+    }
+}

@@ -1,0 +1,278 @@
+//! An authenticated connection to one peer, carrying one packet per datagram or stream.
+//!
+//! Sending never blocks. A malformed packet is counted and dropped, and the connection stays open.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use convoke_core::{Class, Contact, Instant, NodeId, Target, codec};
+use futures_util::{Stream, stream};
+use quinn::{Connection, ConnectionError, RecvStream, SendDatagramError, VarInt};
+use tokio::time::timeout;
+
+use crate::quic::errors;
+use crate::quic::input::Input;
+use crate::quic::liveness::Liveness;
+use crate::quic::shared::Shared;
+
+/// The longest time that a packet on a stream may take, to be written or to be read.
+const STREAM_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Why this node closes a connection. The reason travels with it in words.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Close {
+    /// The process ends.
+    Shutdown = 0,
+    /// The peer is not the node that was dialed.
+    OtherNode = 1,
+    /// Another connection to the same peer is kept.
+    Duplicate = 2,
+    /// The peer left or was removed.
+    Gone = 3,
+    /// There are too many connections, and this one was idle the longest.
+    Crowded = 4,
+    /// The peer's certificate names nobody.
+    Unnamed = 5,
+    /// The peer is held as failed.
+    Failed = 6,
+}
+
+impl Close {
+    /// Whether a peer closed a connection for this reason.
+    pub(crate) fn ended(self, error: &ConnectionError) -> bool {
+        let code = VarInt::from_u32(self as u32);
+        matches!(error, ConnectionError::ApplicationClosed(close) if close.error_code == code)
+    }
+}
+
+/// A connection that is open, or was until a moment ago.
+#[derive(Debug)]
+pub(crate) struct Link {
+    connection: Connection,
+    contact: Contact,
+    dialed: Option<Target>,
+    closed: AtomicBool,
+    liveness: Liveness,
+    /// How many had come when the first packet was sent that was not answered.
+    datagrams_seen: AtomicU64,
+}
+
+impl Link {
+    /// A connection of which the handshake is done. `dialed` is whom this node dialed, if it did.
+    pub(crate) fn new(
+        connection: Connection,
+        contact: Contact,
+        dialed: Option<Target>,
+        local: NodeId,
+        now: Instant,
+    ) -> Self {
+        let initiator = if dialed.is_some() {
+            local
+        } else {
+            contact.id()
+        };
+        Self {
+            connection,
+            contact,
+            dialed,
+            closed: AtomicBool::new(false),
+            liveness: Liveness::new(initiator, now),
+            datagrams_seen: AtomicU64::new(0),
+        }
+    }
+
+    /// The peer: its certified name, and the address that its packets come from.
+    pub(crate) fn contact(&self) -> &Contact {
+        &self.contact
+    }
+
+    /// Whether packets for this address can go this way.
+    pub(crate) fn leads_to(&self, address: SocketAddr) -> bool {
+        let dialed = self.dialed.as_ref().map(|target| match target {
+            Target::Node(contact) => contact.address,
+            Target::Address(address) => *address,
+        });
+        self.contact.address == address || dialed == Some(address)
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        !self.closed.load(Ordering::Relaxed)
+    }
+
+    /// Whether it answers, and which of two connections is to be used.
+    pub(crate) fn liveness(&self) -> &Liveness {
+        &self.liveness
+    }
+
+    /// QUIC's estimate of the round trip.
+    pub(crate) fn rtt(&self) -> Duration {
+        self.connection.rtt()
+    }
+
+    /// Before a connection is taken for stale: notes whether anything came since the first packet
+    /// that was not answered was sent, acknowledgements included.
+    pub(crate) fn look(&self, now: Instant) {
+        if self.liveness.is_stale(now)
+            && self.datagrams_seen.load(Ordering::Relaxed) != self.arrivals()
+        {
+            self.liveness.stirs(now);
+        }
+    }
+
+    /// How many datagrams came, of whatever they were.
+    fn arrivals(&self) -> u64 {
+        self.connection.stats().udp_rx.datagrams
+    }
+
+    pub(crate) fn close(&self, why: Close, reason: &str) {
+        self.closed.store(true, Ordering::Relaxed);
+        self.connection
+            .close(VarInt::from_u32(why as u32), reason.as_bytes());
+    }
+
+    /// Sends a packet; never waits. A datagram that is too large goes on a stream.
+    pub(crate) fn send(self: &Arc<Self>, shared: &Arc<Shared>, class: Class, bytes: Vec<u8>) {
+        if self.liveness.sends(shared.clock.now()) {
+            self.datagrams_seen
+                .store(self.arrivals(), Ordering::Relaxed);
+        }
+        let fits = || {
+            self.connection
+                .max_datagram_size()
+                .is_some_and(|max| bytes.len() <= max)
+        };
+        if class == Class::Reliable || !fits() {
+            return self.send_stream(shared, bytes);
+        }
+        shared.counters.datagrams_sent.add();
+        match self.connection.send_datagram(bytes.into()) {
+            Ok(()) | Err(SendDatagramError::TooLarge) => {}
+            Err(SendDatagramError::ConnectionLost(_)) => self.closed.store(true, Ordering::Relaxed),
+            Err(SendDatagramError::UnsupportedByPeer | SendDatagramError::Disabled) => {
+                shared.counters.sends_dropped.add();
+            }
+        }
+    }
+
+    fn send_stream(self: &Arc<Self>, shared: &Arc<Shared>, bytes: Vec<u8>) {
+        let kilobytes = u32::try_from(bytes.len() / 1024 + 1).unwrap_or(u32::MAX);
+        let Ok(permit) = shared.streams.clone().try_acquire_many_owned(kilobytes) else {
+            shared.counters.sends_dropped.add();
+            return;
+        };
+        shared.counters.streams_sent.add();
+        let (link, task_shared) = (self.clone(), shared.clone());
+        shared.tasks.spawn(async move {
+            let _permit = permit;
+            let cause = match timeout(STREAM_TIMEOUT, link.write(&bytes)).await {
+                Ok(Ok(())) => return,
+                Ok(Err(cause)) => cause,
+                Err(_) => format!("{} did not respond", link.contact.address),
+            };
+            let target = link
+                .dialed
+                .clone()
+                .unwrap_or(Target::Node(link.contact.clone()));
+            task_shared
+                .submit(Input::Unreachable { target, cause })
+                .await;
+        });
+    }
+
+    async fn write(&self, bytes: &[u8]) -> Result<(), String> {
+        let lost = |error: &ConnectionError| self.describe(error);
+        let mut stream = self
+            .connection
+            .open_uni()
+            .await
+            .map_err(|error| lost(&error))?;
+        stream.write_all(bytes).await.map_err(|error| match error {
+            quinn::WriteError::ConnectionLost(error) => lost(&error),
+            other => format!("{}: {other}", self.contact.address),
+        })?;
+        // Finishing fails only for a stream that is finished or reset, and this one is neither.
+        let _ = stream.finish();
+        // The stream must outlive its last byte: wait until all is acknowledged.
+        let _ = stream.stopped().await;
+        Ok(())
+    }
+
+    /// Reads streams until the connection ends; says why it did.
+    pub(crate) async fn read(self: &Arc<Self>, shared: &Arc<Shared>) -> ConnectionError {
+        let ended = loop {
+            match self.connection.accept_uni().await {
+                Ok(stream) => self.clone().receive_stream(shared, stream),
+                Err(error) => break error,
+            }
+        };
+        self.closed.store(true, Ordering::Relaxed);
+        ended
+    }
+
+    /// The packets that come as datagrams, until the connection ends.
+    pub(crate) fn datagrams(
+        self: Arc<Self>,
+        shared: Arc<Shared>,
+    ) -> impl Stream<Item = Input> + Send {
+        stream::unfold((self, shared), async |(link, shared)| {
+            loop {
+                let bytes = link.connection.read_datagram().await.ok()?;
+                if let Some(input) = link.receive(&shared, Class::Datagram, &bytes) {
+                    return Some((input, (link, shared)));
+                }
+            }
+        })
+    }
+
+    /// Whom to tell the engine about when this connection was refused after all.
+    pub(crate) fn refused_target(&self) -> Option<Target> {
+        self.dialed.clone().filter(|_| !self.liveness.is_proven())
+    }
+
+    pub(crate) fn describe(&self, error: &ConnectionError) -> String {
+        format!("{} {}", self.contact.address, errors::describe(error))
+    }
+
+    fn receive_stream(self: Arc<Self>, shared: &Arc<Shared>, mut stream: RecvStream) {
+        let task_shared = shared.clone();
+        shared.tasks.spawn(async move {
+            let shared = task_shared;
+            let whole = stream.read_to_end(codec::PACKET_BYTES_MAX);
+            let Ok(Ok(bytes)) = timeout(STREAM_TIMEOUT, whole).await else {
+                return;
+            };
+            if let Some(input) = self.receive(&shared, Class::Reliable, &bytes) {
+                shared.submit(input).await;
+            }
+        });
+    }
+
+    fn decode(&self, class: Class, bytes: &[u8]) -> Result<Input, codec::DecodeError> {
+        let from = self.contact.clone();
+        Ok(match codec::decode_vote(bytes)? {
+            Some(vote) => Input::Vote(from, Box::new(vote)),
+            None => Input::Packet {
+                from,
+                class,
+                packet: codec::decode(bytes)?,
+            },
+        })
+    }
+
+    fn receive(&self, shared: &Shared, class: Class, bytes: &[u8]) -> Option<Input> {
+        self.liveness.hears(shared.clock.now());
+        shared.counters.packets_received.add();
+        match self.decode(class, bytes) {
+            Ok(input) => Some(input),
+            Err(error) => {
+                shared.counters.malformed.add();
+                shared.log_limited(self.contact.address, || {
+                    format!("sent an invalid packet, which was dropped: {error}")
+                });
+                None
+            }
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! State shared by a node's I/O tasks: endpoints, connection pool, input queue and counters.
+//!
+//! It holds no membership state. After [`Shared::abort`] it no longer keeps a socket open.
+
+use std::future::{Future, ready};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use arc_swap::{ArcSwap, ArcSwapOption};
+use convoke_core::{Instant, NodeName};
+use futures_util::future::Either;
+use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::{Semaphore, mpsc};
+
+use crate::health::{Health, Heartbeat};
+use crate::identity::Identity;
+use crate::quic::errors::LogLimit;
+use crate::quic::input::Input;
+use crate::quic::pool::Pool;
+use crate::runtime::clock::Clock;
+use crate::runtime::tasks::Tasks;
+use crate::stats::Counters;
+
+/// Kilobytes that may be on their way out on streams at a time, each packet's rounded up. More are
+/// dropped and counted. A thousand that join one host at once are answered at once.
+const STREAMS_KILOBYTES_MAX: usize = 32 << 10;
+/// Introductions at a time: each lasts for a moment. Whoever asks beyond is told to come again.
+const HELLOS_MAX: usize = 16;
+
+/// The latest failure of each seed, for readers outside the driver.
+pub(crate) type SeedFailures = ArcSwap<Vec<(SocketAddr, String)>>;
+
+/// Shared by reference; nothing in it is behind a lock of ours.
+#[derive(Debug)]
+pub(crate) struct Shared {
+    pub(crate) identity: Identity,
+    pub(crate) clock: Clock,
+    pub(crate) inputs: mpsc::Sender<Input>,
+    pub(crate) pool: Pool,
+    pub(crate) counters: Counters,
+    pub(crate) tasks: Tasks,
+    pub(crate) heartbeat: Heartbeat,
+    pub(crate) seed_failures: SeedFailures,
+    pub(crate) streams: Arc<Semaphore>,
+    /// Room for hellos.
+    pub(crate) hellos: Semaphore,
+    log_limit: LogLimit,
+    /// The sockets live as long as these do.
+    endpoints: ArcSwapOption<Endpoints>,
+    ended: AtomicBool,
+}
+
+/// The two QUIC endpoints of a node.
+#[derive(Debug)]
+pub(crate) struct Endpoints {
+    pub(crate) gossip: quinn::Endpoint,
+    pub(crate) rpc: quinn::Endpoint,
+}
+
+impl Shared {
+    pub(crate) fn new(identity: Identity, inputs: mpsc::Sender<Input>, tasks: Tasks) -> Self {
+        Self {
+            pool: Pool::new(identity.name().id()),
+            identity,
+            clock: Clock::start(),
+            inputs,
+            counters: Counters::default(),
+            tasks,
+            heartbeat: Heartbeat::default(),
+            seed_failures: SeedFailures::default(),
+            streams: Arc::new(Semaphore::new(STREAMS_KILOBYTES_MAX)),
+            hellos: Semaphore::new(HELLOS_MAX),
+            log_limit: LogLimit::default(),
+            endpoints: ArcSwapOption::empty(),
+            ended: AtomicBool::new(false),
+        }
+    }
+
+    pub(crate) fn name(&self) -> &NodeName {
+        self.identity.name()
+    }
+
+    pub(crate) fn now(&self) -> Instant {
+        self.clock.now()
+    }
+
+    pub(crate) fn open(&self, endpoints: Endpoints) {
+        self.endpoints.store(Some(Arc::new(endpoints)));
+    }
+
+    /// The endpoints, until the node has ended.
+    pub(crate) fn endpoints(&self) -> Option<Arc<Endpoints>> {
+        self.endpoints.load_full()
+    }
+
+    /// Hands an input to the driver: at once, or where there is no room, when it is waited for. Lost when
+    /// the driver has ended.
+    pub(crate) fn submit(&self, input: Input) -> impl Future<Output = ()> + Send {
+        match self.inputs.try_send(input) {
+            Err(TrySendError::Full(input)) => {
+                let inputs = self.inputs.clone();
+                // Boxed, for every connection's task would hold room for it.
+                Either::Left(Box::pin(async move { drop(inputs.send(input).await) }))
+            }
+            Ok(()) | Err(TrySendError::Closed(_)) => Either::Right(ready(())),
+        }
+    }
+
+    /// Whether a packet on a stream is still unacknowledged.
+    pub(crate) fn is_sending(&self) -> bool {
+        self.streams.available_permits() < STREAMS_KILOBYTES_MAX
+    }
+
+    /// Logs about a peer, unless that was done a moment ago.
+    pub(crate) fn log_limited(&self, address: SocketAddr, words: impl FnOnce() -> String) {
+        if self.log_limit.allows(self.now(), address) {
+            tracing::warn!(node = %self.name(), "{address} {}", words());
+        }
+    }
+
+    /// Ends everything at once and without a leave message.
+    pub(crate) fn abort(&self) {
+        if !self.ended.swap(true, Ordering::SeqCst) {
+            self.heartbeat.end(Health::Stopped);
+            self.tasks.abort();
+            self.endpoints.store(None);
+            self.pool.clear();
+        }
+    }
+}

@@ -1,0 +1,260 @@
+//! Checks that a node is running by eliciting a QUIC stateless reset (RFC 9000 §10.3).
+//!
+//! The probe looks like a packet of an unknown connection. Its connection id and the expected
+//! token derive from the cluster secret and the peer's name, so only that node answers. A probe
+//! takes 45 bytes; an unanswered handshake takes five packets of 1,200.
+//!
+//! An answer can be replayed, so it never counts as an ack for the failure detector.
+
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use convoke_core::{Instant, NodeName};
+use quinn_proto::{ConnectionIdGenerator, HashedConnectionIdGenerator};
+use ring::hmac;
+use tokio::net::UdpSocket;
+
+use crate::identity::Identity;
+use crate::runtime::random;
+use crate::runtime::timeout::within;
+
+/// Between what a stateless reset takes (more than 21 bytes in answer to more than that) and what
+/// every network carries. No answer is larger than what it answers.
+const PROBE_BYTES: usize = 45;
+/// What proves an answer, at its end.
+const TOKEN_BYTES: usize = 16;
+/// How often a peer is probed, in pauses that double, and together are what a dial's datagrams are
+/// worth waiting.
+const TIMES: u32 = 3;
+/// After a dial or a reset probe went unanswered, other dials begin with a reset probe for so long.
+const ACTIVE_FOR: Duration = Duration::from_secs(30);
+
+/// A reset probe for one peer.
+#[derive(Debug)]
+pub(crate) struct ResetProbe {
+    packet: [u8; PROBE_BYTES],
+    token: [u8; TOKEN_BYTES],
+}
+
+impl ResetProbe {
+    /// A fresh probe that only the named node can answer.
+    pub(crate) fn new(identity: &Identity, name: &NodeName) -> Self {
+        let key = identity.keys().connection_id_key(name);
+        let id = HashedConnectionIdGenerator::from_key(key).generate_cid();
+        let tag = hmac::sign(&identity.keys().reset_key(name), &id);
+        let mut token = [0; TOKEN_BYTES];
+        token.copy_from_slice(&tag.as_ref()[..TOKEN_BYTES]);
+        let mut packet = random::<PROBE_BYTES>();
+        // A short header: the fixed bit is set, the long form's is not.
+        packet[0] = 0x40 | packet[0] & 0x3f;
+        packet[1..=id.len()].copy_from_slice(&id);
+        Self { packet, token }
+    }
+
+    /// Whether a peer answers on a socket that is connected to it, within a time.
+    pub(crate) async fn is_answered(&self, socket: &UdpSocket, timeout: Duration) -> bool {
+        self.is_answered_at_length::<PROBE_BYTES>(socket, timeout)
+            .await
+    }
+
+    /// The same of a reset probe that is so many bytes long. No answer is longer.
+    pub(crate) async fn is_answered_at_length<const BYTES: usize>(
+        &self,
+        socket: &UdpSocket,
+        timeout: Duration,
+    ) -> bool {
+        let mut packet = [0; BYTES];
+        packet[..PROBE_BYTES].copy_from_slice(&self.packet);
+        let pause = timeout / ((1 << TIMES) - 1);
+        for turn in 0..TIMES {
+            // What can't be sent now may be sent by the next one.
+            let _ = socket.send(&packet).await;
+            let answer = within(pause * (1 << turn), self.hear::<BYTES>(socket)).await;
+            if answer == Some(true) {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Waits for the answer. A refusal is none, and nothing comes after it before the next reset probe:
+    /// it may be forged, and then the peer is to be dialed.
+    async fn hear<const BYTES: usize>(&self, socket: &UdpSocket) -> bool {
+        let mut packet = [0; BYTES];
+        while let Ok(bytes) = socket.recv(&mut packet).await {
+            if packet[..bytes].ends_with(&self.token) {
+                return true;
+            }
+        }
+        std::future::pending().await
+    }
+}
+
+/// One in so many of those who do not answer is dialed all the same: a firewall may let nothing but
+/// handshakes pass to strangers. Fewer each time that it is in vain; all, once it was not.
+const TRIED_EVERY: u32 = 8;
+const TRIED_EVERY_MAX: u32 = 64;
+
+/// Whether somebody did not answer of late: then a handshake may be for nobody.
+#[derive(Debug)]
+pub(crate) struct ProbePolicy {
+    last: AtomicU64,
+    /// How many did not answer since one was tried all the same.
+    silent: AtomicU32,
+    tried_every: AtomicU32,
+}
+
+impl Default for ProbePolicy {
+    fn default() -> Self {
+        Self {
+            last: AtomicU64::default(),
+            silent: AtomicU32::default(),
+            tried_every: TRIED_EVERY.into(),
+        }
+    }
+}
+
+impl ProbePolicy {
+    pub(crate) fn note(&self, now: Instant) {
+        self.last.fetch_max(now.as_micros(), Relaxed);
+    }
+
+    /// Nobody answered a reset probe. Whether the peer is to be dialed all the same.
+    pub(crate) fn on_silence(&self, now: Instant) -> bool {
+        self.note(now);
+        let is_due = self.silent.fetch_add(1, Relaxed) + 1 >= self.tried_every.load(Relaxed);
+        if is_due {
+            self.silent.store(0, Relaxed);
+        }
+        is_due
+    }
+
+    /// Whether somebody was there who had not answered reset probes: then they tell nothing here.
+    pub(crate) fn on_try(&self, answered: bool) {
+        let every = match answered {
+            true => 1,
+            false => (self.tried_every.load(Relaxed) * 2).min(TRIED_EVERY_MAX),
+        };
+        self.tried_every.store(every, Relaxed);
+    }
+
+    pub(crate) fn is_active(&self, now: Instant) -> bool {
+        let last = self.last.load(Relaxed);
+        last != 0 && now.since(Instant::from_micros(last)) < ACTIVE_FOR
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{Ipv4Addr, SocketAddr};
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::identity::GOSSIP_ALPN;
+    use crate::secret::Secret;
+
+    const SOON: Duration = Duration::from_millis(70);
+    const PATIENCE: Duration = Duration::from_secs(20);
+
+    fn name(text: &str) -> NodeName {
+        text.parse().unwrap()
+    }
+
+    fn endpoint(identity: &Identity) -> quinn::Endpoint {
+        let socket = std::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let (config, server) = (
+            identity.endpoint_config(),
+            identity.server_config(GOSSIP_ALPN),
+        );
+        let runtime = Arc::new(quinn::TokioRuntime);
+        quinn::Endpoint::new(config, Some(server), socket, runtime).unwrap()
+    }
+
+    async fn connected(to: SocketAddr) -> UdpSocket {
+        let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        socket.connect(to).await.unwrap();
+        socket
+    }
+
+    #[tokio::test]
+    async fn a_process_that_lives_answers_all_who_know_the_secret_and_its_name() {
+        let secret = Secret::generate();
+        let (a, b) = (name("a@127.0.0.1"), name("b@127.0.0.1"));
+        let caller = Identity::new(&a, &secret).unwrap();
+        let endpoint = endpoint(&Identity::new(&b, &secret).unwrap());
+        let at = endpoint.local_addr().unwrap();
+        for _ in 0..50 {
+            let socket = connected(at).await;
+            assert!(
+                ResetProbe::new(&caller, &b)
+                    .is_answered(&socket, PATIENCE)
+                    .await
+            );
+            let long = ResetProbe::new(&caller, &b);
+            assert!(long.is_answered_at_length::<1200>(&socket, PATIENCE).await);
+        }
+        let socket = connected(at).await;
+        let stranger = Identity::new(&a, &Secret::generate()).unwrap();
+        assert!(
+            !ResetProbe::new(&caller, &a)
+                .is_answered(&socket, SOON)
+                .await
+        );
+        assert!(
+            !ResetProbe::new(&stranger, &b)
+                .is_answered(&socket, SOON)
+                .await
+        );
+    }
+
+    #[tokio::test]
+    async fn nobody_answers_for_a_process_that_is_gone_or_for_another_hail() {
+        let secret = Secret::generate();
+        let b = name("b@127.0.0.1");
+        let caller = Identity::new(&b, &secret).unwrap();
+        let silent = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let at = silent.local_addr().unwrap();
+        let socket = connected(at).await;
+        let other = ResetProbe::new(&caller, &b).token;
+        silent
+            .send_to(&other, socket.local_addr().unwrap())
+            .await
+            .unwrap();
+        assert!(
+            !ResetProbe::new(&caller, &b)
+                .is_answered(&socket, SOON)
+                .await
+        );
+        drop(silent);
+        assert!(
+            !ResetProbe::new(&caller, &b)
+                .is_answered(&socket, SOON)
+                .await,
+            "refused"
+        );
+    }
+
+    #[test]
+    fn unease_fades() {
+        let (probe_policy, at) = (ProbePolicy::default(), |s| {
+            Instant::ORIGIN + Duration::from_secs(s)
+        });
+        assert!(!probe_policy.is_active(at(1)));
+        probe_policy.note(at(100));
+        probe_policy.note(at(99));
+        assert!(probe_policy.is_active(at(129)) && !probe_policy.is_active(at(130)));
+    }
+
+    #[test]
+    fn the_silent_are_tried_less_and_less_until_one_was_there() {
+        let probe_policy = ProbePolicy::default();
+        let until_tried = |answered| {
+            let silent = (1..).find(|_| probe_policy.on_silence(Instant::ORIGIN));
+            probe_policy.on_try(answered);
+            silent.unwrap()
+        };
+        let vain = [(); 5].map(|()| until_tried(false));
+        assert_eq!(vain, [8, 16, 32, 64, 64]);
+        assert_eq!([true, true, false, false].map(until_tried), [64, 1, 1, 2]);
+    }
+}

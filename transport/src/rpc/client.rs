@@ -1,0 +1,211 @@
+//! Sends RPC requests to members over cached connections.
+//!
+//! A response counts only if it comes from the named node and carries the local cluster id.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use convoke_core::{Fingerprint, NodeId, NodeName};
+use dashmap::DashMap;
+use futures_util::{StreamExt, stream};
+use quinn::{ClientConfig, Connection, VarInt};
+use tokio::time::timeout;
+
+use super::wire::{MESSAGE_BYTES_MAX, Request, Response};
+use crate::error::RpcError;
+use crate::identity::{self, RPC_ALPN, server_name};
+use crate::quic::shared::Shared;
+use crate::quic::{as_family_of, canonical, errors};
+use crate::view::{MemberView, View};
+use crate::why::{self, Testimony, Witness};
+
+/// Members that are asked at a time.
+const ASKED_MAX: usize = 32;
+/// Connections that are kept for the next call. They end after some idle seconds.
+const KEPT_MAX: usize = 128;
+
+/// The calling side.
+#[derive(Debug)]
+pub(crate) struct RpcClient {
+    shared: Arc<Shared>,
+    config: ClientConfig,
+    kept: DashMap<NodeId, Connection>,
+}
+
+impl RpcClient {
+    pub(crate) fn new(shared: Arc<Shared>) -> Self {
+        Self {
+            config: shared.identity.client_config(RPC_ALPN),
+            shared,
+            kept: DashMap::new(),
+        }
+    }
+
+    /// Asks every running member of a view what it holds, this node included.
+    pub(crate) async fn fingerprints(
+        &self,
+        view: &View,
+        limit: Duration,
+    ) -> Vec<(NodeName, Result<Fingerprint, RpcError>)> {
+        let members: Vec<_> = view
+            .members()
+            .filter(|member| member.state.is_running())
+            .cloned()
+            .collect();
+        stream::iter(members)
+            .map(|member| async move {
+                let fingerprint = self.fingerprint(view, &member, limit).await;
+                (member.name, fingerprint)
+            })
+            .buffered(ASKED_MAX)
+            .collect()
+            .await
+    }
+
+    async fn fingerprint(
+        &self,
+        view: &View,
+        member: &MemberView,
+        limit: Duration,
+    ) -> Result<Fingerprint, RpcError> {
+        if member.name == *view.local() {
+            return Ok(view.fingerprint());
+        }
+        let address = member.rpc_address;
+        let call = self.call(&member.name, address, &Request::Fingerprint);
+        match timeout(limit, call).await {
+            Err(_) => Err(RpcError::Timeout {
+                address,
+                after: limit,
+            }),
+            Ok(Err(error)) => Err(error),
+            Ok(Ok(Response::Fingerprint { cluster, .. })) if cluster != view.cluster_id() => {
+                Err(RpcError::OtherCluster)
+            }
+            Ok(Ok(Response::Fingerprint { fingerprint, .. })) => Ok(fingerprint),
+            Ok(Ok(_)) => Err(RpcError::Malformed { address }),
+        }
+    }
+
+    /// Asks members of a view what they found about one.
+    pub(crate) async fn why(
+        &self,
+        view: &View,
+        about: &NodeName,
+        members: Vec<MemberView>,
+        limit: Duration,
+    ) -> Vec<Witness> {
+        stream::iter(members)
+            .map(|member| async move {
+                let answer = self.findings(view, &member, about, limit).await;
+                let node = member.name;
+                Witness { node, answer }
+            })
+            .buffered(ASKED_MAX)
+            .collect()
+            .await
+    }
+
+    async fn findings(
+        &self,
+        view: &View,
+        member: &MemberView,
+        about: &NodeName,
+        limit: Duration,
+    ) -> Result<Vec<Testimony>, RpcError> {
+        let address = member.rpc_address;
+        let request = Request::Why(about.clone());
+        let call = self.call(&member.name, address, &request);
+        match timeout(limit, call).await {
+            Err(_) => Err(RpcError::Timeout {
+                address,
+                after: limit,
+            }),
+            Ok(Err(error)) => Err(error),
+            Ok(Ok(Response::Why { cluster, .. })) if cluster != view.cluster_id() => {
+                Err(RpcError::OtherCluster)
+            }
+            Ok(Ok(Response::Why { findings, .. })) => Ok(why::read(&findings, SystemTime::now())),
+            Ok(Ok(_)) => Err(RpcError::Malformed { address }),
+        }
+    }
+
+    /// Forgets the connections that are kept.
+    pub(crate) fn clear(&self) {
+        self.kept.clear();
+    }
+
+    async fn call(
+        &self,
+        name: &NodeName,
+        address: SocketAddr,
+        request: &Request,
+    ) -> Result<Response, RpcError> {
+        let kept = self.kept.get(&name.id()).map(|kept| kept.clone());
+        let kept = kept.filter(|kept| {
+            kept.close_reason().is_none() && canonical(kept.remote_address()) == address
+        });
+        if let Some(kept) = kept
+            && let Ok(response) = exchange(&kept, address, request).await
+        {
+            return Ok(response);
+        }
+        let connection = self.connect(name, address).await?;
+        if self.kept.len() >= KEPT_MAX {
+            self.kept.clear();
+        }
+        self.kept.insert(name.id(), connection.clone());
+        exchange(&connection, address, request).await
+    }
+
+    async fn connect(&self, name: &NodeName, address: SocketAddr) -> Result<Connection, RpcError> {
+        let unreachable = |cause: String| RpcError::Unreachable { address, cause };
+        let endpoint = self
+            .shared
+            .endpoints()
+            .ok_or(RpcError::Stopped)?
+            .rpc
+            .clone();
+        let local = endpoint
+            .local_addr()
+            .map_err(|error| unreachable(error.to_string()))?;
+        let to = as_family_of(local, address);
+        let connecting = endpoint.connect_with(self.config.clone(), to, &server_name(name.id()));
+        let connecting = connecting.map_err(|error| unreachable(error.to_string()))?;
+        let connection = connecting
+            .await
+            .map_err(|error| unreachable(errors::describe(&error)))?;
+        match identity::peer_name(&connection) {
+            Ok(found) if found == *name => Ok(connection),
+            Ok(found) => {
+                connection.close(VarInt::from_u32(0), b"another node was dialed");
+                Err(unreachable(format!(
+                    "it is another node ({found}), not {name}"
+                )))
+            }
+            Err(unnamed) => Err(unreachable(unnamed.to_string())),
+        }
+    }
+}
+
+async fn exchange(
+    connection: &Connection,
+    address: SocketAddr,
+    request: &Request,
+) -> Result<Response, RpcError> {
+    let unreachable = |cause: String| RpcError::Unreachable { address, cause };
+    let (mut send, mut receive) = connection
+        .open_bi()
+        .await
+        .map_err(|error| unreachable(errors::describe(&error)))?;
+    let bytes = postcard::to_stdvec(request).expect("a request is plain data");
+    send.write_all(&bytes)
+        .await
+        .map_err(|error| unreachable(error.to_string()))?;
+    // Finishing fails only for a stream that is finished or reset, and this one is neither.
+    let _ = send.finish();
+    let bytes = receive.read_to_end(MESSAGE_BYTES_MAX).await;
+    let bytes = bytes.map_err(|error| unreachable(error.to_string()))?;
+    postcard::from_bytes(&bytes).map_err(|_| RpcError::Malformed { address })
+}

@@ -1,0 +1,20 @@
+//! Tokio support for a node: its tasks, clock, timers and timeouts.
+//!
+//! Nothing here knows about peers or connections. All protocol timing is monotonic.
+
+pub(crate) mod clock;
+mod repoll;
+pub(crate) mod tasks;
+pub(crate) mod timeout;
+pub(crate) mod timer;
+
+use ring::rand::{SecureRandom, SystemRandom};
+
+/// Random bytes of the system.
+pub(crate) fn random<const N: usize>() -> [u8; N] {
+    let mut bytes = [0; N];
+    SystemRandom::new()
+        .fill(&mut bytes)
+        .expect("the system has random numbers");
+    bytes
+}

@@ -1,0 +1,237 @@
+//! Tracks a node's tasks so that they can be aborted together.
+//!
+//! An aborted node must look like a killed process and send nothing more. Quinn's tasks do all the
+//! sending, so they are aborted first. The sockets close when the last task has ended.
+
+use std::fmt;
+use std::future::Future;
+use std::io;
+use std::net::UdpSocket;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use dashmap::DashMap;
+use futures_util::FutureExt as _;
+use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime};
+use tokio::runtime::Handle;
+use tokio::task::{AbortHandle, Id, JoinHandle};
+use tokio_util::task::TaskTracker;
+
+use crate::runtime::repoll::Repoll;
+use crate::runtime::timer::Timer;
+
+/// How long blocking work can delay the end of a node.
+const BLOCKING_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The tasks that run now. Touched when a task begins or ends.
+#[derive(Clone, Debug)]
+pub(crate) struct Tasks(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    /// Where the node was started. Who asks it something may do so from a runtime that soon ends, and what is
+    /// begun for that outlives it.
+    home: Handle,
+    tracker: TaskTracker,
+    quic: DashMap<Id, AbortHandle>,
+    own: DashMap<Id, AbortHandle>,
+    ended: AtomicBool,
+}
+
+#[derive(Clone, Copy)]
+enum Kind {
+    Quic,
+    Own,
+}
+
+impl Tasks {
+    /// None yet. They are to run on the runtime that this is called on.
+    pub(crate) fn new() -> Self {
+        Self(Arc::new(Inner {
+            home: Handle::current(),
+            tracker: TaskTracker::new(),
+            quic: DashMap::new(),
+            own: DashMap::new(),
+            ended: AtomicBool::new(false),
+        }))
+    }
+
+    /// Runs a task until it ends or all are aborted.
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_as(Kind::Own, task);
+    }
+
+    /// Runs blocking work. It cannot be aborted, so [`Tasks::ended`] waits a limited time for it to
+    /// release what it holds.
+    pub(crate) fn spawn_blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> JoinHandle<T> {
+        let (running, ended) = tokio::sync::oneshot::channel::<()>();
+        self.0
+            .tracker
+            .spawn_on(tokio::time::timeout(BLOCKING_TIMEOUT, ended), &self.0.home);
+        self.0.home.spawn_blocking(move || {
+            let _running = running;
+            work()
+        })
+    }
+
+    /// What a quinn endpoint is to run its own tasks with.
+    pub(crate) fn runtime(&self) -> Arc<dyn Runtime> {
+        Arc::new(TrackedRuntime {
+            tasks: self.clone(),
+            reads: AtomicBool::new(false),
+        })
+    }
+
+    /// Ends all tasks, at the next point where each waits.
+    pub(crate) fn abort(&self) {
+        self.0.ended.store(true, Ordering::SeqCst);
+        for table in [&self.0.quic, &self.0.own] {
+            table.iter().for_each(|task| task.abort());
+        }
+        self.0.tracker.close();
+    }
+
+    /// Waits until all tasks have ended. Cancel safe.
+    pub(crate) async fn ended(&self) {
+        self.0.tracker.wait().await;
+    }
+
+    fn spawn_as(&self, kind: Kind, task: impl Future<Output = ()> + Send + 'static) {
+        let ended = Arc::new(AtomicBool::new(false));
+        let listed = Listed {
+            tasks: self.clone(),
+            kind,
+            ended: ended.clone(),
+        };
+        // No `async` block: it would hold room for the task twice.
+        let task = task.map(move |()| drop(listed));
+        let handle = self.0.home.spawn(self.0.tracker.track_future(task));
+        let table = self.0.table(kind);
+        table.insert(handle.id(), handle.abort_handle());
+        // It may have ended before it was listed.
+        if ended.load(Ordering::SeqCst) {
+            table.remove(&handle.id());
+        }
+        if self.0.ended.load(Ordering::SeqCst) {
+            handle.abort();
+        }
+    }
+}
+
+impl Inner {
+    fn table(&self, kind: Kind) -> &DashMap<Id, AbortHandle> {
+        match kind {
+            Kind::Quic => &self.quic,
+            Kind::Own => &self.own,
+        }
+    }
+}
+
+/// Strikes its task off the list when it ends.
+struct Listed {
+    tasks: Tasks,
+    kind: Kind,
+    ended: Arc<AtomicBool>,
+}
+
+impl Drop for Listed {
+    fn drop(&mut self) {
+        self.ended.store(true, Ordering::SeqCst);
+        if let Some(id) = tokio::task::try_id() {
+            self.tasks.0.table(self.kind).remove(&id);
+        }
+    }
+}
+
+/// Tokio, with every task on the list.
+struct TrackedRuntime {
+    tasks: Tasks,
+    /// Whether the task runs that reads the socket: an endpoint's first. The others are connections'.
+    reads: AtomicBool,
+}
+
+impl Runtime for TrackedRuntime {
+    fn new_timer(&self, at: Instant) -> Pin<Box<dyn AsyncTimer>> {
+        Box::pin(Timer::new(at.into()))
+    }
+
+    fn spawn(&self, future: Pin<Box<dyn Future<Output = ()> + Send>>) {
+        if self.reads.swap(true, Ordering::Relaxed) {
+            self.tasks.spawn_as(Kind::Quic, future);
+        } else {
+            self.tasks.spawn_as(Kind::Quic, Repoll::new(future));
+        }
+    }
+
+    fn wrap_udp_socket(&self, socket: UdpSocket) -> io::Result<Arc<dyn AsyncUdpSocket>> {
+        TokioRuntime.wrap_udp_socket(socket)
+    }
+
+    fn now(&self) -> Instant {
+        TokioRuntime.now()
+    }
+}
+
+impl fmt::Debug for TrackedRuntime {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("TrackedRuntime")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn no_short_task_stays_on_the_list() {
+        let tasks = Tasks::new();
+        for _ in 0..20_000 {
+            tasks.spawn(async {});
+        }
+        tasks.0.tracker.close();
+        tasks.ended().await;
+        assert!(tasks.0.own.is_empty(), "{}", tasks.0.own.len());
+    }
+
+    #[tokio::test]
+    async fn a_task_outlives_the_runtime_that_it_is_asked_for_on() {
+        let tasks = Tasks::new();
+        let (go, gone) = tokio::sync::oneshot::channel();
+        let (tell, told) = tokio::sync::oneshot::channel();
+        let asking = tokio::task::spawn_blocking(move || {
+            let short = tokio::runtime::Builder::new_current_thread().build();
+            short.unwrap().block_on(async {
+                tasks.spawn(async move { tell.send(gone.await).unwrap() });
+            });
+        });
+        asking.await.unwrap();
+        go.send(7).unwrap();
+        assert_eq!(told.await, Ok(Ok(7)));
+    }
+
+    #[tokio::test]
+    async fn what_has_ended_is_struck_off_and_what_has_not_is_aborted() {
+        let tasks = Tasks::new();
+        let (ended, end) = tokio::sync::oneshot::channel::<()>();
+        tasks.spawn(async {});
+        tasks.spawn(async move {
+            let _held = ended;
+            std::future::pending::<()>().await;
+        });
+        tasks.runtime().spawn(Box::pin(std::future::pending()));
+        while tasks.0.own.len() > 1 {
+            tokio::task::yield_now().await;
+        }
+        tasks.abort();
+        tasks.ended().await;
+        assert!(end.await.is_err(), "what the task held is dropped");
+        assert!(tasks.0.own.is_empty() && tasks.0.quic.is_empty());
+        tasks.spawn(std::future::pending());
+        tasks.ended().await;
+    }
+}

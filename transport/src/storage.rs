@@ -1,0 +1,10 @@
+//! Persists a node's state in its data directory.
+//!
+//! [`checkpoint`] decides what to write and when, [`writer`] writes in the background, and
+//! [`mod@file`] defines the format. The driver never waits for the disk, an incarnation is never
+//! reused after a crash, and a vote is sent only once it is durable.
+
+pub(crate) mod checkpoint;
+mod data_dir;
+pub(crate) mod file;
+pub(crate) mod writer;

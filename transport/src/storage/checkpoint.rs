@@ -1,0 +1,148 @@
+//! Decides when to persist the engine's state, and composes it.
+//!
+//! An incarnation must never be reused, even after a crash. The file therefore holds a ceiling
+//! above the current incarnation, raised when half of the reserve is used. A restart begins above
+//! the ceiling.
+
+use std::time::Duration;
+
+use convoke_core::{Engine, Incarnation, Instant, Membership, NodeName};
+
+use crate::options::Options;
+use crate::storage::file::StoredState;
+use crate::storage::writer::StateWriter;
+
+/// How far the written ceiling lies above the incarnation in use.
+pub(crate) const RESERVE: u64 = 1024;
+/// Time between two writings of the address book alone.
+const BOOK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// What the driver knows about what is on the disk.
+#[derive(Debug)]
+pub(crate) struct Checkpointer {
+    writer: StateWriter,
+    node: NodeName,
+    cluster_name: String,
+    /// Whether a discovery strategy is configured.
+    discovery: bool,
+    discovery_stopped: bool,
+    written: Option<Membership>,
+    /// The unstored revision of the vote record that the writer was last given.
+    votes: Option<u64>,
+    /// When the address book was changed and not written yet, the moment to write it.
+    due: Option<Instant>,
+}
+
+impl Checkpointer {
+    pub(crate) fn new(options: &Options, discovery_stopped: bool) -> Self {
+        Self {
+            writer: StateWriter::none(),
+            node: options.name.clone(),
+            cluster_name: options.cluster_name.clone(),
+            discovery: options.discovery,
+            discovery_stopped,
+            written: None,
+            votes: None,
+            due: None,
+        }
+    }
+
+    /// From now on everything goes there.
+    pub(crate) fn keep(&mut self, writer: StateWriter) {
+        self.writer = writer;
+    }
+
+    /// The way to wait for what was handed in.
+    pub(crate) fn writer(&self) -> StateWriter {
+        self.writer.clone()
+    }
+
+    /// The membership changed: what must not be forgotten is written at once.
+    pub(crate) fn on_membership(&mut self, engine: &Engine, membership: &Membership) {
+        let enough = self.written.as_ref().is_some_and(|written| {
+            let same = Membership {
+                incarnation: membership.incarnation,
+                ..written.clone()
+            };
+            let left = written
+                .incarnation
+                .0
+                .saturating_sub(membership.incarnation.0);
+            same == *membership && left >= RESERVE / 2
+        });
+        if !enough {
+            self.write(engine);
+        }
+    }
+
+    /// Writes a changed vote record at once. Without a data directory it counts as stored.
+    pub(crate) fn store_votes(&mut self, engine: &mut Engine, now: Instant) {
+        if !self.writer.is_kept() {
+            // Releasing the node's own vote can change the record again.
+            while let Some(revision) = engine.unstored_votes() {
+                engine.votes_stored(now, revision);
+            }
+        } else if engine.unstored_votes() > self.votes {
+            self.write(engine);
+        }
+    }
+
+    /// Members or addresses changed: they are written within a few seconds.
+    pub(crate) fn on_members(&mut self, now: Instant) {
+        if self.writer.is_kept() {
+            self.due.get_or_insert(now + BOOK_INTERVAL);
+        }
+    }
+
+    /// A member was removed: a crash must not undo that. All that comes in one batch of inputs is
+    /// written at once.
+    pub(crate) fn on_removed(&mut self, now: Instant) {
+        if self.writer.is_kept() {
+            self.due = Some(now);
+        }
+    }
+
+    /// When [`Checkpointer::on_time`] has something to do.
+    pub(crate) fn due(&self) -> Option<Instant> {
+        self.due
+    }
+
+    pub(crate) fn on_time(&mut self, engine: &Engine, now: Instant) {
+        if self.due.is_some_and(|due| due <= now) {
+            self.write(engine);
+        }
+    }
+
+    /// Has everything written.
+    pub(crate) fn write(&mut self, engine: &Engine) {
+        if self.writer.is_kept() {
+            let remembered = self.compose(engine);
+            self.votes = engine.unstored_votes();
+            self.writer.write(remembered, self.votes);
+        }
+    }
+
+    /// What to write now.
+    pub(crate) fn compose(&mut self, engine: &Engine) -> StoredState {
+        self.due = None;
+        let used = engine.membership();
+        if self.discovery {
+            self.discovery_stopped = !used.discovery;
+        }
+        let ceiling = Incarnation(used.incarnation.0.saturating_add(RESERVE));
+        let membership = Membership {
+            incarnation: ceiling,
+            ..used
+        };
+        self.written = Some(membership.clone());
+        StoredState {
+            node: self.node.clone(),
+            cluster_name: self.cluster_name.clone(),
+            membership,
+            discovery_stopped: self.discovery_stopped,
+            contacts: engine.acquaintances(),
+            tombstones: engine.tombstones(),
+            votes: engine.vote_record().cloned(),
+        }
+    }
+}

@@ -1,0 +1,246 @@
+//! Writes the state file from a background task.
+//!
+//! A newer state replaces one that is still waiting. A failed write is retried while the node
+//! keeps running.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{mpsc, watch};
+use tokio::time::timeout;
+
+use crate::error::{StoreError, failed};
+use crate::runtime::tasks::Tasks;
+use crate::storage::file::{Store, StoredState};
+
+/// Time between two tries to write to a disk that fails.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Where states go to be written. Without a store, nowhere.
+#[derive(Clone, Debug)]
+pub(crate) struct StateWriter(Option<Open>);
+
+#[derive(Clone, Debug)]
+struct Open {
+    newest: watch::Sender<Entry>,
+    progress: watch::Receiver<Progress>,
+}
+
+/// A state to write.
+#[derive(Clone, Debug, Default)]
+struct Entry {
+    number: u64,
+    state: Option<Arc<StoredState>>,
+    /// The revision of its vote record, if the engine waits for it.
+    votes: Option<u64>,
+}
+
+/// The numbers of the last entries that were written and attempted.
+#[derive(Debug, Default)]
+struct Progress {
+    written: u64,
+    attempted: u64,
+    error: Option<StoreError>,
+}
+
+impl StateWriter {
+    /// A writer that remembers nothing.
+    pub(crate) fn none() -> Self {
+        Self(None)
+    }
+
+    /// Sends `votes_stored(revision)` to `inputs` whenever a new vote record is durable.
+    pub(crate) fn start<T: Send + 'static>(
+        store: Store,
+        tasks: &Tasks,
+        inputs: mpsc::Sender<T>,
+        votes_stored: fn(u64) -> T,
+    ) -> Self {
+        let (newest, entries) = watch::channel(Entry::default());
+        let (report, progress) = watch::channel(Progress::default());
+        let task = WriteTask {
+            store: Arc::new(store),
+            tasks: tasks.clone(),
+            progress: report,
+            inputs,
+            votes_stored,
+        };
+        tasks.spawn(task.run(entries));
+        Self(Some(Open { newest, progress }))
+    }
+
+    pub(crate) fn is_kept(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// Has a state written soon. `votes` is the revision of its vote record, if that is not stored.
+    pub(crate) fn write(&self, remembered: StoredState, votes: Option<u64>) {
+        if let Some(open) = &self.0 {
+            open.newest.send_modify(|newest| {
+                *newest = Entry {
+                    number: newest.number + 1,
+                    state: Some(Arc::new(remembered)),
+                    votes,
+                };
+            });
+        }
+    }
+
+    /// The result of writing the state that is the newest at the time of this call. Cancel safe.
+    pub(crate) fn written(&self) -> impl Future<Output = Result<(), StoreError>> + use<> {
+        let awaited = self
+            .0
+            .as_ref()
+            .map(|open| (open.newest.borrow().number, open.progress.clone()));
+        async move {
+            let Some((number, mut progress)) = awaited else {
+                return Ok(());
+            };
+            let attempted = progress.wait_for(|progress| progress.attempted >= number);
+            let progress = attempted.await.map_err(|_| StoreError::Stopped)?;
+            match &progress.error {
+                Some(error) if progress.written < number => Err(duplicate(error)),
+                _ => Ok(()),
+            }
+        }
+    }
+}
+
+/// The writer's task.
+struct WriteTask<T> {
+    store: Arc<Store>,
+    tasks: Tasks,
+    progress: watch::Sender<Progress>,
+    inputs: mpsc::Sender<T>,
+    votes_stored: fn(u64) -> T,
+}
+
+impl<T> WriteTask<T> {
+    async fn run(self, mut entries: watch::Receiver<Entry>) {
+        loop {
+            // A newer state is tried at once: what failed may have been mended with it.
+            let next = match self.is_failing() {
+                true => timeout(RETRY_INTERVAL, entries.changed())
+                    .await
+                    .unwrap_or(Ok(())),
+                false => entries.changed().await,
+            };
+            let entry = entries.borrow_and_update().clone();
+            let (Ok(()), Some(state)) = (next, entry.state) else {
+                return;
+            };
+            let store = self.store.clone();
+            let result = attempt(&self.tasks, store.file(), move || store.write(&state)).await;
+            let stored = entry.votes.filter(|_| result.is_ok());
+            self.report(entry.number, result);
+            if let Some(revision) = stored {
+                let _ = self.inputs.send((self.votes_stored)(revision)).await;
+            }
+        }
+    }
+
+    fn is_failing(&self) -> bool {
+        self.progress.borrow().error.is_some()
+    }
+
+    fn report(&self, number: u64, result: Result<(), StoreError>) {
+        match (&result, self.is_failing()) {
+            (Ok(()), true) => tracing::info!("the data directory is writable again"),
+            (Err(error), false) => {
+                tracing::error!("{error}. The node keeps running and will retry");
+            }
+            _ => {}
+        }
+        self.progress.send_modify(|progress| {
+            if result.is_ok() {
+                progress.written = number;
+            }
+            progress.attempted = number;
+            progress.error = result.err();
+        });
+    }
+}
+
+/// Runs a blocking write. One that panics or is cancelled has failed.
+async fn attempt(
+    tasks: &Tasks,
+    file: PathBuf,
+    write: impl FnOnce() -> Result<(), StoreError> + Send + 'static,
+) -> Result<(), StoreError> {
+    let ended = tasks.spawn_blocking(write).await;
+    ended.map_err(|error| failed("write", &file)(io::Error::other(error.to_string())))?
+}
+
+/// Copies a write error for one of its waiters; `io::Error` is not `Clone`.
+fn duplicate(error: &StoreError) -> StoreError {
+    let StoreError::Io {
+        action,
+        path,
+        cause,
+    } = error
+    else {
+        unreachable!("a write fails only with an I/O error")
+    };
+    failed(action, path)(io::Error::new(cause.kind(), cause.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use convoke_core::{Admission, ClusterId, Incarnation, Membership};
+
+    use super::*;
+
+    fn remembered(incarnation: u64) -> StoredState {
+        StoredState {
+            node: "a@10.0.0.1".parse().unwrap(),
+            cluster_name: "convoke".to_owned(),
+            membership: Membership {
+                cluster: ClusterId(1),
+                admission: Admission(1),
+                admitted: false,
+                incarnation: Incarnation(incarnation),
+                discovery: false,
+                withdrawn: false,
+                down: false,
+            },
+            discovery_stopped: false,
+            contacts: Vec::new(),
+            tombstones: Vec::new(),
+            votes: None,
+        }
+    }
+
+    #[tokio::test]
+    async fn a_write_that_panics_has_failed() {
+        let result = attempt(&Tasks::new(), "state.json".into(), || panic!("in a write")).await;
+        assert!(result.unwrap_err().to_string().contains("panicked"));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_disk_that_fails_is_tried_again_until_it_is_mended() {
+        let scratch = tempfile::tempdir().unwrap();
+        let (dir, away) = (scratch.path().join("data"), scratch.path().join("away"));
+        let name = "a@10.0.0.1".parse().unwrap();
+        let (store, _) = Store::open(&dir, &name, "convoke").unwrap();
+        let tasks = Tasks::new();
+        let (sender, mut inputs) = mpsc::channel(1);
+        let writer = StateWriter::start(store, &tasks, sender, |revision| revision);
+        writer.write(remembered(1), None);
+        writer.written().await.unwrap();
+        std::fs::rename(&dir, &away).unwrap();
+        writer.write(remembered(2), Some(7));
+        assert!(matches!(writer.written().await, Err(StoreError::Io { .. })));
+        let released = timeout(2 * RETRY_INTERVAL + RETRY_INTERVAL / 2, inputs.recv()).await;
+        assert!(released.is_err(), "votes wait for a successful write");
+        std::fs::rename(&away, &dir).unwrap();
+        assert_eq!(inputs.recv().await, Some(7));
+        writer.written().await.unwrap();
+        tasks.abort();
+        tasks.ended().await;
+        // The lock is free once the store is dropped, and with it the newest state can be read.
+        let (_, found) = Store::open(&dir, &name, "convoke").unwrap();
+        assert_eq!(found, Some(remembered(2)));
+    }
+}

@@ -1,0 +1,171 @@
+//! A view's member table: a persistent hash trie keyed by node id.
+//!
+//! An update copies only one path of the trie. The order by name is computed on first use and
+//! shared between views until a member is added or removed.
+
+use std::hash::BuildHasherDefault;
+use std::sync::{Arc, OnceLock};
+
+use convoke_core::{IdHasher, NodeId, NodeName};
+use rpds::HashTrieMapSync;
+
+use crate::view::MemberView;
+
+/// The most branches of a node of the trie: a change copies a node of each level, and counts one
+/// reference up for each branch in it.
+const BRANCHES_MAX: u8 = 8;
+
+/// Members by id, and their order by name.
+#[derive(Clone, Debug)]
+pub(crate) struct Members {
+    by_id: HashTrieMapSync<NodeId, MemberView, BuildHasherDefault<IdHasher>>,
+    order: Arc<OnceLock<Box<[NodeId]>>>,
+}
+
+impl Members {
+    pub(crate) fn new() -> Self {
+        let hasher = BuildHasherDefault::default();
+        Self {
+            by_id: HashTrieMapSync::new_with_hasher_and_degree_and_ptr_kind(hasher, BRANCHES_MAX),
+            order: Arc::default(),
+        }
+    }
+
+    pub(crate) fn get(&self, name: &NodeName) -> Option<&MemberView> {
+        self.by_id.get(&name.id())
+    }
+
+    /// All of them, sorted by name.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &MemberView> {
+        let order = self.order.get().unwrap_or_else(|| {
+            // Outside of the cell, so that no reader waits while another one sorts.
+            let sorted = self.sorted();
+            self.order.get_or_init(|| sorted)
+        });
+        order.iter().filter_map(|id| self.by_id.get(id))
+    }
+
+    fn sorted(&self) -> Box<[NodeId]> {
+        let named = self
+            .by_id
+            .iter()
+            .map(|(&id, member)| (member.name.as_str(), id));
+        let mut named: Vec<_> = named.collect();
+        named.sort_unstable();
+        named.iter().map(|&(_, id)| id).collect()
+    }
+
+    pub(crate) fn insert(&mut self, member: MemberView) {
+        let known = self.by_id.size();
+        self.by_id.insert_mut(member.name.id(), member);
+        if self.by_id.size() > known {
+            self.order = Arc::default();
+        }
+    }
+
+    pub(crate) fn remove(&mut self, id: NodeId) {
+        if self.by_id.remove_mut(&id) {
+            self.order = Arc::default();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::time::SystemTime;
+
+    use convoke_core::member::Standing;
+    use convoke_core::{Admission, Incarnation, Instance, Instant, Life, Member, Profile};
+
+    use super::*;
+    use crate::view::MemberState;
+
+    fn member(n: u32, standing: fn(Life) -> Standing) -> MemberView {
+        let life = Life {
+            admission: Admission(1),
+            incarnation: Incarnation(1),
+        };
+        let profile = Profile {
+            name: format!("n{n}@10.0.0.1").parse().unwrap(),
+            life,
+            instance: Instance::new(1, u64::from(n)),
+            address: "10.0.0.1:4370".parse().unwrap(),
+            rpc_port: 5370,
+            version: "0.1.0".into(),
+            side: None,
+            tags: [].into(),
+        };
+        let member = Member {
+            profile: Arc::new(profile),
+            standing: standing(life),
+            suspected: false,
+            since: Instant::ORIGIN,
+            refused: false,
+            heard: false,
+            held: false,
+        };
+        MemberView::new(&member, SystemTime::UNIX_EPOCH).expect("it is no removal")
+    }
+
+    fn members(count: u32) -> Members {
+        let mut members = Members::new();
+        for n in 0..count {
+            members.insert(member(n * 7 % count, Standing::alive));
+        }
+        members
+    }
+
+    fn state(members: &Members, n: u32) -> Option<MemberState> {
+        let name = format!("n{n}@10.0.0.1").parse().unwrap();
+        members.get(&name).map(|member| member.state)
+    }
+
+    #[test]
+    fn members_come_sorted_by_name_and_once() {
+        let mut members = members(500);
+        (0..500).for_each(|n| members.insert(member(n, Standing::failed)));
+        let names: Vec<_> = members.iter().map(|member| member.name.clone()).collect();
+        assert!(names.is_sorted_by(|one, next| one < next));
+        assert_eq!(names.len(), 500);
+        assert!(
+            members
+                .iter()
+                .all(|member| member.state == MemberState::Failed)
+        );
+    }
+
+    #[test]
+    fn an_older_picture_stays_as_it_was() {
+        let mut members = members(500);
+        let older = members.clone();
+        members.insert(member(3, Standing::failed));
+        members.insert(member(500, Standing::alive));
+        members.remove(member(4, Standing::alive).name.id());
+        let alive = Some(MemberState::Alive);
+        assert_eq!([3, 4, 500].map(|n| state(&older, n)), [alive, alive, None]);
+        let now = [Some(MemberState::Failed), None, alive];
+        assert_eq!([3, 4, 500].map(|n| state(&members, n)), now);
+        assert_eq!((older.iter().count(), members.iter().count()), (500, 500));
+    }
+
+    #[test]
+    fn the_order_that_a_reader_found_hides_nobody_in_another_picture() {
+        let mut members = members(3);
+        let unread = members.clone();
+        members.remove(member(1, Standing::alive).name.id());
+        assert_eq!((members.iter().count(), unread.iter().count()), (2, 3));
+        let read = members.clone();
+        members.insert(member(7, Standing::alive));
+        assert_eq!((read.iter().count(), members.iter().count()), (2, 3));
+    }
+
+    #[test]
+    fn who_is_removed_twice_is_gone_once() {
+        let mut members = members(3);
+        let id = member(1, Standing::alive).name.id();
+        members.remove(id);
+        members.remove(id);
+        assert_eq!(members.iter().count(), 2);
+    }
+}
