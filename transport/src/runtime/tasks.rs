@@ -19,7 +19,6 @@ use tokio::runtime::Handle;
 use tokio::task::{AbortHandle, Id, JoinHandle};
 use tokio_util::task::TaskTracker;
 
-use crate::runtime::repoll::Repoll;
 use crate::runtime::timer::Timer;
 
 /// How long blocking work can delay the end of a node.
@@ -83,7 +82,6 @@ impl Tasks {
     pub(crate) fn runtime(&self) -> Arc<dyn Runtime> {
         Arc::new(TrackedRuntime {
             tasks: self.clone(),
-            reads: AtomicBool::new(false),
         })
     }
 
@@ -151,8 +149,6 @@ impl Drop for Listed {
 /// Tokio, with every task on the list.
 struct TrackedRuntime {
     tasks: Tasks,
-    /// Whether the task runs that reads the socket: an endpoint's first. The others are connections'.
-    reads: AtomicBool,
 }
 
 impl Runtime for TrackedRuntime {
@@ -161,11 +157,7 @@ impl Runtime for TrackedRuntime {
     }
 
     fn spawn(&self, future: Pin<Box<dyn Future<Output = ()> + Send>>) {
-        if self.reads.swap(true, Ordering::Relaxed) {
-            self.tasks.spawn_as(Kind::Quic, future);
-        } else {
-            self.tasks.spawn_as(Kind::Quic, Repoll::new(future));
-        }
+        self.tasks.spawn_as(Kind::Quic, future);
     }
 
     fn wrap_udp_socket(&self, socket: UdpSocket) -> io::Result<Arc<dyn AsyncUdpSocket>> {
