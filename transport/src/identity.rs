@@ -10,6 +10,7 @@
 //!
 //! A certificate names exactly one node, twice: as the URI `convoke://name@host`, and as the DNS
 //! name `n<id>.convoke.internal`, which keeps the TLS sessions of different nodes apart.
+//! Certificates do not expire, so a wrong clock cannot lock a node out.
 
 mod shared_secret;
 mod verify;
@@ -28,7 +29,7 @@ use zeroize::Zeroizing;
 
 use crate::secret::{DerivedKeys, Secret};
 use shared_secret::{authority, certificate};
-use verify::AuthorityVerifier;
+use verify::{AuthorityVerifier, IgnoreExpiry};
 
 /// The protocol of the gossip port. A peer that speaks another is refused in the handshake.
 pub const GOSSIP_ALPN: &[u8] = b"convoke/1";
@@ -107,7 +108,7 @@ impl Identity {
         let mut tls = rustls::ServerConfig::builder_with_provider(self.provider.clone())
             .with_protocol_versions(&[&rustls::version::TLS13])
             .expect("the provider has suites of TLS 1.3")
-            .with_client_cert_verifier(verifier)
+            .with_client_cert_verifier(Arc::new(IgnoreExpiry(verifier)))
             .with_single_cert(vec![self.certificate.clone()], self.private_key().into())
             .expect("certificate and key belong together: made together");
         tls.alpn_protocols = vec![alpn.to_vec()];
@@ -228,7 +229,7 @@ mod compatibility;
 
 #[cfg(test)]
 mod tests {
-    use std::time::{Duration, SystemTime};
+    use std::time::SystemTime;
 
     use rcgen::{CertificateParams, KeyPair, SanType};
     use ring::hmac;
@@ -266,22 +267,6 @@ mod tests {
         assert_eq!(verify(&a, &b.certificate, now), Ok(()));
         assert!(verify(&a, &stranger.certificate, now).is_err());
         assert!(verify(&stranger, &a.certificate, now).is_err());
-    }
-
-    #[test]
-    fn a_certificate_is_valid_from_a_day_before_it_is_made() {
-        let identity = Identity::new(&name("a@10.0.0.1"), &Secret::generate()).unwrap();
-        let hours = |hours: u64| Duration::from_secs(hours * 3600);
-        let now = SystemTime::now();
-        assert_eq!(
-            verify(&identity, &identity.certificate, now - hours(23)),
-            Ok(())
-        );
-        assert!(verify(&identity, &identity.certificate, now - hours(25)).is_err());
-        assert_eq!(
-            verify(&identity, &identity.certificate, now + hours(29 * 365 * 24)),
-            Ok(())
-        );
     }
 
     #[test]

@@ -71,7 +71,11 @@ fn a_current_certificate_has_the_released_authority_and_names() {
     released
         .add(golden("certificate.authority").into())
         .unwrap();
-    verify(identity.certificate(), released.into(), UnixTime::now());
+    // Released nodes check the dates, and their clocks may show anything.
+    for seconds in [0, 1_900_000_000, 100_000_000_000] {
+        let at = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
+        verify(identity.certificate(), released.clone().into(), at);
+    }
 
     // Released nodes reject a certificate with any additional URI or DNS name.
     let released = CertificateDer::from(golden("certificate.node"));

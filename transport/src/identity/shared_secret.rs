@@ -2,8 +2,6 @@
 //!
 //! The authority's key depends only on the secret. A node's key is random and never stored.
 
-use std::time::Duration;
-
 use convoke_core::NodeName;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
@@ -15,11 +13,6 @@ use zeroize::Zeroizing;
 
 use super::server_name;
 use crate::secret::DerivedKeys;
-
-/// How far before its making a certificate is valid: clocks of hosts differ.
-const VALID_BEFORE: Duration = Duration::from_secs(24 * 3600);
-/// How long it is valid. It lives in memory only, as long as its process.
-const VALID_FOR: Duration = Duration::from_secs(30 * 365 * 24 * 3600);
 
 type Authority = (Issuer<'static, KeyPair>, CertificateDer<'static>);
 
@@ -64,9 +57,9 @@ pub(super) fn certificate(
         ExtendedKeyUsagePurpose::ServerAuth,
         ExtendedKeyUsagePurpose::ClientAuth,
     ];
-    let now = OffsetDateTime::now_utc();
-    params.not_before = now - VALID_BEFORE;
-    params.not_after = now + VALID_FOR;
+    // Version 0.1.0 checks these dates against its own clock, so they cover every reading.
+    params.not_before = OffsetDateTime::UNIX_EPOCH;
+    params.not_after = rcgen::date_time_ymd(9999, 12, 31);
     let certificate = params.signed_by(&key, issuer)?;
     Ok((certificate.der().clone(), key))
 }

@@ -1,6 +1,7 @@
 //! Converts between engine time, Tokio time and wall-clock time.
 //!
-//! Engine time starts at the wall clock's reading and advances monotonically.
+//! Engine time starts at the wall clock's reading and advances monotonically. Setting the system
+//! clock changes only the times that are displayed.
 
 use std::time::{Duration, SystemTime};
 
@@ -9,13 +10,17 @@ use convoke_core::Instant;
 /// How far the engine's origin lies before 1970: where the wall clock begins there at each start of the
 /// machine, what others tell of happened earlier, and has a moment too.
 const PAST: Duration = Duration::from_secs(100 * 24 * 3600);
+/// The largest difference from the system clock that displayed times ignore.
+const STEP_MIN: Duration = Duration::from_millis(250);
 
-/// Moments as the engine sees them, as tokio sees them, and as people see them.
+/// A node's time base.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
     started: tokio::time::Instant,
-    /// What it showed then.
+    /// Engine time at `started`.
     shown: Instant,
+    /// Wall-clock time of [`Instant::ORIGIN`].
+    origin: SystemTime,
 }
 
 impl Clock {
@@ -24,6 +29,7 @@ impl Clock {
         Self {
             started: tokio::time::Instant::now(),
             shown: Instant::ORIGIN + PAST + wall.unwrap_or(Duration::ZERO),
+            origin: SystemTime::UNIX_EPOCH - PAST,
         }
     }
 
@@ -36,9 +42,21 @@ impl Clock {
         self.started + at.since(self.shown)
     }
 
-    /// The moment on the wall clock, as far as that has run evenly since the start.
+    /// The wall-clock time of an engine time, as of the last [`Clock::follow`].
     pub(crate) fn wall(&self, at: Instant) -> SystemTime {
-        SystemTime::UNIX_EPOCH - PAST + (at - Instant::ORIGIN)
+        self.origin + (at - Instant::ORIGIN)
+    }
+
+    /// Follows a step of the system clock, and returns whether there was one. `before` is any
+    /// recent engine time: bracketing the reading keeps a stall from looking like a step.
+    pub(crate) fn follow(&mut self, before: Instant, system: SystemTime) -> bool {
+        let after = self.now();
+        let expected = self.wall(before) - STEP_MIN..=self.wall(after) + STEP_MIN;
+        let stepped = !expected.contains(&system);
+        if stepped {
+            self.origin = system - (after - Instant::ORIGIN);
+        }
+        stepped
     }
 
     /// The start in milliseconds since 1970.
@@ -51,6 +69,20 @@ impl Clock {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_step_moves_displayed_times_but_not_engine_time() {
+        let mut clock = Clock::start();
+        let now = clock.now();
+        let wall = clock.wall(now);
+        assert!(!clock.follow(now, wall + STEP_MIN));
+        for system in [wall + PAST, SystemTime::UNIX_EPOCH, wall] {
+            assert!(clock.follow(now, system));
+            assert_eq!((clock.now(), clock.wall(now)), (now, system));
+        }
+        tokio::time::advance(10 * STEP_MIN).await;
+        assert!(!clock.follow(now, wall), "a stall is not a step");
+    }
 
     #[test]
     fn all_nodes_of_a_machine_count_from_one_moment() {
