@@ -1,7 +1,8 @@
 //! Checks a peer with single UDP packets, without a QUIC handshake.
 //!
-//! Each check uses its own connected socket and a random payload, and trusts only a response that
-//! matches that payload. No response proves nothing.
+//! Each packet has its own connected socket and a random payload, and only a response that matches
+//! the payload is trusted. Silence is inconclusive. [`route`] explains it where the cause is local.
 
 pub(crate) mod port_check;
 pub(crate) mod reset_probe;
+pub(crate) mod route;

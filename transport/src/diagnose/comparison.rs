@@ -17,7 +17,7 @@ fn printable(text: &str) -> String {
 
 impl Walk<'_> {
     /// Compares what it says with what is so here.
-    pub(super) fn compare(&self, heard: Option<Hello>, findings: &mut Findings) {
+    pub(super) async fn compare(&self, heard: Option<Hello>, findings: &mut Findings) {
         let Some(heard) = heard else {
             findings.bad(
                 Check::Version,
@@ -58,6 +58,7 @@ impl Walk<'_> {
         }
         self.admits(&heard, findings);
         self.is_reached(&heard, findings);
+        self.check_advertised(heard.seen_at, findings).await;
     }
 
     fn is_reached(&self, heard: &Hello, findings: &mut Findings) {

@@ -15,12 +15,38 @@ pub(super) struct Findings {
 }
 
 impl Findings {
+    pub(super) fn failed(check: Check, found: String, fix: impl Into<String>) -> Self {
+        let mut findings = Self::default();
+        findings.bad(check, found, fix);
+        findings
+    }
+
+    pub(super) fn first_failure(&self) -> Option<Check> {
+        let failures = self
+            .steps
+            .iter()
+            .filter(|(_, outcome)| matches!(outcome, Outcome::Bad { .. }));
+        failures.map(|(check, _)| *check).min()
+    }
+
+    /// Whether the named node answered.
+    pub(super) fn reached(&self, name: &NodeName) -> bool {
+        self.answered.as_ref() == Some(name)
+    }
+
+    /// Whether nothing answered, or a different node did.
+    pub(super) fn is_wrong_address(&self) -> bool {
+        matches!(self.first_failure(), Some(Check::Udp | Check::Identity))
+    }
+
     pub(super) fn good(&mut self, check: Check, found: impl Into<String>) {
         self.steps.push((check, Outcome::Good(found.into())));
     }
 
+    /// Records a failure, which replaces an earlier outcome of the check.
     pub(super) fn bad(&mut self, check: Check, found: impl Into<String>, fix: impl Into<String>) {
         let (found, fix) = (found.into(), fix.into());
+        self.steps.retain(|(other, _)| *other != check);
         self.steps.push((check, Outcome::Bad { found, fix }));
     }
 }

@@ -10,6 +10,7 @@
 //! let in.
 
 mod address;
+mod advertised;
 mod comparison;
 mod findings;
 mod handshake;

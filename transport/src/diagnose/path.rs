@@ -28,13 +28,13 @@ pub(super) struct Path {
     local: SocketAddr,
     to: SocketAddr,
     state: PortState,
-    hailed: Hailed,
+    probe_reply: ProbeReply,
     host: Host,
 }
 
 /// What the node that is meant answers, where it is asked from another port than this node's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Hailed {
+enum ProbeReply {
     Nothing,
     Small,
     /// Small datagrams, and such as QUIC begins with.
@@ -63,27 +63,28 @@ pub(super) async fn look(
 ) -> Path {
     let probe = async {
         let (Some(name), Ok(socket)) = (meant, port_check::connected(local.ip(), to).await) else {
-            return Hailed::Nothing;
+            return ProbeReply::Nothing;
         };
         if !ResetProbe::new(identity, name)
             .is_answered(&socket, PROBE_TIMEOUT)
             .await
         {
-            return Hailed::Nothing;
+            return ProbeReply::Nothing;
         }
         let long = ResetProbe::new(identity, name);
         let long = long.is_answered_at_length::<INITIAL_BYTES>(&socket, PROBE_TIMEOUT);
         match long.await {
-            true => Hailed::Large,
-            false => Hailed::Small,
+            true => ProbeReply::Large,
+            false => ProbeReply::Small,
         }
     };
-    let (state, hailed, host) = tokio::join!(port_check::check(local.ip(), to), probe, host(to));
+    let (state, probe_reply, host) =
+        tokio::join!(port_check::check(local.ip(), to), probe, host(to));
     Path {
         local,
         to,
         state,
-        hailed,
+        probe_reply,
         host,
     }
 }
@@ -122,14 +123,14 @@ impl Path {
                 "start the node; if it is running, check its gossip address (`convoke cluster status` on its host) and look for a firewall reject rule".to_owned(),
             ),
             (PortState::Failed(error), _) => self.unsent(error),
-            _ if self.hailed == Hailed::Large => {
+            _ if self.probe_reply == ProbeReply::Large => {
                 let own = self.local.port();
                 bad(
                     format!("the node responds at {to}, but not to packets from this node's UDP port {own}"),
                     format!("allow UDP to and from port {own} in the firewalls on and between both hosts"),
                 )
             }
-            _ if self.hailed == Hailed::Small => bad(
+            _ if self.probe_reply == ProbeReply::Small => bad(
                 format!("the node at {to} responds to small datagrams, but not to the {INITIAL_BYTES}-byte datagrams of a QUIC handshake"),
                 "raise the path MTU to at least 1280, as IPv6 and QUIC require; check tunnels and VPNs first".to_owned(),
             ),
@@ -159,16 +160,6 @@ impl Path {
     fn unsent(&self, error: &io::Error) -> Outcome {
         let (to, found) = (self.to, format!("cannot send to {}: {error}", self.to));
         let fix = match error.kind() {
-            // A socket on loopback sends nowhere else.
-            _ if self.local.ip().is_loopback() && !to.ip().is_loopback() => {
-                let found = format!(
-                    "{found}: this node listens on {}, which other hosts cannot reach",
-                    self.local.ip()
-                );
-                let fix = "use an address that other hosts can reach in node.name or node.listen"
-                    .to_owned();
-                return Outcome::Bad { found, fix };
-            }
             ErrorKind::PermissionDenied => {
                 format!(
                     "allow outbound UDP to port {} in this host's firewall",

@@ -7,6 +7,7 @@ use convoke_core::NodeName;
 use quinn::{ConnectionError, Endpoint, VarInt};
 use tokio::time::timeout;
 
+use super::advertised::name_conflict;
 use super::comparison::other_version;
 use super::findings::Findings;
 use super::handshake::{Shaken, shake};
@@ -16,6 +17,7 @@ use crate::peer::Peer;
 use crate::port_map::PortMap;
 use crate::quic::errors::{self, Refused};
 use crate::quic::hello;
+use crate::reachability::route::RouteProblem;
 
 /// How long a handshake may go unanswered.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(2500);
@@ -37,8 +39,7 @@ pub(super) struct Walk<'a> {
 impl Walk<'_> {
     /// Walks as far as it goes.
     pub(super) async fn to(&self, peer: &Peer) -> Diagnosis {
-        let mut findings = Findings::default();
-        self.find(peer, &mut findings).await;
+        let findings = self.find(peer).await;
         let steps = Check::ALL.map(|check| {
             let found = findings.steps.iter().find(|(of, _)| *of == check);
             found.cloned().unwrap_or((check, Outcome::Untested))
@@ -52,18 +53,28 @@ impl Walk<'_> {
         }
     }
 
-    async fn find(&self, peer: &Peer, findings: &mut Findings) {
-        let Some(to) = self.address(peer, findings).await else {
-            return;
+    /// Runs the checks from `udp` onwards against one address.
+    pub(super) async fn check_address(&self, to: SocketAddr, meant: Option<&NodeName>) -> Findings {
+        let mut findings = Findings {
+            address: Some(to),
+            ..Findings::default()
         };
-        findings.address = Some(to);
-        let meant = match peer {
-            Peer::Name(name) => Some(name),
-            Peer::Address(_) => None,
-        };
-        if let Some(shaken) = self.reach(to, meant, findings).await {
-            self.judge(to, meant, shaken, findings).await;
+        if let Some(shaken) = self.reach(to, meant, &mut findings).await {
+            self.judge(to, meant, shaken, &mut findings).await;
+        } else if let Some(problem) = RouteProblem::find(self.local(), to) {
+            findings.bad(
+                Check::Udp,
+                format!("cannot send to {to}: {problem}"),
+                problem.fix(),
+            );
         }
+        if self.advertised.is_some()
+            && findings.reached(self.identity.name())
+            && !findings.is_wrong_address()
+        {
+            name_conflict(to, &mut findings);
+        }
+        findings
     }
 
     /// Where it looks from.
@@ -148,7 +159,7 @@ impl Walk<'_> {
                 let is_own = self.identity.is_own(&connection);
                 connection.close(VarInt::from_u32(0), b"thank you");
                 if self.knows(to, meant, name, is_own, findings) {
-                    self.compare(heard, findings);
+                    self.compare(heard, findings).await;
                 }
             }
             Shaken::Refused(kind, error) => self.refused(to, kind, &error, findings),
@@ -188,7 +199,7 @@ impl Walk<'_> {
                     "compare `convoke secret fingerprint` on both hosts, copy the correct secret file to the other host (mode 0600), and restart that node",
                 );
             }
-            Refused::Clock => findings.bad(Check::Tls, words, "synchronize the clocks of both hosts: they differ by a day or more"),
+            Refused::Clock => findings.bad(Check::Tls, words, "the peer runs an older release whose certificate depends on its clock: correct that clock and restart the peer, or upgrade it"),
             Refused::Busy => findings.bad(Check::Tls, words, "try again; if the problem persists, check the load on the peer's host"),
             _ => findings.bad(Check::Tls, words, format!("check whether another program is using UDP port {} (`ss -ulpn` on that host), and compare `convoke --version` on both hosts", to.port())),
         }

@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn unease_fades() {
+    fn probing_stops_after_a_quiet_period() {
         let (probe_policy, at) = (ProbePolicy::default(), |s| {
             Instant::ORIGIN + Duration::from_secs(s)
         });

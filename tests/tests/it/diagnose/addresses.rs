@@ -1,0 +1,104 @@
+//! Faults in routes, host names and advertised addresses.
+
+use std::process::Command;
+use std::time::Duration;
+
+use convoke_tests::{Host, Network, Node, eventually, run};
+
+use super::Diagnosis;
+
+const DEADLINE: Duration = Duration::from_secs(60);
+
+fn ip(host: &Host, arguments: &str) {
+    run(&mut host.wrap(Command::new("ip").args(arguments.split(' ')))).expect_code(0);
+}
+
+/// Retries, because a handshake can time out on a loaded machine.
+fn verdict(node: &Node, target: &str, expected: &str) -> Diagnosis {
+    eventually(expected, DEADLINE, || {
+        let diagnosis = Diagnosis::by(node, target);
+        match diagnosis.json["verdict"] == expected {
+            true => Ok(diagnosis),
+            false => Err(diagnosis.json.to_string()),
+        }
+    })
+}
+
+#[test]
+fn a_wrong_family_and_a_small_mtu_are_named() {
+    let network = Network::new(2);
+    let (node, peer) = (network.launch(1).start(), network.launch(2).start());
+    let ipv6 = format!("[{}]:4372", Network::address_v6(2));
+    Diagnosis::by(&node, &ipv6).expect_failed("udp", &["address family"], &["node.listen"]);
+
+    ip(network.host(1), "link set eth0 mtu 1227");
+    Diagnosis::by(&node, &peer.name).expect_failed("udp", &["MTU of 1227"], &["1280"]);
+    node.convoke(&["cluster", "join", &peer.name])
+        .expect_code(1)
+        .expect_complaint(&["MTU of 1227"]);
+    ip(network.host(1), "link set eth0 mtu 1228");
+    verdict(&node, &peer.name, "ok");
+}
+
+#[test]
+fn every_address_of_a_name_is_checked() {
+    let network = Network::new(3);
+    let hosts = "10.77.0.1 box\n10.77.0.2 box\n10.77.0.3 box\n127.0.1.1 debian\n";
+    let node = network.launch(1).hosts(hosts).start();
+    let peer = network
+        .launch_named(3, "convoke3@box")
+        .hosts("10.77.0.3 box\n")
+        .start();
+    assert_eq!(
+        verdict(&node, &peer.name, "ok").json["address"],
+        "10.77.0.3:4373"
+    );
+    Diagnosis::by(&node, "convoke2@debian").expect_failed(
+        "name",
+        &["127.0.1.1", "loopback"],
+        &["/etc/hosts"],
+    );
+}
+
+#[test]
+fn a_stale_advertised_address_is_named() {
+    let network = Network::new(2);
+    let node = network.launch(1).start();
+    ip(network.host(2), "addr add 10.77.0.99/16 dev eth0");
+    let arguments = ["--listen", "0.0.0.0:4372", "--advertise", "10.77.0.99:4372"];
+    let peer = network.launch(2).args(&arguments).start();
+    peer.join(&node.name);
+    Node::wait_until_one(&[&node, &peer]);
+    ip(network.host(2), "addr del 10.77.0.99/16 dev eth0");
+    let found = ["10.77.0.99:4372", "stale", "answers at 10.77.0.2:4372"];
+    verdict(&node, &peer.name, "name").expect_failed("name", &found, &["node.advertise"]);
+}
+
+#[test]
+fn a_cloned_machine_and_a_copied_advertised_address_are_named() {
+    let network = Network::new(3);
+    let (peer, original) = (network.launch(1).start(), network.launch(2).start());
+    let arguments = ["--listen", "0.0.0.0:4372", "--advertise", "10.77.0.2:4372"];
+    let clone = network
+        .launch_named(3, &original.name)
+        .at_home_with_secret("clone");
+    let mut clone = clone.args(&arguments).start();
+    for (node, target, other) in [
+        (&clone, &*peer.name, "10.77.0.2:4372"),
+        (&original, "10.77.0.3:4372", "10.77.0.3:4372"),
+    ] {
+        verdict(node, target, "admission").expect_failed(
+            "admission",
+            &["name conflict", other],
+            &["rename"],
+        );
+    }
+    clone.kill();
+
+    let renamed = network.launch(3).args(&arguments).start();
+    verdict(&renamed, &peer.name, "return").expect_failed(
+        "return",
+        &[&original.name],
+        &["node.advertise", "10.77.0.3:4372"],
+    );
+}
