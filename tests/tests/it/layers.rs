@@ -1,0 +1,208 @@
+//! Dependencies between a crate's top-level modules run one way.
+//!
+//! Every `crate::` and `super::` path counts, including grouped imports and names that the crate
+//! root re-exports. Comments, strings and `#[cfg(test)]` items do not.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use proc_macro2::{Delimiter, TokenStream, TokenTree};
+
+/// Each crate's layers, lowest first. A module may use only modules of lower layers.
+const CRATES: &[(&str, &[&[&str]])] = &[(
+    "transport",
+    &[
+        &[
+            "runtime", "network", "secret", "port_map", "health", "events",
+        ],
+        &["faults", "identity", "peer", "stats"],
+        &["error", "options", "reachability", "view"],
+        &["storage", "why"],
+        &["command"],
+        &["quic"],
+        &["rpc", "driver", "diagnose"],
+        &["node"],
+    ],
+)];
+
+#[test]
+fn modules_use_only_lower_layers() {
+    for (name, layers) in CRATES {
+        let src = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("..")
+            .join(name)
+            .join("src");
+        let read = |file: &str| std::fs::read_to_string(src.join(file)).ok();
+        let found = violations(&read, layers);
+        assert!(found.is_empty(), "in {name}: {found:#?}");
+    }
+}
+
+#[test]
+fn every_form_of_an_upward_dependency_is_found() {
+    let check = |low: &str| {
+        let read = |file: &str| match file {
+            "lib.rs" => Some("mod low; mod high; pub use high::{A, b::B as C};".into()),
+            "high/mod.rs" => Some("use crate::low::X;".into()),
+            "low/child.rs" => Some("use super::super::high;".into()),
+            "low.rs" => Some(low.into()),
+            _ => None,
+        };
+        violations(&read, &[&["low"], &["high"]]).len()
+    };
+    for source in [
+        "use crate::high::A;",
+        "use crate::{low::X, {high::{self, A}}};",
+        "use super::high as other;",
+        "use crate::C;",
+        "use crate::*;",
+        "mod child;",
+        "mod inline { use super::super::A; }",
+        "fn f() { println!(\"{}\", crate::high::f::<u8>()); }",
+        "#[cfg(test)] mod tests {} use crate::A;",
+    ] {
+        assert_eq!(check(source), 1, "{source}");
+    }
+    for source in [
+        "/// [`crate::high`]\npub(crate) const S: &str = \"crate::high\";",
+        "#[cfg(test)] mod child;",
+        "mod inline { use super::high; }",
+    ] {
+        assert_eq!(check(source), 0, "{source}");
+    }
+}
+
+/// Reads a file, given its path relative to `src`.
+type Read<'a> = &'a dyn Fn(&str) -> Option<String>;
+
+fn violations(read: Read<'_>, layers: &[&[&str]]) -> BTreeSet<String> {
+    let mut graph = Graph::default();
+    graph.scan(read, &[], source(read, "lib"));
+    let layer = |module: &str| layers.iter().position(|layer| layer.contains(&module));
+    let listed = layers.concat().into_iter().map(String::from).collect();
+    let mut found: BTreeSet<_> = graph
+        .modules
+        .symmetric_difference(&listed)
+        .map(|module| format!("{module} must be both in the crate and in the table"))
+        .collect();
+    for (module, name) in &graph.uses {
+        let used = graph.exports.get(name).unwrap_or(name);
+        if used == "*"
+            || *used != module[0] && layer(used).is_some() && layer(used) >= layer(&module[0])
+        {
+            found.insert(format!("{} uses {used}", module.join("::")));
+        }
+    }
+    found
+}
+
+fn source(read: Read<'_>, module: &str) -> TokenStream {
+    let text = read(&format!("{module}.rs")).or_else(|| read(&format!("{module}/mod.rs")));
+    text.expect(module).parse().expect(module)
+}
+
+#[derive(Default)]
+struct Graph {
+    /// The top-level modules.
+    modules: BTreeSet<String>,
+    /// Names that the root imports, each with the module or crate that it comes from.
+    exports: BTreeMap<String, String>,
+    /// A module's path, and a name in the crate root that the module refers to.
+    uses: Vec<(Vec<String>, String)>,
+}
+
+impl Graph {
+    fn scan(&mut self, read: Read<'_>, module: &[String], stream: TokenStream) {
+        use TokenTree::{Group, Ident};
+
+        let tokens: Vec<_> = stream.into_iter().collect();
+        let mut rest = &tokens[..];
+        while !rest.is_empty() {
+            rest = match rest {
+                [hash, Group(attribute), item @ ..]
+                    if is(hash, '#') && attribute.to_string().replace(' ', "") == "[cfg(test)]" =>
+                {
+                    after_item(item)
+                }
+                [Ident(keyword), Ident(name), body, tail @ ..] if keyword == "mod" => {
+                    let child = [module, &[name.to_string()]].concat();
+                    self.modules.insert(child[0].clone());
+                    let body = match body {
+                        Group(inline) => inline.stream(),
+                        _ => source(read, &child.join("/")),
+                    };
+                    self.scan(read, &child, body);
+                    tail
+                }
+                [Ident(keyword), tree @ ..] if keyword == "use" && module.is_empty() => {
+                    let (paths, tail) = expand(tree);
+                    for mut path in paths {
+                        path.retain(|part| part != "crate" && part != "self");
+                        let name = path[path.len() - 1].clone();
+                        assert_ne!(name, "*", "a glob in the crate root hides dependencies");
+                        self.exports.insert(name, path[0].clone());
+                    }
+                    tail
+                }
+                [Ident(start), ..]
+                    if !module.is_empty() && (start == "crate" || start == "super") =>
+                {
+                    let (paths, tail) = expand(rest);
+                    let names = paths.iter().filter_map(|path| root_name(module, path));
+                    self.uses.extend(names.map(|name| (module.to_vec(), name)));
+                    tail
+                }
+                [Group(group), tail @ ..] => {
+                    self.scan(read, module, group.stream());
+                    tail
+                }
+                _ => &rest[1..],
+            };
+        }
+    }
+}
+
+/// Expands a path or `use` tree into plain paths, and returns the tokens after it. An alias
+/// becomes the last segment.
+fn expand(tokens: &[TokenTree]) -> (Vec<Vec<String>>, &[TokenTree]) {
+    match tokens {
+        [TokenTree::Group(group), tail @ ..] => {
+            let inner: Vec<_> = group.stream().into_iter().collect();
+            let trees = inner.split(|token| is(token, ','));
+            (trees.flat_map(|tree| expand(tree).0).collect(), tail)
+        }
+        [segment, a, b, tail @ ..] if is(a, ':') && is(b, ':') => {
+            let (mut paths, tail) = expand(tail);
+            for path in &mut paths {
+                path.insert(0, segment.to_string());
+            }
+            (paths, tail)
+        }
+        [name, TokenTree::Ident(keyword), alias, tail @ ..] if keyword == "as" => {
+            (vec![vec![name.to_string(), alias.to_string()]], tail)
+        }
+        [name, tail @ ..] => (vec![vec![name.to_string()]], tail),
+        [] => (Vec::new(), tokens),
+    }
+}
+
+/// The name in the crate root that a path goes through, if it leaves the top-level module.
+fn root_name(module: &[String], path: &[String]) -> Option<String> {
+    if path[0] == "crate" {
+        return path.get(1).cloned();
+    }
+    let levels = path.iter().take_while(|part| *part == "super").count();
+    path.get(levels).filter(|_| levels == module.len()).cloned()
+}
+
+fn after_item(tokens: &[TokenTree]) -> &[TokenTree] {
+    let end = tokens.iter().position(|token| match token {
+        TokenTree::Group(group) => group.delimiter() == Delimiter::Brace,
+        other => is(other, ';'),
+    });
+    end.map_or(&[], |end| &tokens[end + 1..])
+}
+
+fn is(token: &TokenTree, symbol: char) -> bool {
+    matches!(token, TokenTree::Punct(punct) if punct.as_char() == symbol)
+}
