@@ -50,12 +50,16 @@
 //! ```
 
 mod backoff;
+#[cfg(any(feature = "etcd", feature = "k8s"))]
+mod certificate;
 #[cfg(feature = "dns")]
 mod dns;
 #[cfg(feature = "epmd")]
 pub mod epmd;
 #[cfg(feature = "etcd")]
 pub mod etcd;
+#[cfg(any(feature = "dns", feature = "k8s"))]
+mod family;
 #[cfg(feature = "k8s")]
 pub mod k8s;
 mod manual;
@@ -78,4 +82,6 @@ pub use me::Me;
 pub use seed::{Seed, SeedError};
 pub use static_list::Static;
 pub use strategy::{BoxFuture, DiscoverError, Strategy};
-pub use watch::{Found, Pass, Registration, SEEDS_MAX, Status, Watch, WatchOptions, watch};
+pub use watch::{
+    Counters, Found, Pass, Registration, SEEDS_MAX, Status, Watch, WatchOptions, watch,
+};

@@ -2,9 +2,12 @@
 
 use std::error::Error;
 use std::future::Future;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
+
+use convoke_core::NodeName;
 
 use crate::seed::Seed;
 
@@ -42,6 +45,19 @@ pub trait Strategy: Send + Sync + 'static {
     /// # Cancel safety
     /// The future is dropped where it takes too long: whatever it holds must be safe to drop.
     fn discover(&self) -> BoxFuture<'_, Result<Vec<Seed>, DiscoverError>>;
+
+    /// The IP addresses that the source lists for a [`Seed::Name`] of the last `discover`. Dial
+    /// these instead of resolving the name, because DNS may lag behind the source. Default: none.
+    fn addresses_of(&self, _name: &NodeName) -> Vec<IpAddr> {
+        Vec::new()
+    }
+
+    /// Makes the next `discover` query the source instead of a cache. Default: does nothing.
+    fn invalidate_cache(&self) {}
+
+    /// Sets the local node's gossip address. The next `register` publishes it, and its family is
+    /// preferred for dual-stack peers. Default: does nothing.
+    fn set_local_address(&self, _address: SocketAddr) {}
 
     /// Makes the own node findable. Called at every pass of an enabled loop, at the same time as
     /// `discover`: cheap while the registration holds, and the place to make it anew once the

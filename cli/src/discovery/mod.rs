@@ -4,16 +4,19 @@
 //! The engine holds the truth about whether discovery is on (a leave turns it off, and that
 //! outlives a restart); the watch loop follows it.
 
+mod locator;
 mod standing;
 mod strategy;
 mod unresolved;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use convoke::{Node, Peer, Secret};
+use convoke::{Node, Secret};
 use convoke_discovery::{Seed, Static, Strategy, Watch, WatchOptions, watch};
 
+use self::locator::Locator;
 use self::unresolved::Unresolved;
 use crate::api::model::{DiscoveryState, SeedState, Trouble};
 use crate::api::voting::SeedFailure;
@@ -31,6 +34,9 @@ pub(crate) struct Discovery {
     /// What the static strategy reads.
     list: Option<Arc<Static>>,
     unresolved: Arc<Unresolved>,
+    locator: Locator,
+    /// The gossip address that the strategy started with.
+    first_address: SocketAddr,
     watch: Watch,
 }
 
@@ -47,10 +53,13 @@ impl Discovery {
             ..WatchOptions::default()
         };
         let unresolved = Arc::new(Unresolved::default());
-        let (proposer, notes) = (node.clone(), unresolved.clone());
+        let first_address = strategy::me(node).address;
+        chosen.strategy.set_local_address(first_address);
+        let locator = Locator::new(node, chosen.strategy.clone(), settings);
+        let (proposer, notes) = (locator.clone(), unresolved.clone());
         let watch = watch(chosen.strategy.clone(), options, move |seed| {
-            let (node, notes) = (proposer.clone(), notes.clone());
-            Box::pin(async move { notes.take(&seed, node.propose(&peer(&seed)).await) })
+            let (locator, notes) = (proposer.clone(), notes.clone());
+            Box::pin(async move { notes.take(&seed, locator.propose(&seed).await) })
         });
         Self {
             node: node.clone(),
@@ -58,6 +67,8 @@ impl Discovery {
             asked: chosen.strategy,
             list: chosen.list,
             unresolved,
+            locator,
+            first_address,
             watch,
         }
     }
@@ -98,6 +109,11 @@ impl Discovery {
             .chain(self.unresolved.all())
             .map(|(seed, reason)| SeedFailure { seed, reason })
             .collect()
+    }
+
+    /// Totals for monitoring.
+    pub(crate) fn counters(&self) -> convoke_discovery::Counters {
+        self.watch.counters()
     }
 
     /// Whether there is a strategy other than manual.
@@ -156,7 +172,7 @@ impl Discovery {
         ];
         Ok((
             notes,
-            standing::of(&self.node, &self.unresolved, &found.seeds).await,
+            standing::of(&self.node, &self.locator, &self.unresolved, &found.seeds).await,
         ))
     }
 
@@ -186,11 +202,16 @@ impl Discovery {
         self.watch.shutdown().await;
     }
 
-    /// Keeps the loop's switch as the engine's, for as long as it is polled.
+    /// Keeps the loop's switch and address the same as the node's, for as long as it is polled.
     pub(crate) async fn follow(&self) {
         let mut ticks = tokio::time::interval(FOLLOW_INTERVAL);
+        let mut registered = self.first_address;
         while self.is_configured() {
             ticks.tick().await;
+            let address = strategy::me(&self.node).address;
+            if std::mem::replace(&mut registered, address) != address {
+                self.watch.set_local_address(address).await;
+            }
             self.forget_unresolved();
             let (wanted, is) = (self.node.discovery_enabled(), self.watch.status().enabled);
             match (wanted, is) {
@@ -219,12 +240,5 @@ impl Discovery {
         } else {
             Err(hint.into())
         }
-    }
-}
-
-fn peer(seed: &Seed) -> Peer {
-    match seed {
-        Seed::Name(name) => Peer::Name(name.clone()),
-        Seed::Address(address) => Peer::Address(*address),
     }
 }

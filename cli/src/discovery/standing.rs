@@ -8,7 +8,7 @@ use convoke_discovery::Seed;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::peer;
+use super::locator::Locator;
 use super::unresolved::Unresolved;
 use crate::api::model::{SeedStanding, SeedState};
 
@@ -22,7 +22,12 @@ const DIAGNOSED_MAX: usize = 32;
 const DIAGNOSIS_LIMIT: Duration = Duration::from_secs(6);
 
 /// What the seeds are, once those that can be members are, or have had their time.
-pub(super) async fn of(node: &Node, unresolved: &Unresolved, seeds: &[Seed]) -> Vec<SeedState> {
+pub(super) async fn of(
+    node: &Node,
+    locator: &Locator,
+    unresolved: &Unresolved,
+    seeds: &[Seed],
+) -> Vec<SeedState> {
     let deadline = Instant::now() + SETTLE_WAIT;
     let mut states = loop {
         let view = node.view();
@@ -40,11 +45,15 @@ pub(super) async fn of(node: &Node, unresolved: &Unresolved, seeds: &[Seed]) -> 
     let open: Vec<usize> = open.map(|(at, _)| at).take(DIAGNOSED_MAX).collect();
     let mut looking = JoinSet::new();
     for at in open {
-        let (node, peer) = (node.clone(), peer(&seeds[at]));
-        looking.spawn(async move { (at, timeout(DIAGNOSIS_LIMIT, node.diagnose(&peer)).await) });
+        let (node, locator, seed) = (node.clone(), locator.clone(), seeds[at].clone());
+        let diagnose = async move {
+            let peer = locator.peers(&seed).await.ok()?.pop()?;
+            Some(node.diagnose(&peer).await)
+        };
+        looking.spawn(async move { (at, timeout(DIAGNOSIS_LIMIT, diagnose).await) });
     }
     while let Some(looked) = looking.join_next().await {
-        if let Ok((at, Ok(diagnosis))) = looked {
+        if let Ok((at, Ok(Some(diagnosis)))) = looked {
             (states[at].state, states[at].reason) = judge(&diagnosis);
         }
     }

@@ -54,6 +54,10 @@ impl Kept {
         held.map(|held| held.seeds.clone())
     }
 
+    pub(super) fn clear(&self) {
+        self.0.send_replace(None);
+    }
+
     pub(super) fn keep(&self, answer: Answer, now: Instant) {
         let used = answer.time_to_live.clamp(USE_MIN, USE_MAX);
         let mut rng = fastrand::Rng::with_seed(RandomState::new().hash_one(0));

@@ -1,7 +1,6 @@
 //! Why a question has no answer.
 
 use std::net::IpAddr;
-use std::time::Duration;
 
 use hickory_resolver::net::{DnsError as Refused, NetError};
 use hickory_resolver::proto::op::ResponseCode;
@@ -101,7 +100,7 @@ impl DnsError {
         })
     }
 
-    /// Whether another name would fare no better.
+    /// Whether the server did not respond.
     pub(super) fn is_silence(&self) -> bool {
         matches!(self, Self::Silent { .. })
     }
@@ -126,9 +125,3 @@ fn hint(code: ResponseCode) -> &'static str {
         _ => "check that this is the correct server",
     }
 }
-
-/// How long one try at one server takes at the most, and how often it is repeated. Two servers are
-/// asked at a time; so all of it ends before a pass of discovery does.
-pub(super) const TRY_TIMEOUT: Duration = Duration::from_secs(2);
-/// The first try is not counted.
-pub(super) const REPEATS: usize = 1;

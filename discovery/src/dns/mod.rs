@@ -12,9 +12,14 @@
 
 mod answer;
 mod error;
+mod hosts;
 mod options;
 mod question;
+mod resolver;
 
+use std::net::{IpAddr, SocketAddr};
+
+use arc_swap::ArcSwapOption;
 use tokio::time::Instant;
 
 use crate::seed::Seed;
@@ -30,6 +35,7 @@ use question::Question;
 pub struct Dns {
     options: DnsOptions,
     kept: Kept,
+    local: ArcSwapOption<IpAddr>,
 }
 
 impl Dns {
@@ -38,6 +44,7 @@ impl Dns {
         Self {
             options,
             kept: Kept::default(),
+            local: ArcSwapOption::empty(),
         }
     }
 
@@ -46,7 +53,8 @@ impl Dns {
             return Ok(seeds);
         }
         self.kept.on_asked();
-        let question = Question::new(&self.options)?;
+        let local = self.local.load().as_deref().copied();
+        let question = Question::new(&self.options, local)?;
         let Some(answer) = question.ask().await? else {
             return Ok(Vec::new());
         };
@@ -74,6 +82,15 @@ impl Strategy for Dns {
 
     fn discover(&self) -> BoxFuture<'_, Result<Vec<Seed>, DiscoverError>> {
         Box::pin(async { self.find().await.map_err(DiscoverError::source) })
+    }
+
+    fn invalidate_cache(&self) {
+        self.kept.clear();
+    }
+
+    fn set_local_address(&self, address: SocketAddr) {
+        self.local.store(Some(address.ip().into()));
+        self.kept.clear();
     }
 
     fn changed(&self) -> BoxFuture<'_, ()> {

@@ -40,8 +40,8 @@ impl Default for Place {
 
 impl Place {
     /// As Erlang's programs take it from the environment: `ERL_EPMD_PORT`, and for servers
-    /// `ERL_EPMD_ADDRESS` (a comma list of addresses, to which loopback is added). `variable` is
-    /// asked for each; empty is unset.
+    /// `ERL_EPMD_ADDRESS` (addresses separated by commas or spaces; loopback is added).
+    /// `variable` is asked for each; empty is unset.
     ///
     /// # Errors
     /// When one of them is malformed.
@@ -75,9 +75,9 @@ impl Place {
 }
 
 fn addresses(value: &str) -> Result<Vec<IpAddr>, PlaceError> {
-    let expected = "up to 16 comma-separated addresses, such as 10.0.0.7,::1";
-    let parts: Vec<&str> = value.split(',').map(str::trim).collect();
-    let parsed: Option<Vec<IpAddr>> = parts.iter().map(|part| part.parse().ok()).collect();
+    let expected = "up to 16 IP addresses separated by commas or spaces, such as 10.0.0.7,::1";
+    let parts = value.split(',').flat_map(str::split_whitespace);
+    let parsed: Option<Vec<IpAddr>> = parts.map(|part| part.parse().ok()).collect();
     parsed
         .filter(|addresses| addresses.len() <= ADDRESSES_MAX)
         .ok_or_else(|| wrong(ADDRESS_VARIABLE, value, expected))
@@ -115,7 +115,9 @@ mod tests {
             port: 43690,
             listen,
         };
-        assert_eq!(place("43690", "10.0.0.7, ::1"), Ok(expected));
+        for list in ["10.0.0.7, ::1", "10.0.0.7 ::1", " 10.0.0.7,::1,"] {
+            assert_eq!(place("43690", list).as_ref(), Ok(&expected), "{list}");
+        }
     }
 
     #[test]
@@ -125,7 +127,7 @@ mod tests {
             ("65536", "", "ERL_EPMD_PORT"),
             ("epmd", "", "ERL_EPMD_PORT"),
             ("", "localhost", "ERL_EPMD_ADDRESS"),
-            ("", "10.0.0.7,", "ERL_EPMD_ADDRESS"),
+            ("", "10.0.0.7;::1", "ERL_EPMD_ADDRESS"),
             ("", &"::1,".repeat(17), "ERL_EPMD_ADDRESS"),
         ] {
             let error = place(port, address).unwrap_err().to_string();

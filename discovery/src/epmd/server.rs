@@ -69,6 +69,8 @@ impl Drop for Server {
 /// Whoever binds the first one is the server of this host.
 fn listeners(place: &Place) -> io::Result<(TcpListener, Vec<TcpListener>)> {
     let at = |ip: IpAddr| SocketAddr::new(ip, place.port);
+    let listen = |at| listen(at, place.listen.is_empty());
+
     if place.listen.is_empty() {
         let any = listen(at(Ipv6Addr::UNSPECIFIED.into())).or_else(|error| match error.kind() {
             io::ErrorKind::AddrInUse => Err(error),
@@ -77,10 +79,16 @@ fn listeners(place: &Place) -> io::Result<(TcpListener, Vec<TcpListener>)> {
         });
         return Ok((any?, Vec::new()));
     }
-    let loopback = IpAddr::from(Ipv4Addr::LOCALHOST);
-    let first = listen(at(loopback))?;
+    // The wildcard includes loopback, and cannot be bound beside it.
+    let any_v4 = IpAddr::from(Ipv4Addr::UNSPECIFIED);
+    let primary = if place.listen.contains(&any_v4) {
+        any_v4
+    } else {
+        Ipv4Addr::LOCALHOST.into()
+    };
+    let first = listen(at(primary))?;
     let mut rest = Vec::new();
-    for ip in place.listen.iter().filter(|ip| **ip != loopback) {
+    for ip in place.listen.iter().filter(|ip| **ip != primary) {
         match listen(at(*ip)) {
             Ok(listener) => rest.push(listener),
             Err(error) => info!(%ip, %error, "embedded epmd cannot listen on this address"),
@@ -89,11 +97,10 @@ fn listeners(place: &Place) -> io::Result<(TcpListener, Vec<TcpListener>)> {
     Ok((first, rest))
 }
 
-fn listen(at: SocketAddr) -> io::Result<TcpListener> {
+fn listen(at: SocketAddr, dual_stack: bool) -> io::Result<TcpListener> {
     let socket = Socket::new(Domain::for_address(at), Type::STREAM, Some(Protocol::TCP))?;
     if at.is_ipv6() {
-        // IPv4 too, where it is every address.
-        socket.set_only_v6(!at.ip().is_unspecified())?;
+        socket.set_only_v6(!dual_stack)?;
     }
     socket.set_reuse_address(true)?;
     socket.set_nonblocking(true)?;

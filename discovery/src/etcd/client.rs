@@ -12,7 +12,7 @@ use super::connection::{CallError, Connection, Talk};
 use super::error::{EtcdError, ServerFault, Verdict, judge, user};
 use super::proto::{AuthenticateRequest, Call, Conversation};
 use super::server::Server;
-use super::tls::TlsFiles;
+use super::tls::{self, TlsFiles};
 use crate::backoff;
 
 /// How often all servers are tried again while one of them says that it can't serve just now: they
@@ -116,6 +116,13 @@ impl Client {
         }
     }
 
+    /// Makes the next call obtain a new token, if there are credentials.
+    pub(super) fn reauthenticate(&self) {
+        if self.credentials.is_some() {
+            self.current().connection = None;
+        }
+    }
+
     /// Whom it asks.
     pub(super) fn servers(&self) -> impl Iterator<Item = &Server> {
         self.servers.iter()
@@ -125,10 +132,11 @@ impl Client {
     async fn next(&self, tries: &mut Tries) -> Result<(usize, Arc<Connection>), Refusal> {
         loop {
             if tries.faults.len() >= self.servers.len() {
-                let faults = std::mem::take(&mut tries.faults);
+                let mut faults = std::mem::take(&mut tries.faults);
                 let is_electing =
                     |(_, fault): &(_, ServerFault)| matches!(fault, ServerFault::Unavailable(_));
                 if tries.rounds >= ROUNDS_MAX || !faults.iter().any(is_electing) {
+                    self.explain_rejections(&mut faults).await;
                     return Err(Refusal::Error(EtcdError::NoServer(faults)));
                 }
                 tries.rounds += 1;
@@ -145,6 +153,17 @@ impl Client {
         }
     }
 
+    /// etcd sends the same TLS alert for every defect of a client certificate.
+    async fn explain_rejections(&self, faults: &mut [(Server, ServerFault)]) {
+        for (_, fault) in faults {
+            if let (ServerFault::Client(reason), Some(files)) = (fault, &self.files)
+                && let Some(defect) = tls::client_defect(files).await
+            {
+                *reason = defect;
+            }
+        }
+    }
+
     /// Whether to ask again, after a call that failed.
     fn weigh(
         &self,
@@ -154,7 +173,10 @@ impl Client {
         tries: &mut Tries,
     ) -> Result<(), Refusal> {
         match verdict(error) {
-            Verdict::Token if !tries.renewed => {
+            // Authentication may have been enabled or disabled since the connection was opened.
+            Verdict::Token | Verdict::Anonymous | Verdict::Permission | Verdict::NoAuth
+                if self.credentials.is_some() && !tries.renewed =>
+            {
                 tries.renewed = true;
                 self.forget(connection);
                 Ok(())

@@ -8,6 +8,7 @@ use std::time::Duration;
 use tonic::{Code, Status};
 
 use super::server::Server;
+use crate::certificate;
 
 /// What every error of etcd's own begins with; another server's does not.
 const ETCDS_OWN: &str = "etcdserver:";
@@ -72,6 +73,10 @@ pub(super) enum ServerFault {
     File { file: PathBuf, reason: String },
     #[error("the server certificate is not signed by a CA in cluster.etcd.ssl.cacertfile: {0}")]
     Authority(String),
+    #[error("the server certificate {defect} ({cause})")]
+    Certificate { defect: &'static str, cause: String },
+    #[error("the key {} does not belong to the certificate {}", key.display(), certificate.display())]
+    KeyMismatch { key: PathBuf, certificate: PathBuf },
     #[error(
         "the server rejected the client certificate ({0}): check cluster.etcd.ssl.certfile and keyfile"
     )]
@@ -208,13 +213,35 @@ fn find_tls(error: &io::Error) -> Option<&rustls::Error> {
 }
 
 fn tls_fault(error: &rustls::Error) -> ServerFault {
-    use rustls::{CertificateError, Error as Tls};
+    use rustls::{AlertDescription as Alert, CertificateError, Error as Tls};
     match error {
         Tls::InvalidCertificate(
             CertificateError::UnknownIssuer | CertificateError::BadSignature,
         ) => ServerFault::Authority(error.to_string()),
         Tls::InvalidMessage(_) => ServerFault::NoTls,
-        Tls::AlertReceived(_) => ServerFault::Client(error.to_string()),
+        Tls::InvalidCertificate(cause) => match certificate::defect(cause) {
+            Some(defect) => ServerFault::Certificate {
+                defect,
+                cause: cause.to_string(),
+            },
+            None => ServerFault::Tls(error.to_string()),
+        },
+        Tls::AlertReceived(
+            Alert::HandshakeFailure | Alert::ProtocolVersion | Alert::InsufficientSecurity,
+        ) => ServerFault::Tls(format!(
+            "{error}: check etcd's TLS versions and --cipher-suites"
+        )),
+        Tls::AlertReceived(
+            Alert::BadCertificate
+            | Alert::CertificateRequired
+            | Alert::CertificateExpired
+            | Alert::CertificateRevoked
+            | Alert::CertificateUnknown
+            | Alert::UnsupportedCertificate
+            | Alert::UnknownCA
+            | Alert::DecryptError
+            | Alert::AccessDenied,
+        ) => ServerFault::Client(error.to_string()),
         _ => ServerFault::Tls(error.to_string()),
     }
 }

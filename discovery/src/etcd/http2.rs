@@ -12,7 +12,6 @@ use hyper::body::Incoming;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tonic::body::Body;
@@ -20,6 +19,7 @@ use tonic::body::Body;
 use super::connection::PATIENCE;
 use super::error::{ServerFault, end_fault, handshake_fault, read_fault};
 use super::server::Server;
+use super::tcp;
 use super::tls::{self, TlsFiles};
 
 /// How often a stream that is in use is tried; etcd takes offence at twice as many.
@@ -210,7 +210,7 @@ impl tower_service::Service<hyper::Request<Body>> for Http2 {
 }
 
 async fn stream(server: &Server, files: Option<&TlsFiles>) -> Result<Box<dyn Io>, ServerFault> {
-    let stream = TcpStream::connect((server.host(), server.port())).await;
+    let stream = tcp::connect(server.host(), server.port()).await;
     let stream = stream.map_err(|error| ServerFault::Connect(error.to_string()))?;
     // Without it small calls wait for each other; a socket that refuses it works all the same.
     let _ = stream.set_nodelay(true);

@@ -13,6 +13,7 @@
 
 mod client;
 mod connection;
+mod directory;
 mod entry;
 mod error;
 mod http2;
@@ -20,32 +21,22 @@ mod keys;
 mod proto;
 mod registration;
 mod server;
+mod tcp;
 mod tls;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
-
-use tokio::time::sleep;
-use tracing::debug;
 
 pub use self::client::Credentials;
 pub use self::server::{Server, ServerError};
 pub use self::tls::{ClientFiles, TlsFiles};
 
-use self::client::{Client, Refusal};
-use self::connection::Talk;
-use self::error::EtcdError;
+use self::client::Client;
+use self::directory::Directory;
 use self::keys::Keys;
-use self::proto::{Event, RangeRequest, RangeResponse, WatchCreateRequest, WatchRequest};
 use self::registration::Registration;
-use crate::backoff;
 use crate::{BoxFuture, DiscoverError, Me, Seed, Strategy};
-
-/// The most nodes of a cluster that are read.
-const NODES_MAX: usize = 4096;
-/// How many are read at once.
-const PAGE: i64 = 256;
 
 /// How to use an etcd.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,11 +73,9 @@ impl Default for EtcdOptions {
 /// Finds the nodes that are written down in an etcd, and writes the own one down.
 pub struct Etcd {
     client: Arc<Client>,
-    keys: Keys,
-    own: Vec<u8>,
+    me: Me,
+    directory: Directory,
     registration: Registration,
-    /// The revision of the last list; 0 before the first.
-    revision: AtomicI64,
 }
 
 impl Etcd {
@@ -105,125 +94,12 @@ impl Etcd {
         let registration =
             Registration::new(client.clone(), own.clone(), entry::write(me), node_ttl);
         Self {
+            directory: Directory::new(client.clone(), keys, own),
             client,
-            keys,
-            own,
+            me: me.clone(),
             registration,
-            revision: AtomicI64::new(0),
         }
     }
-
-    async fn list(&self) -> Result<Vec<Seed>, EtcdError> {
-        let (mut found, mut own_is_there, mut revision) = (Vec::new(), false, 0);
-        let mut key = self.keys.first();
-        loop {
-            let page = self.page(key, revision).await?;
-            revision = page.header.unwrap_or_default().revision.max(revision);
-            own_is_there |= page.kvs.iter().any(|kv| kv.key == self.own);
-            let last = page.kvs.last().map(|kv| kv.key.clone());
-            found.extend(page.kvs.into_iter().filter_map(|kv| {
-                let seed = self.keys.node(&kv.key).and_then(|name| entry::read(name, &kv.value));
-                if seed.is_none() {
-                    debug!(key = %String::from_utf8_lossy(&kv.key), "ignoring an etcd key that is not a node registration");
-                }
-                seed
-            }));
-            match last {
-                Some(last) if page.more && found.len() < NODES_MAX => key = after(last),
-                Some(_) if page.more => return Err(self.crowded()),
-                _ => break,
-            }
-        }
-        self.registration.seen(own_is_there, revision);
-        self.revision.store(revision, Ordering::Relaxed);
-        Ok(found)
-    }
-
-    /// The first nodes at or after a key, as they were at a revision.
-    async fn page(&self, key: Vec<u8>, revision: i64) -> Result<RangeResponse, EtcdError> {
-        let range_end = self.keys.end();
-        let page = self
-            .client
-            .call(RangeRequest {
-                key,
-                range_end,
-                limit: PAGE,
-                revision,
-            })
-            .await;
-        page.map_err(|refusal| match refusal {
-            Refusal::TooLarge => self.crowded(),
-            refusal => registration::error(refusal),
-        })
-    }
-
-    fn crowded(&self) -> EtcdError {
-        EtcdError::Crowded {
-            folder: self.keys.folder().to_owned(),
-            most: NODES_MAX,
-        }
-    }
-
-    /// Returns when another node came or went since the last list, or when that can't be known.
-    async fn watch(&self) {
-        let mut rng = fastrand::Rng::with_seed(backoff::jitter_seed());
-        let mut failures = 0;
-        loop {
-            if let Ok(talk) = self.client.talk(self.question()).await {
-                failures = 0;
-                if self.hears_news(talk).await {
-                    return;
-                }
-            }
-            failures += 1;
-            sleep(backoff::after_failure(failures, &mut rng)).await;
-        }
-    }
-
-    fn question(&self) -> WatchRequest {
-        // Before the first list from now on: a pass comes before anything can be missed.
-        let start_revision = match self.revision.load(Ordering::Relaxed) {
-            0 => 0,
-            seen => seen + 1,
-        };
-        let (key, range_end) = (self.keys.first(), self.keys.end());
-        WatchRequest {
-            create: Some(WatchCreateRequest {
-                key,
-                range_end,
-                start_revision,
-            }),
-        }
-    }
-
-    /// Whether there is news (true), or the conversation broke off (false).
-    async fn hears_news(&self, mut talk: Talk<WatchRequest>) -> bool {
-        while let Ok(Some(answer)) = talk.hear.message().await {
-            // What happened since the last list is thrown away there: a new list is needed.
-            if answer.compact_revision > 0 || answer.events.iter().any(|event| self.is_news(event))
-            {
-                return true;
-            }
-            if answer.canceled {
-                debug!(reason = answer.cancel_reason, "etcd canceled the watch");
-                return false;
-            }
-        }
-        false
-    }
-
-    /// That the own node is written down is none.
-    fn is_news(&self, event: &Event) -> bool {
-        let is_own = event.kv.as_ref().is_some_and(|kv| kv.key == self.own);
-        let is_put = event.kind == 0;
-        !(is_own && is_put)
-    }
-}
-
-/// The key right after this one.
-fn after(mut key: Vec<u8>) -> Vec<u8> {
-    key.push(0);
-    key
 }
 
 impl Strategy for Etcd {
@@ -233,11 +109,31 @@ impl Strategy for Etcd {
 
     fn source(&self) -> String {
         let at: Vec<String> = self.client.servers().map(ToString::to_string).collect();
-        format!("keys under {} at {}", self.keys.folder(), at.join(", "))
+        format!(
+            "keys under {} at {}",
+            self.directory.folder(),
+            at.join(", ")
+        )
     }
 
     fn discover(&self) -> BoxFuture<'_, Result<Vec<Seed>, DiscoverError>> {
-        Box::pin(async { self.list().await.map_err(DiscoverError::source) })
+        Box::pin(async {
+            let found = self.directory.read().await.map_err(DiscoverError::source)?;
+            self.registration.seen(found.has_own_key, found.revision);
+            Ok(found.seeds)
+        })
+    }
+
+    fn invalidate_cache(&self) {
+        self.directory.invalidate();
+    }
+
+    fn set_local_address(&self, address: SocketAddr) {
+        let me = Me {
+            address,
+            ..self.me.clone()
+        };
+        self.registration.set_value(entry::write(&me));
     }
 
     fn register(&self) -> BoxFuture<'_, Result<(), DiscoverError>> {
@@ -261,7 +157,7 @@ impl Strategy for Etcd {
     fn changed(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {
             tokio::select! {
-                () = self.watch() => {}
+                () = self.directory.changed() => {}
                 () = self.registration.lost() => {}
             }
         })

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -23,7 +24,7 @@ use crate::backoff;
 pub(super) struct Registration {
     client: Arc<Client>,
     key: Vec<u8>,
-    value: Vec<u8>,
+    value: ArcSwap<Vec<u8>>,
     ttl: Duration,
     /// Told when etcd has lost the lease.
     lost: Arc<Notify>,
@@ -46,7 +47,7 @@ impl Registration {
         Self {
             client,
             key,
-            value,
+            value: ArcSwap::from_pointee(value),
             ttl,
             lost: Arc::default(),
             lease: Mutex::new(None),
@@ -64,6 +65,14 @@ impl Registration {
             self.end(id);
         }
         outcome
+    }
+
+    /// Replaces the value, which the next `hold` writes under the same lease.
+    pub(super) fn set_value(&self, value: Vec<u8>) {
+        self.value.store(Arc::new(value));
+        if let Some(lease) = &mut *self.lease() {
+            lease.written = None;
+        }
     }
 
     /// Takes it back.
@@ -126,12 +135,12 @@ impl Registration {
         if !is_kept {
             self.grant(id).await?;
         }
-        let (key, value) = (self.key.clone(), self.value.clone());
+        let (key, value) = (self.key.clone(), self.value.load_full());
         let written = self
             .client
             .call(PutRequest {
                 key,
-                value,
+                value: value.to_vec(),
                 lease: id,
             })
             .await
@@ -144,7 +153,8 @@ impl Registration {
             lost: self.lost.clone(),
         };
         if let Some(lease) = self.lease().as_mut().filter(|lease| lease.id == id) {
-            lease.written = Some(written.header.unwrap_or_default().revision);
+            let is_current = *self.value.load() == value;
+            lease.written = is_current.then_some(written.header.unwrap_or_default().revision);
             if !is_kept {
                 lease.keeper.spawn(keeper.run());
             }

@@ -6,12 +6,16 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::WebPkiClientVerifier;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{CertificateError, ClientConfig, InconsistentKeys, RootCertStore};
 use tokio_rustls::TlsConnector;
 
 use super::error::ServerFault;
+use crate::certificate;
 
 /// The files of TLS, PEM each.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,8 +50,38 @@ pub(super) fn server_name(host: &str) -> Result<ServerName<'static>, ServerFault
         .map_err(|_| ServerFault::Tls(format!("{host:?} is not a valid TLS server name")))
 }
 
+/// Checks a rejected client certificate locally. `None` if nothing is found to be wrong with it.
+pub(super) async fn client_defect(files: &TlsFiles) -> Option<String> {
+    let TlsFiles { ca, client } = files.clone();
+    let Some(client) = client else {
+        return Some("none is configured, and etcd requires one".into());
+    };
+    let check = move || {
+        let chain = certificates(&client.certificate).ok()?;
+        let (leaf, intermediates) = chain.split_first()?;
+        let (roots, provider) = (roots(&ca).ok()?.into(), ring::default_provider().into());
+        let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider)
+            .build()
+            .ok()?;
+        let verified = verifier.verify_client_cert(leaf, intermediates, UnixTime::now());
+        let Err(rustls::Error::InvalidCertificate(error)) = verified else {
+            return None;
+        };
+        let defect = match error {
+            CertificateError::UnknownIssuer | CertificateError::BadSignature => {
+                "is from another CA than the server's: check etcd's --trusted-ca-file"
+            }
+            // etcd accepts version 1 and CA certificates, which webpki does not.
+            CertificateError::Other(_) => return None,
+            error => certificate::defect(&error)?,
+        };
+        Some(format!("{} {defect}", client.certificate.display()))
+    };
+    tokio::task::spawn_blocking(check).await.ok()?
+}
+
 fn config(files: &TlsFiles) -> Result<ClientConfig, ServerFault> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(ring::default_provider());
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("the provider has suites of the default versions")
@@ -55,23 +89,33 @@ fn config(files: &TlsFiles) -> Result<ClientConfig, ServerFault> {
     let mut config = match &files.client {
         None => builder.with_no_client_auth(),
         Some(client) => {
-            let chain = certificates(&client.certificate)?;
-            let key = PrivateKeyDer::from_pem_file(&client.key)
-                .map_err(|error| unreadable(&client.key, &error))?;
-            let fit = builder.with_client_auth_cert(chain, key);
-            fit.map_err(|error| unreadable(&client.key, &error))?
+            builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity(client)?)))
         }
     };
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(config)
 }
 
+fn identity(files: &ClientFiles) -> Result<CertifiedKey, ServerFault> {
+    let ClientFiles { certificate, key } = files.clone();
+    let der = PrivateKeyDer::from_pem_file(&key)
+        .map_err(|error| unreadable(&key, &format!("{error}; expected an unencrypted PEM key")))?;
+    let signer = ring::sign::any_supported_type(&der).map_err(|error| unreadable(&key, &error))?;
+    let identity = CertifiedKey::new(certificates(&certificate)?, signer);
+    match identity.keys_match() {
+        Err(rustls::Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) => {
+            Err(ServerFault::KeyMismatch { key, certificate })
+        }
+        // etcd judges the rest: it accepts the version 1 certificates of `openssl x509 -req`.
+        _ => Ok(identity),
+    }
+}
+
 fn roots(file: &Path) -> Result<RootCertStore, ServerFault> {
     let mut roots = RootCertStore::empty();
-    for certificate in certificates(file)? {
-        roots
-            .add(certificate)
-            .map_err(|error| unreadable(file, &error))?;
+    roots.add_parsable_certificates(certificates(file)?);
+    if roots.is_empty() {
+        return Err(unreadable(file, &"the file contains no valid certificate"));
     }
     Ok(roots)
 }

@@ -5,29 +5,31 @@ use std::time::Duration;
 use kube::Client;
 use kube::config::{Config, KubeConfigOptions, Kubeconfig};
 use rustls::crypto::{CryptoProvider, ring};
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
 
-use super::K8sOptions;
 use super::error::K8sError;
+use super::{K8sOptions, proxy};
 
 /// How long the API server may take to take a connection.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
+/// Time for the credential plugin of a kubeconfig.
+const PLUGIN_TIMEOUT: Duration = Duration::from_secs(9);
 
-/// The credentials, read anew.
-pub(super) async fn config(options: &K8sOptions) -> Result<Config, K8sError> {
-    let mut config = match (&options.kubeconfig, in_pod(options)) {
-        (Some(file), _) => {
-            let read = Kubeconfig::read_from(file);
-            let read = read.map_err(|error| K8sError::Credentials(error.to_string()))?;
-            let chosen = Config::from_custom_kubeconfig(read, &KubeConfigOptions::default()).await;
-            chosen.map_err(|error| K8sError::Credentials(error.to_string()))?
-        }
-        (None, Ok(config)) => config,
+/// Reads the credentials. With `direct`, a pod ignores the proxy variables.
+pub(super) async fn config(options: &K8sOptions, direct: bool) -> Result<Config, K8sError> {
+    let (mut config, direct) = match (&options.kubeconfig, in_pod(options)) {
+        (Some(file), _) => (
+            load(Kubeconfig::read_from(file).map_err(unusable)?).await?,
+            false,
+        ),
+        (None, Ok(config)) => (config, direct),
         (None, Err(in_pod)) => {
-            let outside = Config::from_kubeconfig(&KubeConfigOptions::default()).await;
-            outside.map_err(|outside| K8sError::Nowhere {
+            let kubeconfig = Kubeconfig::read().map_err(|outside| K8sError::Nowhere {
                 in_pod,
                 outside: outside.to_string(),
-            })?
+            })?;
+            (load(kubeconfig).await?, false)
         }
     };
     if let Some(apiserver) = &options.apiserver {
@@ -36,10 +38,32 @@ pub(super) async fn config(options: &K8sOptions) -> Result<Config, K8sError> {
             .map_err(|_| K8sError::Url(apiserver.clone()))?;
         config.cluster_url = url;
     }
+    if config.proxy_url.is_none() && !direct {
+        config.proxy_url =
+            proxy::from_variables(&config.cluster_url, |name| std::env::var(name).ok())?;
+    }
     config.connect_timeout = Some(CONNECT_LIMIT);
     // Whoever asks the strategy asks again, less and less often.
     config.default_retry = false;
     Ok(config)
+}
+
+/// The current context, with a proxy only if the file names one.
+async fn load(kubeconfig: Kubeconfig) -> Result<Config, K8sError> {
+    let proxy = proxy_url(&kubeconfig).map(|url| proxy::parse(url, "proxy-url in the kubeconfig"));
+    let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await;
+    let mut config = config.map_err(unusable)?;
+    config.proxy_url = proxy.transpose()?;
+    Ok(config)
+}
+
+fn proxy_url(file: &Kubeconfig) -> Option<&str> {
+    let current = file.current_context.as_ref()?;
+    let context = file.contexts.iter().find(|named| named.name == *current)?;
+    let cluster = &context.context.as_ref()?.cluster;
+    let cluster = file.clusters.iter().find(|named| named.name == *cluster)?;
+    let url = cluster.cluster.as_ref()?.proxy_url.as_deref();
+    url.filter(|url| !url.is_empty())
 }
 
 /// The pod's service account. Where the API server is named, nothing else need name it.
@@ -51,12 +75,23 @@ fn in_pod(options: &K8sOptions) -> Result<Config, String> {
     config.map_err(|error| error.to_string())
 }
 
-pub(super) fn client(config: Config) -> Result<Client, K8sError> {
+pub(super) async fn client(config: Config) -> Result<Client, K8sError> {
     // The client takes the provider of the process, and fails in a program that has two and chose
     // none.
     if CryptoProvider::get_default().is_none() {
         // Somebody else may choose just now.
         let _ = ring::default_provider().install_default();
     }
-    Client::try_from(config).map_err(|error| K8sError::Credentials(error.to_string()))
+    // Building the client runs the credential plugin synchronously.
+    let build = spawn_blocking(|| Client::try_from(config).map_err(unusable));
+    match timeout(PLUGIN_TIMEOUT, build).await {
+        Ok(built) => built.map_err(unusable)?,
+        Err(_) => Err(unusable(format!(
+            "the credential plugin did not finish within {PLUGIN_TIMEOUT:?}"
+        ))),
+    }
+}
+
+fn unusable(error: impl std::fmt::Display) -> K8sError {
+    K8sError::Credentials(error.to_string())
 }

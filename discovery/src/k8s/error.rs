@@ -2,6 +2,8 @@
 
 use std::error::Error;
 
+use crate::certificate;
+
 /// How deep the reason of an error is looked for.
 const DEPTH_MAX: usize = 16;
 
@@ -54,6 +56,17 @@ pub(super) enum K8sError {
     /// It can't be reached.
     #[error("cannot reach the API server: {0}")]
     Unreachable(String),
+    /// Its certificate is defective.
+    #[error("the API server's certificate {defect} ({cause})")]
+    Certificate { defect: &'static str, cause: String },
+    /// It cannot be reached through the proxy.
+    #[error(
+        "cannot reach the API server through the proxy {proxy} ({cause}): check the proxy, or add the API server to NO_PROXY"
+    )]
+    Proxy { proxy: String, cause: String },
+    /// The proxy setting is malformed.
+    #[error("{0} is not a valid proxy URL: expected http://, https:// or socks5://host:port")]
+    ProxyUrl(&'static str),
     /// There are pods, and none can be named as it is configured.
     #[error(
         "the Service has {pods} pods, but none has a hostname to derive a node name from: use a StatefulSet whose serviceName is this Service, or set cluster.k8s.address_type to \"ip\""
@@ -101,6 +114,14 @@ fn transport(error: &kube::Error) -> K8sError {
     let mut deepest: &(dyn Error + 'static) = error;
     for _ in 0..DEPTH_MAX {
         if let Some(tls) = find_tls(deepest) {
+            if let rustls::Error::InvalidCertificate(cause) = tls
+                && let Some(defect) = certificate::defect(cause)
+            {
+                return K8sError::Certificate {
+                    defect,
+                    cause: cause.to_string(),
+                };
+            }
             return K8sError::Authority(tls.to_string());
         }
         match deepest.source() {

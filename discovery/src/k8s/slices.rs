@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use convoke_core::NodeName;
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointSlice};
 use tracing::debug;
 
 use super::error::K8sError;
 use super::names::Naming;
-use crate::{SEEDS_MAX, Seed};
+use crate::{SEEDS_MAX, family};
 
 /// The most slices that are kept, of 100 pods each as a rule.
 const SLICES_MAX: usize = 256;
@@ -56,17 +57,24 @@ impl Slices {
     ///
     /// # Errors
     /// When there are pods, and none has what nodes are named by.
-    pub(super) fn seeds(&self, naming: &Naming) -> Result<Vec<Seed>, K8sError> {
+    pub(super) fn nodes(
+        &self,
+        naming: &Naming,
+        local: Option<IpAddr>,
+    ) -> Result<Vec<(NodeName, IpAddr)>, K8sError> {
+        let mut pods: Vec<&Pod> = self.pods.values().flatten().collect();
+        // A dual-stack Service lists every pod once per family.
+        family::prefer(&mut pods, local, |pod| pod.address);
         let named = |ready| {
-            let pods = self
-                .pods
-                .values()
-                .flatten()
-                .filter(move |pod| pod.ready == ready);
-            pods.filter_map(|pod| naming.name(pod.address, pod.hostname.as_deref()))
-                .map(Seed::Name)
+            let pods = pods.iter().filter(move |pod| pod.ready == ready);
+            pods.filter_map(|pod| {
+                Some((
+                    naming.name(pod.address, pod.hostname.as_deref())?,
+                    pod.address,
+                ))
+            })
         };
-        let mut seeds: Vec<Seed> = named(true).collect();
+        let mut seeds: Vec<_> = named(true).collect();
         let ready = seeds.len();
         let room = SEEDS_MAX.saturating_sub(ready);
         seeds.extend(named(false).take(room));
@@ -75,7 +83,7 @@ impl Slices {
             not_ready = seeds.len() - ready,
             "listed the Service's pods"
         );
-        let pods = self.pods.values().map(Vec::len).sum();
+        let pods = pods.len();
         match seeds.is_empty() && pods > 0 {
             true => Err(K8sError::Nameless { pods }),
             false => Ok(seeds),
@@ -134,10 +142,10 @@ mod tests {
 
     fn seeds(slices: &Slices) -> Vec<String> {
         slices
-            .seeds(&naming())
+            .nodes(&naming(), None)
             .expect("pods have addresses")
             .iter()
-            .map(Seed::to_string)
+            .map(|(name, _)| name.to_string())
             .collect()
     }
 
@@ -161,10 +169,10 @@ mod tests {
         let mut slices = Slices::default();
         slices.put(&slice("not", (0..1000).map(|n| (n, Some(false)))));
         slices.put(&slice("ready", (1000..1600).map(|n| (n, Some(true)))));
-        let seeds = slices.seeds(&naming()).unwrap();
+        let seeds = slices.nodes(&naming(), None).unwrap();
         assert_eq!(seeds.len(), SEEDS_MAX);
         slices.remove(&slice("not", std::iter::empty()));
-        let ready = slices.seeds(&naming()).unwrap();
+        let ready = slices.nodes(&naming(), None).unwrap();
         assert_eq!(ready.len(), 600);
         assert_eq!(seeds[..600], ready);
     }

@@ -16,8 +16,8 @@ use super::beacon::{BEACON_BYTES_MAX, Beacon, Kind, Nonce, Sealer};
 use super::budget::{Budget, Budgets, Rate};
 use super::error::McastError;
 use super::options::McastOptions;
-use super::socket;
 use super::strangers::Strangers;
+use super::{route, socket};
 use crate::me::Me;
 
 /// Datagrams that are read, whoever sends them. What comes beyond waits in the socket and is lost
@@ -46,6 +46,8 @@ const REST: Duration = Duration::from_millis(20);
 pub(super) struct Answering {
     socket: Arc<UdpSocket>,
     task: JoinHandle<()>,
+    options: McastOptions,
+    address: SocketAddr,
 }
 
 impl Answering {
@@ -61,12 +63,20 @@ impl Answering {
         let talker = socket::talker(options, link)?;
         let answerer = Answerer::new(me.clone(), sealer, strangers, Instant::now());
         let task = tokio::spawn(answer(socket.clone(), talker, answerer));
-        Ok(Self { socket, task })
+        Ok(Self {
+            socket,
+            task,
+            options: options.clone(),
+            address: me.address,
+        })
     }
 
-    /// Whether it answers and is in the group, which it enters anew where its interface was
-    /// replaced.
-    pub(super) fn is_well(&self, options: &McastOptions) -> bool {
+    /// Whether it still answers for this interface and address. Rejoins the group in case the
+    /// interface was replaced.
+    pub(super) fn serves(&self, options: &McastOptions, me: &Me) -> bool {
+        if self.options != *options || self.address != me.address {
+            return false;
+        }
         let link = options.iface.link(options.group.is_ipv4());
         let joined = link.map_err(McastError::from);
         let joined =
@@ -149,6 +159,9 @@ impl Answerer {
         if !chosen || !self.budgets.take(from.ip(), now) {
             return None;
         }
+        if self.me.address.ip().is_loopback() && !route::is_local(from.ip()) {
+            return None;
+        }
         if self.answered.len() == NONCES_MAX {
             self.answered.pop_front();
         }
@@ -212,6 +225,18 @@ mod tests {
         let own = question(&me(1), nonce(), 0);
         assert_eq!(answerer.on_packet(&own, FROM.into(), now), None, "its own");
         assert_eq!(answerer.on_packet(&answer, FROM.into(), now), None);
+    }
+
+    #[test]
+    fn a_loopback_address_is_not_given_to_other_hosts() {
+        let now = Instant::now();
+        let mut answerer = answerer(now);
+        answerer.me.address = "127.0.0.1:4370".parse().unwrap();
+        for (from, answered) in [("203.0.113.9:1", false), ("127.0.0.1:1", true)] {
+            let answer =
+                answerer.on_packet(&question(&me(2), nonce(), 0), from.parse().unwrap(), now);
+            assert_eq!(answer.is_some(), answered, "{from}");
+        }
     }
 
     #[test]

@@ -9,10 +9,10 @@ use if_addrs::{IfAddr, Interface};
 use thiserror::Error;
 
 /// A network interface, as an operator names it: by an address of it, its name or its index. The
-/// unspecified address (`0.0.0.0`, `::`) leaves the choice to the system.
+/// unspecified address (`0.0.0.0`, `::`) means [`Iface::Any`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Iface {
-    /// The one that the system's routes lead to.
+    /// The gossip interface, then the one that the routing table selects if no node answers.
     #[default]
     Any,
     /// The one with this address.

@@ -29,11 +29,15 @@ mod compatibility;
 mod error;
 mod iface;
 mod options;
+mod route;
 mod socket;
 mod strangers;
 
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
+
+use arc_swap::ArcSwap;
 
 use crate::me::Me;
 use crate::seed::Seed;
@@ -44,19 +48,20 @@ use beacon::Sealer;
 pub use error::McastError;
 pub use iface::{Iface, IfaceError};
 pub use options::{McastOptions, McastOptionsError, PORTS_MAX};
+use route::Routes;
 use strangers::Strangers;
 
 /// Finds the nodes that answer on a multicast group, and answers there.
 #[derive(Debug)]
 pub struct Mcast {
     options: McastOptions,
-    me: Me,
+    me: ArcSwap<Me>,
     sealer: Arc<Sealer>,
     strangers: Arc<Strangers>,
     /// The share of listeners that the next pass asks first.
     share: AtomicU8,
-    /// Never held across a wait.
-    answering: Mutex<Option<Answering>>,
+    /// One listener per interface. Never held across a wait.
+    answering: Mutex<Vec<Answering>>,
 }
 
 impl Mcast {
@@ -70,9 +75,9 @@ impl Mcast {
             sealer: Arc::new(Sealer::new(key, &me.cluster)),
             strangers: Arc::default(),
             share: AtomicU8::new(asking::SHARE_FIRST),
-            answering: Mutex::new(None),
+            answering: Mutex::default(),
             options,
-            me,
+            me: ArcSwap::from_pointee(me),
         }
     }
 
@@ -82,30 +87,51 @@ impl Mcast {
         self.strangers.count()
     }
 
+    fn routes(&self) -> Routes {
+        Routes::select(&self.options, self.me.load().address.ip())
+    }
+
     async fn ask(&self) -> Result<Vec<Seed>, McastError> {
-        let begin = self.share.load(Relaxed);
-        let pass = asking::Pass::open(&self.options, &self.me, &self.sealer, &self.strangers)?;
+        let Routes { primary, fallback } = self.routes();
+        let found = self.ask_on(&primary).await;
+        match fallback {
+            Some(fallback) if found.as_ref().map_or(true, Vec::is_empty) => {
+                self.ask_on(&fallback).await.or(found)
+            }
+            _ => found,
+        }
+    }
+
+    async fn ask_on(&self, options: &McastOptions) -> Result<Vec<Seed>, McastError> {
+        let (begin, me) = (self.share.load(Relaxed), self.me.load_full());
+        let pass = asking::Pass::open(options, &me, &self.sealer, &self.strangers)?;
         let (found, next) = pass.ask(begin).await?;
         self.share.store(next, Relaxed);
         Ok(found.into_iter().map(Seed::Address).collect())
     }
 
-    /// Keeps the socket open and in the group.
+    /// Keeps a listener in the group on each interface. One that works is enough.
     fn listen(&self) -> Result<(), McastError> {
-        let mut answering = self.held();
-        if let Some(open) = &*answering
-            && open.is_well(&self.options)
-        {
-            return Ok(());
+        let (Routes { primary, fallback }, me) = (self.routes(), self.me.load());
+        let mut previous = std::mem::take(&mut *self.held());
+        let mut listen_on = |options: McastOptions| {
+            let listener = match previous.iter().position(|open| open.serves(&options, &me)) {
+                Some(index) => previous.swap_remove(index),
+                None => {
+                    Answering::open(&options, &me, self.sealer.clone(), self.strangers.clone())?
+                }
+            };
+            self.held().push(listener);
+            Ok(())
+        };
+        let listening = listen_on(primary);
+        match fallback {
+            Some(fallback) => listen_on(fallback).or(listening),
+            None => listening,
         }
-        // Closed before another is opened.
-        *answering = None;
-        let (sealer, strangers) = (self.sealer.clone(), self.strangers.clone());
-        *answering = Some(Answering::open(&self.options, &self.me, sealer, strangers)?);
-        Ok(())
     }
 
-    fn held(&self) -> std::sync::MutexGuard<'_, Option<Answering>> {
+    fn held(&self) -> std::sync::MutexGuard<'_, Vec<Answering>> {
         // It is replaced whole: a panic elsewhere leaves it as it was.
         self.answering
             .lock()
@@ -124,7 +150,7 @@ impl Strategy for Mcast {
             ports,
             iface,
             ..
-        } = &self.options;
+        } = self.routes().primary;
         let ports: Vec<String> = ports.iter().map(ToString::to_string).collect();
         format!(
             "the multicast group {group}, ports {}, on the interface {iface}",
@@ -143,14 +169,22 @@ impl Strategy for Mcast {
         Box::pin(async { self.ask().await.map_err(DiscoverError::source) })
     }
 
+    fn set_local_address(&self, address: SocketAddr) {
+        let me = Me {
+            address,
+            ..Me::clone(&self.me.load())
+        };
+        self.me.store(Arc::new(me));
+    }
+
     fn register(&self) -> BoxFuture<'_, Result<(), DiscoverError>> {
         Box::pin(async { self.listen().map_err(DiscoverError::source) })
     }
 
     fn withdraw(&self) -> BoxFuture<'_, Result<(), DiscoverError>> {
         Box::pin(async {
-            let open = self.held().take();
-            if let Some(open) = open {
+            let listeners = std::mem::take(&mut *self.held());
+            for open in listeners {
                 open.close().await;
             }
             Ok(())

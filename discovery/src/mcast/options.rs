@@ -18,7 +18,7 @@ pub struct McastOptions {
     /// The ports: a node listens on the first that is free of other programs, and asks all.
     /// Nodes of one host share a port. [`PORTS_MAX`] at most.
     pub ports: Vec<u16>,
-    /// The network interface. Default: the system's choice, by its routes.
+    /// The network interface. Default: [`Iface::Any`].
     pub iface: Iface,
     /// How many routers a question may pass; 0 keeps it on the host. Answers travel as they do.
     pub ttl: u8,

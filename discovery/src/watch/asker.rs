@@ -1,14 +1,15 @@
 //! The loop's own side: when to ask, what to do with the answer, and what to say of it.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot, watch as cell};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until, timeout, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{debug, info, warn};
 
-use super::{Found, Pass, Registration, SEEDS_MAX, Status, WatchOptions};
+use super::{Clock, Counters, Found, Pass, Registration, SEEDS_MAX, Status, WatchOptions};
 use crate::backoff;
 use crate::seed::Seed;
 use crate::strategy::{BoxFuture, DiscoverError, Strategy};
@@ -23,6 +24,8 @@ const NEWS_GAP: Duration = Duration::from_millis(200);
 pub(super) enum Order {
     /// Ask now.
     Pass(oneshot::Sender<Result<Found, DiscoverError>>),
+    /// Register a new local address.
+    SetAddress(SocketAddr),
     /// End, with the registration taken back.
     End(oneshot::Sender<()>),
 }
@@ -36,6 +39,8 @@ pub(super) struct Asker {
     propose: Propose,
     enabled: cell::Receiver<bool>,
     status: cell::Sender<Status>,
+    pub(super) counters: cell::Sender<Counters>,
+    pub(super) clock: Clock,
     rng: fastrand::Rng,
     /// Whether `register` was called and `withdraw` was not, since.
     registered: bool,
@@ -58,6 +63,8 @@ impl Asker {
             propose,
             enabled,
             status,
+            counters: cell::Sender::default(),
+            clock: Clock::start(),
             registered: false,
             news: JoinSet::new(),
         }
@@ -95,6 +102,10 @@ impl Asker {
                         last_pass = Instant::now();
                         next = last_pass + self.wait();
                     }
+                    Some(Order::SetAddress(address)) => {
+                        self.strategy.set_local_address(address);
+                        next = Instant::now();
+                    }
                     Some(Order::End(reply)) => {
                         self.withdraw().await;
                         let _ = reply.send(());
@@ -119,7 +130,12 @@ impl Asker {
         self.show_next(None);
         let enabled = *self.enabled.borrow();
         self.registered |= enabled;
-        let (answer, registered) = tokio::join!(self.ask(), self.register(enabled));
+        let (answer, registered) = tokio::join!(self.ask(ordered), self.register(enabled));
+        self.counters.send_modify(|counters| {
+            counters.runs += 1;
+            counters.failures += u64::from(answer.is_err());
+            counters.registration_failures += u64::from(matches!(registered, Some(Err(_))));
+        });
         if let Some(registered) = registered {
             self.record_registration(registered);
         }
@@ -137,9 +153,15 @@ impl Asker {
         outcome
     }
 
-    async fn ask(&self) -> Result<Vec<Seed>, DiscoverError> {
+    async fn ask(&self, uncached: bool) -> Result<Vec<Seed>, DiscoverError> {
         let strategy = Arc::clone(&self.strategy);
-        self.guard(async move { strategy.discover().await }).await
+        self.guard(async move {
+            if uncached {
+                strategy.invalidate_cache();
+            }
+            strategy.discover().await
+        })
+        .await
     }
 
     async fn register(&self, enabled: bool) -> Option<Result<(), DiscoverError>> {
@@ -200,26 +222,36 @@ impl Asker {
         Found { seeds }
     }
 
-    async fn hand_on(&self, seeds: &[Seed], ordered: bool) {
-        let deadline = Instant::now() + self.options.timeout;
-        for batch in seeds.chunks(PROPOSALS_AT_ONCE) {
-            if !ordered && !*self.enabled.borrow() {
-                return;
+    async fn hand_on(&mut self, seeds: &[Seed], ordered: bool) {
+        let mut seeds = seeds.to_vec();
+        if seeds.len() > PROPOSALS_AT_ONCE {
+            // In a fixed order, the same dead seeds would use up the time and the node's join slots.
+            self.rng.shuffle(&mut seeds);
+        }
+        let proposing = async {
+            let mut proposals = JoinSet::new();
+            for seed in seeds {
+                if proposals.len() == PROPOSALS_AT_ONCE {
+                    proposals.join_next().await;
+                }
+                if !ordered && !*self.enabled.borrow() {
+                    return;
+                }
+                proposals.spawn((self.propose)(seed));
             }
-            let mut proposals: JoinSet<()> = batch.iter().cloned().map(&self.propose).collect();
-            if timeout_at(deadline, finish(&mut proposals)).await.is_err() {
-                debug!(
-                    strategy = self.strategy.name(),
-                    "timed out passing seeds to the node; some were skipped"
-                );
-                return;
-            }
+            finish(&mut proposals).await;
+        };
+        if timeout(self.options.timeout, proposing).await.is_err() {
+            debug!(
+                strategy = self.strategy.name(),
+                "timed out passing seeds to the node; some were skipped"
+            );
         }
     }
 
     /// Keeps the outcome for the status, and logs it where it differs in kind from the last one.
     fn record(&self, outcome: &Result<Found, DiscoverError>) {
-        let (at, strategy) = (SystemTime::now(), self.strategy.name());
+        let (at, strategy) = (self.clock.now(), self.strategy.name());
         self.status.send_modify(|status| {
             let before = status.last.take();
             let same = before.as_ref().is_some_and(|last| last.outcome.is_ok() == outcome.is_ok());
@@ -256,7 +288,7 @@ impl Asker {
                 }
                 Ok(()) | Err(_) => {}
             }
-            let since = before.filter(|_| same).map_or_else(SystemTime::now, |last| last.since);
+            let since = before.filter(|_| same).map_or(self.clock.now(), |last| last.since);
             status.registration = Some(Registration { outcome, since });
         });
     }
@@ -275,7 +307,7 @@ impl Asker {
     }
 
     fn show_next(&self, next: Option<Instant>) {
-        let next = next.map(|at| SystemTime::now() + at.saturating_duration_since(Instant::now()));
+        let next = next.map(|at| self.clock.now() + at.saturating_duration_since(Instant::now()));
         self.status.send_modify(|status| status.next = next);
     }
 }

@@ -6,13 +6,16 @@
 //! try: a directory that is down for a day is one line, not ten thousand.
 
 mod asker;
+mod clock;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use tokio::sync::{mpsc, oneshot, watch as cell};
 
 use self::asker::{Asker, Order};
+use self::clock::Clock;
 use crate::backoff;
 use crate::seed::Seed;
 use crate::strategy::{BoxFuture, DiscoverError, Strategy};
@@ -93,6 +96,18 @@ pub struct Status {
     pub next: Option<SystemTime>,
 }
 
+/// Totals since the loop started.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Counters {
+    /// Completed passes, including those answered from a cache.
+    pub runs: u64,
+    /// Passes that failed.
+    pub failures: u64,
+    /// Failed attempts to register the local node.
+    pub registration_failures: u64,
+}
+
 /// A handle to a running loop, which ends when the handle is dropped: at once, without taking a
 /// registration back. [`Watch::shutdown`] does that.
 #[derive(Debug)]
@@ -100,6 +115,8 @@ pub struct Watch {
     enabled: cell::Sender<bool>,
     orders: mpsc::Sender<Order>,
     status: cell::Receiver<Status>,
+    counters: cell::Receiver<Counters>,
+    clock: Clock,
     task: tokio::task::JoinHandle<()>,
 }
 
@@ -121,11 +138,14 @@ where
         next: None,
     });
     let asker = Asker::new(strategy, options, Box::new(propose), enabled_rx, status_tx);
+    let (counters, clock) = (asker.counters.subscribe(), asker.clock);
     let task = tokio::spawn(asker.run(orders_rx));
     Watch {
         enabled,
         orders,
         status,
+        counters,
+        clock,
         task,
     }
 }
@@ -142,7 +162,17 @@ impl Watch {
         self.enabled.send_replace(false);
     }
 
-    /// Asks now, enabled or not, and returns what was found once it is proposed.
+    /// Reports a new gossip address of the local node. An enabled loop registers it at once.
+    ///
+    /// # Cancel safety
+    /// A dropped call has no effect.
+    pub async fn set_local_address(&self, address: SocketAddr) {
+        // A loop that has ended has no registration to update.
+        let _ = self.orders.send(Order::SetAddress(address)).await;
+    }
+
+    /// Queries the source now, enabled or not and bypassing any cache. Returns the seeds once they
+    /// are proposed.
     ///
     /// # Errors
     /// When the strategy failed, or the runtime is shutting down.
@@ -173,10 +203,22 @@ impl Watch {
 
     /// What the loop is doing.
     pub fn status(&self) -> Status {
-        Status {
-            enabled: *self.enabled.borrow(),
-            ..self.status.borrow().clone()
+        let mut status = self.status.borrow().clone();
+        status.enabled = *self.enabled.borrow();
+        let pass = status
+            .last
+            .iter_mut()
+            .flat_map(|pass| [&mut pass.at, &mut pass.since]);
+        let registered = status.registration.as_mut().map(|state| &mut state.since);
+        for time in pass.chain(registered).chain(&mut status.next) {
+            *time = self.clock.correct(*time, SystemTime::now());
         }
+        status
+    }
+
+    /// Totals for monitoring.
+    pub fn counters(&self) -> Counters {
+        *self.counters.borrow()
     }
 }
 

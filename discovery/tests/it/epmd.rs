@@ -390,3 +390,20 @@ async fn an_order_to_end_is_denied() {
     assert_eq!(answer, b"NO");
     assert_eq!(names(at, PATIENCE).await, Ok(Vec::new()));
 }
+
+#[tokio::test]
+async fn the_server_listens_on_each_usable_address_of_erl_epmd_address() {
+    for list in ["203.0.113.9 127.0.0.2", "0.0.0.0 ::"] {
+        let variable = |name: &str| (name == "ERL_EPMD_ADDRESS").then(|| list.to_owned());
+        let mut place = Place::from_variables(variable).unwrap();
+        let started = (0..100).find_map(|_| {
+            place.port = free_place().port;
+            Server::start(&place).ok()
+        });
+        assert!(started.is_some(), "{list}");
+        for host in [1, 2] {
+            let at = ([127, 0, 0, host], place.port).into();
+            assert_eq!(names(at, PATIENCE).await, Ok(Vec::new()), "{list}");
+        }
+    }
+}

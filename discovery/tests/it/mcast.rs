@@ -262,3 +262,13 @@ async fn an_interface_that_is_not_there_is_named_and_tried_again() {
     }
     lost.withdraw().await.unwrap();
 }
+
+#[tokio::test]
+async fn responses_carry_the_current_address() {
+    let [asker, mover] = [1, 2].map(|n| strategy(n, "moving", 1, options(port(9))));
+    mover.register().await.expect("it listens");
+    expect_found(&asker, &[2]).await;
+    mover.set_local_address(([10, 0, 0, 3], 4370).into());
+    mover.register().await.expect("it listens");
+    expect_found(&asker, &[3]).await;
+}

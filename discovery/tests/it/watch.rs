@@ -456,3 +456,39 @@ async fn news_cause_a_pass_at_once_but_a_flood_of_them_no_flood_of_passes() {
     tokio::time::sleep(Duration::from_secs(10)).await;
     assert_eq!(source.calls(), ["withdraw"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn seeds_that_hang_do_not_hide_one_that_sorts_after_them() {
+    let mut seeds: Vec<_> = (0..100).map(|n| seed(&format!("a@dead{n}"))).collect();
+    seeds.push(seed("10.0.0.1:4370"));
+    let reached = Arc::new(Notify::new());
+    let notify = reached.clone();
+    let options = WatchOptions {
+        jitter_seed: 1,
+        ..WatchOptions::default()
+    };
+    let _watch = watch(Arc::new(Static::new(seeds)), options, move |seed| {
+        if matches!(seed, Seed::Address(_)) {
+            notify.notify_one();
+        }
+        Box::pin(std::future::pending())
+    });
+    timeout(Duration::from_secs(300), reached.notified())
+        .await
+        .expect("the last seed is proposed");
+}
+
+#[tokio::test(start_paused = true)]
+async fn runs_and_failures_are_counted() {
+    let mut running = Running::start(&[fails, hangs, one], WatchOptions::default());
+    running.next().await;
+    let counted = running.watch.counters();
+    assert_eq!(
+        (
+            counted.runs,
+            counted.failures,
+            counted.registration_failures
+        ),
+        (3, 2, 0)
+    );
+}

@@ -1,0 +1,251 @@
+//! The registered nodes: listed once, then kept current by a watch.
+//!
+//! The cached list is used only while a watch is open, and once after it reported a change. A watch
+//! that breaks discards it, because etcd may come back with another history.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::Notify;
+use tokio::time::sleep;
+use tracing::debug;
+
+use super::client::{Client, Refusal};
+use super::error::EtcdError;
+use super::keys::Keys;
+use super::proto::{Event, KeyValue, RangeRequest, WatchCreateRequest, WatchRequest};
+use super::{entry, registration};
+use crate::{Seed, backoff};
+
+/// More registrations than this are an error.
+const NODES_MAX: usize = 4096;
+/// Keys per range request.
+const PAGE: i64 = 256;
+
+pub(super) struct Directory {
+    client: Arc<Client>,
+    keys: Keys,
+    own_key: Vec<u8>,
+    cache: Mutex<Cache>,
+    /// Restarts the watch from a new list.
+    listed: Notify,
+}
+
+/// The registrations at one revision.
+pub(super) struct Snapshot {
+    pub(super) seeds: Vec<Seed>,
+    pub(super) has_own_key: bool,
+    pub(super) revision: i64,
+}
+
+#[derive(Default)]
+struct Cache {
+    nodes: Option<Nodes>,
+    /// The last revision seen; 0 before the first list.
+    revision: i64,
+    /// Counts lists. A watch may update only the list that it started from.
+    generation: u64,
+    watched: bool,
+    /// The watch ended to report a change, which has not been read yet.
+    unread: bool,
+}
+
+type Nodes = BTreeMap<Vec<u8>, Seed>;
+
+impl Directory {
+    pub(super) fn new(client: Arc<Client>, keys: Keys, own_key: Vec<u8>) -> Self {
+        Self {
+            client,
+            keys,
+            own_key,
+            cache: Mutex::default(),
+            listed: Notify::new(),
+        }
+    }
+
+    pub(super) fn folder(&self) -> &str {
+        self.keys.folder()
+    }
+
+    pub(super) fn invalidate(&self) {
+        self.cache().nodes = None;
+    }
+
+    pub(super) async fn read(&self) -> Result<Snapshot, EtcdError> {
+        if let Some(cached) = self.cached() {
+            return Ok(cached);
+        }
+        let (nodes, revision) = self.list().await?;
+        let snapshot = self.snapshot(&nodes, revision);
+        let mut cache = self.cache();
+        *cache = Cache {
+            nodes: Some(nodes),
+            revision,
+            generation: cache.generation + 1,
+            ..Cache::default()
+        };
+        self.listed.notify_waiters();
+        Ok(snapshot)
+    }
+
+    /// Returns when a registration has changed, or may have. Cancel safe.
+    pub(super) async fn changed(&self) {
+        loop {
+            let listed = self.listed.notified();
+            tokio::select! {
+                biased;
+                () = listed => {}
+                () = self.watch_with_retries() => return,
+            }
+        }
+    }
+
+    fn cached(&self) -> Option<Snapshot> {
+        let mut cache = self.cache();
+        let current = std::mem::take(&mut cache.unread) || cache.watched;
+        let nodes = cache.nodes.as_ref().filter(|_| current)?;
+        Some(self.snapshot(nodes, cache.revision))
+    }
+
+    fn snapshot(&self, nodes: &Nodes, revision: i64) -> Snapshot {
+        Snapshot {
+            seeds: nodes.values().cloned().collect(),
+            has_own_key: nodes.contains_key(&self.own_key),
+            revision,
+        }
+    }
+
+    /// Reads all pages at the revision of the first.
+    async fn list(&self) -> Result<(Nodes, i64), EtcdError> {
+        let crowded = || EtcdError::Crowded {
+            folder: self.folder().to_owned(),
+            most: NODES_MAX,
+        };
+        let mut nodes = Nodes::new();
+        let mut request = RangeRequest {
+            key: self.keys.first(),
+            range_end: self.keys.end(),
+            limit: PAGE,
+            revision: 0,
+        };
+        loop {
+            let page = match self.client.call(request.clone()).await {
+                Ok(page) => page,
+                Err(Refusal::TooLarge) => return Err(crowded()),
+                Err(refusal) => return Err(registration::error(refusal)),
+            };
+            // A header carries the store's newest revision, not the requested one.
+            if request.revision == 0 {
+                request.revision = page.header.unwrap_or_default().revision;
+            }
+            nodes.extend(
+                page.kvs
+                    .iter()
+                    .filter_map(|kv| Some((kv.key.clone(), self.seed(kv)?))),
+            );
+            match page.kvs.last().filter(|_| page.more) {
+                None => return Ok((nodes, request.revision)),
+                Some(_) if nodes.len() >= NODES_MAX => return Err(crowded()),
+                Some(last) => request.key = [&last.key[..], &[0]].concat(),
+            }
+        }
+    }
+
+    fn seed(&self, kv: &KeyValue) -> Option<Seed> {
+        let seed = self
+            .keys
+            .node(&kv.key)
+            .and_then(|name| entry::read(name, &kv.value));
+        if seed.is_none() {
+            debug!(key = ?String::from_utf8_lossy(&kv.key), "ignoring an etcd key that is not a node registration");
+        }
+        seed
+    }
+
+    async fn watch_with_retries(&self) {
+        let mut rng = fastrand::Rng::with_seed(backoff::jitter_seed());
+        let mut failures = 0;
+        while !self.watch(&mut failures).await {
+            self.invalidate();
+            failures += 1;
+            sleep(backoff::after_failure(failures, &mut rng)).await;
+        }
+    }
+
+    /// Returns true on a change, and false if the watch fails.
+    async fn watch(&self, failures: &mut u32) -> bool {
+        let _guard = WatchGuard(self);
+        let (request, generation) = self.watch_request();
+        let Ok(mut talk) = self.client.talk(request).await else {
+            return false;
+        };
+        while let Ok(Some(response)) = talk.hear.message().await {
+            if response.compact_revision > 0 {
+                self.invalidate();
+                return true;
+            }
+            if response.canceled {
+                debug!(reason = response.cancel_reason, "etcd canceled the watch");
+                // This is how etcd reports an expired token for a watch.
+                self.client.reauthenticate();
+                break;
+            }
+            *failures = 0;
+            if self.apply(&response.events, generation) {
+                return true;
+            }
+        }
+        false
+    }
+
+    fn watch_request(&self) -> (WatchRequest, u64) {
+        let cache = self.cache();
+        let create = Some(WatchCreateRequest {
+            key: self.keys.first(),
+            range_end: self.keys.end(),
+            start_revision: match cache.revision {
+                0 => 0,
+                seen => seen + 1,
+            },
+        });
+        (WatchRequest { create }, cache.generation)
+    }
+
+    /// Returns whether anything happened other than the local node's registration.
+    fn apply(&self, events: &[Event], generation: u64) -> bool {
+        let mut cache = self.cache();
+        if cache.generation != generation {
+            return false;
+        }
+        let mut changed = false;
+        for event in events {
+            let Some(kv) = &event.kv else { continue };
+            let is_put = event.kind == 0;
+            changed |= !is_put || kv.key != self.own_key;
+            cache.revision = kv.mod_revision;
+            if let Some(nodes) = &mut cache.nodes {
+                match is_put.then(|| self.seed(kv)).flatten() {
+                    Some(seed) => nodes.insert(kv.key.clone(), seed),
+                    None => nodes.remove(&kv.key),
+                };
+            }
+        }
+        cache.nodes.take_if(|nodes| nodes.len() > NODES_MAX);
+        cache.watched = true;
+        cache.unread = changed;
+        changed
+    }
+
+    fn cache(&self) -> MutexGuard<'_, Cache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Marks the cache as unwatched when the watch ends or is canceled.
+struct WatchGuard<'a>(&'a Directory);
+
+impl Drop for WatchGuard<'_> {
+    fn drop(&mut self) {
+        self.0.cache().watched = false;
+    }
+}
