@@ -54,6 +54,16 @@ impl Authority {
 
     /// Issues a certificate for a server at this address, or for a client of this name.
     pub fn issue(&self, name: &str, address: Option<IpAddr>) -> Issued {
+        self.issue_with(name, address, |_| {})
+    }
+
+    /// Like [`issue`](Self::issue), after `change` has adjusted the parameters.
+    pub fn issue_with(
+        &self,
+        name: &str,
+        address: Option<IpAddr>,
+        change: fn(&mut CertificateParams),
+    ) -> Issued {
         let key = KeyPair::generate().expect("the system gives random numbers");
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, name);
@@ -62,6 +72,7 @@ impl Authority {
             ExtendedKeyUsagePurpose::ServerAuth,
             ExtendedKeyUsagePurpose::ClientAuth,
         ];
+        change(&mut params);
         let certificate = params
             .signed_by(&key, &self.issuer)
             .expect("its parameters are valid");

@@ -1,13 +1,14 @@
-//! The servers that nodes ask, for tests to start, kill and start again: the real ones where
-//! they can be had, else a replay of their answers that says so.
+//! Real servers for tests to start, kill and restart.
 
 mod authority;
 mod dnsmasq;
 pub mod epmd;
 mod etcd;
-mod kubernetes_replay;
+mod kubernetes;
+mod relay;
 
 pub use authority::{Authority, Issued};
 pub use dnsmasq::Dnsmasq;
 pub use etcd::{Etcd, EtcdTls};
-pub use kubernetes_replay::{KubernetesReplay, Pod};
+pub use kubernetes::{Kubernetes, Pod};
+pub use relay::Relay;

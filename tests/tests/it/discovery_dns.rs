@@ -1,5 +1,7 @@
 //! The dns strategy, against Debian's dnsmasq.
 
+mod system;
+
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

@@ -123,6 +123,47 @@ fn hosts_of_a_network_find_each_other_by_ipv6() {
 }
 
 #[test]
+fn hosts_of_a_network_query_the_gossip_interface_and_then_the_default_route() {
+    // In the second layout, the gossip addresses are routed to an interface without peers.
+    for (subnet, default_route) in [("10.77.0", "out0"), ("10.8.0", "eth0")] {
+        let network = Network::new(2);
+        let of = |n: u8| {
+            for line in [
+                "link add out0 up type veth peer name out1",
+                "link set out1 up",
+                &format!("addr add 10.8.0.{n}/32 dev out0"),
+                &format!("route add default dev {default_route}"),
+                &format!("route add 10.8.0.0/24 via {}", Network::address(3 - n)),
+            ] {
+                let mut ip = std::process::Command::new("ip");
+                ip.args(line.split(' '))
+                    .env("PATH", std::env::var_os("PATH").unwrap_or_default());
+                convoke_tests::run(&mut network.host(n).wrap(&ip)).expect_code(0);
+            }
+            network
+                .launch_named(n, &format!("convoke@{subnet}.{n}"))
+                .env("CONVOKE_CLUSTER_DISCOVERY", "mcast")
+        };
+        start_at_once(vec![of(1), of(2)]);
+    }
+}
+
+#[test]
+fn wrong_clocks_do_not_affect_beacons() {
+    const YEAR: i64 = 365 * 86_400;
+    let fleet = Fleet::new();
+    let nodes = [(1, -30 * YEAR), (2, YEAR)]
+        .map(|(n, offset)| launch(&fleet, n).with_clock(offset).start());
+    for (node, other) in nodes.iter().zip([2, 1]) {
+        let found = format!("found: [{}:437{other}]", fleet.address(other));
+        eventually(&found, PATIENCE, || {
+            let run = node.convoke(&["cluster", "discovery", "run"]);
+            run.stdout.contains(&found).then_some(()).ok_or(run.stdout)
+        });
+    }
+}
+
+#[test]
 fn a_node_whose_interface_was_replaced_answers_again() {
     let network = Network::new(2);
     let of = |n: u8| {

@@ -74,3 +74,23 @@ fn clusters_of_other_names_and_secrets_never_meet() {
         .collect();
     never_meet(&clusters, lasting(5, 30));
 }
+
+#[test]
+fn no_strategy_exits_because_its_source_is_unavailable_at_start() {
+    let fleet = Fleet::new();
+    let dead = format!("{}:1", fleet.address(251));
+    let cases = [
+        ("dns", format!("dns.name=nodes.test dns.server={dead}")),
+        ("etcd", format!("etcd.server=http://{dead}")),
+        ("mcast", "mcast.iface=late0".into()),
+    ];
+    for (n, (strategy, settings)) in (1..).zip(cases) {
+        let mut launch = fleet.launch(n).env("CONVOKE_CLUSTER_DISCOVERY", strategy);
+        for setting in settings.split(' ') {
+            launch = launch.args(&["--set", &format!("cluster.{setting}")]);
+        }
+        let mut node = launch.start();
+        convoke_tests::discovering::wait_for_trouble(&node);
+        assert!(!node.has_ended(), "{strategy}");
+    }
+}

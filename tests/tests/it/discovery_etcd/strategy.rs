@@ -1,5 +1,8 @@
 //! The strategy alone: what it writes, reads, hears and complains of.
 
+mod certificates;
+mod watched;
+
 use std::io::Write;
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
@@ -386,6 +389,7 @@ async fn over_tls_both_sides_show_who_they_are() {
         secured(&etcd, &tls.authority, None),
         &[
             "rejected the client certificate",
+            "none is configured",
             "cluster.etcd.ssl.certfile",
         ],
     )
@@ -393,7 +397,7 @@ async fn over_tls_both_sides_show_who_they_are() {
     let strange = stranger.issue("client", None);
     expect_complaint(
         secured(&etcd, &tls.authority, Some(&strange)),
-        &["rejected the client certificate"],
+        &["rejected the client certificate", "another CA"],
     )
     .await;
     let plain = etcd
@@ -480,9 +484,10 @@ async fn users_are_known_by_their_password_and_may_do_what_their_role_may() {
     let fleet = Fleet::new();
     let mut etcd = Etcd::start(&fleet);
     // Without users whoever has one is served like anybody.
-    found(&Found::new(&me(1), with_user(&etcd, "convoke", "secret"))).await;
-    etcd.enable_users("convoke", "secret", "convokecl/fleet/nodes/");
     let right = Found::new(&me(1), with_user(&etcd, "convoke", "secret"));
+    found(&right).await;
+    // Its connection, which has no token, stays open.
+    etcd.enable_users("convoke", "secret", "convokecl/fleet/nodes/");
     register(&right).await;
     assert_eq!(found(&right).await, [seed(1)]);
     timeout(Duration::from_millis(300), right.changed())

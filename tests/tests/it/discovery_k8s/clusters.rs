@@ -1,144 +1,113 @@
-//! Fleets of real nodes that find each other by Kubernetes, as pods.
+//! Nodes in dual-stack pods with the manifest's service account, against a real API server.
 
-use std::time::Duration;
+use std::net::IpAddr;
 
-use convoke_tests::discovering::{
-    die_and_find_each_other_again, leave_and_stay_left, start_and_tell, start_at_once, stay_whole,
-};
-use convoke_tests::server::{KubernetesReplay, Pod};
-use convoke_tests::{Fleet, Launch, Node, eventually, lasting};
+use convoke_tests::discovering::{leave_and_stay_left, stay_whole};
+use convoke_tests::server::{Dnsmasq, Kubernetes, Pod};
+use convoke_tests::{Launch, Network, Node, lasting};
 
-/// How long anything that is not timed by a test may take.
-const PATIENCE: Duration = Duration::from_secs(30);
+use super::{TIMEOUT, expect_status, expect_text};
 
-/// Node `n`, as pods are: all of one name before the `@`, each at an address of its own.
-fn launch(fleet: &Fleet, n: u8) -> Launch {
-    fleet
-        .launch_named(&format!("convoke@{}", fleet.address(n)))
+const CONTROL_PLANE: u8 = 4;
+
+fn domain(pod: u8) -> String {
+    format!("p{pod}.convoke.fleet.svc")
+}
+
+fn on_host(launch: Launch, network: &Network, host: u8) -> Launch {
+    let address = format!("{}:4370", Network::address(host));
+    launch
+        .on(network.host(host))
+        .env("CONVOKE_NODE_ADVERTISE", address)
+}
+
+fn launch(api: &Kubernetes, network: &Network, pod: u8) -> Launch {
+    let launch = network.launch_named(pod, &format!("convoke@{}", domain(pod)));
+    let server = Network::address(CONTROL_PLANE);
+    api.in_pod(on_host(launch, network, pod))
+        .resolver(&format!("nameserver {server}\n"))
+        .env("CONVOKE_NODE_LISTEN", "0.0.0.0:4370")
+        .env("CONVOKE_NODE_RPC_LISTEN", "0.0.0.0:5370")
         .env("CONVOKE_CLUSTER_DISCOVERY", "k8s")
-        .env("CONVOKE_CLUSTER_DISCOVERY_INTERVAL", "1s")
-}
-
-fn by_kubeconfig(replay: &KubernetesReplay, fleet: &Fleet, n: u8) -> Launch {
-    launch(fleet, n).env("KUBECONFIG", replay.kubeconfig().display().to_string())
-}
-
-/// With a service account's files where pods have them.
-fn in_pod(replay: &KubernetesReplay, fleet: &Fleet, n: u8) -> Launch {
-    let (host, port) = replay
-        .url()
-        .strip_prefix("https://")
-        .and_then(|at| {
-            at.split_once(':')
-                .map(|(host, port)| (host.to_owned(), port.to_owned()))
-        })
-        .expect("a URL");
-    launch(fleet, n)
-        .env("KUBERNETES_SERVICE_HOST", host)
-        .env("KUBERNETES_SERVICE_PORT", port)
-        .with_files_at(
-            "/run/secrets/kubernetes.io/serviceaccount",
-            &replay.service_account(),
+        .env("CONVOKE_CLUSTER_K8S_ADDRESS_TYPE", "hostname")
+        .env("CONVOKE_CLUSTER_K8S_SUFFIX", "svc")
+        // Nothing listens there. Only the first pod tries it.
+        .env("HTTPS_PROXY", "http://user:hunter2@127.0.0.1:3128")
+        .env(
+            "NO_PROXY",
+            if pod == 1 {
+                String::new()
+            } else {
+                format!("{server}/24")
+            },
         )
 }
 
-/// Lists nodes `1..=ready` as ready pods, and those up to `all` as pods that are not.
-fn list(replay: &KubernetesReplay, fleet: &Fleet, ready: u8, all: u8) {
-    let pod = |n| Pod {
-        address: fleet.address(n),
-        hostname: None,
-        ready: n <= ready,
+/// Lists pods 1 to 3 on these hosts, none of them ready.
+fn publish(api: &Kubernetes, hosts: [u8; 3]) {
+    let slice = |address: fn(u8) -> IpAddr| {
+        let pod = |(n, host)| Pod {
+            address: address(host),
+            hostname: Some(format!("p{n}")),
+            ready: false,
+        };
+        (1..).zip(hosts).map(pod).collect()
     };
-    let pods: Vec<Pod> = (1..=all).map(pod).collect();
-    replay.set("convoke-a", &pods);
+    api.set_slices(
+        "convoke",
+        &[
+            slice(|n| Network::address(n).into()),
+            slice(|n| Network::address_v6(n).into()),
+        ],
+    );
 }
 
-fn all(nodes: &[Node]) -> Vec<&Node> {
-    nodes.iter().collect()
+fn wait_until_one(nodes: &[Node]) {
+    Node::wait_until_one_within(&Vec::from_iter(nodes), TIMEOUT);
 }
 
 #[test]
-fn five_pods_that_start_at_once_are_one_and_need_the_api_server_only_to_find_a_sixth() {
-    let fleet = Fleet::new();
-    let mut replay = KubernetesReplay::start(&fleet);
-    // None is ready: they become so by finding each other.
-    list(&replay, &fleet, 0, 5);
-    let pods = (1..=5).map(|n| in_pod(&replay, &fleet, n)).collect();
-    let mut nodes = start_and_tell("five with k8s", pods);
-    list(&replay, &fleet, 5, 5);
-    replay.kill();
-    stay_whole(&nodes, lasting(5, 30));
-    nodes.push(in_pod(&replay, &fleet, 6).start());
-    nodes[5].expect_alone();
-    eventually("it is told that nobody answers", PATIENCE, || {
-        let log = nodes[5].log();
-        log.contains("discovery failed").then_some(()).ok_or(log)
+fn pods_form_a_cluster_and_move_while_dns_is_stale() {
+    let network = Network::new(7);
+    let (host, ip) = (network.host(CONTROL_PLANE), Network::address(CONTROL_PLANE));
+    let mut api = Kubernetes::start(ip, Some(host));
+    let stale =
+        [1, 2, 3].map(|n| format!("host-record={},{}", domain(n), Network::address(100 + n)));
+    let _dns = Dnsmasq::start_on(host, ip.into(), 53, &stale);
+    publish(&api, [1, 2, 3]);
+
+    api.allow_only("watch");
+    let mut nodes = Node::start_all([1, 2, 3].map(|n| launch(&api, &network, n)).into_iter());
+    expect_status(&nodes[1], &[r#"resources: ["endpointslices"]"#]);
+    expect_text(&["through the proxy 127.0.0.1:3128", "NO_PROXY"], || {
+        nodes[0].log()
     });
-    replay.start_again();
-    list(&replay, &fleet, 5, 6);
-    Node::wait_until_one_within(&all(&nodes), PATIENCE);
-    for node in &nodes {
-        let log = node.log();
-        let told = log.matches("discovery failed").count();
-        assert!(told <= 2, "told once, not at every try: {log}");
-        assert!(
-            !log.contains("kube_client"),
-            "in the library's words: {log}"
-        );
+    api.apply_manifest();
+    wait_until_one(&nodes);
+    expect_text(&["discovery succeeded"], || {
+        nodes[0].convoke(&["cluster", "discovery", "run"]);
+        nodes[0].log()
+    });
+    assert!(!nodes[1].log().contains("through the proxy"));
+
+    Node::wait_until_voters(&nodes);
+    nodes.iter_mut().for_each(Node::kill);
+    publish(&api, [5, 6, 7]);
+    for (node, host) in nodes.iter_mut().zip(5..) {
+        node.restart_as(|launch| on_host(launch, &network, host));
     }
-}
+    wait_until_one(&nodes);
+    leave_and_stay_left(&nodes, "k8s", lasting(2, 60));
 
-#[test]
-fn a_pod_that_leaves_stays_left_until_discovery_is_enabled() {
-    let fleet = Fleet::new();
-    let replay = KubernetesReplay::start(&fleet);
-    list(&replay, &fleet, 3, 3);
-    let pods = (1..=3).map(|n| by_kubeconfig(&replay, &fleet, n)).collect();
-    leave_and_stay_left(&start_at_once(pods), "k8s", lasting(8, 60));
-}
-
-#[test]
-fn after_a_total_outage_all_find_each_other_again() {
-    let fleet = Fleet::new();
-    let replay = KubernetesReplay::start(&fleet);
-    list(&replay, &fleet, 3, 3);
-    let mut nodes = start_at_once((1..=3).map(|n| in_pod(&replay, &fleet, n)).collect());
-    list(&replay, &fleet, 0, 3);
-    die_and_find_each_other_again(&mut nodes);
-}
-
-#[test]
-fn a_missing_rule_is_told_by_the_status() {
-    let fleet = Fleet::new();
-    let replay = KubernetesReplay::start(&fleet);
-    list(&replay, &fleet, 2, 2);
-    replay.forbid(Some("list"));
-    let nodes = Node::start_all((1..=2).map(|n| in_pod(&replay, &fleet, n)));
-    eventually("the status tells the rule", PATIENCE, || {
-        let status = nodes[0].convoke(&["cluster", "status"]);
-        match status.stdout.contains("resources: [\"endpointslices\"]") {
-            true => Ok(()),
-            false => Err(format!("{status:?}")),
+    api.kill();
+    nodes[1]
+        .convoke(&["cluster", "discovery", "run"])
+        .expect_code(1)
+        .expect_complaint(&["cannot reach the API server"]);
+    stay_whole(&nodes, lasting(2, 30));
+    for log in nodes.iter().map(Node::log) {
+        for unwanted in ["[fd77:", "hunter2", "kube_client"] {
+            assert!(!log.contains(unwanted), "{unwanted}: {log}");
         }
-    });
-    replay.forbid(None);
-    Node::wait_until_one_within(&all(&nodes), PATIENCE);
-}
-
-#[test]
-fn outside_a_cluster_and_without_a_kubeconfig_the_status_says_so() {
-    let fleet = Fleet::new();
-    let node = launch(&fleet, 1).start();
-    eventually("the status tells what is missing", PATIENCE, || {
-        let status = node.convoke(&["cluster", "status"]);
-        let words = [
-            "no in-cluster configuration",
-            "no kubeconfig",
-            "set KUBECONFIG",
-        ];
-        match words.iter().all(|word| status.stdout.contains(word)) {
-            true => Ok(()),
-            false => Err(format!("{status:?}")),
-        }
-    });
+    }
 }

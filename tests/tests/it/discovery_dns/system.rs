@@ -1,0 +1,145 @@
+//! Agreement with the system resolver: server order, the hosts file and slow servers.
+
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::process::Command;
+use std::time::Duration;
+
+use convoke_tests::server::Dnsmasq;
+use convoke_tests::{Fleet, Node, eventually, run};
+
+use super::{NAME, PATIENCE, addresses, server};
+
+/// Serves the answers of `upstream` on port 53, each after a delay.
+fn relay(at: Ipv4Addr, upstream: SocketAddr, delay: Duration) {
+    let socket = UdpSocket::bind((at, 53)).expect("the address is free");
+    std::thread::spawn(move || {
+        let mut packet = [0; 4096];
+        while let Ok((length, client)) = socket.recv_from(&mut packet) {
+            let socket = socket.try_clone().expect("an open socket");
+            std::thread::spawn(move || {
+                let forward = UdpSocket::bind((at, 0))?;
+                forward.send_to(&packet[..length], upstream)?;
+                std::thread::sleep(delay);
+                let length = forward.recv(&mut packet)?;
+                socket.send_to(&packet[..length], client)
+            });
+        }
+    });
+}
+
+/// Rewrites the `resolv.conf` of the fleet's running nodes.
+fn use_servers(fleet: &Fleet, servers: &[u8], search: &str) {
+    let line = |n: &u8| format!("nameserver {}\n", fleet.address(*n));
+    let text = servers.iter().map(line).collect::<String>() + "search " + search;
+    std::fs::write(fleet.folder().join("resolv.conf"), text).expect("the folder is writable");
+}
+
+fn start(fleet: &Fleet, record: &str) -> Node {
+    fleet
+        .launch_named(&format!("convoke@{}", fleet.address(1)))
+        .resolver("")
+        .env("CONVOKE_CLUSTER_DISCOVERY", "dns")
+        .env("CONVOKE_CLUSTER_DISCOVERY_INTERVAL", "1h")
+        .env("CONVOKE_CLUSTER_DNS_NAME", "nodes")
+        .env("CONVOKE_CLUSTER_DNS_RECORD_TYPE", record)
+        .start()
+}
+
+/// Of the fleet's only node, from its entry in the run directory.
+fn process_id(fleet: &Fleet) -> u64 {
+    let pid = |entry: std::fs::DirEntry| {
+        let text = std::fs::read(entry.path()).ok()?;
+        serde_json::from_slice::<serde_json::Value>(&text).ok()?["pid"].as_u64()
+    };
+    eventually("the node is registered", PATIENCE, || {
+        let entries = fleet.folder().join("run/convoke").read_dir();
+        let found = entries.into_iter().flatten().flatten().find_map(pid);
+        found.ok_or("no entry".into())
+    })
+}
+
+fn expect_found(node: &Node, seeds: &str, case: &str) {
+    eventually(case, PATIENCE, || {
+        let run = node.convoke(&["cluster", "discovery", "run"]);
+        run.stdout
+            .contains(&format!("found: [{seeds}]"))
+            .then_some(())
+            .ok_or(format!("{run:#?}"))
+    });
+}
+
+#[test]
+fn servers_count_in_their_order_and_bad_ones_are_skipped() {
+    let fleet = Fleet::new();
+    let [knows, slow, denies, refuses, silent] = [240, 241, 242, 243, 244];
+    let mut zone = addresses(&fleet, 1..=1);
+    zone.push("local-ttl=300".into());
+    let upstream = server(&fleet, &zone);
+    for (n, millis) in [(knows, 50), (slow, 2500)] {
+        relay(
+            fleet.address(n),
+            upstream.address(),
+            Duration::from_millis(millis),
+        );
+    }
+    let _denies = Dnsmasq::start(fleet.address(denies), 53, &["local=/#/".into()]);
+    let _refuses = Dnsmasq::start(fleet.address(refuses), 53, &[]);
+    let _silent = UdpSocket::bind((fleet.address(silent), 53)).expect("the address is free");
+    let node = start(&fleet, "a");
+    for (servers, found) in [
+        ([knows, denies], true),
+        ([denies, knows], false),
+        ([knows, refuses], true),
+        ([refuses, knows], true),
+        ([silent, knows], true),
+        ([slow, denies], true),
+    ] {
+        use_servers(
+            &fleet,
+            &servers,
+            "a.fleet.test b.fleet.test c.fleet.test fleet.test",
+        );
+        expect_found(
+            &node,
+            if found { &node.name } else { "" },
+            &format!("{servers:?}"),
+        );
+    }
+}
+
+#[test]
+fn the_hosts_file_precedes_search_domains_and_needs_no_server() {
+    let fleet = Fleet::new();
+    let _dns = Dnsmasq::start(fleet.address(251), 53, &addresses(&fleet, 2..=2));
+    let node = start(&fleet, "a");
+    let pid = process_id(&fleet);
+    for (name, text) in [
+        ("hosts", format!("{} nodes\n", fleet.address(1))),
+        ("nsswitch.conf", "hosts: files dns\n".into()),
+    ] {
+        let file = fleet.folder().join(name);
+        std::fs::write(&file, text).expect("the folder is writable");
+        // The node has a mount namespace of its own.
+        let mut mount = Command::new("nsenter");
+        mount.args(["--mount", "--target", &pid.to_string(), "mount", "--bind"]);
+        run(mount.arg(file).arg(format!("/etc/{name}"))).expect_code(0);
+    }
+    expect_found(&node, &node.name, "without a server");
+    use_servers(&fleet, &[251], "fleet.test");
+    expect_found(&node, &node.name, "with a record in the search domain");
+}
+
+#[test]
+fn srv_targets_that_fail_and_the_other_family_are_left_out() {
+    let fleet = Fleet::new();
+    let ip = fleet.address(1);
+    let zone = [
+        format!("host-record=good.fleet.test,{ip},::1"),
+        format!("srv-host={NAME},good.fleet.test,4370"),
+        format!("srv-host={NAME},refused.elsewhere.test,4370"),
+    ];
+    let _dns = Dnsmasq::start(fleet.address(251), 53, &zone);
+    let node = start(&fleet, "srv");
+    use_servers(&fleet, &[251], "fleet.test");
+    expect_found(&node, &format!("{ip}:4370"), "the usable target");
+}
