@@ -343,11 +343,12 @@ impl PartitionWatch {
             self.lose(other, now);
             self.lose(id, now);
         }
-        if self.is_late(config, at) {
+        if self.is_late(config, at) || self.is_early(config, at) {
             self.lose(id, now);
         }
         if self.lost.contains(&id) {
             self.lose_early(config, at, now);
+            self.lose_late(config, at, now);
         }
         let hung_up = self.hung_up.remove(&id);
         if hung_up.is_some_and(|then| now.since(then) <= config.suspicion_max) {
@@ -380,6 +381,24 @@ impl PartitionWatch {
         let early = self.by_time.range(since..).map(|(_, id)| *id);
         let early: Vec<_> = early.take_while(|id| !self.lost.contains(id)).collect();
         early.into_iter().for_each(|id| self.lose(id, now));
+    }
+
+    /// Whether a failure at `at` shortly precedes a known partition. A joining node learns of
+    /// failures in any order.
+    fn is_early(&self, config: &Config, at: Instant) -> bool {
+        let following = (at, NodeId(0))..=(at + config.suspicion_max, NodeId(u64::MAX));
+        let mut following = self.by_time.range(following);
+        following.any(|(_, id)| self.lost.contains(id))
+    }
+
+    /// Adds to the partition the failures that happened after `at` but were learned before it.
+    fn lose_late(&mut self, config: &Config, at: Instant, now: Instant) {
+        let later = self.by_time.range((at + config.cut_window, NodeId(0))..);
+        let late: Vec<_> = later
+            .take_while(|(at, id)| !self.lost.contains(id) && self.is_late(config, *at))
+            .map(|&(_, id)| id)
+            .collect();
+        late.into_iter().for_each(|id| self.lose(id, now));
     }
 
     fn lose(&mut self, id: NodeId, now: Instant) {

@@ -65,6 +65,23 @@ fn one_silent_member_is_a_failure_and_two_together_are_a_cut() {
 }
 
 #[test]
+fn a_joiner_finds_the_same_partition_in_any_order_of_failures() {
+    // Members 1 to 4 are behind the partition; 0 and 5 crashed long before and after.
+    let ages = [90, 58, 50, 50, 43, 0];
+    let mut order = [0, 1, 2, 3, 4, 5];
+    let mut rng = fastrand::Rng::with_seed(1);
+    for _ in 0..500 {
+        rng.shuffle(&mut order);
+        let mut watch = Watch::default();
+        for n in order {
+            let (id, age) = (NodeId(n as u64), Duration::from_secs(ages[n]));
+            watch.0.on_silent(id, &Config::lan(), at(100), age);
+        }
+        assert_eq!(watch.lost(), [1, 2, 3, 4], "learned in the order {order:?}");
+    }
+}
+
+#[test]
 fn the_last_of_those_behind_a_cut_may_be_found_late() {
     let mut watch = Watch::default();
     watch.falls_silent(9, 0);
