@@ -344,21 +344,33 @@ impl Engine {
         if !tags_fit(&tags) {
             return Err(TagsError);
         }
-        if self.is_departing() {
-            // An announcement would outrank the leave message. The tags apply if the node runs on.
-            Arc::make_mut(&mut self.profile).tags = tags;
-        } else if tags != self.profile.tags {
-            let life = self.profile.life.above(Incarnation(0));
-            self.announce(
-                now,
-                Profile {
-                    life,
-                    tags,
-                    ..(*self.profile).clone()
-                },
-            );
-        }
+        self.edit_profile(now, |profile| profile.tags = tags);
         Ok(())
+    }
+
+    /// Replaces this node's advertised gossip address, and tells the other members.
+    pub fn set_address(&mut self, now: Instant, address: SocketAddr) {
+        self.edit_profile(now, |profile| profile.address = address);
+    }
+
+    /// Gives up this node's name, because another process answers to it at this node's advertised
+    /// address. The node continues alone. It sends no leave message, which would evict the owner.
+    pub fn concede_name(&mut self, now: Instant) {
+        if !self.is_departing() && !self.withdrawn {
+            self.yield_name(now, self.profile.address);
+        }
+    }
+
+    fn edit_profile(&mut self, now: Instant, edit: impl FnOnce(&mut Profile)) {
+        let mut profile = (*self.profile).clone();
+        edit(&mut profile);
+        if self.is_departing() {
+            // An announcement would outrank the leave message. The edit applies if the node runs on.
+            self.profile = Arc::new(profile);
+        } else if profile != *self.profile {
+            profile.life = profile.life.above(Incarnation(0));
+            self.announce(now, profile);
+        }
     }
 
     /// Turns discovery on or off; the new value comes back in a [`Signal::Membership`].

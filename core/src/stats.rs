@@ -1,5 +1,7 @@
 //! Counters of what the engine did and refused, for metrics and for tests.
 
+use std::time::Duration;
+
 /// Counts since the engine was made. All only grow.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -36,4 +38,63 @@ pub struct Stats {
     pub over_limit: u64,
     /// Own pauses long enough to distrust oneself.
     pub stalls: u64,
+    /// Member records sent to peers during anti-entropy.
+    pub records_sent: u64,
+    /// Times from the start of a probe to its direct ack.
+    pub probe_rtt: RttHistogram,
+}
+
+/// A histogram of round-trip times with fixed buckets. Recording does not allocate.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RttHistogram {
+    counts: [u64; BOUNDS_MICROS.len() + 1],
+    sum: Duration,
+}
+
+/// Inclusive upper bounds of the buckets. One more bucket has no bound.
+const BOUNDS_MICROS: [u64; 13] = [
+    250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000,
+    2_500_000,
+];
+
+impl RttHistogram {
+    pub(crate) fn record(&mut self, rtt: Duration) {
+        let bucket = BOUNDS_MICROS.partition_point(|&bound| Duration::from_micros(bound) < rtt);
+        self.counts[bucket] += 1;
+        self.sum = self.sum.saturating_add(rtt);
+    }
+
+    /// Each bucket's upper bound (`None` for the last) and its own count, which is not cumulative.
+    pub fn buckets(&self) -> impl Iterator<Item = (Option<Duration>, u64)> {
+        let bounds = BOUNDS_MICROS.map(|bound| Some(Duration::from_micros(bound)));
+        bounds.into_iter().chain([None]).zip(self.counts)
+    }
+
+    /// The number of samples.
+    pub fn count(&self) -> u64 {
+        self.counts.iter().sum()
+    }
+
+    /// The sum of all samples.
+    pub fn sum(&self) -> Duration {
+        self.sum
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sample_falls_into_the_first_bucket_that_covers_it() {
+        let mut histogram = RttHistogram::default();
+        for micros in [0, 250, 251, 9_000_000] {
+            histogram.record(Duration::from_micros(micros));
+        }
+        let filled: Vec<_> = histogram.buckets().filter(|bucket| bucket.1 > 0).collect();
+        let bound = |micros| Some(Duration::from_micros(micros));
+        assert_eq!(filled, [(bound(250), 2), (bound(500), 1), (None, 1)]);
+        assert_eq!(histogram.count(), 4);
+        assert_eq!(histogram.sum(), Duration::from_micros(9_000_501));
+    }
 }

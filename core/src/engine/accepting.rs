@@ -94,14 +94,17 @@ impl Engine {
             && other.instance < self.profile.instance
             && other.life.admission >= self.profile.life.admission
         {
-            self.note(now, self.me, self.profile.life, What::GaveWay);
-            self.signal(Signal::NameConflict {
-                winner: other.address,
-            });
-            self.evict(now, Event::MemberLeft);
+            self.yield_name(now, other.address);
         } else {
             self.refute(now, other.life);
         }
+    }
+
+    /// Loses a name conflict to the process at `winner`.
+    pub(super) fn yield_name(&mut self, now: Instant, winner: SocketAddr) {
+        self.note(now, self.me, self.profile.life, What::GaveWay);
+        self.signal(Signal::NameConflict { winner });
+        self.evict(now, Event::MemberLeft);
     }
 
     /// Merges a fact and does all that follows from it. `forward`: whether others are to hear it

@@ -138,6 +138,7 @@ impl Engine {
 
     /// Sends records in packets that keep well below the largest.
     fn send_packets_of(&mut self, to: &Contact, records: Vec<Rumor>) {
+        self.stats.records_sent += records.len() as u64;
         let (mut packet, mut bytes) = (Vec::new(), 0);
         for record in records {
             bytes += message_bytes(&Message::Rumor(record.clone()));

@@ -278,6 +278,7 @@ impl Engine {
         };
         self.note_outcome(probe.target, true, now);
         if directly {
+            self.stats.probe_rtt.record(now.since(probe.started));
             self.pass_on_from(now, probe.target);
         }
         self.knocks.forget(probe.target);

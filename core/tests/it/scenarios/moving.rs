@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
-use convoke_core::ClusterId;
 use convoke_core::sim::Health;
+use convoke_core::{ClusterId, Signal};
 
 use super::World;
 use super::s;
@@ -104,4 +104,31 @@ fn a_name_whose_host_and_disk_are_new_is_the_same_member() {
         assert_eq!(world.join(4, 0), Ok(()));
         is_one_and_stays_so(&mut world, 1);
     }
+}
+
+#[test]
+fn a_running_member_announces_its_new_address() {
+    let mut world = World::cluster(5, 5);
+    let address: SocketAddr = "10.9.9.9:4370".parse().unwrap();
+    let id = world.nodes[4].name.id();
+    world.tell(4, |engine, now| engine.set_address(now, address));
+    let moved = world.run_until(s(2), |world| {
+        let mut held = world.nodes.iter().map(|node| node.engine().member(id));
+        held.all(|member| member.unwrap().profile.address == address)
+    });
+    assert!(moved.is_some(), "{}", world.describe());
+}
+
+#[test]
+fn a_node_concedes_its_name_once_and_continues_alone() {
+    let mut world = World::cluster(6, 3);
+    for _ in 0..2 {
+        world.tell(2, |engine, now| engine.concede_name(now));
+        world.run_for(s(10));
+    }
+    let signals = world.nodes[2].signals.iter();
+    let conflicts = signals.filter(|(_, signal)| matches!(signal, Signal::NameConflict { .. }));
+    assert_eq!(conflicts.count(), 1);
+    assert_eq!(world.nodes[2].engine().size(), 1);
+    assert_eq!(world.nodes[0].engine().size(), 2);
 }
