@@ -66,7 +66,13 @@ pub fn artifact(path: &str) -> PathBuf {
     if std::env::var_os("TESTS_BINARY_BUILT").is_none() {
         build(profile);
     }
-    let program = profile.join(path);
+    // With `build.build-dir`, test binaries and programs are in different directories.
+    let program = match (std::env::var_os("CARGO_TARGET_DIR"), profile.file_name()) {
+        (Some(target), Some(name)) if Path::new(&target).is_absolute() => {
+            Path::new(&target).join(name).join(path)
+        }
+        _ => profile.join(path),
+    };
     assert!(
         program.exists(),
         "{} is missing: cargo {BUILD}",
