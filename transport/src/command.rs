@@ -3,6 +3,7 @@
 //! Commands run in queue order. A dropped reply means that the node has stopped.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use convoke_core::output::{ForceLeaveError, JoinError, LeaveError, TagsError};
@@ -32,6 +33,10 @@ pub(crate) enum Command {
     SetAutoclean(Option<Duration>, Reply<()>),
     /// Replace the bootstrap condition.
     SetBootstrap(Bootstrap, Reply<()>),
+    /// Advertise another gossip address.
+    SetAddress(SocketAddr),
+    /// Give up the name to the process that answers at the advertised address.
+    ConcedeName,
     /// Discovery found an address.
     Propose(Target),
     /// Write a checkpoint. The writer reports the result.

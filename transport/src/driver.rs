@@ -14,14 +14,14 @@ mod callbacks;
 mod commands;
 mod outputs;
 mod replies;
+mod routing;
 mod seeds;
 
-use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-use convoke_core::{Engine, Instant, Member, NodeId, Target};
+use convoke_core::{Engine, Instant};
 use futures_util::FutureExt;
 use tokio::sync::mpsc;
 
@@ -29,7 +29,7 @@ use crate::driver::callbacks::CallbackRunner;
 use crate::driver::replies::Replies;
 use crate::driver::seeds::Seeds;
 use crate::health::{Health, Lease};
-use crate::options::Callbacks;
+use crate::options::Options;
 use crate::quic::checker::PeerChecker;
 use crate::quic::datagrams::Datagrams;
 use crate::quic::dial::Dials;
@@ -76,19 +76,19 @@ impl Driver {
     pub(crate) fn new(
         shared: Arc<Shared>,
         engine: Engine,
-        checker: PeerChecker,
         publisher: Publisher,
         checkpointer: Checkpointer,
-        callbacks: Callbacks,
+        options: &Options,
     ) -> Self {
-        let checker = Arc::new(checker);
+        let checker = Arc::new(PeerChecker::new(shared.clone(), options.network.clone()));
+        let ports = options.port_map.clone();
         let now = shared.now();
         let lease = Lease::new(now, now, engine.config().suspicion_min);
         shared.heartbeat.renew(lease);
         Self {
-            dials: Dials::new(shared.clone(), checker.clone(), engine.config()),
-            seeds: Seeds::default(),
-            caller: CallbackRunner::start(callbacks, shared.clone()),
+            dials: Dials::new(shared.clone(), checker.clone(), ports, engine.config()),
+            seeds: Seeds::new(options.bootstrap.clone()),
+            caller: CallbackRunner::start(options.callbacks.clone(), shared.clone()),
             replies: Replies::new(checkpointer.writer(), shared.tasks.clone()),
             swept: now,
             shared,
@@ -140,6 +140,7 @@ impl Driver {
         let now = self.shared.now();
         self.check_lease(now);
         self.drain();
+        self.shared.counters.dials_queued.set(self.dials.len());
         let wake = [self.deadline, self.checkpointer.due()]
             .into_iter()
             .flatten()
@@ -218,22 +219,7 @@ impl Driver {
             Input::Vote(from, packet) => self.engine.handle_vote(now, &from, *packet),
             Input::VotesStored(revision) => self.engine.votes_stored(now, revision),
             Input::Opened(link) => self.datagrams.open(&self.shared, link),
-            Input::Dialed {
-                target,
-                result: Ok(link),
-            } => {
-                self.dials.end(&target, Ok(&link));
-                self.tell_of_seed(&target, Ok(link.contact().id()));
-            }
-            Input::Dialed {
-                target,
-                result: Err(cause),
-            } => {
-                if self.dials.end(&target, Err(())) {
-                    self.tell_of_seed(&target, Err(&cause));
-                    self.on_unreachable(now, &target, &cause);
-                }
-            }
+            Input::Dialed { target, result } => self.on_dialed(now, &target, result),
             Input::Unreachable { target, cause } => {
                 self.on_unreachable(now, &target, &cause);
             }
@@ -247,29 +233,6 @@ impl Driver {
             Input::Parted(id) => self.on_parted(id),
             Input::Command(command) => self.on_command(now, command),
         }
-    }
-
-    fn tell_of_seed(&mut self, target: &Target, result: Result<NodeId, &str>) {
-        let node = self.shared.name();
-        match (self.seeds.dialed(target, result.ok()), result) {
-            (Some(seeds::Change::Found), _) => {
-                tracing::info!(%node, seed = %seeds::address(target), "seed is now reachable");
-            }
-            (Some(seeds::Change::Lost), Err(cause)) => {
-                tracing::warn!(%node, "cannot reach seed: {cause}");
-            }
-            _ => {}
-        }
-    }
-
-    fn on_seed_failed(&mut self, address: SocketAddr, reason: &str) {
-        let is_present = |id| self.engine.member(id).is_some_and(Member::is_present);
-        self.seeds.failed(address, reason, is_present);
-    }
-
-    fn on_unreachable(&mut self, now: Instant, target: &Target, cause: &str) {
-        self.on_seed_failed(seeds::address(target), cause);
-        self.engine.handle_unreachable(now, target, cause);
     }
 }
 

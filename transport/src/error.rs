@@ -11,6 +11,7 @@ use convoke_core::name::OffsetError;
 use convoke_core::{NodeName, output};
 use thiserror::Error;
 
+use crate::address::AddressError;
 use crate::peer::ResolveError;
 use crate::port_map::PortError;
 
@@ -22,8 +23,16 @@ pub enum StartError {
     #[error(transparent)]
     Offset(#[from] OffsetError),
     /// The name's host has no address.
-    #[error("{0}; or set node.listen to an address of this machine")]
+    #[error("{}", own_host(.0))]
     Host(ResolveError),
+    /// The machine has no address that fits the settings.
+    #[error(transparent)]
+    Address(AddressError),
+    /// Another process with this node's name answers at the address to advertise.
+    #[error(
+        "name conflict: another process with this node's name answers at {0}. If this machine is a clone, give it its own node.name and delete the copied data directory"
+    )]
+    NameConflict(SocketAddr),
     /// A port is in use.
     #[error(
         "the {purpose} port {address} is in use by another program, or by a node whose name ends in the same number: stop that process, or set {setting}"
@@ -88,6 +97,38 @@ pub enum StartError {
     /// The cluster name does not fit in a join request.
     #[error("the cluster name is too long: the limit is {CLUSTER_NAME_BYTES_MAX} bytes")]
     ClusterName,
+}
+
+impl StartError {
+    /// Whether a later start may succeed unchanged, once DNS or the network is up.
+    pub fn is_temporary(&self) -> bool {
+        match self {
+            Self::Host(_) => true,
+            Self::Address(error) => error.is_temporary(),
+            Self::Bind { cause, .. } => cause.kind() == io::ErrorKind::AddrNotAvailable,
+            _ => false,
+        }
+    }
+}
+
+impl From<AddressError> for StartError {
+    fn from(error: AddressError) -> Self {
+        match error {
+            // Release 0.1.0 reports this case as `Host`.
+            AddressError::Unresolved { name, cause } => {
+                Self::Host(ResolveError::Host { name, cause })
+            }
+            other => Self::Address(other),
+        }
+    }
+}
+
+/// Gives the remedy for the node's own name rather than for a peer's.
+fn own_host(error: &ResolveError) -> String {
+    match error.clone() {
+        ResolveError::Host { name, cause } => AddressError::Unresolved { name, cause }.to_string(),
+        other => other.to_string(),
+    }
 }
 
 /// Why a data directory can't be used.

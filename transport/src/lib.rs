@@ -26,12 +26,14 @@
 //! | Module | Contents |
 //! |---|---|
 //! | [`node`], [`options`] | Starting, configuring and controlling a node |
-//! | [`view`], [`events`], [`stats`] | Membership snapshots, events and counters |
+//! | [`view`], [`events`] | Membership snapshots and events |
+//! | [`stats`], [`metrics`] | Counters, and their Prometheus form |
 //! | [`secret`], [`identity`] | The cluster secret and TLS certificates |
 //! | [`peer`], [`port_map`] | Resolving node names to addresses and ports |
 //! | [`diagnose`], [`why`] | Connectivity checks and the failure detector's decision log |
 //! | [`network`], [`faults`] | Custom sockets and fault injection for tests |
 
+mod address;
 mod command;
 #[cfg(test)]
 mod compatibility;
@@ -42,6 +44,7 @@ pub mod events;
 pub mod faults;
 mod health;
 pub mod identity;
+pub mod metrics;
 pub mod network;
 pub mod node;
 pub mod options;
@@ -66,6 +69,7 @@ pub use convoke_core::{
     NodeName, Profile,
 };
 
+pub use address::{AddressError, Interface, InterfaceError};
 pub use error::{
     ForceLeaveError, JoinError, LeaveError, RpcError, StartError, StoreError, TagsError,
 };

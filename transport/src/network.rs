@@ -1,5 +1,7 @@
 //! What carries a node's datagrams: UDP, or something that misbehaves on purpose.
 
+pub(crate) mod metered;
+
 use std::fmt;
 use std::io;
 use std::net::{SocketAddr, UdpSocket};

@@ -3,13 +3,15 @@
 //! Reads use published snapshots and never wait. Changes are queued for the protocol task.
 
 mod bind;
+mod monitor;
+mod services;
 mod start;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 
 use convoke_core::voting::Bootstrap;
@@ -51,6 +53,16 @@ const CLOSING_TIMEOUT: Duration = Duration::from_millis(500);
 #[derive(Clone)]
 pub struct Node(Arc<Inner>);
 
+/// A handle that does not keep the node running.
+#[derive(Debug)]
+pub(crate) struct WeakNode(Weak<Inner>);
+
+impl WeakNode {
+    pub(crate) fn upgrade(&self) -> Option<Node> {
+        self.0.upgrade().map(Node)
+    }
+}
+
 struct Inner {
     started: Started,
     rpc: RpcClient,
@@ -87,14 +99,14 @@ impl Node {
         self.0.started.shared.name()
     }
 
-    /// Where the node listens for gossip.
+    /// Where the node listens for gossip. It changes if the node follows the machine's address.
     pub fn gossip_address(&self) -> SocketAddr {
-        self.0.started.gossip_address
+        self.0.started.shared.bound().gossip
     }
 
     /// Where the node listens for calls of other nodes.
     pub fn rpc_address(&self) -> SocketAddr {
-        self.0.started.rpc_address
+        self.0.started.shared.bound().rpc
     }
 
     /// What an operator should know about how the node started, a sentence each.
@@ -182,7 +194,7 @@ impl Node {
         set.ok_or(TagsError::Stopped)?.map_err(TagsError::Cluster)
     }
 
-    /// Says whether discovery may bring this node together with others. StoredState over restarts
+    /// Says whether discovery may bring this node together with others. Persisted over restarts
     /// where a strategy is configured.
     pub async fn set_discovery(&self, on: bool) {
         // No answer means that the node has ended, and discovery with it.
@@ -277,12 +289,16 @@ impl Node {
     /// nothing. Cancel safe.
     pub async fn diagnose(&self, peer: &Peer) -> Diagnosis {
         let Started {
-            shared,
-            gossip_address,
-            port_map,
-            ..
+            shared, port_map, ..
         } = &self.0.started;
-        diagnose::from_node(shared, &self.view(), *gossip_address, &**port_map, peer).await
+        diagnose::from_node(
+            shared,
+            &self.view(),
+            self.gossip_address(),
+            &**port_map,
+            peer,
+        )
+        .await
     }
 
     /// QUIC's estimate of the round trip to a member, where a connection to it is open.
@@ -296,12 +312,21 @@ impl Node {
 
     /// Counters.
     pub fn stats(&self) -> NodeStats {
-        let (engine, awareness) = &**self.0.started.published.stats.load();
-        self.0.started.shared.counters.together(
-            engine,
-            *awareness,
-            self.0.started.shared.pool.len(),
-        )
+        let started = &self.0.started;
+        let shared = &started.shared;
+        shared.counters.complete(NodeStats {
+            connections: shared.pool.len() as u64,
+            bytes_sent: started.traffic.sent(),
+            bytes_received: started.traffic.received(),
+            inputs_queued: (shared.inputs.max_capacity() - shared.inputs.capacity()) as u64,
+            stream_buffer_bytes: shared.stream_buffer_bytes() as u64,
+            storage_failing: started.writer.is_failing(),
+            ..NodeStats::clone(&started.published.stats.load())
+        })
+    }
+
+    pub(crate) fn downgrade(&self) -> WeakNode {
+        WeakNode(Arc::downgrade(&self.0))
     }
 
     /// Announces a graceful leave, so that the others see this node as left at once, and ends it. Its cluster
@@ -317,7 +342,7 @@ impl Node {
         let _ = timeout(limit, leave).await;
         // Closing discards unsent streams, and the last ones announce the new voter set.
         let sent = async {
-            while self.0.started.shared.is_sending() {
+            while self.0.started.shared.stream_buffer_bytes() > 0 {
                 tokio::time::sleep(SENDING_POLL).await;
             }
         };
@@ -368,7 +393,7 @@ impl Node {
     }
 
     async fn flush_within(&self, limit: Duration) -> Result<(), StoreError> {
-        if !self.0.started.has_data_dir {
+        if !self.0.started.writer.is_kept() {
             return Ok(());
         }
         let written = async {
@@ -381,8 +406,7 @@ impl Node {
     }
 
     async fn resolve(&self, peer: &Peer) -> Result<Target, ResolveError> {
-        let started = &self.0.started;
-        peer.resolve(started.gossip_address.ip(), &*started.port_map)
+        peer.resolve(self.gossip_address().ip(), &*self.0.started.port_map)
             .await
     }
 

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::future::Future;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
+use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -12,6 +13,7 @@ use convoke_core::output::Change;
 use convoke_core::voting::Bootstrap;
 use convoke_core::{Config, NodeName};
 
+use crate::address::{Interface, Policy};
 use crate::network::{Network, Udp};
 use crate::port_map::{PortMap, PortRule};
 use crate::secret::Secret;
@@ -30,13 +32,21 @@ pub struct Options {
     /// [`Options::port_map`] gives it: 4370 plus the number that ends the name. A port that is
     /// taken is an error. Port 0 takes a free one.
     pub listen: Option<SocketAddr>,
+    /// The IP address to bind with the default gossip port. [`Options::listen`] overrides it.
+    pub listen_ip: Option<IpAddr>,
+    /// Selects the address to bind and advertise, instead of the host in the name. Configured
+    /// addresses override it. Default none.
+    pub interface: Option<Interface>,
     /// Where calls of other nodes are received. Default: the gossip address with port 5370 plus
     /// the number that ends the name; where that is taken, a free one, with a warning. A port
     /// that is given here and taken is an error.
     pub rpc_listen: Option<SocketAddr>,
-    /// The gossip address that others are told (containers, NAT). Default: the bound one; where
-    /// that is a wildcard, the host of the name with the bound port.
+    /// The gossip address that other members use (containers, NAT). Port 0 stands for the bound
+    /// port. Default: the bound address, or for a wildcard the address of the interface or name.
+    /// An address that is not configured follows the machine when it changes.
     pub advertise: Option<SocketAddr>,
+    /// The RPC port that other members use, if a NAT changes it. Default: the bound port.
+    pub rpc_advertise_port: Option<NonZeroU16>,
     /// Where the node keeps what it remembers over restarts: its cluster, its incarnation,
     /// addresses of others. Made if missing, mode 0700. Default none: nothing is remembered.
     pub data_dir: Option<PathBuf>,
@@ -68,8 +78,11 @@ impl Options {
             cluster_name: "convoke".to_owned(),
             secret,
             listen: None,
+            listen_ip: None,
+            interface: None,
             rpc_listen: None,
             advertise: None,
+            rpc_advertise_port: None,
             data_dir: None,
             engine: Config::lan(),
             tags: BTreeMap::new(),
@@ -78,6 +91,15 @@ impl Options {
             callbacks: Callbacks::default(),
             network: Arc::new(Udp),
             port_map: Arc::new(PortRule),
+        }
+    }
+
+    pub(crate) fn address_policy(&self) -> Policy {
+        Policy {
+            name: self.name.clone(),
+            listen: self.listen.map(|listen| listen.ip()).or(self.listen_ip),
+            advertise: self.advertise.map(|advertise| advertise.ip()),
+            interface: self.interface.clone(),
         }
     }
 }

@@ -3,17 +3,14 @@
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
-use std::time::Duration;
 
 use convoke_core::name::NameError;
-use convoke_core::{Contact, Host, NodeName, Target};
+use convoke_core::{Contact, NodeName, Target};
+use futures_util::future::select_ok;
 use thiserror::Error;
-use tokio::time::timeout;
 
+use crate::address::{lookup, serves_family};
 use crate::port_map::{PortError, PortMap};
-
-/// How long the system may take to resolve a host's name.
-const RESOLVE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Another node. A name is enough: its host, and the port rule or whatever else maps names to
 /// ports ([`crate::Options::port_map`]), give the address.
@@ -57,45 +54,40 @@ pub enum ResolveError {
 }
 
 impl Peer {
-    /// Whom to send to: a name's host is resolved, addresses of the family `like` first.
+    /// The first usable address of the peer. A dial also tries the others.
     pub(crate) async fn resolve(
         &self,
-        like: IpAddr,
+        listen: IpAddr,
         ports: &dyn PortMap,
     ) -> Result<Target, ResolveError> {
-        match self {
-            Self::Address(address) => Ok(Target::Address(*address)),
-            Self::Name(name) => {
-                let host = resolve_host(name, like).await?;
+        let name = match self {
+            Self::Address(address) => return Ok(Target::Address(*address)),
+            Self::Name(name) => name,
+        };
+        let with_port = |host| {
+            Box::pin(async move {
                 let port = ports.look_up(name, host).await?;
-                Ok(Target::Node(Contact {
-                    name: name.clone(),
-                    address: SocketAddr::new(host, port),
-                }))
-            }
-        }
+                Ok::<_, PortError>(SocketAddr::new(host, port))
+            })
+        };
+        let hosts = resolve_host(name, listen).await?;
+        let (address, _) = select_ok(hosts.into_iter().map(with_port)).await?;
+        let name = name.clone();
+        Ok(Target::Node(Contact { name, address }))
     }
 }
 
-/// The address of a node name's host.
-pub(crate) async fn resolve_host(name: &NodeName, like: IpAddr) -> Result<IpAddr, ResolveError> {
-    let domain = match name.host() {
-        Host::Ip(ip) => return Ok(ip),
-        Host::Domain(domain) => domain,
-    };
-    let failed = |cause: String| ResolveError::Host {
+/// The addresses of a node name's host: at least one, and first those that `listen` can reach.
+pub(crate) async fn resolve_host(
+    name: &NodeName,
+    listen: IpAddr,
+) -> Result<Vec<IpAddr>, ResolveError> {
+    let mut hosts = lookup(name).await.map_err(|cause| ResolveError::Host {
         name: name.clone(),
         cause,
-    };
-    let found: Vec<_> = timeout(RESOLVE_TIMEOUT, tokio::net::lookup_host((domain, 0)))
-        .await
-        .map_err(|_| failed(format!("no response within {RESOLVE_TIMEOUT:?}")))?
-        .map_err(|error| failed(error.to_string()))?
-        .map(|address| address.ip())
-        .collect();
-    let same_family = found.iter().find(|ip| ip.is_ipv4() == like.is_ipv4());
-    let ip = same_family.or(found.first()).copied();
-    ip.ok_or_else(|| failed("no addresses found".to_owned()))
+    })?;
+    hosts.sort_by_key(|host| !serves_family(listen, *host));
+    Ok(hosts)
 }
 
 impl FromStr for Peer {

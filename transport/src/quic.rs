@@ -5,6 +5,7 @@
 //! [`input::Input`]s.
 
 pub(crate) mod accept;
+pub(crate) mod attempt;
 pub(crate) mod checker;
 mod config;
 pub(crate) mod datagrams;
@@ -18,6 +19,15 @@ mod pool;
 pub(crate) mod shared;
 
 use std::net::{IpAddr, SocketAddr};
+
+use convoke_core::Target;
+
+pub(crate) fn address_of(target: &Target) -> SocketAddr {
+    match target {
+        Target::Node(contact) => contact.address,
+        Target::Address(address) => *address,
+    }
+}
 
 /// An address in the family of the socket that sends: an IPv6 socket reaches IPv4 by mapping.
 pub(crate) fn as_family_of(socket: SocketAddr, address: SocketAddr) -> SocketAddr {

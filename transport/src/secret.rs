@@ -1,18 +1,21 @@
 //! The cluster's secret: 256 bits that every node of a cluster holds, and nobody else.
 //!
 //! Everything that proves membership is derived from it (see [`crate::identity`]); it never
-//! crosses the network itself. On disk it is 64 hexadecimal digits in a file that only its owner
-//! may read.
+//! crosses the network itself. On disk it is hexadecimal or base64 text, in a file that other
+//! users cannot read.
 
+mod file;
 mod keys;
 
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use ring::rand::{SecureRandom, SystemRandom};
 use thiserror::Error;
 use zeroize::Zeroizing;
@@ -23,7 +26,6 @@ pub(crate) use keys::DerivedKeys;
 pub const SECRET_BYTES: usize = 32;
 /// Of 32 random bytes fewer than 16 different ones are seen in one of 10²⁰ secrets.
 const DIFFERENT_BYTES_MIN: usize = 16;
-const FILE_BYTES_MAX: u64 = 4096;
 
 /// The cluster's secret. Wiped from memory when it is dropped; never shown by `Debug`.
 #[derive(Clone, PartialEq, Eq)]
@@ -34,7 +36,7 @@ pub struct Secret(Zeroizing<[u8; SECRET_BYTES]>);
 pub enum SecretError {
     /// The text is no secret at all.
     #[error(
-        "a secret must be 64 hexadecimal digits (256 bits): create one with `convoke secret generate`"
+        "a secret must be 64 hexadecimal digits, or 32 bytes in base64: create one with `convoke secret generate`"
     )]
     Malformed,
     /// The text is a secret that can be guessed.
@@ -49,7 +51,7 @@ pub enum SecretError {
         cause: Box<SecretError>,
     },
     /// Others may read the file.
-    #[error("the secret file {path} is accessible to other users (mode {mode:04o}): run `chmod 600 {path}`", path = path.display())]
+    #[error("the secret file {path} is accessible to other users (mode {mode:04o}): run `chmod 600 {path}`, or in a container mount it read-only", path = path.display())]
     Exposed {
         /// The file.
         path: PathBuf,
@@ -87,37 +89,11 @@ impl Secret {
     /// The secret in a file.
     ///
     /// # Errors
-    /// When there is none, when it is malformed or weak, or when the file's group or others may
-    /// read or write it.
+    /// When there is none, when it is malformed or weak, or when the file is exposed: anyone but
+    /// its owner may write it, or all users may read it. The latter is accepted on a read-only
+    /// mount and under `/run/secrets`, where container runtimes choose the mode.
     pub fn load(path: &Path) -> Result<Self, SecretError> {
-        let failed = |cause| SecretError::Io {
-            action: "read",
-            path: path.into(),
-            cause,
-        };
-        let file = match File::open(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Err(SecretError::Missing { path: path.into() });
-            }
-            opened => opened.map_err(failed)?,
-        };
-        let mode = file.metadata().map_err(failed)?.mode() & 0o7777;
-        if mode & 0o077 != 0 {
-            return Err(SecretError::Exposed {
-                path: path.into(),
-                mode,
-            });
-        }
-        let mut bytes = Zeroizing::new(Vec::new());
-        file.take(FILE_BYTES_MAX)
-            .read_to_end(&mut bytes)
-            .map_err(failed)?;
-        let text = std::str::from_utf8(&bytes).map_err(|_| SecretError::Malformed);
-        text.and_then(|text| text.trim().parse())
-            .map_err(|cause| SecretError::Content {
-                path: path.into(),
-                cause: Box::new(cause),
-            })
+        file::read(path)
     }
 
     /// The secret in a file, which is made with a new random one if it is missing (mode 0600, its
@@ -220,19 +196,35 @@ impl FromStr for Secret {
     type Err = SecretError;
 
     fn from_str(text: &str) -> Result<Self, SecretError> {
-        if text.len() != 2 * SECRET_BYTES || !text.bytes().all(|c| c.is_ascii_hexdigit()) {
-            return Err(SecretError::Malformed);
-        }
-        let mut secret = Self(Zeroizing::new([0; SECRET_BYTES]));
-        for (byte, at) in secret.0.iter_mut().zip((0..text.len()).step_by(2)) {
-            *byte = u8::from_str_radix(&text[at..at + 2], 16).expect("hexadecimal: checked above");
-        }
+        let bytes = from_hex(text).or_else(|| from_base64(text));
+        let secret = Self(bytes.ok_or(SecretError::Malformed)?);
         if secret.is_weak() {
             Err(SecretError::Weak)
         } else {
             Ok(secret)
         }
     }
+}
+
+fn from_hex(text: &str) -> Option<Zeroizing<[u8; SECRET_BYTES]>> {
+    if text.len() != 2 * SECRET_BYTES || !text.bytes().all(|c| c.is_ascii_hexdigit()) {
+        return None;
+    }
+    let mut bytes = Zeroizing::new([0; SECRET_BYTES]);
+    for (byte, at) in bytes.iter_mut().zip((0..text.len()).step_by(2)) {
+        *byte = u8::from_str_radix(&text[at..at + 2], 16).ok()?;
+    }
+    Some(bytes)
+}
+
+/// Accepts the standard and the URL-safe alphabet, with or without padding.
+fn from_base64(text: &str) -> Option<Zeroizing<[u8; SECRET_BYTES]>> {
+    let text = text.strip_suffix('=').unwrap_or(text);
+    let decoded = STANDARD_NO_PAD
+        .decode(text)
+        .or_else(|_| URL_SAFE_NO_PAD.decode(text));
+    let decoded = Zeroizing::new(decoded.ok()?);
+    decoded.as_slice().try_into().ok().map(Zeroizing::new)
 }
 
 impl fmt::Debug for Secret {
@@ -244,7 +236,7 @@ impl fmt::Debug for Secret {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
-    use std::os::unix::fs::PermissionsExt;
+    use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
     use super::*;
 
@@ -321,7 +313,7 @@ mod tests {
     #[test]
     fn a_file_that_others_may_read_is_refused_with_the_cure() {
         let (_dir, path) = scratch();
-        for mode in [0o640, 0o604, 0o660, 0o644] {
+        for mode in [0o604, 0o660, 0o644] {
             write(&path, &Secret::generate().to_text(), mode);
             let error = Secret::load(&path).unwrap_err();
             assert!(error.to_string().contains("chmod 600"), "{error}");

@@ -2,9 +2,9 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use convoke_core::Stats;
+use convoke_core::{Event, Stats};
 
-/// Counts since the node started, and two gauges. Counts only grow.
+/// Counts since the node started, which only grow, and some current values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NodeStats {
@@ -32,6 +32,73 @@ pub struct NodeStats {
     pub knocks_dropped: u64,
     /// Packets of which the bytes were malformed.
     pub malformed: u64,
+    /// Handshakes begun by others.
+    pub handshakes_received: u64,
+    /// UDP payload sent from both ports.
+    pub bytes_sent: u64,
+    /// UDP payload received on both ports.
+    pub bytes_received: u64,
+    /// Events by kind.
+    pub events: EventCounts,
+    /// Inputs that are waiting for the engine.
+    pub inputs_queued: u64,
+    /// Membership updates that are still being gossiped.
+    pub rumors_queued: u64,
+    /// Dials that are running or waiting.
+    pub dials_queued: u64,
+    /// Unacknowledged stream data.
+    pub stream_buffer_bytes: u64,
+    /// Whether the last write to the data directory failed.
+    pub storage_failing: bool,
+}
+
+/// The number of [`Event`]s of each kind.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct EventCounts([u64; EVENT_KINDS.len()]);
+
+/// The names of the `event` field in the HTTP API.
+const EVENT_KINDS: [&str; 14] = [
+    "member_joined",
+    "member_suspected",
+    "member_refuted",
+    "member_failed",
+    "member_left",
+    "member_removed",
+    "member_forgotten",
+    "tags_changed",
+    "partition_detected",
+    "partition_healed",
+    "quorum_lost",
+    "quorum_gained",
+    "downed",
+    "restored",
+];
+
+impl EventCounts {
+    /// Every kind, such as `member_failed`, with its count.
+    pub fn iter(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        EVENT_KINDS.into_iter().zip(self.0)
+    }
+
+    pub(crate) fn add(&mut self, event: &Event) {
+        let index = match event {
+            Event::MemberJoined(_) => 0,
+            Event::MemberSuspected(_) => 1,
+            Event::MemberRefuted(_) => 2,
+            Event::MemberFailed { .. } => 3,
+            Event::MemberLeft(_) => 4,
+            Event::MemberRemoved(_) => 5,
+            Event::MemberForgotten(_) => 6,
+            Event::TagsChanged(_) => 7,
+            Event::PartitionDetected(_) => 8,
+            Event::PartitionHealed { .. } => 9,
+            Event::QuorumLost => 10,
+            Event::QuorumGained => 11,
+            Event::Downed(_) => 12,
+            Event::Restored => 13,
+        };
+        self.0[index] += 1;
+    }
 }
 
 /// The transport's share, counted by whichever task meets the case.
@@ -46,6 +113,8 @@ pub(crate) struct Counters {
     pub(crate) sends_dropped: Counter,
     pub(crate) knocks_dropped: Counter,
     pub(crate) malformed: Counter,
+    pub(crate) handshakes_received: Counter,
+    pub(crate) dials_queued: Gauge,
 }
 
 /// A number that only grows.
@@ -62,12 +131,20 @@ impl Counter {
     }
 }
 
+/// A current value.
+#[derive(Debug, Default)]
+pub(crate) struct Gauge(AtomicU64);
+
+impl Gauge {
+    pub(crate) fn set(&self, value: usize) {
+        self.0.store(value as u64, Ordering::Relaxed);
+    }
+}
+
 impl Counters {
-    pub(crate) fn together(&self, engine: &Stats, awareness: u32, connections: usize) -> NodeStats {
+    /// Adds these counters to what the driver published.
+    pub(crate) fn complete(&self, published: NodeStats) -> NodeStats {
         NodeStats {
-            engine: engine.clone(),
-            awareness,
-            connections: connections as u64,
             dials: self.dials.value(),
             dials_failed: self.dials_failed.value(),
             handshakes_refused: self.handshakes_refused.value(),
@@ -77,6 +154,9 @@ impl Counters {
             sends_dropped: self.sends_dropped.value(),
             knocks_dropped: self.knocks_dropped.value(),
             malformed: self.malformed.value(),
+            handshakes_received: self.handshakes_received.value(),
+            dials_queued: self.dials_queued.0.load(Ordering::Relaxed),
+            ..published
         }
     }
 }

@@ -153,6 +153,11 @@ impl View {
         self.members.iter()
     }
 
+    /// The number of members in a state. Takes constant time.
+    pub fn count(&self, state: MemberState) -> usize {
+        self.members.count(state)
+    }
+
     /// One of them.
     pub fn member(&self, name: &NodeName) -> Option<&MemberView> {
         self.members.get(name)
@@ -208,6 +213,9 @@ impl MemberView {
 }
 
 impl MemberState {
+    /// Every state.
+    pub const ALL: [Self; 4] = [Self::Alive, Self::Suspect, Self::Failed, Self::Left];
+
     /// Alive or suspect.
     pub fn is_running(self) -> bool {
         matches!(self, Self::Alive | Self::Suspect)

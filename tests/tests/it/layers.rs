@@ -15,6 +15,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[(
         &[
             "runtime", "network", "secret", "port_map", "health", "events",
         ],
+        &["address"],
         &["faults", "identity", "peer", "stats"],
         &["error", "options", "reachability", "view"],
         &["storage", "why"],
@@ -22,6 +23,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[(
         &["quic"],
         &["rpc", "driver", "diagnose"],
         &["node"],
+        &["metrics"],
     ],
 )];
 

@@ -4,24 +4,16 @@
 //! checked at all of its addresses concurrently, so a dead address never hides a working one.
 
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
 
 use convoke_core::{Host, NodeName};
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use tokio::net::lookup_host;
-use tokio::time::timeout;
 
 use super::Check;
 use super::findings::Findings;
 use super::walk::Walk;
-use crate::peer::{Peer, ResolveError};
+use crate::peer::{Peer, ResolveError, resolve_host};
 use crate::port_map::PortError;
-use crate::reachability::route::serves_family;
-
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(4);
-/// Further addresses of a name are not checked.
-const ADDRESSES_MAX: usize = 16;
 
 impl Walk<'_> {
     pub(super) async fn find(&self, peer: &Peer) -> Findings {
@@ -132,27 +124,8 @@ impl Walk<'_> {
         found.into_iter().collect()
     }
 
-    /// The addresses of a name's host: at least one, those of a usable family first.
     async fn hosts(&self, name: &NodeName) -> Result<Vec<IpAddr>, ResolveError> {
-        let domain = match name.host() {
-            Host::Ip(ip) => return Ok(vec![ip]),
-            Host::Domain(domain) => domain,
-        };
-        let cause = match timeout(LOOKUP_TIMEOUT, lookup_host((domain, 0))).await {
-            Ok(Ok(found)) => {
-                let mut hosts: Vec<_> = found.map(|at| at.ip()).collect();
-                hosts.sort_by_key(|host| !serves_family(self.local(), *host));
-                hosts.truncate(ADDRESSES_MAX);
-                if !hosts.is_empty() {
-                    return Ok(hosts);
-                }
-                "no addresses found".to_owned()
-            }
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no response within {LOOKUP_TIMEOUT:?}"),
-        };
-        let name = name.clone();
-        Err(ResolveError::Host { name, cause })
+        resolve_host(name, self.local()).await
     }
 }
 

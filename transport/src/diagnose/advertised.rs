@@ -12,8 +12,8 @@ use super::Check;
 use super::findings::Findings;
 use super::handshake::{Shaken, shake};
 use super::walk::Walk;
+use crate::address::serves_family;
 use crate::identity::peer_name;
-use crate::reachability::route::serves_family;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
 

@@ -24,7 +24,7 @@ use convoke_core::NodeName;
 
 use crate::identity::Identity;
 use crate::options::Options;
-use crate::peer::{Peer, resolve_host};
+use crate::peer::Peer;
 use crate::port_map::PortMap;
 use crate::quic::shared::Shared;
 use crate::view::View;
@@ -146,12 +146,8 @@ pub async fn diagnose(options: &Options, peer: &Peer) -> Result<Diagnosis, Strin
     let identity = Identity::new(&options.name, &options.secret);
     let identity = identity.map_err(|error| error.to_string())?;
     let bind = |ip: IpAddr| quinn::Endpoint::client(SocketAddr::new(ip, 0));
-    let own = match options.listen {
-        Some(listen) => Some(listen.ip()),
-        None => resolve_host(&options.name, Ipv4Addr::UNSPECIFIED.into())
-            .await
-            .ok(),
-    };
+    let choice = options.address_policy().choose().await;
+    let own = choice.ok().map(|choice| choice.listen);
     // Whoever is configured for another host than this one still looks from here.
     let endpoint = own.map_or_else(|| bind(Ipv4Addr::UNSPECIFIED.into()), bind);
     let endpoint = endpoint.or_else(|_| bind(Ipv4Addr::UNSPECIFIED.into()));

@@ -45,10 +45,13 @@ impl Driver {
                 answer(reply, ());
             }
             Command::SetBootstrap(bootstrap, reply) => {
-                self.engine.set_bootstrap(now, bootstrap);
+                self.seeds.set_bootstrap(bootstrap);
+                self.engine.set_bootstrap(now, self.seeds.bootstrap());
                 self.drain();
                 answer(reply, ());
             }
+            Command::SetAddress(address) => self.engine.set_address(now, address),
+            Command::ConcedeName => self.engine.concede_name(now),
             Command::Propose(target) => {
                 self.seeds.propose(&target);
                 self.engine.propose(now, target);

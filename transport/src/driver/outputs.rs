@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use convoke_core::output::JoinError;
-use convoke_core::{Class, Event, Instant, NodeId, Output, Signal, Target, Transmit, codec};
+use convoke_core::{Event, Instant, NodeId, Output, Signal, Target, Transmit, codec};
 
 use super::Driver;
 use crate::driver::callbacks::Call;
@@ -67,22 +67,6 @@ impl Driver {
                 Outcome::Leave => self.replies.end_leave(self.engine.membership().withdrawn),
             }
         }
-    }
-
-    fn transmit(&mut self, now: Instant, to: Target, class: Class, bytes: Vec<u8>) {
-        let Target::Node(contact) = &to else {
-            return self.dials.send(to, class, bytes);
-        };
-        let Some(link) = self.shared.pool.best(contact.id(), contact.address, now) else {
-            return self.dials.send(to, class, bytes);
-        };
-        if class == Class::Reliable
-            && link.liveness().is_stale(now)
-            && self.dials.may_redial(contact.id(), now)
-        {
-            self.dials.send(to.clone(), class, bytes.clone());
-        }
-        link.send(&self.shared, class, bytes);
     }
 
     fn on_event(&mut self, now: Instant, event: Event) {

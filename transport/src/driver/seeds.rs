@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use convoke_core::{NodeId, Profile, Target};
+use convoke_core::voting::{Bootstrap, Seed as BootstrapSeed};
+use convoke_core::{NodeId, NodeName, Profile, Target};
 
+use crate::quic::address_of;
 use crate::quic::shared::SeedFailures;
 
 /// Seeds that are remembered. Before more all are forgotten: what is lost is told once more then.
@@ -26,6 +28,10 @@ pub(crate) struct Seeds {
     seeds: HashMap<SocketAddr, Seed>,
     failures: BTreeMap<SocketAddr, String>,
     unpublished: bool,
+    /// As configured.
+    bootstrap: Bootstrap,
+    /// The nodes that answered at the addresses in `bootstrap`.
+    names: HashMap<SocketAddr, NodeName>,
 }
 
 #[derive(Debug, Default)]
@@ -37,14 +43,47 @@ struct Seed {
 }
 
 impl Seeds {
+    pub(crate) fn new(bootstrap: Bootstrap) -> Self {
+        Self {
+            bootstrap,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn set_bootstrap(&mut self, bootstrap: Bootstrap) {
+        self.names.retain(|address, _| lists(&bootstrap, *address));
+        self.bootstrap = bootstrap;
+    }
+
+    /// The bootstrap condition, with names for the addresses that have answered. A seed then counts
+    /// even if it advertises another address.
+    pub(crate) fn bootstrap(&self) -> Bootstrap {
+        let mut bootstrap = self.bootstrap.clone();
+        if let Bootstrap::Seeds(seeds) = &mut bootstrap {
+            for seed in seeds {
+                if let BootstrapSeed::Address(address) = seed
+                    && let Some(name) = self.names.get(address)
+                {
+                    *seed = BootstrapSeed::Name(name.clone());
+                }
+            }
+        }
+        bootstrap
+    }
+
+    /// Records who answered at an address. Returns whether [`Seeds::bootstrap`] changed.
+    pub(crate) fn identify(&mut self, address: SocketAddr, name: &NodeName) -> bool {
+        lists(&self.bootstrap, address)
+            && self.names.insert(address, name.clone()).as_ref() != Some(name)
+    }
+
     /// Discovery proposed it.
     pub(crate) fn propose(&mut self, target: &Target) {
-        let address = address(target);
+        let address = address_of(target);
         if self.seeds.len() >= SEEDS_MAX && !self.seeds.contains_key(&address) {
-            *self = Self {
-                unpublished: true,
-                ..Self::default()
-            };
+            self.seeds.clear();
+            self.failures.clear();
+            self.unpublished = true;
         }
         let seed = self.seeds.entry(address).or_default();
         if let Target::Node(contact) = target {
@@ -54,7 +93,7 @@ impl Seeds {
 
     /// It was dialed, and this node answered or none did. Returns what has changed by that.
     pub(crate) fn dialed(&mut self, target: &Target, answered: Option<NodeId>) -> Option<Change> {
-        let seed = self.seeds.get_mut(&address(target))?;
+        let seed = self.seeds.get_mut(&address_of(target))?;
         seed.node = answered.or(seed.node);
         match (
             std::mem::replace(&mut seed.lost, answered.is_none()),
@@ -62,7 +101,7 @@ impl Seeds {
         ) {
             (false, None) => Some(Change::Lost),
             (true, Some(_)) => {
-                self.unpublished |= self.failures.remove(&address(target)).is_some();
+                self.unpublished |= self.failures.remove(&address_of(target)).is_some();
                 Some(Change::Found)
             }
             _ => None,
@@ -101,12 +140,8 @@ impl Seeds {
     }
 }
 
-/// Where a target is.
-pub(crate) fn address(target: &Target) -> SocketAddr {
-    match target {
-        Target::Node(contact) => contact.address,
-        Target::Address(address) => *address,
-    }
+fn lists(bootstrap: &Bootstrap, address: SocketAddr) -> bool {
+    matches!(bootstrap, Bootstrap::Seeds(seeds) if seeds.contains(&BootstrapSeed::Address(address)))
 }
 
 #[cfg(test)]

@@ -1,76 +1,111 @@
-//! Binds the gossip and RPC sockets and chooses the advertised address.
+//! Binds the gossip and RPC sockets on the addresses that [`Policy`] chooses.
 //!
 //! An explicitly configured address is used as given, or the start fails.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use convoke_core::NodeName;
 use quinn::AsyncUdpSocket;
 
+use crate::address::{Choice, Policy};
 use crate::error::StartError;
 use crate::network::Network;
 use crate::options::Options;
-use crate::peer::resolve_host;
+use crate::quic::shared::Bound;
 
-/// The sockets of a node that is about to start.
+type Socket = (Arc<dyn AsyncUdpSocket>, SocketAddr);
+
+/// The sockets and addresses of a node that is about to start.
 pub(crate) struct Ports {
-    pub(crate) gossip: Arc<dyn AsyncUdpSocket>,
-    pub(crate) gossip_address: SocketAddr,
-    pub(crate) rpc: Arc<dyn AsyncUdpSocket>,
-    pub(crate) rpc_address: SocketAddr,
-    /// The gossip address that others are told.
+    pub(crate) policy: Policy,
+    pub(crate) choice: Choice,
+    pub(crate) sockets: Sockets,
+    /// The gossip address that other members use.
     pub(crate) advertised: SocketAddr,
     pub(crate) warnings: Vec<String>,
 }
 
+#[derive(Clone)]
+pub(crate) struct Sockets {
+    pub(crate) gossip: Arc<dyn AsyncUdpSocket>,
+    pub(crate) rpc: Arc<dyn AsyncUdpSocket>,
+    pub(crate) bound: Bound,
+}
+
 impl Ports {
     pub(crate) async fn bind(options: &Options) -> Result<Self, StartError> {
-        let network = &*options.network;
-        let (gossip, gossip_address) = match options.listen {
-            Some(listen) => bind(network, listen, "gossip", "node.listen")?,
-            None => {
-                let ports = options.port_map.gossip_ports(&options.name)?;
-                let host = host_address(&options.name).await?;
-                // A port that a service keeps is one of a range, which may be widened.
-                let setting = match options.port_map.is_fixed() {
-                    true => "node.listen",
-                    false => "node.dist_listen_max",
-                };
-                bind_first(network, host, ports, setting)?
-            }
-        };
-        let mut warnings = Vec::new();
-        let (rpc, rpc_address) = bind_rpc(options, gossip_address, &mut warnings)?;
+        let policy = options.address_policy();
+        let choice = policy.choose().await?;
+        let mut warnings = Vec::from_iter(policy.warning(choice));
+        let gossip = bind_gossip(options, choice.listen)?;
+        let rpc = bind_rpc(options, gossip.1, &mut warnings)?;
         let advertised = match options.advertise {
-            Some(advertised) => advertised,
-            None if !gossip_address.ip().is_unspecified() => gossip_address,
-            None => SocketAddr::new(host_address(&options.name).await?, gossip_address.port()),
+            Some(configured) if configured.port() != 0 => configured,
+            None if !choice.listen.is_unspecified() => gossip.1,
+            _ => SocketAddr::new(choice.advertise, gossip.1.port()),
         };
-        if advertised.ip().is_unspecified() || advertised.port() == 0 {
+        if advertised.ip().is_unspecified() {
             return Err(StartError::Unreachable {
                 address: advertised,
             });
         }
         Ok(Self {
-            gossip,
-            gossip_address,
-            rpc,
-            rpc_address,
+            policy,
+            choice,
+            sockets: Sockets::new(gossip, rpc),
             advertised,
             warnings,
         })
     }
 }
 
-/// A default port that is taken gives way to a free one; a configured one does not.
+impl Sockets {
+    fn new(gossip: Socket, rpc: Socket) -> Self {
+        Self {
+            gossip: gossip.0,
+            rpc: rpc.0,
+            bound: Bound {
+                gossip: gossip.1,
+                rpc: rpc.1,
+            },
+        }
+    }
+
+    /// The same ports on another IP address. An RPC socket with an address of its own stays.
+    pub(crate) fn moved_to(&self, network: &dyn Network, ip: IpAddr) -> Result<Self, StartError> {
+        let Bound { gossip, rpc } = self.bound;
+        let moved = bind(network, (ip, gossip.port()).into(), "gossip", "node.listen")?;
+        let rpc = if rpc.ip() == gossip.ip() {
+            bind(network, (ip, rpc.port()).into(), "RPC", "node.rpc_listen")?
+        } else {
+            (self.rpc.clone(), rpc)
+        };
+        Ok(Self::new(moved, rpc))
+    }
+}
+
+fn bind_gossip(options: &Options, ip: IpAddr) -> Result<Socket, StartError> {
+    let network = &*options.network;
+    if let Some(configured) = options.listen {
+        return bind(network, configured, "gossip", "node.listen");
+    }
+    let ports = options.port_map.gossip_ports(&options.name)?;
+    // A port that is registered with a service comes from a range, which can be widened.
+    let setting = match options.port_map.is_fixed() {
+        true => "node.listen",
+        false => "node.dist_listen_max",
+    };
+    bind_first(network, ip, ports, setting)
+}
+
+/// Falls back to a free port if the default one is in use. A configured port has no fallback.
 fn bind_rpc(
     options: &Options,
     gossip: SocketAddr,
     warnings: &mut Vec<String>,
-) -> Result<(Arc<dyn AsyncUdpSocket>, SocketAddr), StartError> {
+) -> Result<Socket, StartError> {
     let network = &*options.network;
     let bind = |address| bind(network, address, "RPC", "node.rpc_listen");
     if let Some(configured) = options.rpc_listen {
@@ -78,7 +113,8 @@ fn bind_rpc(
     }
     let default = options.port_map.rpc_port(&options.name)?;
     match bind(SocketAddr::new(gossip.ip(), default)) {
-        Err(StartError::PortTaken { .. }) => {
+        // A forwarded port must not move.
+        Err(StartError::PortTaken { .. }) if options.rpc_advertise_port.is_none() => {
             let (socket, address) = bind(SocketAddr::new(gossip.ip(), 0))?;
             warnings.push(format!(
                 "the default RPC port {default} is in use: using {} (set node.rpc_listen to choose one)",
@@ -90,18 +126,13 @@ fn bind_rpc(
     }
 }
 
-async fn host_address(name: &NodeName) -> Result<IpAddr, StartError> {
-    let any = Ipv4Addr::UNSPECIFIED.into();
-    resolve_host(name, any).await.map_err(StartError::Host)
-}
-
 /// The first port of a range that is free.
 fn bind_first(
     network: &dyn Network,
     host: IpAddr,
     ports: RangeInclusive<u16>,
     setting: &'static str,
-) -> Result<(Arc<dyn AsyncUdpSocket>, SocketAddr), StartError> {
+) -> Result<Socket, StartError> {
     let (first, last) = (*ports.start(), *ports.end());
     for port in ports {
         match bind(network, SocketAddr::new(host, port), "gossip", setting) {
@@ -117,7 +148,7 @@ fn bind(
     address: SocketAddr,
     purpose: &'static str,
     setting: &'static str,
-) -> Result<(Arc<dyn AsyncUdpSocket>, SocketAddr), StartError> {
+) -> Result<Socket, StartError> {
     let bound = network.bind(address).and_then(|socket| {
         let address = socket.local_addr()?;
         Ok((socket, address))

@@ -2,7 +2,7 @@
 //!
 //! The state file is written before the first packet is sent. A failed start leaves no task running.
 
-use std::net::SocketAddr;
+use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,11 +16,12 @@ use crate::driver::Driver;
 use crate::error::{StartError, TagsError};
 use crate::events::Subscription;
 use crate::identity::{GOSSIP_ALPN, Identity, RPC_ALPN};
-use crate::node::bind::Ports;
+use crate::network::metered::{Metered, Traffic};
+use crate::node::bind::{Ports, Sockets};
+use crate::node::monitor::{Monitor, is_taken};
 use crate::options::Options;
 use crate::port_map::PortMap;
 use crate::quic::accept;
-use crate::quic::checker::PeerChecker;
 use crate::quic::input::{INPUTS_MAX, Input};
 use crate::quic::shared::{Endpoints, Shared};
 use crate::rpc;
@@ -41,17 +42,16 @@ const LOOK_UPS_AT_ONCE: usize = 32;
 pub(crate) struct Started {
     pub(crate) shared: Arc<Shared>,
     pub(crate) published: Arc<Published>,
-    pub(crate) gossip_address: SocketAddr,
-    pub(crate) rpc_address: SocketAddr,
+    pub(crate) traffic: Arc<Traffic>,
     pub(crate) warnings: Vec<String>,
     pub(crate) port_map: Arc<dyn PortMap>,
     pub(crate) leave_linger: Duration,
-    pub(crate) has_data_dir: bool,
+    pub(crate) writer: StateWriter,
 }
 
 /// Starts a node, with a subscription from before its first word. Nothing is left running when it
 /// fails.
-pub(crate) async fn start(options: Options) -> Result<(Started, Subscription), StartError> {
+pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription), StartError> {
     options.engine.validate().map_err(StartError::Config)?;
     if options.cluster_name.len() > CLUSTER_NAME_BYTES_MAX {
         return Err(StartError::ClusterName);
@@ -62,6 +62,11 @@ pub(crate) async fn start(options: Options) -> Result<(Started, Subscription), S
     let identity = Identity::new(&options.name, &options.secret)
         .map_err(|error| StartError::Identity(error.to_string()))?;
     let (store, remembered) = open_store(&options).await?;
+    let traffic = Arc::<Traffic>::default();
+    options.network = Arc::new(Metered {
+        inner: options.network,
+        traffic: traffic.clone(),
+    });
     let ports = Ports::bind(&options).await?;
     let port_map = options.port_map.clone();
     let announced = port_map.announce(&options.name, ports.advertised.port());
@@ -73,8 +78,11 @@ pub(crate) async fn start(options: Options) -> Result<(Started, Subscription), S
     let mut unwind = Unwind(Some(Tasks::new()));
     let tasks = unwind.0.clone().expect("set above");
     let (sender, inputs) = mpsc::channel(INPUTS_MAX);
-    let shared = Arc::new(Shared::new(identity, sender, tasks));
-    shared.open(endpoints(&shared, &ports)?);
+    let shared = Arc::new(Shared::new(identity, ports.sockets.bound, sender, tasks));
+    shared.open(endpoints(&shared, &ports.sockets)?);
+    if is_taken(&shared, ports.advertised).await {
+        return Err(StartError::NameConflict(ports.advertised));
+    }
     let stopped = remembered
         .as_ref()
         .is_some_and(|remembered| remembered.discovery_stopped);
@@ -103,27 +111,19 @@ pub(crate) async fn start(options: Options) -> Result<(Started, Subscription), S
     shared
         .tasks
         .spawn(rpc::serve(shared.clone(), published.clone()));
-    let checker = PeerChecker::new(shared.clone(), options.network, ports.gossip_address);
-    let callbacks = options.callbacks;
-    let driver = Driver::new(
-        shared.clone(),
-        engine,
-        checker,
-        publisher,
-        checkpointer,
-        callbacks,
-    );
+    let writer = checkpointer.writer();
+    let driver = Driver::new(shared.clone(), engine, publisher, checkpointer, &options);
+    Monitor::spawn(&shared, options.network, &ports);
     shared.tasks.spawn(Box::new(driver).run(inputs));
     unwind.0 = None;
     let started = Started {
         shared,
         published,
-        gossip_address: ports.gossip_address,
-        rpc_address: ports.rpc_address,
+        traffic,
         warnings: ports.warnings,
         port_map,
         leave_linger: options.engine.leave_linger,
-        has_data_dir: options.data_dir.is_some(),
+        writer,
     };
     Ok((started, notices))
 }
@@ -172,7 +172,7 @@ async fn first_write(store: Store, remembered: StoredState) -> Result<Store, Sta
     Ok(writing.await.expect("writing a store does not panic")?)
 }
 
-fn endpoints(shared: &Shared, ports: &Ports) -> Result<Endpoints, StartError> {
+fn endpoints(shared: &Shared, sockets: &Sockets) -> Result<Endpoints, StartError> {
     let endpoint = |socket: &Arc<dyn quinn::AsyncUdpSocket>, alpn| {
         quinn::Endpoint::new_with_abstract_socket(
             shared.identity.endpoint_config(),
@@ -189,14 +189,14 @@ fn endpoints(shared: &Shared, ports: &Ports) -> Result<Endpoints, StartError> {
             cause,
         }
     };
-    let gossip = endpoint(&ports.gossip, GOSSIP_ALPN).map_err(failed(
+    let gossip = endpoint(&sockets.gossip, GOSSIP_ALPN).map_err(failed(
         "gossip",
-        ports.gossip_address,
+        sockets.bound.gossip,
         "node.listen",
     ))?;
-    let rpc = endpoint(&ports.rpc, RPC_ALPN).map_err(failed(
+    let rpc = endpoint(&sockets.rpc, RPC_ALPN).map_err(failed(
         "RPC",
-        ports.rpc_address,
+        sockets.bound.rpc,
         "node.rpc_listen",
     ))?;
     Ok(Endpoints { gossip, rpc })
@@ -244,7 +244,9 @@ fn engine(
     let start = Start {
         name: options.name.clone(),
         address: ports.advertised,
-        rpc_port: ports.rpc_address.port(),
+        rpc_port: options
+            .rpc_advertise_port
+            .map_or(ports.sockets.bound.rpc.port(), NonZeroU16::get),
         instance: Instance::new(started_ms, u64::from_le_bytes(random())),
         version: env!("CARGO_PKG_VERSION").into(),
         tags: options.tags.clone(),

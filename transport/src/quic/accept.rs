@@ -53,6 +53,7 @@ pub(crate) async fn accept(shared: Arc<Shared>, published: Arc<Published>) {
 
 async fn take(shared: &Arc<Shared>, incoming: Incoming, published: &Arc<Published>) {
     let address = canonical(incoming.remote_address());
+    shared.counters.handshakes_received.add();
     let connection = match within(HANDSHAKE_TIMEOUT, async { incoming.await }).await {
         Some(Ok(connection)) => connection,
         Some(Err(error)) => return refused(shared, address, &error),

@@ -2,7 +2,6 @@
 //!
 //! They bypass the node's sockets, so each first asks the [`Network`] whether it may be sent.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,30 +22,28 @@ const SOCKETS_MAX: usize = 128;
 pub(crate) struct PeerChecker {
     shared: Arc<Shared>,
     network: Arc<dyn Network>,
-    /// The gossip socket's address.
-    local: SocketAddr,
     sockets: Arc<Semaphore>,
 }
 
 impl PeerChecker {
-    pub(crate) fn new(shared: Arc<Shared>, network: Arc<dyn Network>, local: SocketAddr) -> Self {
+    pub(crate) fn new(shared: Arc<Shared>, network: Arc<dyn Network>) -> Self {
         Self {
             shared,
             network,
-            local,
             sockets: Arc::new(Semaphore::new(SOCKETS_MAX)),
         }
     }
 
     /// Starts a port check. A closed port is reported as [`Input::Refused`].
     pub(crate) fn check_port(&self, at: Contact) {
-        if !self.network.carries_knock(self.local, at.address) {
+        let local = self.shared.bound().gossip;
+        if !self.network.carries_knock(local, at.address) {
             return;
         }
         let Ok(socket) = self.sockets.clone().try_acquire_owned() else {
             return self.shared.counters.knocks_dropped.add();
         };
-        let (shared, local) = (self.shared.clone(), self.local.ip());
+        let (shared, local) = (self.shared.clone(), local.ip());
         self.shared.tasks.spawn(async move {
             if is_refused(local, at.address).await {
                 shared.submit(Input::Refused(at)).await;
@@ -57,12 +54,13 @@ impl PeerChecker {
 
     /// Whether the node answers a reset probe before the timeout.
     pub(crate) async fn answers_reset_probe(&self, at: &Contact, timeout: Duration) -> bool {
-        if !self.network.carries_knock(self.local, at.address) {
+        let local = self.shared.bound().gossip;
+        if !self.network.carries_knock(local, at.address) {
             tokio::time::sleep(timeout).await;
             return false;
         }
         let probe = ResetProbe::new(&self.shared.identity, &at.name);
-        match connected(self.local.ip(), at.address).await {
+        match connected(local.ip(), at.address).await {
             Ok(socket) => probe.is_answered(&socket, timeout).await,
             Err(_) => false,
         }

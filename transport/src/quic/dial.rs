@@ -6,31 +6,21 @@
 use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 use std::time::Duration;
 
-use convoke_core::{Class, Config as EngineConfig, Contact, Instant, NodeId, Target};
-use quinn::{ClientConfig, Connecting, Connection, ConnectionError, VarInt};
+use convoke_core::{Class, Config as EngineConfig, Instant, NodeId, Target};
+use quinn::ClientConfig;
 
-use crate::identity::{self, GOSSIP_ALPN, server_name};
+use crate::address::Candidates;
+use crate::identity::GOSSIP_ALPN;
+use crate::port_map::PortMap;
+use crate::quic::attempt::{Attempt, DIAL_TIMEOUT, Waiting};
 use crate::quic::checker::PeerChecker;
 use crate::quic::input::Input;
-use crate::quic::link::{Close, Link};
+use crate::quic::link::Link;
 use crate::quic::shared::Shared;
-use crate::quic::{accept, as_family_of, canonical, errors};
 use crate::reachability::reset_probe::ProbePolicy;
-use crate::runtime::timeout::within;
 
-/// How long a handshake may take.
-const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
-/// … where nobody knows who is there: it is the first one with a host that may have hundreds to let in,
-/// and one begun anew would stand at the end of the line.
-const UNNAMED_TIMEOUT: Duration = Duration::from_secs(4);
-/// When a handshake repeats its first packet, about.
-const REPEATED_AFTER: Duration = Duration::from_millis(300);
-/// The part of the datagram timeout that a handshake gets where nobody answered a reset probe. On a LAN
-/// that is one packet.
-const LAST_TRY_DIVISOR: u32 = 3;
 /// Handshakes that this node begins at a time. A handshake costs a millisecond of CPU.
 const DIALS_MAX: usize = 64;
 /// Peers that may wait for their dial. Packets for more are dropped and counted.
@@ -55,6 +45,7 @@ pub(crate) struct Dials {
     datagram_timeout: Duration,
     checker: Arc<PeerChecker>,
     probe_policy: Arc<ProbePolicy>,
+    candidates: Arc<Candidates>,
     redialed: HashMap<NodeId, Instant>,
 }
 
@@ -72,41 +63,15 @@ struct Dial {
     begun: bool,
 }
 
-/// What waits for a dial, as its task sees it.
-#[derive(Default)]
-struct Waiting(AtomicU8);
-
-impl Waiting {
-    const DATAGRAMS: u8 = 0;
-    const STREAMS: u8 = 1;
-    const NOBODY: u8 = 2;
-
-    fn change(&self, from: u8, to: u8) -> bool {
-        self.0.compare_exchange(from, to, Relaxed, Relaxed).is_ok()
-    }
-
-    /// Something waits that is worth the whole time. True where that is new.
-    fn for_stream(&self) -> bool {
-        self.change(Self::DATAGRAMS, Self::STREAMS)
-    }
-
-    /// The datagrams' time is over: true where nothing else waits, and so nobody any more.
-    fn gives_up(&self) -> bool {
-        self.change(Self::DATAGRAMS, Self::NOBODY)
-    }
-
-    fn was_given_up(&self) -> bool {
-        self.0.load(Relaxed) == Self::NOBODY
-    }
-}
-
 impl Dials {
     pub(crate) fn new(
         shared: Arc<Shared>,
         checker: Arc<PeerChecker>,
+        ports: Arc<dyn PortMap>,
         engine: &EngineConfig,
     ) -> Self {
         Self {
+            candidates: Arc::new(Candidates::new(ports, shared.tasks.clone())),
             named: shared.identity.client_config(GOSSIP_ALPN),
             unnamed: shared
                 .identity
@@ -144,6 +109,11 @@ impl Dials {
             self.shared.counters.sends_dropped.add();
         }
         self.run();
+    }
+
+    /// The dials that are running or waiting.
+    pub(crate) fn len(&self) -> usize {
+        self.open.len()
     }
 
     /// Somebody is silent, as the engine found: what it sends next may be for nobody.
@@ -240,6 +210,7 @@ impl Dials {
                 waiting: open.waiting.clone(),
                 checker: self.checker.clone(),
                 probe_policy: self.probe_policy.clone(),
+                candidates: self.candidates.clone(),
             };
             self.running += 1;
             self.shared.counters.dials.add();
@@ -290,154 +261,5 @@ fn key(target: &Target) -> Key {
     match target {
         Target::Node(contact) => (Some(contact.id()), contact.address),
         Target::Address(address) => (None, *address),
-    }
-}
-
-/// A dial's task.
-struct Attempt {
-    shared: Arc<Shared>,
-    target: Target,
-    config: ClientConfig,
-    datagram_timeout: Duration,
-    waiting: Arc<Waiting>,
-    checker: Arc<PeerChecker>,
-    probe_policy: Arc<ProbePolicy>,
-}
-
-impl Attempt {
-    async fn dial(&self) -> Result<Arc<Link>, String> {
-        let shared = &self.shared;
-        let (_, address) = key(&self.target);
-        let answer = if self.is_there().await {
-            self.handshake(self.connect()?).await
-        } else if self.probe_policy.on_silence(shared.now()) {
-            let limit = self.datagram_timeout / LAST_TRY_DIVISOR;
-            let answer = within(limit, self.connect()?).await;
-            self.probe_policy.on_try(answer.is_some());
-            answer
-        } else {
-            None
-        };
-        let connection = match answer {
-            Some(Ok(connection)) => connection,
-            Some(Err(error)) => {
-                if errors::is_refusal(&error) {
-                    shared.log_limited(address, || errors::describe(&error));
-                }
-                return Err(format!("{address} {}", errors::describe(&error)));
-            }
-            None => {
-                return Err(format!(
-                    "{address} did not respond: check that the node is running and its UDP port is open"
-                ));
-            }
-        };
-        let contact = examine(shared, &self.target, &connection)?;
-        Ok(accept::establish(
-            shared,
-            connection,
-            contact,
-            Some(self.target.clone()),
-        ))
-    }
-
-    /// Whether the target answers a reset probe. None is sent while everybody answers.
-    async fn is_there(&self) -> bool {
-        match &self.target {
-            Target::Node(contact) if self.probe_policy.is_active(self.shared.now()) => {
-                self.checker
-                    .answers_reset_probe(contact, self.datagram_timeout)
-                    .await
-                    || (!self.waiting.gives_up()
-                        && self.checker.answers_reset_probe(contact, self.rest()).await)
-            }
-            _ => true,
-        }
-    }
-
-    /// What a dial for a stream has beyond the datagrams' time.
-    fn rest(&self) -> Duration {
-        let whole = match self.target {
-            Target::Node(_) => DIAL_TIMEOUT,
-            Target::Address(_) => UNNAMED_TIMEOUT,
-        };
-        whole.saturating_sub(self.datagram_timeout)
-    }
-
-    fn connect(&self) -> Result<Connecting, String> {
-        let (id, address) = key(&self.target);
-        let endpoints = self.shared.endpoints().ok_or("this node has stopped")?;
-        let server = id.map_or_else(|| "any.convoke.internal".to_owned(), server_name);
-        let local = endpoints.gossip.local_addr();
-        let to = as_family_of(local.map_err(|error| error.to_string())?, address);
-        let connecting = endpoints
-            .gossip
-            .connect_with(self.config.clone(), to, &server);
-        connecting.map_err(|error| format!("cannot connect to {address}: {error}"))
-    }
-
-    /// `None`: nobody answered for as long as it was worth.
-    async fn handshake(
-        &self,
-        mut connecting: Connecting,
-    ) -> Option<Result<Connection, ConnectionError>> {
-        let soon = REPEATED_AFTER.min(self.datagram_timeout);
-        if let Some(answer) = within(soon, &mut connecting).await {
-            return Some(answer);
-        }
-        self.probe_policy.note(self.shared.now());
-        let mut answer = within(self.datagram_timeout - soon, &mut connecting).await;
-        if answer.is_none() && !self.waiting.gives_up() {
-            answer = within(self.rest(), connecting).await;
-        }
-        answer
-    }
-}
-
-/// Whether the node that answered is the one that was meant.
-fn examine(shared: &Shared, target: &Target, connection: &Connection) -> Result<Contact, String> {
-    let address = canonical(connection.remote_address());
-    let close = |why: Close, reason: &str| {
-        connection.close(VarInt::from_u32(why as u32), reason.as_bytes());
-    };
-    let name = identity::peer_name(connection).map_err(|unnamed| {
-        close(Close::Unnamed, &unnamed.to_string());
-        shared.log_limited(address, || format!("was refused: {unnamed}"));
-        format!("{address} was refused: {unnamed}")
-    })?;
-    if let Target::Node(meant) = target
-        && meant.name != name
-    {
-        close(
-            Close::OtherNode,
-            &format!("{} was dialed, and {name} answered", meant.name),
-        );
-        return Err(format!(
-            "{address} is another node ({name}), not {}",
-            meant.name
-        ));
-    }
-    if shared.identity.is_own(connection) {
-        close(Close::OtherNode, "this is the node itself");
-        return Err(format!("{address} is this node itself"));
-    }
-    Ok(Contact { name, address })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_dial_is_given_up_only_while_datagrams_alone_wait_for_it() {
-        let (patient, urgent, late) = (Waiting::default(), Waiting::default(), Waiting::default());
-        assert!(patient.gives_up() && patient.was_given_up() && !patient.gives_up());
-        assert!(
-            urgent.for_stream() && !urgent.for_stream(),
-            "it is news once"
-        );
-        assert!(!urgent.gives_up() && !urgent.was_given_up());
-        late.gives_up();
-        assert!(!late.for_stream() && late.was_given_up(), "it begins again");
     }
 }

@@ -6,6 +6,7 @@ use convoke_core::voting::VotePacket;
 use convoke_core::{Class, Contact, NodeId, Packet, Target};
 
 use crate::command::Command;
+use crate::quic::attempt::DialError;
 use crate::quic::link::Link;
 
 /// Inputs that may wait for the driver. Beyond it streams and commands wait. Datagrams wait in
@@ -35,7 +36,7 @@ pub(crate) enum Input {
         /// Whom it was for.
         target: Target,
         /// The connection, or why there is none.
-        result: Result<Arc<Link>, String>,
+        result: Result<Arc<Link>, DialError>,
     },
     /// A packet could not be sent, or a connection was refused after all.
     Unreachable {

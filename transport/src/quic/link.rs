@@ -3,19 +3,20 @@
 //! Sending never blocks. A malformed packet is counted and dropped, and the connection stays open.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use convoke_core::message::ClusterTag;
 use convoke_core::{Class, Contact, Instant, NodeId, Target, codec};
 use futures_util::{Stream, stream};
 use quinn::{Connection, ConnectionError, RecvStream, SendDatagramError, VarInt};
 use tokio::time::timeout;
 
-use crate::quic::errors;
 use crate::quic::input::Input;
 use crate::quic::liveness::Liveness;
 use crate::quic::shared::Shared;
+use crate::quic::{address_of, errors};
 
 /// The longest time that a packet on a stream may take, to be written or to be read.
 const STREAM_TIMEOUT: Duration = Duration::from_secs(5);
@@ -53,6 +54,10 @@ pub(crate) struct Link {
     connection: Connection,
     contact: Contact,
     dialed: Option<Target>,
+    /// The peer's advertised address, if dialing it failed and this connection is used instead.
+    replaces: OnceLock<SocketAddr>,
+    /// The cluster tag of the last gossip packet; beyond `u32` before the first.
+    cluster: AtomicU64,
     closed: AtomicBool,
     liveness: Liveness,
     /// How many had come when the first packet was sent that was not answered.
@@ -77,6 +82,8 @@ impl Link {
             connection,
             contact,
             dialed,
+            replaces: OnceLock::new(),
+            cluster: AtomicU64::new(u64::MAX),
             closed: AtomicBool::new(false),
             liveness: Liveness::new(initiator, now),
             datagrams_seen: AtomicU64::new(0),
@@ -90,11 +97,19 @@ impl Link {
 
     /// Whether packets for this address can go this way.
     pub(crate) fn leads_to(&self, address: SocketAddr) -> bool {
-        let dialed = self.dialed.as_ref().map(|target| match target {
-            Target::Node(contact) => contact.address,
-            Target::Address(address) => *address,
-        });
-        self.contact.address == address || dialed == Some(address)
+        self.contact.address == address
+            || self.dialed.as_ref().map(address_of) == Some(address)
+            || self.replaces.get() == Some(&address)
+    }
+
+    /// Uses this connection for the peer's advertised address. Returns whether it did not before.
+    pub(crate) fn replace(&self, advertised: SocketAddr) -> bool {
+        !self.leads_to(advertised) && self.replaces.set(advertised).is_ok()
+    }
+
+    /// Whether the peer's last packet had this cluster tag. A joiner under a member's name has another.
+    pub(crate) fn is_in_cluster(&self, tag: ClusterTag) -> bool {
+        self.cluster.load(Ordering::Relaxed) == u64::from(tag.0)
     }
 
     pub(crate) fn is_open(&self) -> bool {
@@ -253,11 +268,16 @@ impl Link {
         let from = self.contact.clone();
         Ok(match codec::decode_vote(bytes)? {
             Some(vote) => Input::Vote(from, Box::new(vote)),
-            None => Input::Packet {
-                from,
-                class,
-                packet: codec::decode(bytes)?,
-            },
+            None => {
+                let packet = codec::decode(bytes)?;
+                self.cluster
+                    .store(packet.cluster.0.into(), Ordering::Relaxed);
+                Input::Packet {
+                    from,
+                    class,
+                    packet,
+                }
+            }
         })
     }
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use convoke_core::message::ClusterTag;
 use convoke_core::{Instant, NodeId};
 use dashmap::DashMap;
 
@@ -85,6 +86,18 @@ impl Pool {
     /// A connection to this peer at whatever address.
     pub(crate) fn any(&self, id: NodeId, now: Instant) -> Option<Arc<Link>> {
         best(self.peers.get(&id)?.iter(), now).cloned()
+    }
+
+    /// A working connection to a member of this cluster, from whatever address.
+    pub(crate) fn working(
+        &self,
+        id: NodeId,
+        cluster: ClusterTag,
+        now: Instant,
+    ) -> Option<Arc<Link>> {
+        let links = self.peers.get(&id)?;
+        let link = best(links.iter().filter(|link| link.is_in_cluster(cluster)), now)?;
+        (!link.liveness().is_stale(now)).then(|| link.clone())
     }
 
     /// Closes all connections to a peer.

@@ -48,7 +48,15 @@ pub(crate) struct Shared {
     log_limit: LogLimit,
     /// The sockets live as long as these do.
     endpoints: ArcSwapOption<Endpoints>,
+    bound: ArcSwap<Bound>,
     ended: AtomicBool,
+}
+
+/// The local addresses of the two sockets.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Bound {
+    pub(crate) gossip: SocketAddr,
+    pub(crate) rpc: SocketAddr,
 }
 
 /// The two QUIC endpoints of a node.
@@ -59,7 +67,12 @@ pub(crate) struct Endpoints {
 }
 
 impl Shared {
-    pub(crate) fn new(identity: Identity, inputs: mpsc::Sender<Input>, tasks: Tasks) -> Self {
+    pub(crate) fn new(
+        identity: Identity,
+        bound: Bound,
+        inputs: mpsc::Sender<Input>,
+        tasks: Tasks,
+    ) -> Self {
         Self {
             pool: Pool::new(identity.name().id()),
             identity,
@@ -73,6 +86,7 @@ impl Shared {
             hellos: Semaphore::new(HELLOS_MAX),
             log_limit: LogLimit::default(),
             endpoints: ArcSwapOption::empty(),
+            bound: ArcSwap::from_pointee(bound),
             ended: AtomicBool::new(false),
         }
     }
@@ -83,6 +97,14 @@ impl Shared {
 
     pub(crate) fn now(&self) -> Instant {
         self.clock.now()
+    }
+
+    pub(crate) fn bound(&self) -> Bound {
+        **self.bound.load()
+    }
+
+    pub(crate) fn set_bound(&self, bound: Bound) {
+        self.bound.store(Arc::new(bound));
     }
 
     pub(crate) fn open(&self, endpoints: Endpoints) {
@@ -107,9 +129,9 @@ impl Shared {
         }
     }
 
-    /// Whether a packet on a stream is still unacknowledged.
-    pub(crate) fn is_sending(&self) -> bool {
-        self.streams.available_permits() < STREAMS_KILOBYTES_MAX
+    /// Unacknowledged stream data, with each packet rounded up to a kilobyte.
+    pub(crate) fn stream_buffer_bytes(&self) -> usize {
+        (STREAMS_KILOBYTES_MAX - self.streams.available_permits()) << 10
     }
 
     /// Logs about a peer, unless that was done a moment ago.

@@ -1,9 +1,10 @@
 //! Finds local reasons why QUIC cannot reach an address. Asks only the kernel and sends nothing.
 
-use std::io::ErrorKind;
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, SocketAddr};
 
 use thiserror::Error;
+
+use crate::address::{Interfaces, serves_family};
 
 /// A QUIC handshake packet of 1,200 bytes with its UDP and IPv4 headers. QUIC forbids
 /// fragmentation (RFC 9000 §14). Every IPv6 link is wide enough.
@@ -26,9 +27,9 @@ impl RouteProblem {
     pub(crate) fn find(listen: IpAddr, to: SocketAddr) -> Option<Self> {
         if !serves_family(listen, to.ip()) {
             Some(Self::Family(listen))
-        } else if listen.is_loopback() && is_remote(to.ip()) {
+        } else if listen.is_loopback() && !Interfaces::can_bind(to.ip()) {
             Some(Self::Loopback(listen))
-        } else if is_remote(listen) {
+        } else if !Interfaces::can_bind(listen) {
             Some(Self::AddressLost(listen))
         } else {
             route_mtu(listen, to)
@@ -54,22 +55,11 @@ impl RouteProblem {
     }
 }
 
-/// Whether a socket bound to `listen` handles the family of `ip`. `[::]` handles both.
-pub(crate) fn serves_family(listen: IpAddr, ip: IpAddr) -> bool {
-    listen.to_canonical().is_ipv4() == ip.to_canonical().is_ipv4()
-        || listen.is_ipv6() && listen.is_unspecified()
-}
-
-/// Whether an address belongs to no interface of this host.
-fn is_remote(ip: IpAddr) -> bool {
-    UdpSocket::bind((ip, 0)).is_err_and(|error| error.kind() == ErrorKind::AddrNotAvailable)
-}
-
 #[cfg(target_os = "linux")]
 fn route_mtu(listen: IpAddr, to: SocketAddr) -> Option<i32> {
     use nix::sys::socket::{getsockopt, sockopt};
 
-    let socket = UdpSocket::bind((super::port_check::source(listen, to), 0)).ok()?;
+    let socket = std::net::UdpSocket::bind((super::port_check::source(listen, to), 0)).ok()?;
     socket.connect(to).ok()?;
     getsockopt(&socket, sockopt::IpMtu).ok()
 }
@@ -77,22 +67,4 @@ fn route_mtu(listen: IpAddr, to: SocketAddr) -> Option<i32> {
 #[cfg(not(target_os = "linux"))]
 fn route_mtu(_: IpAddr, _: SocketAddr) -> Option<i32> {
     None
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_ipv6_wildcard_serves_both_families() {
-        for (listen, expected) in [
-            ("0.0.0.0", [true, false]),
-            ("10.0.0.1", [true, false]),
-            ("fd00::1", [false, true]),
-            ("::", [true, true]),
-        ] {
-            let serves = |ip: &str| serves_family(listen.parse().unwrap(), ip.parse().unwrap());
-            assert_eq!(["10.0.0.2", "fd00::2"].map(serves), expected, "{listen}");
-        }
-    }
 }

@@ -72,19 +72,9 @@ impl RpcClient {
         if member.name == *view.local() {
             return Ok(view.fingerprint());
         }
-        let address = member.rpc_address;
-        let call = self.call(&member.name, address, &Request::Fingerprint);
-        match timeout(limit, call).await {
-            Err(_) => Err(RpcError::Timeout {
-                address,
-                after: limit,
-            }),
-            Ok(Err(error)) => Err(error),
-            Ok(Ok(Response::Fingerprint { cluster, .. })) if cluster != view.cluster_id() => {
-                Err(RpcError::OtherCluster)
-            }
-            Ok(Ok(Response::Fingerprint { fingerprint, .. })) => Ok(fingerprint),
-            Ok(Ok(_)) => Err(RpcError::Malformed { address }),
+        match self.ask(view, member, &Request::Fingerprint, limit).await? {
+            Response::Fingerprint { fingerprint, .. } => Ok(fingerprint),
+            _ => Err(malformed(member)),
         }
     }
 
@@ -114,21 +104,55 @@ impl RpcClient {
         about: &NodeName,
         limit: Duration,
     ) -> Result<Vec<Testimony>, RpcError> {
-        let address = member.rpc_address;
         let request = Request::Why(about.clone());
-        let call = self.call(&member.name, address, &request);
-        match timeout(limit, call).await {
-            Err(_) => Err(RpcError::Timeout {
-                address,
-                after: limit,
-            }),
-            Ok(Err(error)) => Err(error),
-            Ok(Ok(Response::Why { cluster, .. })) if cluster != view.cluster_id() => {
-                Err(RpcError::OtherCluster)
-            }
-            Ok(Ok(Response::Why { findings, .. })) => Ok(why::read(&findings, SystemTime::now())),
-            Ok(Ok(_)) => Err(RpcError::Malformed { address }),
+        match self.ask(view, member, &request, limit).await? {
+            Response::Why { findings, .. } => Ok(why::read(&findings, SystemTime::now())),
+            _ => Err(malformed(member)),
         }
+    }
+
+    /// The address that a member advertises for a service.
+    pub(crate) async fn service(
+        &self,
+        view: &View,
+        member: &MemberView,
+        service: &str,
+        limit: Duration,
+    ) -> Result<Option<SocketAddr>, RpcError> {
+        let request = Request::Service(service.to_owned());
+        match self.ask(view, member, &request, limit).await? {
+            Response::Service { address, .. } => Ok(address),
+            Response::Unknown => Ok(None),
+            _ => Err(malformed(member)),
+        }
+    }
+
+    async fn ask(
+        &self,
+        view: &View,
+        member: &MemberView,
+        request: &Request,
+        limit: Duration,
+    ) -> Result<Response, RpcError> {
+        let address = self.address(member);
+        let response = timeout(limit, self.call(&member.name, address, request)).await;
+        let response = response.map_err(|_| RpcError::Timeout {
+            address,
+            after: limit,
+        })??;
+        match response.cluster() {
+            Some(cluster) if cluster != view.cluster_id() => Err(RpcError::OtherCluster),
+            _ => Ok(response),
+        }
+    }
+
+    /// The member's RPC port at the IP address where gossip reaches it.
+    fn address(&self, member: &MemberView) -> SocketAddr {
+        let (pool, mut address) = (&self.shared.pool, member.rpc_address);
+        if let Some(link) = pool.best(member.name.id(), member.address, self.shared.now()) {
+            address.set_ip(link.contact().address.ip());
+        }
+        address
     }
 
     /// Forgets the connections that are kept.
@@ -186,6 +210,12 @@ impl RpcClient {
             }
             Err(unnamed) => Err(unreachable(unnamed.to_string())),
         }
+    }
+}
+
+fn malformed(member: &MemberView) -> RpcError {
+    RpcError::Malformed {
+        address: member.rpc_address,
     }
 }
 

@@ -19,7 +19,7 @@ use crate::{identity, why};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// Calls that are answered at a time. More wait in QUIC.
 const CALLS_MAX: usize = 64;
-/// RpcClient that may be connected at a time.
+/// Clients that may be connected at a time.
 const CALLERS_MAX: usize = 128;
 /// A caller that has asked nothing for this long gives its place to others.
 const CALLER_IDLE_MAX: Duration = Duration::from_secs(5);
@@ -98,6 +98,10 @@ async fn respond(
         Ok(Request::Why(about)) => Response::Why {
             cluster: view.cluster_id(),
             findings: why::tell(&published.findings.load(), &about, shared.now()),
+        },
+        Ok(Request::Service(name)) => Response::Service {
+            cluster: view.cluster_id(),
+            address: published.services.get(&name).map(|entry| *entry),
         },
         Err(_) => Response::Unknown,
     };

@@ -2,6 +2,8 @@
 //!
 //! Variants may only be appended. A node answers an unknown request with [`Response::Unknown`].
 
+use std::net::SocketAddr;
+
 use convoke_core::{ClusterId, Fingerprint, NodeName};
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +16,8 @@ pub(super) enum Request {
     Fingerprint,
     /// What did you find about this member?
     Why(NodeName),
+    /// The address of a named service. Since 0.1.1.
+    Service(String),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,4 +35,21 @@ pub(super) enum Response {
         cluster: ClusterId,
         findings: Vec<Vec<u8>>,
     },
+    /// The answer to [`Request::Service`].
+    Service {
+        cluster: ClusterId,
+        address: Option<SocketAddr>,
+    },
+}
+
+impl Response {
+    /// The cluster of the node that answered.
+    pub(super) fn cluster(&self) -> Option<ClusterId> {
+        match self {
+            Self::Unknown => None,
+            Self::Fingerprint { cluster, .. }
+            | Self::Why { cluster, .. }
+            | Self::Service { cluster, .. } => Some(*cluster),
+        }
+    }
 }

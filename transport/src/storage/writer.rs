@@ -75,6 +75,12 @@ impl StateWriter {
         self.0.is_some()
     }
 
+    /// Whether the last write failed.
+    pub(crate) fn is_failing(&self) -> bool {
+        let open = self.0.as_ref();
+        open.is_some_and(|open| open.progress.borrow().error.is_some())
+    }
+
     /// Has a state written soon. `votes` is the revision of its vote record, if that is not stored.
     pub(crate) fn write(&self, remembered: StoredState, votes: Option<u64>) {
         if let Some(open) = &self.0 {

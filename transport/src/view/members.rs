@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use convoke_core::{IdHasher, NodeId, NodeName};
 use rpds::HashTrieMapSync;
 
-use crate::view::MemberView;
+use crate::view::{MemberState, MemberView};
 
 /// The most branches of a node of the trie: a change copies a node of each level, and counts one
 /// reference up for each branch in it.
@@ -20,6 +20,8 @@ const BRANCHES_MAX: u8 = 8;
 pub(crate) struct Members {
     by_id: HashTrieMapSync<NodeId, MemberView, BuildHasherDefault<IdHasher>>,
     order: Arc<OnceLock<Box<[NodeId]>>>,
+    /// Indexed by state.
+    counts: [usize; MemberState::ALL.len()],
 }
 
 impl Members {
@@ -28,7 +30,12 @@ impl Members {
         Self {
             by_id: HashTrieMapSync::new_with_hasher_and_degree_and_ptr_kind(hasher, BRANCHES_MAX),
             order: Arc::default(),
+            counts: Default::default(),
         }
+    }
+
+    pub(crate) fn count(&self, state: MemberState) -> usize {
+        self.counts[state as usize]
     }
 
     pub(crate) fn get(&self, name: &NodeName) -> Option<&MemberView> {
@@ -56,15 +63,19 @@ impl Members {
     }
 
     pub(crate) fn insert(&mut self, member: MemberView) {
-        let known = self.by_id.size();
-        self.by_id.insert_mut(member.name.id(), member);
-        if self.by_id.size() > known {
-            self.order = Arc::default();
+        let id = member.name.id();
+        match self.by_id.get(&id) {
+            Some(previous) => self.counts[previous.state as usize] -= 1,
+            None => self.order = Arc::default(),
         }
+        self.counts[member.state as usize] += 1;
+        self.by_id.insert_mut(id, member);
     }
 
     pub(crate) fn remove(&mut self, id: NodeId) {
-        if self.by_id.remove_mut(&id) {
+        if let Some(previous) = self.by_id.get(&id) {
+            self.counts[previous.state as usize] -= 1;
+            self.by_id.remove_mut(&id);
             self.order = Arc::default();
         }
     }
@@ -79,7 +90,6 @@ mod tests {
     use convoke_core::{Admission, Incarnation, Instance, Instant, Life, Member, Profile};
 
     use super::*;
-    use crate::view::MemberState;
 
     fn member(n: u32, standing: fn(Life) -> Standing) -> MemberView {
         let life = Life {

@@ -2,19 +2,23 @@
 //!
 //! A view is published before the notices that it reflects, and only the driver publishes.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::SystemTime;
 
 use arc_swap::ArcSwap;
 use convoke_core::case::Finding;
-use convoke_core::{Engine, Event, Instant, NodeId, NodeName, Stats};
+use convoke_core::{Engine, Event, Instant, NodeId, NodeName};
+use dashmap::DashMap;
 
 use crate::events::{Notice, Notices, Subscriptions};
 use crate::runtime::clock::Clock;
+use crate::stats::{EventCounts, NodeStats};
 use crate::view::members::Members;
 use crate::view::{Down, MemberView, Partition, View};
 
-/// Time between two publications of counters.
+/// Time between two publications of counters, and two readings of the system clock.
 const STATS_INTERVAL: std::time::Duration = std::time::Duration::from_secs(1);
 /// Room for so many events is kept from one publication to the next: what a storm took is given back.
 const EVENTS_ROOM: usize = 16;
@@ -23,11 +27,14 @@ const EVENTS_ROOM: usize = 16;
 #[derive(Debug)]
 pub(crate) struct Published {
     pub(crate) view: ArcSwap<View>,
-    pub(crate) stats: ArcSwap<(Stats, u32)>,
+    /// The engine's part of the statistics.
+    pub(crate) stats: ArcSwap<NodeStats>,
     /// What the engine found about members of late, the oldest first.
     pub(crate) findings: ArcSwap<Vec<Arc<Finding>>>,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) discovery: AtomicBool,
+    /// Addresses by service name. Unlike the rest, the application writes these.
+    pub(crate) services: DashMap<String, SocketAddr>,
 }
 
 /// The driver's side of it.
@@ -43,6 +50,7 @@ pub(crate) struct Publisher {
     partition: Option<Arc<Partition>>,
     changed: bool,
     events: Vec<Event>,
+    counts: EventCounts,
     seq: u64,
     stats_at: Instant,
     /// How many findings the engine had made when they were last published.
@@ -72,10 +80,11 @@ impl Publisher {
         let (notices, subscriptions) = Notices::new();
         let published = Arc::new(Published {
             view: ArcSwap::from_pointee(view),
-            stats: ArcSwap::from_pointee((engine.stats().clone(), engine.awareness())),
+            stats: ArcSwap::default(),
             findings: ArcSwap::default(),
             subscriptions,
             discovery: AtomicBool::new(engine.membership().discovery),
+            services: DashMap::with_shard_amount(2),
         });
         let mut publisher = Self {
             published: published.clone(),
@@ -87,16 +96,20 @@ impl Publisher {
             partition: None,
             changed: true,
             events: Vec::new(),
+            counts: EventCounts::default(),
             seq: 0,
             stats_at: Instant::ORIGIN,
             found: 0,
         };
-        let ids: Vec<_> = engine.members().map(|(id, _)| id).collect();
-        for id in ids {
-            publisher.on_changed(engine, id);
-        }
+        publisher.refresh_members(engine);
         publisher.publish(engine, clock.now());
         (publisher, published)
+    }
+
+    fn refresh_members(&mut self, engine: &Engine) {
+        for (id, _) in engine.members() {
+            self.on_changed(engine, id);
+        }
     }
 
     /// What the engine says of this member has changed.
@@ -133,12 +146,17 @@ impl Publisher {
     pub(crate) fn on_event(&mut self, event: Event) {
         self.changed = true;
         log(&self.local, &event);
+        self.counts.add(&event);
         self.events.push(event);
     }
 
     /// Publishes what has changed since the last time: the view first, so that whoever hears of an
     /// event finds it there.
     pub(crate) fn publish(&mut self, engine: &Engine, now: Instant) {
+        let is_due = now - self.stats_at >= STATS_INTERVAL;
+        if is_due && self.clock.follow(now, SystemTime::now()) {
+            self.refresh_members(engine);
+        }
         if std::mem::take(&mut self.changed) {
             self.published.view.store(Arc::new(self.view(engine)));
             self.published
@@ -161,11 +179,15 @@ impl Publisher {
             self.notices.send(notice);
         }
         self.events.shrink_to(EVENTS_ROOM);
-        if now - self.stats_at >= STATS_INTERVAL {
+        if is_due {
             self.stats_at = now;
-            self.published
-                .stats
-                .store(Arc::new((engine.stats().clone(), engine.awareness())));
+            self.published.stats.store(Arc::new(NodeStats {
+                engine: engine.stats().clone(),
+                awareness: engine.awareness(),
+                events: self.counts.clone(),
+                rumors_queued: engine.load().0 as u64,
+                ..NodeStats::default()
+            }));
         }
     }
 

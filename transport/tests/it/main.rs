@@ -7,6 +7,7 @@ mod health;
 mod introduction;
 mod knock;
 mod membership;
+mod metrics;
 mod port_map;
 mod refusal;
 mod restart;

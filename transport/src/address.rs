@@ -1,0 +1,17 @@
+//! Chooses a node's own addresses, and finds the addresses of its peers.
+//!
+//! Configured addresses are used as given. Others are derived from an [`Interface`] or from the
+//! host in the node name, and are derived again when the host loses them.
+
+mod candidates;
+mod choice;
+mod error;
+mod interfaces;
+mod resolve;
+
+pub(crate) use candidates::Candidates;
+pub(crate) use choice::{Choice, Policy, Source};
+pub use error::AddressError;
+pub(crate) use interfaces::Interfaces;
+pub use interfaces::{Interface, InterfaceError};
+pub(crate) use resolve::{lookup, serves_family};

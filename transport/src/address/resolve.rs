@@ -1,0 +1,60 @@
+//! Host name lookups through the system resolver.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use convoke_core::{Host, NodeName};
+use tokio::time::timeout;
+
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(4);
+/// Addresses kept per family. Further ones are ignored.
+const ADDRESSES_MAX: usize = 16;
+
+/// The addresses of a node name's host in the resolver's order: at least one, or the reason.
+pub(crate) async fn lookup(name: &NodeName) -> Result<Vec<IpAddr>, String> {
+    let domain = match name.host() {
+        Host::Ip(ip) => return Ok(vec![ip]),
+        Host::Domain(domain) => domain,
+    };
+    let found = timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((domain, 0)))
+        .await
+        .map_err(|_| format!("no response within {LOOKUP_TIMEOUT:?}"))?
+        .map_err(|error| error.to_string())?;
+    let mut addresses: Vec<IpAddr> = Vec::new();
+    for ip in found.map(|address| address.ip()) {
+        let family = addresses
+            .iter()
+            .filter(|kept| kept.is_ipv4() == ip.is_ipv4());
+        if family.count() < ADDRESSES_MAX && !addresses.contains(&ip) {
+            addresses.push(ip);
+        }
+    }
+    match addresses.is_empty() {
+        true => Err("no addresses found".to_owned()),
+        false => Ok(addresses),
+    }
+}
+
+/// Whether a socket bound to `listen` can exchange packets with the family of `ip`.
+pub(crate) fn serves_family(listen: IpAddr, ip: IpAddr) -> bool {
+    listen.to_canonical().is_ipv4() == ip.to_canonical().is_ipv4()
+        || listen.is_ipv6() && listen.is_unspecified()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_ipv6_wildcard_serves_both_families() {
+        for (listen, expected) in [
+            ("0.0.0.0", [true, false]),
+            ("10.0.0.1", [true, false]),
+            ("fd00::1", [false, true]),
+            ("::", [true, true]),
+        ] {
+            let serves = |ip: &str| serves_family(listen.parse().unwrap(), ip.parse().unwrap());
+            assert_eq!(["10.0.0.2", "fd00::2"].map(serves), expected, "{listen}");
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! Chooses the connection for a packet, and handles the outcome of dials.
+//!
+//! A member is dialed at its advertised address. A working connection from another address carries
+//! its packets meanwhile, and for good if the dial fails.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use convoke_core::{Class, Contact, Instant, Member, NodeName, Target};
+
+use super::Driver;
+use crate::driver::seeds::Change;
+use crate::quic::address_of;
+use crate::quic::attempt::DialError;
+use crate::quic::link::Link;
+
+impl Driver {
+    pub(super) fn transmit(&mut self, now: Instant, to: Target, class: Class, bytes: Vec<u8>) {
+        let Target::Node(contact) = &to else {
+            return self.dials.send(to, class, bytes);
+        };
+        let Some(link) = self.shared.pool.best(contact.id(), contact.address, now) else {
+            if let Some(link) = self.substitute(now, contact) {
+                link.send(&self.shared, class, bytes.clone());
+            }
+            return self.dials.send(to, class, bytes);
+        };
+        if class == Class::Reliable
+            && link.liveness().is_stale(now)
+            && self.dials.may_redial(contact.id(), now)
+        {
+            self.dials.send(to.clone(), class, bytes.clone());
+        }
+        link.send(&self.shared, class, bytes);
+    }
+
+    pub(super) fn on_dialed(
+        &mut self,
+        now: Instant,
+        target: &Target,
+        result: Result<Arc<Link>, DialError>,
+    ) {
+        let result = result.or_else(|error| self.replace_dial(now, target, &error).ok_or(error));
+        if !self.dials.end(target, result.as_ref().map_err(drop)) {
+            return;
+        }
+        match result {
+            Ok(link) => self.on_seed_answered(now, target, &link.contact().name),
+            Err(error) => {
+                let cause = error.to_string();
+                if let DialError::Myself(_) = error {
+                    self.on_seed_answered(now, target, &self.shared.name().clone());
+                } else if self.seeds.dialed(target, None) == Some(Change::Lost) {
+                    tracing::warn!(node = %self.shared.name(), "cannot reach seed: {cause}");
+                }
+                self.on_unreachable(now, target, &cause);
+            }
+        }
+    }
+
+    pub(super) fn on_unreachable(&mut self, now: Instant, target: &Target, cause: &str) {
+        self.on_seed_failed(address_of(target), cause);
+        self.engine.handle_unreachable(now, target, cause);
+    }
+
+    pub(super) fn on_seed_failed(&mut self, address: SocketAddr, reason: &str) {
+        let is_present = |id| self.engine.member(id).is_some_and(Member::is_present);
+        self.seeds.failed(address, reason, is_present);
+    }
+
+    fn on_seed_answered(&mut self, now: Instant, target: &Target, name: &NodeName) {
+        if self.seeds.dialed(target, Some(name.id())) == Some(Change::Found) {
+            tracing::info!(node = %self.shared.name(), seed = %address_of(target), "seed is now reachable");
+        }
+        if self.seeds.identify(address_of(target), name) {
+            self.engine.set_bootstrap(now, self.seeds.bootstrap());
+        }
+    }
+
+    /// A working connection to a live member, for packets to its advertised address.
+    fn substitute(&self, now: Instant, to: &Contact) -> Option<Arc<Link>> {
+        let member = self.engine.member(to.id())?;
+        if !member.is_present() || member.profile.address != to.address {
+            return None;
+        }
+        let cluster = self.engine.membership().cluster.tag();
+        self.shared.pool.working(to.id(), cluster, now)
+    }
+
+    fn replace_dial(&self, now: Instant, target: &Target, error: &DialError) -> Option<Arc<Link>> {
+        let Target::Node(contact) = target else {
+            return None;
+        };
+        let link = self.substitute(now, contact)?;
+        if link.replace(contact.address) {
+            let (member, actual) = (&contact.name, link.contact().address);
+            tracing::warn!(
+                node = %self.shared.name(),
+                "{member} cannot be dialed at its advertised address, so its connection from {actual} is used. Correct its node.advertise ({error})"
+            );
+        }
+        Some(link)
+    }
+}

@@ -1,0 +1,202 @@
+//! The catalogue of a node's metrics. Every series is always present, so that rates start at zero.
+
+use std::fmt;
+
+use convoke_core::output::PartitionKind;
+
+use super::writer::Writer;
+use crate::health::Health;
+use crate::node::Node;
+use crate::stats::NodeStats;
+use crate::view::{MemberState, View};
+
+/// `node` is `None` after its last handle was dropped.
+pub(super) fn all(node: Option<&Node>, out: &mut Writer<'_>) -> fmt::Result {
+    let version = [("version", env!("CARGO_PKG_VERSION"))];
+    out.info("build_info", "The version of Convoke", &version)?;
+    let is_up = node.is_some_and(|node| node.health() == Health::Running);
+    out.gauge("engine_up", "1 while the engine is running", is_up.into())?;
+    let Some(node) = node else {
+        return Ok(());
+    };
+    let (view, stats) = (node.view(), node.stats());
+    let identity = [
+        ("node_name", node.name().as_str()),
+        ("cluster_name", view.cluster_name()),
+        ("cluster_id", &view.cluster_id().to_string()),
+    ];
+    out.info("node_info", "The node's name and cluster", &identity)?;
+    out.gauge(
+        "storage_failing",
+        "1 if the last write to the data directory failed",
+        stats.storage_failing.into(),
+    )?;
+    membership(&view, &stats, out)?;
+    quorum(&view, out)?;
+    protocol(&stats, out)?;
+    transport(&stats, out)?;
+    overload(&stats, out)
+}
+
+fn membership(view: &View, stats: &NodeStats, out: &mut Writer<'_>) -> fmt::Result {
+    let members = MemberState::ALL.map(|state| (state.as_str(), view.count(state) as u64));
+    out.gauges("members", "Members, including this node", "state", &members)?;
+    let events: Vec<_> = stats.events.iter().collect();
+    out.counters("events", "Membership events", "kind", &events)?;
+    // A sample is a 64-bit float, which holds 53 bits exactly.
+    let fingerprint = view.fingerprint().0 >> 11;
+    out.gauge(
+        "view_fingerprint",
+        "Hash of the live members; equal on nodes that agree",
+        fingerprint,
+    )
+}
+
+fn quorum(view: &View, out: &mut Writer<'_>) -> fmt::Result {
+    let (status, partition) = (view.quorum_status(), view.partition());
+    let unreachable = partition.map_or(0, |partition| partition.unreachable.len());
+    for (name, help, value) in [
+        ("quorum", "1 if this node has quorum", view.quorum().into()),
+        ("voters", "Size of the voter set", status.voters().count()),
+        (
+            "voters_unreachable",
+            "Voters that this node cannot reach",
+            status.unreachable().len(),
+        ),
+        (
+            "partition_unreachable_members",
+            "Members beyond the current partition",
+            unreachable,
+        ),
+        (
+            "downed",
+            "1 while the split-brain policy holds this node down",
+            view.down().is_some().into(),
+        ),
+    ] {
+        out.gauge(name, help, value as u64)?;
+    }
+    let is = |kind| u64::from(partition.is_some_and(|partition| partition.kind == kind));
+    let kinds = [
+        ("cut", is(PartitionKind::Cut)),
+        ("one-way", is(PartitionKind::OneWay)),
+        ("isolated", is(PartitionKind::Isolated)),
+    ];
+    out.gauges("partition", "1 for the current partition", "kind", &kinds)
+}
+
+fn protocol(stats: &NodeStats, out: &mut Writer<'_>) -> fmt::Result {
+    let engine = &stats.engine;
+    for (name, help, value) in [
+        ("probes", "Probes started", engine.probes),
+        (
+            "probe_failures",
+            "Probes with neither a direct nor an indirect ack",
+            engine.probes_failed,
+        ),
+        (
+            "suspicions",
+            "Suspicions of other members",
+            engine.suspicions,
+        ),
+        (
+            "refutations",
+            "Times this node refuted a suspicion or failure of itself",
+            engine.refutations,
+        ),
+        (
+            "failures_declared",
+            "Members that this node itself declared failed",
+            engine.verdicts,
+        ),
+        (
+            "anti_entropy_rounds",
+            "Member list comparisons started",
+            engine.reconciliations,
+        ),
+        (
+            "anti_entropy_records_sent",
+            "Member records sent to peers that lacked them",
+            engine.records_sent,
+        ),
+        ("stalls", "Pauses of the engine", engine.stalls),
+    ] {
+        out.counter(name, help, value)?;
+    }
+    out.gauge(
+        "local_health_score",
+        "Lifeguard score; 0 is healthy",
+        stats.awareness.into(),
+    )?;
+    out.histogram(
+        "probe_rtt_seconds",
+        "Time from the start of a probe to its direct ack",
+        &engine.probe_rtt,
+    )
+}
+
+fn transport(stats: &NodeStats, out: &mut Writer<'_>) -> fmt::Result {
+    out.counter("sent_bytes", "UDP payload sent", stats.bytes_sent)?;
+    out.counter(
+        "received_bytes",
+        "UDP payload received",
+        stats.bytes_received,
+    )?;
+    let sent = [
+        ("datagram", stats.datagrams_sent),
+        ("stream", stats.streams_sent),
+    ];
+    out.counters("sent_packets", "Gossip packets sent", "channel", &sent)?;
+    out.counter(
+        "received_packets",
+        "Gossip packets received",
+        stats.packets_received,
+    )?;
+    out.gauge("connections", "Open gossip connections", stats.connections)?;
+    for (name, help, inbound, outbound) in [
+        (
+            "handshakes",
+            "Gossip connection attempts",
+            stats.handshakes_received,
+            stats.dials,
+        ),
+        (
+            "handshake_failures",
+            "Failed gossip connection attempts",
+            stats.handshakes_refused,
+            stats.dials_failed,
+        ),
+    ] {
+        let values = [("inbound", inbound), ("outbound", outbound)];
+        out.counters(name, help, "direction", &values)?;
+    }
+    Ok(())
+}
+
+fn overload(stats: &NodeStats, out: &mut Writer<'_>) -> fmt::Result {
+    let engine = &stats.engine;
+    let queues = [
+        ("input", stats.inputs_queued),
+        ("gossip", stats.rumors_queued),
+        ("dial", stats.dials_queued),
+    ];
+    out.gauges("queue_length", "Items in a queue", "queue", &queues)?;
+    out.gauge(
+        "stream_buffer_bytes",
+        "Unacknowledged stream data",
+        stats.stream_buffer_bytes,
+    )?;
+    let dropped = [
+        ("send_queue", stats.sends_dropped),
+        ("gossip_queue", engine.rumors_dropped),
+        ("port_check_limit", stats.knocks_dropped),
+        ("engine_limit", engine.over_limit),
+    ];
+    out.counters("dropped", "Work dropped at a limit", "reason", &dropped)?;
+    let rejected = [
+        ("malformed", stats.malformed),
+        ("other_cluster", engine.foreign_packets),
+        ("untrusted_sender", engine.unbelieved),
+    ];
+    out.counters("rejected", "Input that was ignored", "reason", &rejected)
+}

@@ -1,0 +1,91 @@
+//! A [`Network`] that counts the UDP payload of its sockets.
+
+use std::io::{self, IoSliceMut};
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::task::{Context, Poll, ready};
+
+use quinn::udp::{RecvMeta, Transmit};
+use quinn::{AsyncUdpSocket, UdpPoller};
+
+use super::Network;
+
+/// Bytes sent and received by all sockets of a node.
+#[derive(Debug, Default)]
+pub(crate) struct Traffic {
+    sent: AtomicU64,
+    received: AtomicU64,
+}
+
+impl Traffic {
+    pub(crate) fn sent(&self) -> u64 {
+        self.sent.load(Relaxed)
+    }
+
+    pub(crate) fn received(&self) -> u64 {
+        self.received.load(Relaxed)
+    }
+}
+
+/// Wraps a network, or one of its sockets.
+#[derive(Debug)]
+pub(crate) struct Metered<T: ?Sized> {
+    pub(crate) inner: Arc<T>,
+    pub(crate) traffic: Arc<Traffic>,
+}
+
+impl Network for Metered<dyn Network> {
+    fn bind(&self, address: SocketAddr) -> io::Result<Arc<dyn AsyncUdpSocket>> {
+        Ok(Arc::new(Metered {
+            inner: self.inner.bind(address)?,
+            traffic: self.traffic.clone(),
+        }))
+    }
+
+    fn carries_knock(&self, from: SocketAddr, to: SocketAddr) -> bool {
+        self.inner.carries_knock(from, to)
+    }
+}
+
+impl AsyncUdpSocket for Metered<dyn AsyncUdpSocket> {
+    fn create_io_poller(self: Arc<Self>) -> Pin<Box<dyn UdpPoller>> {
+        self.inner.clone().create_io_poller()
+    }
+
+    fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
+        self.inner.try_send(transmit)?;
+        let bytes = transmit.contents.len() as u64;
+        self.traffic.sent.fetch_add(bytes, Relaxed);
+        Ok(())
+    }
+
+    fn poll_recv(
+        &self,
+        cx: &mut Context<'_>,
+        bufs: &mut [IoSliceMut<'_>],
+        meta: &mut [RecvMeta],
+    ) -> Poll<io::Result<usize>> {
+        let count = ready!(self.inner.poll_recv(cx, bufs, meta))?;
+        let bytes = meta[..count].iter().map(|meta| meta.len as u64).sum();
+        self.traffic.received.fetch_add(bytes, Relaxed);
+        Poll::Ready(Ok(count))
+    }
+
+    fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.inner.local_addr()
+    }
+
+    fn max_transmit_segments(&self) -> usize {
+        self.inner.max_transmit_segments()
+    }
+
+    fn max_receive_segments(&self) -> usize {
+        self.inner.max_receive_segments()
+    }
+
+    fn may_fragment(&self) -> bool {
+        self.inner.may_fragment()
+    }
+}
