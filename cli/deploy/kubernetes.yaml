@@ -1,7 +1,8 @@
 # Convoke as a StatefulSet: nodes find each other by the EndpointSlices of their own Service.
 #
 #   convoke secret generate --out secret
-#   kubectl create secret generic convoke --from-file=secret
+#   convoke secret generate --out read-token
+#   kubectl create secret generic convoke --from-file=secret --from-file=read-token
 #   kubectl apply -f kubernetes.yaml
 #
 # Nodes are named by their pods' host names (convoke@convoke-0.convoke.<namespace>.svc.cluster.local),
@@ -39,10 +40,6 @@ metadata:
   name: convoke
 data:
   convoke.toml: |
-    [node]
-    listen = "0.0.0.0:4370"
-    rpc_listen = "0.0.0.0:5370"
-
     [cluster]
     discovery = "k8s"
     # The initial number of replicas: a new pod has no quorum on its own.
@@ -55,7 +52,12 @@ data:
     suffix = "svc.cluster.local"
 
     [security]
-    secret_file = "/run/convoke-secret/secret"
+    secret_file = "/etc/convoke-secret/secret"
+
+    [http]
+    # IPv4 and IPv6.
+    listen = "[::]:18083"
+    read_token_file = "/etc/convoke-secret/read-token"
 
     [log]
     format = "json"
@@ -69,7 +71,7 @@ metadata:
     app.kubernetes.io/name: convoke
 spec:
   clusterIP: None
-  # A node is ready once it has found the others: it must be found before it is ready.
+  # Readiness needs quorum, so pods must find each other before they are ready.
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: convoke
@@ -80,6 +82,21 @@ spec:
     - name: rpc
       protocol: UDP
       port: 5370
+    - name: http
+      protocol: TCP
+      port: 18083
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: convoke
+spec:
+  maxUnavailable: 1
+  # A cluster without quorum has no ready pod, and would otherwise block every drain.
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: convoke
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -90,8 +107,10 @@ metadata:
 spec:
   serviceName: convoke
   replicas: 3
-  # All at once: no node waits for another.
+  # OrderedReady would wait forever for the first pod, which has no quorum on its own.
   podManagementPolicy: Parallel
+  # Time for an updated pod to become a voter again before the next one stops.
+  minReadySeconds: 10
   selector:
     matchLabels:
       app.kubernetes.io/name: convoke
@@ -101,6 +120,7 @@ spec:
         app.kubernetes.io/name: convoke
     spec:
       serviceAccountName: convoke
+      enableServiceLinks: false
       # A graceful leave takes a few seconds.
       terminationGracePeriodSeconds: 30
       securityContext:
@@ -110,22 +130,6 @@ spec:
         fsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
-      initContainers:
-        # A Secret's file can be read by the pod's group; the node wants it for itself alone.
-        - name: secret
-          image: convoke:0.1.1
-          command: ["install", "-m", "0600", "/etc/convoke-secret/secret", "/run/convoke-secret/secret"]
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: ["ALL"]
-          volumeMounts:
-            - name: secret
-              mountPath: /etc/convoke-secret
-              readOnly: true
-            - name: own-secret
-              mountPath: /run/convoke-secret
       containers:
         - name: convoke
           image: convoke:0.1.1
@@ -145,9 +149,9 @@ spec:
                   fieldPath: status.podIP
             - name: CONVOKE_NODE_NAME
               value: convoke@$(POD_NAME).convoke.$(POD_NAMESPACE).svc.cluster.local
-            # Of IPv6 in brackets: [$(POD_IP)]:4370.
+            # IPv4 or IPv6, with the default ports.
             - name: CONVOKE_NODE_ADVERTISE
-              value: $(POD_IP):4370
+              value: $(POD_IP)
           ports:
             - name: gossip
               protocol: UDP
@@ -155,17 +159,25 @@ spec:
             - name: rpc
               protocol: UDP
               containerPort: 5370
-          # Checks only that the agent responds.
+            - name: http
+              protocol: TCP
+              containerPort: 18083
+          startupProbe:
+            httpGet: {path: /livez, port: http}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 60
+          # Fails when the engine stalls. It ignores quorum, which a restart cannot restore.
           livenessProbe:
-            exec:
-              command: ["convoke", "cluster", "status"]
-            periodSeconds: 30
-            timeoutSeconds: 5
-          readinessProbe:
-            exec:
-              command: ["convoke", "cluster", "status"]
+            httpGet: {path: /livez, port: http}
             periodSeconds: 10
-            timeoutSeconds: 5
+            timeoutSeconds: 3
+            failureThreshold: 3
+          readinessProbe:
+            httpGet: {path: /readyz, port: http}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 2
           resources:
             requests:
               cpu: 10m
@@ -185,8 +197,8 @@ spec:
             - name: config
               mountPath: /etc/convoke
               readOnly: true
-            - name: own-secret
-              mountPath: /run/convoke-secret
+            - name: secret
+              mountPath: /etc/convoke-secret
               readOnly: true
       volumes:
         - name: config
@@ -195,9 +207,6 @@ spec:
         - name: secret
           secret:
             secretName: convoke
-        - name: own-secret
-          emptyDir:
-            medium: Memory
         - name: run
           emptyDir:
             medium: Memory

@@ -1,13 +1,14 @@
-//! Puts a node together: the node itself, its discovery, its control socket, its entry among the
-//! running nodes; and takes it apart again when a signal says so.
+//! The agent: a node with its discovery and its HTTP API, from startup through reloads to shutdown.
 
-use std::io;
+mod banner;
+pub(crate) mod start;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use convoke::{Health, Node, Options, Secret, StartError, View};
+use convoke::{Health, Node, Secret, View};
 use convoke_core::NodeName;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
@@ -16,15 +17,16 @@ use tracing::{error, info, warn};
 use crate::api::health::PANICKED;
 use crate::api::journal::Journal;
 use crate::api::model::Details;
-use crate::api::server::{self, Service};
+use crate::api::{Api, Service};
 use crate::config::{self, Effective, Environment, OnDown, Parse as _, Settings, Sources};
 use crate::discovery::Discovery;
 use crate::epmd::Epmd;
 use crate::exit::{Code, Exit};
 use crate::logging::{self, LevelHandle};
 use crate::paths::Places;
-use crate::registry::{Entry, Registration, Registry};
+use crate::registry::{Entry, Registry};
 use crate::signals::{Heard, Signals};
+use crate::systemd::Notifier;
 
 /// How long open answers may take once the node has ended.
 const ANSWERS_WAIT: Duration = Duration::from_millis(500);
@@ -46,19 +48,20 @@ pub(crate) async fn run(
 ) -> anyhow::Result<()> {
     let settings = &effective.settings;
     let level = logging::start(&settings.log.level.0, settings.log.format)?;
+    effective.log_warnings();
     // Before anybody is told that this node is up: a signal that comes then must find us ready.
     let mut signals = Signals::listen().context("cannot install signal handlers")?;
     let agent = tokio::select! {
         agent = Agent::start(settings, thread) => agent?,
         number = signals.end() => return Err(interrupted(number)),
     };
-    agent.announce(effective);
-    notify(&[sd_notify::NotifyState::Ready]);
+    banner::print(&agent, effective);
+    let systemd = Notifier::ready(&agent.node);
     let ended = agent.serve(sources, effective, &level, &mut signals).await;
-    notify(&[sd_notify::NotifyState::Stopping]);
+    systemd.stopping();
     let node = agent.node.clone();
     let result = match ended {
-        Ended::Signal => {
+        Ended::OnRequest => {
             agent.end(true).await;
             Ok(())
         }
@@ -79,7 +82,8 @@ pub(crate) async fn run(
 
 /// Why the node is to end.
 enum Ended {
-    Signal,
+    /// By a signal or `convoke stop`.
+    OnRequest,
     ByItself,
     /// By `split_brain`.
     Downed,
@@ -90,11 +94,9 @@ struct Agent {
     node: Node,
     discovery: Arc<Discovery>,
     epmd: Option<Arc<Epmd>>,
-    details: Arc<Details>,
     secret_file: PathBuf,
     secret_is_new: bool,
-    registration: Registration,
-    api: JoinHandle<()>,
+    api: Api,
     journal: JoinHandle<()>,
 }
 
@@ -112,26 +114,22 @@ impl Agent {
         let (secret, secret_is_new) = Secret::load_or_create(&secret_file)
             .map_err(|error| Exit::new(Code::Configuration, error.to_string()))?;
         let epmd = Epmd::of(settings, &Environment::of_process())?;
-        let options = options(settings, secret.clone(), data_dir.clone(), epmd.clone());
-        let (node, notices) = thread
-            .spawn(Node::start_subscribed(options))
-            .await?
-            .map_err(|error| start_error(&error))?;
+        let options = start::options(
+            settings,
+            secret.clone(),
+            Some(data_dir.clone()),
+            epmd.clone(),
+        );
+        let starting = start::node(options, settings.node.address_timeout);
+        let (node, notices) = thread.spawn(starting).await??;
         let discovery = Arc::new(Discovery::start(&node, settings, &secret));
         let details = Arc::new(details(&node, &data_dir, &discovery, epmd.as_deref()));
         let (log, journal) = Journal::keep(notices);
-        let service = Service {
-            node: node.clone(),
-            journal: log,
-            discovery: discovery.clone(),
-            epmd: epmd.clone(),
-            details: details.clone(),
-            changing: Arc::default(),
-        };
-        let (registration, api) = match open(&places, &node, &data_dir, service) {
-            Ok(opened) => opened,
+        let service = Service::new(node.clone(), log, discovery.clone(), epmd.clone(), details);
+        let api = match Api::start(service, &settings.http, &places) {
+            Ok(api) => api,
             Err(error) => {
-                // Others may have heard of this node by now: it says goodbye.
+                // Other members may already know this node.
                 node.shutdown().await;
                 return Err(error);
             }
@@ -140,55 +138,11 @@ impl Agent {
             node,
             discovery,
             epmd,
-            details,
             secret_file,
             secret_is_new,
-            registration,
             api,
             journal,
         })
-    }
-
-    /// Says on stdout what an operator wants to know. A stdout that is closed is no reason to end.
-    fn announce(&self, effective: &Effective) {
-        let details = &self.details;
-        let made = if self.secret_is_new {
-            " (newly generated: copy it to the other nodes)"
-        } else {
-            ""
-        };
-        let file = effective
-            .file
-            .as_deref()
-            .map_or_else(|| "none".into(), Path::to_string_lossy);
-        let discovery = match (&details.discovery.strategy, details.discovery.enabled) {
-            (strategy, false) if strategy != "manual" => {
-                format!("{strategy}, disabled (run `convoke cluster discovery enable` to resume)")
-            }
-            (strategy, _) => strategy.clone(),
-        };
-        let epmd = details.epmd.as_ref();
-        let epmd = epmd.map_or_else(String::new, |epmd| format!("  epmd            {epmd}\n"));
-        let mut text = format!(
-            "Node {} is started.\n  gossip          {} (udp)\n  rpc             {} (udp)\n{epmd}  http            off\n  \
-             data directory  {}\n  control socket  {}\n  cluster         {} ({})\n  discovery       {discovery}\n  \
-             secret file     {}{made}\n  configuration   {file}\n",
-            details.name,
-            details.gossip,
-            details.rpc,
-            details.data_dir.display(),
-            self.registration.socket().display(),
-            self.node.view().cluster_name(),
-            self.node.view().cluster_id(),
-            self.secret_file.display(),
-        );
-        for warning in &details.warnings {
-            text += &format!("  warning         {warning}\n");
-            warn!("{warning}");
-        }
-        if let Err(error) = logging::print(&text) {
-            warn!(%error, "cannot write to stdout");
-        }
     }
 
     /// Runs until a signal says to end.
@@ -211,9 +165,13 @@ impl Agent {
                     Heard::End(number) => {
                         info!(signal = number, "leaving the cluster gracefully; send a second signal to exit \
                          immediately");
-                        return Ended::Signal;
+                        return Ended::OnRequest;
                     }
                 },
+                () = self.api.stop_requested() => {
+                    info!("leaving the cluster gracefully, as requested through the API");
+                    return Ended::OnRequest;
+                }
                 () = self.node.closed() => return Ended::ByItself,
                 () = &mut downed, if exits => return Ended::Downed,
                 () = &mut follow, if following => following = false,
@@ -240,6 +198,7 @@ impl Agent {
             .map_err(anyhow::Error::from)
             .and_then(|effective| {
                 level.set(&effective.settings.log.level.0)?;
+                effective.log_warnings();
                 self.discovery.reload(&effective.settings);
                 Ok(effective)
             });
@@ -310,13 +269,10 @@ impl Agent {
         if let Some(epmd) = &self.epmd {
             epmd.end();
         }
-        let socket = self.registration.socket().to_path_buf();
-        drop(self.registration);
         // Streams of events end with the journal; what is still open after that is cut off.
         let _ = tokio::time::timeout(ANSWERS_WAIT, self.journal).await;
         tokio::task::yield_now().await;
-        self.api.abort();
-        let _ = std::fs::remove_file(socket);
+        self.api.close().await;
     }
 }
 
@@ -331,46 +287,12 @@ fn downed(node: &Node) -> String {
     )
 }
 
-fn options(
-    settings: &Settings,
-    secret: Secret,
-    data_dir: PathBuf,
-    epmd: Option<Arc<Epmd>>,
-) -> Options {
-    let node = &settings.node;
-    let defaults = Options::new(node.name.clone(), secret);
-    Options {
-        cluster_name: settings.cluster.name.0.clone(),
-        listen: node.listen,
-        rpc_listen: node.rpc_listen,
-        advertise: node.advertise,
-        data_dir: Some(data_dir),
-        engine: settings.engine(),
-        bootstrap: settings.bootstrap(),
-        tags: node
-            .tags
-            .iter()
-            .map(|tag| (tag.key.clone(), tag.value.clone()))
-            .collect(),
-        discovery: settings.cluster.discovery != config::Discovery::Manual,
-        port_map: match epmd {
-            Some(epmd) => epmd,
-            None => defaults.port_map.clone(),
-        },
-        ..defaults
-    }
-}
-
-/// Nearly every reason lies in the configuration or the machine: another start will not help.
-fn start_error(error: &StartError) -> anyhow::Error {
-    let code = match error {
-        StartError::Identity(_) => Code::Refused,
-        _ => Code::Configuration,
-    };
-    Exit::error(code, error.to_string())
-}
-
-fn details(node: &Node, data_dir: &Path, discovery: &Discovery, epmd: Option<&Epmd>) -> Details {
+pub(crate) fn details(
+    node: &Node,
+    data_dir: &Path,
+    discovery: &Discovery,
+    epmd: Option<&Epmd>,
+) -> Details {
     Details {
         name: node.name().clone(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -378,6 +300,7 @@ fn details(node: &Node, data_dir: &Path, discovery: &Discovery, epmd: Option<&Ep
         data_dir: data_dir.to_path_buf(),
         gossip: node.gossip_address(),
         rpc: node.rpc_address(),
+        http: None,
         discovery: discovery.state(),
         epmd: epmd.and_then(Epmd::state),
         warnings: node.warnings().to_vec(),
@@ -403,48 +326,6 @@ async fn refuse_namesake(places: &Places, name: &NodeName, data_dir: &Path) -> a
     }
 }
 
-/// Serves the API on the control socket, then enters the node among the running ones.
-fn open(
-    places: &Places,
-    node: &Node,
-    data_dir: &Path,
-    service: Service,
-) -> anyhow::Result<(Registration, JoinHandle<()>)> {
-    let registry = Registry::new(places.run_dir());
-    let socket = std::path::absolute(places.control_socket(node.name(), data_dir))?;
-    let failed = |what: &str, path: &Path, error: io::Error| {
-        let message = format!(
-            "cannot {what} {}: {error}: set node.data_dir or XDG_RUNTIME_DIR to a directory \
-             writable by this user",
-            path.display()
-        );
-        Exit::error(Code::Configuration, message)
-    };
-    let folder = places.run_dir();
-    registry
-        .prepare()
-        .map_err(|error| failed("create the directory", &folder, error))?;
-    let listener =
-        server::bind(&socket).map_err(|error| failed("open the control socket", &socket, error))?;
-    let api = tokio::spawn(async move {
-        if let Err(error) = axum::serve(listener, server::router(service)).await {
-            error!(%error, "control socket closed: commands cannot reach this node until it restarts");
-        }
-    });
-    let entry = Entry {
-        name: node.name().clone(),
-        pid: std::process::id(),
-        socket,
-        data_dir: std::path::absolute(data_dir)?,
-        gossip: node.gossip_address(),
-    };
-    let registration = registry.register(entry).map_err(|error| {
-        api.abort();
-        failed("register this node in", &folder, error)
-    })?;
-    Ok((registration, api))
-}
-
 /// As a shell reports a process that a signal ended.
 fn at_once(number: i32) -> ! {
     std::process::exit(128 + number)
@@ -452,17 +333,6 @@ fn at_once(number: i32) -> ! {
 
 fn interrupted(number: i32) -> anyhow::Error {
     anyhow::anyhow!("interrupted by signal {number} during startup")
-}
-
-/// Tells systemd, where it asked to be told.
-fn notify(states: &[sd_notify::NotifyState<'_>]) {
-    // An empty variable is an error to the library, and means nothing to us.
-    if std::env::var_os("NOTIFY_SOCKET").is_none_or(|socket| socket.is_empty()) {
-        return;
-    }
-    if let Err(error) = sd_notify::notify(states) {
-        warn!(%error, "cannot notify systemd");
-    }
 }
 
 #[cfg(test)]

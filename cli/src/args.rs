@@ -1,15 +1,22 @@
 //! The command line.
 
+mod demo;
+mod hints;
+mod operate;
 mod simulate;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
-use convoke::Peer;
 use convoke_core::NodeName;
 
-use crate::config::{Flag, Tag, cli_duration, cli_name, cli_peer};
+use crate::api::filter::NamePattern;
+use crate::config::{Flag, Tag, cli_duration, cli_name};
+use crate::target::Target;
+pub(crate) use demo::DemoArgs;
+pub(crate) use hints::suggest_group;
+pub(crate) use operate::{HealthArgs, RemoteArgs, StopArgs};
 pub(crate) use simulate::{NetArg, ProtocolArg, ScenarioArg, SimulateArgs, share, word};
 
 /// Leaderless cluster membership and failure detection: SWIM gossip over QUIC
@@ -22,14 +29,17 @@ pub(crate) use simulate::{NetArg, ProtocolArg, ScenarioArg, SimulateArgs, share,
 )]
 #[command(
     after_help = "Exit codes: 0 success; 1 refused or failed; 2 usage error; 3 node not running on this \
-     host; 4 a --wait-* option timed out; 78 configuration error; 79 downed by \
-     cluster.split_brain; 130 interrupted by Ctrl-C (start and monitor shut down cleanly and \
+     host; 4 timed out while waiting; 75 no usable address yet; 78 configuration error; \
+     79 downed by cluster.split_brain; 130 interrupted by Ctrl-C (start and monitor shut down cleanly and \
      exit 0)."
 )]
 pub(crate) struct Cli {
     /// Local node to connect to [default: $CONVOKE_NODE_NAME, or the only running node]
     #[arg(long, global = true, value_name = "NAME", display_order = 900)]
     pub(crate) node: Option<String>,
+
+    #[command(flatten)]
+    pub(crate) remote: RemoteArgs,
 
     #[command(subcommand)]
     pub(crate) command: Command,
@@ -42,6 +52,10 @@ pub(crate) enum Command {
     /// On SIGTERM or SIGINT the node leaves the cluster gracefully and exits. SIGHUP reloads
     /// log.level, cluster.autoclean and cluster.static.seeds; other changes require a restart.
     Start(Box<StartArgs>),
+    /// Stop a node gracefully, as SIGTERM does, and wait until it has exited
+    Stop(StopArgs),
+    /// Check whether a node is ready or live; exits 0 if so and 1 if not
+    Health(HealthArgs),
     /// Join, leave or inspect the cluster
     #[command(subcommand)]
     Cluster(ClusterCommand),
@@ -53,6 +67,8 @@ pub(crate) enum Command {
         #[arg(long)]
         json: bool,
     },
+    /// Show members and events live in the terminal
+    Top,
     /// Explain the state of NODE: who suspected it, which probes failed, and when
     ///
     /// Collects failure detector decisions from up to 16 nodes, including the local node, NODE and
@@ -68,7 +84,7 @@ pub(crate) enum Command {
     /// Generate or fingerprint the shared cluster secret
     #[command(subcommand)]
     Secret(SecretCommand),
-    /// Validate or show the configuration, or print a template
+    /// Validate, show or import the configuration, or print a template
     #[command(subcommand)]
     Config(ConfigCommand),
     /// Run a demo cluster on loopback through join, crash, partition, heal and leave
@@ -93,10 +109,12 @@ pub(crate) enum Command {
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
     /// Join the cluster that NODE belongs to
+    ///
+    /// Several nodes are tried in order, until one of them can be joined.
     Join {
-        /// A node name such as convoke2@10.0.0.7, or its address such as 10.0.0.7:4370
-        #[arg(value_name = "NODE", value_parser = cli_peer)]
-        target: Peer,
+        /// A node name such as convoke2@10.0.0.7, a host, or an address such as 10.0.0.7:4370
+        #[arg(value_name = "NODE", required = true, value_delimiter = ',')]
+        targets: Vec<Target>,
     },
     /// Leave the cluster gracefully and keep running as a single-node cluster
     Leave,
@@ -144,6 +162,9 @@ pub(crate) struct StatusArgs {
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct MembersArgs {
+    /// List only members whose name or host matches one of these; * and ? are wildcards
+    #[arg(value_name = "NAME")]
+    pub(crate) names: Vec<NamePattern>,
     /// List only members in this state
     #[arg(long, value_name = "S")]
     pub(crate) state: Option<StateArg>,
@@ -178,9 +199,12 @@ pub(crate) struct WhyArgs {
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct DiagnoseArgs {
-    /// A node name such as convoke2@10.0.0.7, or its address such as 10.0.0.7:4370
-    #[arg(value_name = "NODE", value_parser = cli_peer)]
-    pub(crate) target: Peer,
+    /// A node name such as convoke2@10.0.0.7, a host, or an address such as 10.0.0.7:4370
+    #[arg(value_name = "NODE", required_unless_present = "all")]
+    pub(crate) target: Option<Target>,
+    /// Check every member from the running node
+    #[arg(long, conflicts_with_all = ["target", "config"])]
+    pub(crate) all: bool,
     /// Configuration file to use if no local node is running [default: same as `start`]
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
@@ -215,13 +239,13 @@ pub(crate) enum ConfigCommand {
     Show(Box<StartArgs>),
     /// Print a commented configuration template with the default values
     Default,
-}
-
-#[derive(Clone, Debug, Args)]
-pub(crate) struct DemoArgs {
-    /// Number of nodes, 4 to 128
-    #[arg(long, value_name = "N", default_value_t = 16, value_parser = clap::value_parser!(u16).range(4..=128))]
-    pub(crate) nodes: u16,
+    /// Convert the node and cluster settings of an EMQX 4 or 5 configuration file
+    ///
+    /// Prints TOML to stdout, and lists the settings that were not carried over on stderr.
+    Import {
+        /// The EMQX file, such as emqx.conf
+        file: PathBuf,
+    },
 }
 
 /// What `start` takes. Every flag sets a key of the configuration; `--set` sets any of them.
@@ -233,7 +257,7 @@ pub(crate) struct StartArgs {
     /// Discovery strategy: manual, static, mcast, dns, etcd or k8s
     #[arg(long, value_name = "S")]
     pub(crate) discovery: Option<String>,
-    /// Name or address of a seed node (repeatable; implies --discovery static)
+    /// Name, host or address of a seed node (repeatable; implies --discovery static)
     #[arg(long = "seed", value_name = "NODE")]
     pub(crate) seeds: Vec<String>,
     /// Configuration file [default: $CONVOKE_CONFIG, ./convoke.toml, /etc/convoke/convoke.toml]
@@ -246,6 +270,12 @@ pub(crate) struct StartArgs {
     /// suffix]
     #[arg(long, value_name = "ADDR")]
     pub(crate) listen: Option<String>,
+    /// Interface name or network (CIDR) whose address to bind and advertise
+    #[arg(long, value_name = "NAME|CIDR")]
+    pub(crate) interface: Option<String>,
+    /// HTTP bind address (TCP), or off [default: 127.0.0.1, port 18083 + the name's numeric suffix]
+    #[arg(long, value_name = "ADDR")]
+    pub(crate) http_listen: Option<String>,
     /// RPC bind address (UDP) [default: as for --listen, with base port 5370]
     #[arg(long, value_name = "ADDR")]
     pub(crate) rpc_listen: Option<String>,
@@ -300,6 +330,8 @@ impl StartArgs {
             ("cluster.static.seeds", &list(&self.seeds), "--seed"),
             ("node.data_dir", &self.data_dir, "--data-dir"),
             ("node.listen", &self.listen, "--listen"),
+            ("node.interface", &self.interface, "--interface"),
+            ("http.listen", &self.http_listen, "--http-listen"),
             ("node.rpc_listen", &self.rpc_listen, "--rpc-listen"),
             ("node.advertise", &self.advertise, "--advertise"),
             ("cluster.name", &self.cluster_name, "--cluster-name"),
@@ -389,7 +421,7 @@ mod tests {
     fn nonsense_is_a_usage_error() {
         for line in [
             "convoke",
-            "convoke top",
+            "convoke health --ready --live",
             "convoke cluster",
             "convoke cluster join",
             "convoke cluster status --wait-size many",
@@ -404,7 +436,7 @@ mod tests {
             "convoke why 10.0.0.1:4370",
             "convoke why a@h b@h",
             "convoke diagnose",
-            "convoke diagnose 10.0.0.1",
+            "convoke diagnose --all 10.0.0.1",
             "convoke members --state dead",
             "convoke members --tag zone",
             "convoke members --forgotten --state failed",

@@ -21,6 +21,8 @@ pub(crate) enum Code {
     Timeout = 4,
     /// Ctrl-C ended what would have gone on.
     Interrupted = 130,
+    /// The node has no address yet: starting again may help.
+    Temporary = 75,
     /// The configuration or the environment is wrong: starting again will not help.
     Configuration = 78,
     /// The node was downed by `cluster.split_brain`, with `cluster.on_down = "exit"`.
@@ -135,10 +137,11 @@ mod tests {
             Code::Usage,
             Code::NoNode,
             Code::Timeout,
+            Code::Temporary,
             Code::Configuration,
             Code::Downed,
             Code::Interrupted,
         ];
-        assert_eq!(codes.map(|code| code as u8), [1, 2, 3, 4, 78, 79, 130]);
+        assert_eq!(codes.map(|code| code as u8), [1, 2, 3, 4, 75, 78, 79, 130]);
     }
 }

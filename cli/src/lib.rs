@@ -1,7 +1,7 @@
 //! The program `convoke`: everything between an operator and a [`convoke::Node`].
 //!
 //! A command line (`args`) becomes either a node in the foreground (`agent`) or a question to
-//! one that runs (`client`), over HTTP on the node's control socket (`api`).
+//! one that runs (`client`), over HTTP on the node's control socket or TCP port (`api`).
 //!
 //! Architecture Invariant: this crate uses what the other crates make public, and nothing else;
 //! whatever it can do, a program that embeds a node can do too.
@@ -14,27 +14,33 @@ mod commands;
 #[cfg(test)]
 mod compatibility;
 mod config;
+mod dashboard;
 mod discovery;
 mod epmd;
+mod escape;
 mod exit;
 mod logging;
+mod metrics;
 mod paths;
 mod registry;
 mod signals;
+mod systemd;
+mod target;
 
 use std::process::ExitCode;
 
 use clap::Parser;
 
 /// Carries out the command line of this process. The exit code is that of the contract: 0 done,
-/// 1 refused or failed, 2 usage, 3 no node, 4 timed out, 78 a configuration error at start, 79
-/// downed by `cluster.split_brain`.
+/// 1 refused or failed, 2 usage, 3 no node, 4 timed out, 75 a temporary failure at start, 78 a
+/// configuration error at start, 79 downed by `cluster.split_brain`.
 pub fn run() -> ExitCode {
     let _flush = logging::FlushOnExit;
     match args::Cli::try_parse() {
         Ok(cli) => exit::report(commands::run(cli)),
         Err(help) if !help.use_stderr() => exit::report(help.print().map_err(Into::into)),
         Err(error) => {
+            let error = args::suggest_group(error);
             // Where its stream is closed, there is nobody left to tell.
             let _ = error.print();
             ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(1))

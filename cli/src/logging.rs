@@ -1,7 +1,5 @@
 //! Logs go to stderr, as text or JSON, at a level that can change while the node runs.
 
-#[path = "escape.rs"]
-pub(crate) mod escape;
 mod escaped;
 mod output;
 mod queue;

@@ -1,10 +1,10 @@
 //! The nodes that run on this machine for this user, so that commands find them by name.
 //!
-//! A node that runs leaves an entry in the run directory that says where its control socket is.
-//! The socket is the truth: an entry whose socket nobody answers is what a killed node left
-//! behind, and is cleared away by whoever meets it.
+//! A running node keeps a locked entry in the run directory with the path of its control socket.
+//! An entry is stale, and is removed by whoever finds it, if the socket refuses connections, or if
+//! the socket is missing and the entry is not locked. Release 0.1.0 does not lock its entry.
 
-use std::fs;
+use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -15,6 +15,8 @@ use convoke_core::NodeName;
 use serde::{Deserialize, Serialize};
 use tokio::net::UnixStream;
 
+/// How often a node checks that its entry and its control socket still exist.
+pub(crate) const REPAIR_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a socket may take to answer before its node counts as silent. It is not cleared away.
 const ANSWER_WAIT: Duration = Duration::from_secs(1);
 /// The most entries that are looked at.
@@ -46,8 +48,11 @@ pub(crate) struct Registry {
 /// An entry of this process; dropping it takes it away.
 #[derive(Debug)]
 pub(crate) struct Registration {
+    registry: Registry,
     path: PathBuf,
     entry: Entry,
+    /// The open entry, which holds the lock.
+    file: File,
 }
 
 impl Registry {
@@ -72,8 +77,17 @@ impl Registry {
     /// # Errors
     /// When the folder can't be written.
     pub(crate) fn register(&self, entry: Entry) -> io::Result<Registration> {
-        self.prepare()?;
         let path = self.folder.join(file_name(&entry.name));
+        Ok(Registration {
+            registry: self.clone(),
+            file: self.write(&path, &entry)?,
+            path,
+            entry,
+        })
+    }
+
+    fn write(&self, path: &Path, entry: &Entry) -> io::Result<File> {
+        self.prepare()?;
         let draft = path.with_extension(format!("{}.tmp", entry.pid));
         let mut file = fs::OpenOptions::new()
             .write(true)
@@ -81,19 +95,22 @@ impl Registry {
             .truncate(true)
             .mode(0o600)
             .open(&draft)?;
-        file.write_all(&serde_json::to_vec_pretty(&entry).map_err(io::Error::other)?)?;
-        fs::rename(&draft, &path)?;
-        Ok(Registration { path, entry })
+        file.write_all(&serde_json::to_vec_pretty(entry).map_err(io::Error::other)?)?;
+        // On a file system without locks, the socket alone shows that the node is running.
+        let _ = file.try_lock();
+        fs::rename(&draft, path)?;
+        Ok(file)
     }
 
-    /// The nodes that answer, sorted by name.
+    /// The running nodes, sorted by name.
     pub(crate) async fn running(&self) -> Vec<Entry> {
         let mut found = Vec::new();
         for path in self.entries() {
             let Some(entry) = read(&path) else { continue };
             match liveness(&entry.socket).await {
                 Liveness::Answers => found.push(entry),
-                Liveness::Dead => clear(&path, &entry),
+                Liveness::Missing | Liveness::Unknown if is_locked(&path) => found.push(entry),
+                Liveness::Dead | Liveness::Missing => clear(&path, &entry),
                 Liveness::Unknown => {}
             }
         }
@@ -118,6 +135,14 @@ impl Registration {
     pub(crate) fn socket(&self) -> &Path {
         &self.entry.socket
     }
+
+    /// Writes the entry again if it was deleted.
+    pub(crate) fn restore(&mut self) -> io::Result<()> {
+        if !self.path.exists() {
+            self.file = self.registry.write(&self.path, &self.entry)?;
+        }
+        Ok(())
+    }
 }
 
 impl Drop for Registration {
@@ -133,6 +158,8 @@ pub(crate) enum Liveness {
     Answers,
     /// Nobody does, for certain.
     Dead,
+    /// The socket file does not exist.
+    Missing,
     /// It can't be told: another user's, or too busy.
     Unknown,
 }
@@ -141,16 +168,15 @@ pub(crate) enum Liveness {
 pub(crate) async fn liveness(socket: &Path) -> Liveness {
     match tokio::time::timeout(ANSWER_WAIT, UnixStream::connect(socket)).await {
         Ok(Ok(_)) => Liveness::Answers,
-        Ok(Err(error))
-            if matches!(
-                error.kind(),
-                io::ErrorKind::ConnectionRefused | io::ErrorKind::NotFound
-            ) =>
-        {
-            Liveness::Dead
-        }
+        Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => Liveness::Dead,
+        Ok(Err(error)) if error.kind() == io::ErrorKind::NotFound => Liveness::Missing,
         Ok(Err(_)) | Err(_) => Liveness::Unknown,
     }
+}
+
+fn is_locked(path: &Path) -> bool {
+    File::open(path)
+        .is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)))
 }
 
 /// Names may be longer than a file name can be, ids are not.
@@ -211,7 +237,9 @@ mod tests {
         let closed = entry(folder.path(), "b@127.0.0.1");
         drop(UnixListener::bind(&closed.socket).unwrap());
         for entry in [never_bound, closed] {
-            std::mem::forget(registry.register(entry).unwrap());
+            let registration = registry.register(entry).unwrap();
+            registration.file.unlock().unwrap();
+            std::mem::forget(registration);
         }
         assert_eq!(registry.entries().len(), 2);
         assert!(registry.running().await.is_empty());

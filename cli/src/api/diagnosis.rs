@@ -5,33 +5,35 @@ use std::net::SocketAddr;
 
 use convoke::diagnose::{self, Outcome};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::model::Member;
 
-/// The diagnosis of the way to a node.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+/// The result of the connectivity checks to a node.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Diagnosis {
-    /// Whom it is about, as it was given.
+    /// The peer, as it was given.
     pub(crate) node: String,
-    /// Where that is, as far as was found out.
+    /// Its address, if that is known.
+    #[schema(value_type = Option<String>)]
     pub(crate) address: Option<SocketAddr>,
     pub(crate) steps: Vec<Step>,
     /// `ok`, `member`, `myself`, or the name of the first step that fails.
     pub(crate) verdict: String,
-    /// How the looking node holds it, where it is a member.
+    /// Its entry in the member list, if it has one.
     #[serde(default)]
     pub(crate) member: Option<Member>,
 }
 
-/// A step on the way.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// One check.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Step {
     pub(crate) step: String,
-    /// `ok`, `failed`, or `untested` where an earlier step went wrong or it makes no sense.
+    /// `ok`, `failed`, or `untested` if an earlier check failed or this one does not apply.
     pub(crate) outcome: String,
     /// What was found.
     pub(crate) detail: Option<String>,
-    /// How to mend it.
+    /// How to fix it.
     pub(crate) fix: Option<String>,
 }
 

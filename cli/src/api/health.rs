@@ -2,10 +2,11 @@
 
 use convoke::Node;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use crate::logging;
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Health {
     /// `running`, `stalled`, `panicked` or `stopped`.
     pub(crate) engine: String,

@@ -1,11 +1,28 @@
-//! The HTTP API of a node, as it is served on the control socket.
+//! The HTTP API of a node, on its control socket and on TCP.
+//!
+//! `listeners` opens both, `connections` and `limits` bound what clients may hold, `access` decides
+//! who may call what, and `routes` leads to the `handlers`. The other modules are the JSON types.
 
+mod access;
+mod connections;
+mod control;
 pub(crate) mod diagnosis;
+mod directory;
+pub(crate) mod filter;
+mod handlers;
 pub(crate) mod health;
 pub(crate) mod journal;
+mod limits;
+mod listeners;
 pub(crate) mod model;
-mod probes;
+mod openapi;
 pub(crate) mod problem;
-pub(crate) mod server;
+mod routes;
+mod service;
+pub(crate) mod tcp;
+pub(crate) mod token;
 pub(crate) mod voting;
 pub(crate) mod why;
+
+pub(crate) use listeners::Api;
+pub(crate) use service::Service;

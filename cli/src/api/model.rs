@@ -13,16 +13,20 @@ use convoke::{
 use convoke_core::NodeName;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::health::Health;
 use super::voting::{SeedFailure, Voting};
 
 /// `GET /v1/status`: the cluster as the local node sees it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Status {
     pub(crate) cluster: Cluster,
+    #[schema(value_type = String)]
     pub(crate) local: NodeName,
+    #[schema(value_type = Vec<String>)]
     pub(crate) running_nodes: Vec<NodeName>,
+    #[schema(value_type = Vec<String>)]
     pub(crate) stopped_nodes: Vec<NodeName>,
     pub(crate) members: Vec<Member>,
     /// Absent in version 0.1.0.
@@ -30,7 +34,7 @@ pub(crate) struct Status {
     pub(crate) health: Option<Health>,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Cluster {
     pub(crate) name: String,
     pub(crate) id: String,
@@ -46,27 +50,30 @@ pub(crate) struct Cluster {
     pub(crate) voting: Option<Voting>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Down {
     pub(crate) policy: String,
-    /// How many members were on its side then, of how many.
+    /// Number of members on its side when it was downed, out of `all`.
     pub(crate) present: usize,
     pub(crate) all: usize,
     pub(crate) since: String,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Partition {
     pub(crate) kind: String,
+    #[schema(value_type = Vec<String>)]
     pub(crate) unreachable: Vec<NodeName>,
     pub(crate) share: f64,
     pub(crate) since: String,
 }
 
 /// A member; also `GET /v1/members/{name}`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Member {
+    #[schema(value_type = String)]
     pub(crate) name: NodeName,
+    #[schema(value_type = String)]
     pub(crate) address: SocketAddr,
     pub(crate) state: String,
     pub(crate) incarnation: u64,
@@ -77,22 +84,31 @@ pub(crate) struct Member {
 }
 
 /// A member that was forgotten since the local node started.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Forgotten {
+    #[schema(value_type = String)]
     pub(crate) name: NodeName,
     pub(crate) incarnation: u64,
     pub(crate) at: String,
 }
 
 /// `GET /v1/node`: the local node itself.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Details {
+    #[schema(value_type = String)]
     pub(crate) name: NodeName,
     pub(crate) version: String,
     pub(crate) pid: u32,
+    #[schema(value_type = String)]
     pub(crate) data_dir: PathBuf,
+    #[schema(value_type = String)]
     pub(crate) gossip: SocketAddr,
+    #[schema(value_type = String)]
     pub(crate) rpc: SocketAddr,
+    /// The TCP address of this API; null if that listener is off.
+    #[serde(default)]
+    #[schema(value_type = Option<String>)]
+    pub(crate) http: Option<SocketAddr>,
     pub(crate) discovery: DiscoveryState,
     /// Its registration; null where it is not in epmd mode.
     pub(crate) epmd: Option<EpmdState>,
@@ -100,36 +116,37 @@ pub(crate) struct Details {
 }
 
 /// The local node's registration at the `epmd` of its host.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct EpmdState {
     pub(crate) registered: bool,
-    /// Where.
+    /// The address of the epmd.
+    #[schema(value_type = Option<String>)]
     pub(crate) at: Option<SocketAddr>,
-    /// Whether this very process serves there.
+    /// Whether this process runs that epmd.
     pub(crate) embedded: bool,
     /// Why it is not registered.
     pub(crate) reason: Option<String>,
 }
 
 /// The discovery of the local node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct DiscoveryState {
     pub(crate) strategy: String,
-    /// What is asked; null where nothing is.
+    /// The queried source; null with manual discovery.
     pub(crate) source: Option<String>,
     pub(crate) enabled: bool,
     /// How many seeds the last pass found; null before the first, and after one that failed.
     pub(crate) found: Option<usize>,
     /// Why the source does not answer.
     pub(crate) failing: Option<Trouble>,
-    /// Why others do not find this node by the source.
+    /// Why this node could not register with the source.
     pub(crate) unregistered: Option<Trouble>,
-    /// What an operator should know besides.
+    /// Additional information for the operator.
     pub(crate) remark: Option<String>,
 }
 
-/// What goes wrong again and again.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A persistent error.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Trouble {
     pub(crate) reason: String,
     pub(crate) since: String,
@@ -145,32 +162,33 @@ impl Trouble {
 }
 
 /// `GET /v1/cluster/fingerprints`: what every running member answered.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Fingerprints {
     pub(crate) converged: bool,
     pub(crate) nodes: Vec<FingerprintOf>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct FingerprintOf {
+    #[schema(value_type = String)]
     pub(crate) name: NodeName,
     pub(crate) fingerprint: Option<String>,
     pub(crate) error: Option<String>,
 }
 
 /// The body of `POST /v1/cluster/join` and `/force-leave`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NodeRequest {
     pub(crate) node: String,
 }
 
 /// The answer to an operator's command.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Done {
     /// False where there was nothing to do, as when a node is to join itself.
     pub(crate) changed: bool,
-    /// What an operator should know besides.
+    /// Additional information for the operator.
     pub(crate) notes: Vec<String>,
     /// After a run of discovery, the seeds that it found.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -178,7 +196,7 @@ pub(crate) struct Done {
 }
 
 /// What a seed is to the local node after a run of discovery.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct SeedState {
     pub(crate) seed: String,
     pub(crate) state: SeedStanding,
@@ -187,7 +205,7 @@ pub(crate) struct SeedState {
     pub(crate) reason: Option<String>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum SeedStanding {
     /// A running member of this node's cluster, or the node itself.
@@ -203,14 +221,14 @@ pub(crate) enum SeedStanding {
 }
 
 /// The body of `POST /v1/cluster/discovery`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase", deny_unknown_fields)]
 pub(crate) struct DiscoveryRequest {
     pub(crate) action: DiscoveryAction,
 }
 
 /// What discovery is to do.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum DiscoveryAction {
     Enable,
@@ -219,7 +237,7 @@ pub(crate) enum DiscoveryAction {
 }
 
 /// One event, as `/v1/events` and `monitor --json` have it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct EventObject {
     pub(crate) at: String,
     pub(crate) seq: u64,
@@ -229,13 +247,15 @@ pub(crate) struct EventObject {
 }
 
 /// What an event has beyond its kind. Absent keys do not apply to it.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Detail {
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
     pub(crate) node: Option<NodeName>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) incarnation: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
     pub(crate) address: Option<SocketAddr>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) version: Option<String>,
@@ -244,6 +264,7 @@ pub(crate) struct Detail {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) kind: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<String>>)]
     pub(crate) unreachable: Option<Vec<NodeName>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) share: Option<f64>,

@@ -5,15 +5,17 @@ use std::fmt;
 use convoke::View;
 use convoke_core::NodeName;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// The most seed failures that an explanation lists. The JSON has all of them.
 const SEEDS_SHOWN_MAX: usize = 8;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Voting {
     /// The version of the voter set; null while the node has none.
     pub(crate) epoch: Option<u64>,
     pub(crate) voters: usize,
+    #[schema(value_type = Vec<String>)]
     pub(crate) unreachable: Vec<NodeName>,
     /// What the node is waiting for, and the remedy; null if the voters give it quorum.
     pub(crate) reason: Option<String>,
@@ -21,7 +23,7 @@ pub(crate) struct Voting {
 }
 
 /// A seed that could not be joined.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct SeedFailure {
     pub(crate) seed: String,
     /// Names the seed, and may quote the peer.

@@ -6,12 +6,14 @@ use std::net::SocketAddr;
 use convoke::{Testimony, Way, What, Witness};
 use convoke_core::NodeName;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::model::{Member, rfc3339};
 
 /// The account of a member.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Account {
+    #[schema(value_type = String)]
     pub(crate) node: NodeName,
     /// How the asked node holds it; null where it is no member there.
     pub(crate) member: Option<Member>,
@@ -21,15 +23,16 @@ pub(crate) struct Account {
 }
 
 /// A node that was asked.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Asked {
+    #[schema(value_type = String)]
     pub(crate) name: NodeName,
     /// Why it gave no answer.
     pub(crate) error: Option<String>,
 }
 
 /// A finding. Keys that do not apply to it are absent.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Found {
     pub(crate) at: String,
     /// Who found it.
@@ -37,9 +40,11 @@ pub(crate) struct Found {
     pub(crate) finding: String,
     pub(crate) incarnation: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
     pub(crate) by: Option<NodeName>,
     /// Who passed it on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
     pub(crate) via: Option<NodeName>,
     /// `probe`, `trial` or `knock`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -49,18 +54,22 @@ pub(crate) struct Found {
     pub(crate) refused: Option<bool>,
     /// The helpers that heard nothing of the member either.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<String>>)]
     pub(crate) heard_nothing: Option<Vec<NodeName>>,
     /// The helpers that said nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<String>>)]
     pub(crate) said_nothing: Option<Vec<NodeName>>,
     /// Who accused the member when this node's verdict fell.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<String>>)]
     pub(crate) accusers: Option<Vec<NodeName>>,
     /// How many accused it, according to somebody else's verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) accusers_count: Option<u8>,
     /// Where the process is that has the name now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
     pub(crate) address: Option<SocketAddr>,
 }
 

@@ -41,6 +41,7 @@ pub(super) fn run(command: &ConfigCommand, out: &mut dyn Write) -> anyhow::Resul
                 config::show(&effective, &Places::of_process())
             )?)
         }
+        ConfigCommand::Import { file } => import(file, out),
         ConfigCommand::Default => Ok(write!(out, "{}", config::template())?),
     }
 }

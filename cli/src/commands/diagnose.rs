@@ -1,11 +1,13 @@
 //! `convoke diagnose`: why a node can't be reached, from the running node's standpoint; where none
 //! runs here, from this host's, by the configuration that `start` would use.
 
+mod all;
+
 use std::io::Write;
 use std::time::Duration;
 
 use anyhow::anyhow;
-use convoke::{Options, Peer, Secret};
+use convoke::{Options, Secret};
 
 use super::{Wanted, config, print_json};
 use crate::api::diagnosis::Diagnosis;
@@ -16,28 +18,34 @@ use crate::config::{Environment, Settings};
 use crate::epmd::Epmd;
 use crate::exit::{Code, Exit};
 use crate::paths::Places;
+use crate::target::Target;
+use crate::{agent, escape};
 
 pub(super) async fn run(
     args: &DiagnoseArgs,
     wanted: &Wanted,
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
+    let Some(target) = &args.target else {
+        return all::run(&wanted.client().await?, args.json, out).await;
+    };
     let (diagnosis, standpoint) = match wanted.client().await {
         Ok(client) => {
             let details: Details = client.get("/v1/node").await?;
             let standpoint = format!("checked from {} at {}", details.name, details.gossip);
-            (ask(&client, &args.target).await?, standpoint)
+            (ask(&client, target).await?, standpoint)
         }
         // A node that was named is to run.
         Err(error) if wanted.node.is_some() || !is_nobody(&error) => return Err(error),
-        Err(_) => look(args).await?,
+        Err(_) => look(args, target).await?,
     };
     if args.json {
         print_json(out, &diagnosis)?;
     } else {
         let at = diagnosis.address;
         let at = at.map_or_else(String::new, |at| format!(" at {at}"));
-        writeln!(out, "{}{at}, {standpoint}:\n{diagnosis}", diagnosis.node)?;
+        let report = format!("{}{at}, {standpoint}:\n{diagnosis}", diagnosis.node);
+        writeln!(out, "{}", escape::lines(&report))?;
     }
     match diagnosis.failed() {
         None => Ok(()),
@@ -52,7 +60,7 @@ pub(super) async fn run(
 }
 
 /// Has a running node look.
-pub(super) async fn ask(client: &Client, target: &Peer) -> anyhow::Result<Diagnosis> {
+pub(super) async fn ask(client: &Client, target: &Target) -> anyhow::Result<Diagnosis> {
     let node = target.to_string();
     client.post("/v1/diagnose", &NodeRequest { node }).await
 }
@@ -62,7 +70,7 @@ pub(super) async fn ask(client: &Client, target: &Peer) -> anyhow::Result<Diagno
 pub(super) async fn explain(
     error: anyhow::Error,
     client: &Client,
-    target: &Peer,
+    target: &Target,
     left: Duration,
 ) -> anyhow::Error {
     let refused = error
@@ -85,14 +93,18 @@ fn is_nobody(error: &anyhow::Error) -> bool {
 }
 
 /// Looks without a node.
-async fn look(args: &DiagnoseArgs) -> anyhow::Result<(Diagnosis, String)> {
+async fn look(args: &DiagnoseArgs, target: &Target) -> anyhow::Result<(Diagnosis, String)> {
     let start = StartArgs {
         config: args.config.clone(),
         ..StartArgs::default()
     };
     let settings = config::load(&start)?.settings;
-    let options = options(&settings)?;
-    let found = convoke::diagnose::diagnose(&options, &args.target).await;
+    let options = &options(&settings)?;
+    let check = |peer| async move { convoke::diagnose::diagnose(options, &peer).await };
+    let peer = target
+        .locate_with(async |peer| check(peer).await.ok())
+        .await;
+    let found = check(peer.map_err(|reason| Exit::new(Code::Refused, reason))?).await;
     let found = found.map_err(|error| anyhow!("{error}"))?;
     let standpoint = format!(
         "checked from this host (no running node) with the configuration of {}",
@@ -106,11 +118,6 @@ fn options(settings: &Settings) -> anyhow::Result<Options> {
     let file = file.unwrap_or_else(|| Places::of_process().secret_file());
     let secret =
         Secret::load(&file).map_err(|error| Exit::new(Code::Configuration, error.to_string()))?;
-    let mut options = Options::new(settings.node.name.clone(), secret);
-    options.cluster_name = settings.cluster.name.0.clone();
-    options.listen = settings.node.listen;
-    if let Some(epmd) = Epmd::of(settings, &Environment::of_process())? {
-        options.port_map = epmd;
-    }
-    Ok(options)
+    let epmd = Epmd::of(settings, &Environment::of_process())?;
+    Ok(agent::start::options(settings, secret, None, epmd))
 }

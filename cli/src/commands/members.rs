@@ -3,10 +3,13 @@
 use std::io::Write;
 
 use comfy_table::{Table, presets};
+use convoke::MemberState;
 
 use super::{Wanted, print_json};
+use crate::api::filter::Filter;
 use crate::api::model::{Forgotten, Member};
 use crate::args::{MembersArgs, StateArg};
+use crate::escape;
 
 pub(super) async fn run(
     args: &MembersArgs,
@@ -14,8 +17,11 @@ pub(super) async fn run(
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
     let client = wanted.client().await?;
+    // Filtered here, because a node of release 0.1.0 ignores the query parameters.
+    let filter = filter(args);
     if args.forgotten {
-        let forgotten: Vec<Forgotten> = client.get("/v1/members?forgotten=true").await?;
+        let mut forgotten: Vec<Forgotten> = client.get("/v1/members?forgotten=true").await?;
+        forgotten.retain(|member| filter.matches_name(&member.name));
         return if args.json {
             print_json(out, &forgotten)
         } else {
@@ -23,7 +29,7 @@ pub(super) async fn run(
         };
     }
     let mut members: Vec<Member> = client.get("/v1/members").await?;
-    members.retain(|member| is_wanted(args, member));
+    members.retain(|member| filter.matches(&member.name, &member.state, &member.tags));
     if args.json {
         print_json(out, &members)
     } else {
@@ -31,21 +37,17 @@ pub(super) async fn run(
     }
 }
 
-fn is_wanted(args: &MembersArgs, member: &Member) -> bool {
-    let state = args.state.is_none_or(|state| word(state) == member.state);
-    state
-        && args
-            .tags
-            .iter()
-            .all(|tag| member.tags.get(&tag.key) == Some(&tag.value))
-}
-
-fn word(state: StateArg) -> &'static str {
-    match state {
-        StateArg::Alive => "alive",
-        StateArg::Suspect => "suspect",
-        StateArg::Failed => "failed",
-        StateArg::Left => "left",
+fn filter(args: &MembersArgs) -> Filter {
+    let state = |state| match state {
+        StateArg::Alive => MemberState::Alive,
+        StateArg::Suspect => MemberState::Suspect,
+        StateArg::Failed => MemberState::Failed,
+        StateArg::Left => MemberState::Left,
+    };
+    Filter {
+        names: args.names.clone(),
+        states: args.state.map(state).into_iter().collect(),
+        tags: args.tags.clone(),
     }
 }
 
@@ -62,7 +64,7 @@ fn print(out: &mut dyn Write, members: &[Member]) -> anyhow::Result<()> {
             .iter()
             .map(|(key, value)| format!("{key}={value}"))
             .collect();
-        table.add_row([
+        let cells = [
             member.name.to_string(),
             member.address.to_string(),
             member.state.clone(),
@@ -70,7 +72,8 @@ fn print(out: &mut dyn Write, members: &[Member]) -> anyhow::Result<()> {
             rtt,
             member.version.clone(),
             tags.join(","),
-        ]);
+        ];
+        table.add_row(cells.iter().map(|cell| escape::line(cell)));
     }
     Ok(writeln!(out, "{}", trimmed(&table))?)
 }
@@ -136,6 +139,7 @@ mod tests {
         let chosen = |state, tags: &[&str]| {
             let tags = tags.iter().map(|tag| tag.parse().unwrap()).collect();
             let args = MembersArgs {
+                names: Vec::new(),
                 state,
                 tags,
                 forgotten: false,
@@ -143,7 +147,7 @@ mod tests {
             };
             members
                 .iter()
-                .filter(|member| is_wanted(&args, member))
+                .filter(|member| filter(&args).matches(&member.name, &member.state, &member.tags))
                 .map(|member| member.name.local_part())
                 .collect()
         };

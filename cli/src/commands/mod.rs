@@ -5,12 +5,16 @@ mod config;
 mod demo;
 mod diagnose;
 mod documents;
+mod health;
+mod join;
 mod members;
 mod monitor;
 mod secret;
 mod simulate;
 mod start;
 mod status;
+mod stop;
+mod top;
 mod why;
 
 use std::io::{self, Write};
@@ -19,11 +23,10 @@ use std::time::Duration;
 use anyhow::Context as _;
 use tokio::runtime::{self, Runtime};
 
-use crate::args::{Cli, Command};
-use crate::client::Client;
-use crate::config::Environment;
+use crate::args::{Cli, Command, RemoteArgs};
+use crate::client::{self, Channel, Client};
+use crate::escape;
 use crate::exit::{Code, Exit};
-use crate::paths::Places;
 
 /// How long the exit of a node waits for the threads of each runtime.
 const THREADS_WAIT: Duration = Duration::from_secs(1);
@@ -34,7 +37,11 @@ const THREADS_WAIT: Duration = Duration::from_secs(1);
 /// Why it failed, with its exit code.
 pub(crate) fn run(cli: Cli) -> anyhow::Result<()> {
     let out = &mut io::stdout().lock();
-    let wanted = Wanted { node: cli.node };
+    cli.remote.check(&cli.command)?;
+    let wanted = Wanted {
+        node: cli.node,
+        remote: cli.remote,
+    };
     match cli.command {
         Command::Start(args) => {
             wanted.refuse("start", "use --node-name to name the new node")?;
@@ -55,6 +62,9 @@ pub(crate) fn run(cli: Cli) -> anyhow::Result<()> {
                 simulate::Stop::on_interrupt().context("cannot install the Ctrl-C handler")?;
             simulate::run(&args, &convoke_core::sim::run, &stop, out)
         }
+        Command::Stop(args) => one_thread()?.block_on(stop::run(&args, &wanted, out)),
+        Command::Health(args) => one_thread()?.block_on(health::run(&args, &wanted, out)),
+        Command::Top => one_thread()?.block_on(top::run(&wanted)),
         Command::Cluster(command) => one_thread()?.block_on(cluster::run(&command, &wanted, out)),
         Command::Members(args) => one_thread()?.block_on(members::run(&args, &wanted, out)),
         Command::Monitor { json } => one_thread()?.block_on(monitor::run(json, &wanted, out)),
@@ -71,19 +81,16 @@ pub(crate) fn run(cli: Cli) -> anyhow::Result<()> {
 #[derive(Clone, Debug)]
 struct Wanted {
     node: Option<String>,
+    remote: RemoteArgs,
 }
 
 impl Wanted {
+    async fn channel(&self) -> anyhow::Result<Channel> {
+        client::select(self.node.as_deref(), &self.remote).await
+    }
+
     async fn client(&self) -> anyhow::Result<Client> {
-        let environment = Environment::of_process();
-        environment
-            .check_names()
-            .map_err(|error| Exit::new(Code::Usage, error.to_string()))?;
-        let named = self
-            .node
-            .as_deref()
-            .or_else(|| environment.text("CONVOKE_NODE_NAME"));
-        Client::find(named, &Places::of_process()).await
+        Client::new(self.channel().await?).await
     }
 
     fn refuse(&self, command: &str, reason: &str) -> anyhow::Result<()> {
@@ -125,5 +132,5 @@ fn one_thread() -> anyhow::Result<Runtime> {
 /// JSON with a line feed at its end.
 fn print_json<T: serde::Serialize>(out: &mut dyn Write, value: &T) -> anyhow::Result<()> {
     let text = serde_json::to_string_pretty(value).context("cannot write JSON")?;
-    Ok(writeln!(out, "{text}")?)
+    Ok(writeln!(out, "{}", escape::json(&text))?)
 }

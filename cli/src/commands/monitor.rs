@@ -9,7 +9,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::Wanted;
 use crate::api::model::{Detail, EventObject};
-use crate::logging::escape;
+use crate::escape;
 
 /// The longest line of a stream that is kept, in bytes.
 const LINE_BYTES_MAX: usize = 16 << 20;
@@ -20,7 +20,7 @@ pub(super) async fn run(json: bool, wanted: &Wanted, out: &mut dyn Write) -> any
         signal(SignalKind::interrupt()).context("cannot install signal handlers")?;
     let mut terminate =
         signal(SignalKind::terminate()).context("cannot install signal handlers")?;
-    let mut events = Events::new(client.events().await?);
+    let mut events = Events::new(client.events_after(None).await?);
     loop {
         let event = tokio::select! {
             event = events.next() => event?,
@@ -41,13 +41,13 @@ pub(super) async fn run(json: bool, wanted: &Wanted, out: &mut dyn Write) -> any
 }
 
 /// The data of server-sent events, of which each is one line of JSON.
-struct Events {
+pub(super) struct Events {
     body: Incoming,
     lines: Lines,
 }
 
 impl Events {
-    fn new(body: Incoming) -> Self {
+    pub(super) fn new(body: Incoming) -> Self {
         Self {
             body,
             lines: Lines::default(),
@@ -55,7 +55,7 @@ impl Events {
     }
 
     /// The next event; `None` when the stream has ended.
-    async fn next(&mut self) -> anyhow::Result<Option<String>> {
+    pub(super) async fn next(&mut self) -> anyhow::Result<Option<String>> {
         loop {
             if let Some(line) = self.lines.next() {
                 match line.strip_prefix("data:") {
@@ -106,7 +106,7 @@ impl Lines {
 }
 
 /// One line for eyes: when, what, about whom.
-fn human(event: &EventObject) -> String {
+pub(super) fn human(event: &EventObject) -> String {
     let Detail {
         node,
         incarnation,

@@ -12,8 +12,8 @@ use crate::api::model::{Details, DiscoveryState, Fingerprints, Status, Trouble};
 use crate::api::voting::Voting;
 use crate::args::StatusArgs;
 use crate::client::Client;
+use crate::escape;
 use crate::exit::{Code, Exit};
-use crate::logging::escape;
 
 /// Between two looks while waiting.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);

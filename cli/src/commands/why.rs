@@ -7,7 +7,7 @@ use convoke_core::NodeName;
 use super::{Wanted, print_json};
 use crate::api::why::{Account, Asked, Found};
 use crate::args::WhyArgs;
-use crate::logging::escape;
+use crate::escape;
 
 pub(super) async fn run(
     args: &WhyArgs,
@@ -24,7 +24,7 @@ pub(super) async fn run(
     }
 }
 
-fn print(out: &mut dyn Write, account: &Account) -> anyhow::Result<()> {
+pub(super) fn print(out: &mut dyn Write, account: &Account) -> anyhow::Result<()> {
     let name = &account.node;
     match &account.member {
         Some(member) => writeln!(

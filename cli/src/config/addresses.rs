@@ -2,9 +2,75 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use convoke::Interface;
 use convoke_discovery::Iface;
 
 use super::value::{Parse, Raw};
+
+/// A socket address whose port may be left to the node's default.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Address {
+    Ip(IpAddr),
+    Socket(SocketAddr),
+}
+
+impl Address {
+    pub(crate) fn ip(self) -> IpAddr {
+        self.or_port(0).ip()
+    }
+
+    /// `None` without a port.
+    pub(crate) fn socket(self) -> Option<SocketAddr> {
+        match self {
+            Self::Ip(_) => None,
+            Self::Socket(address) => Some(address),
+        }
+    }
+
+    pub(crate) fn or_port(self, default: u16) -> SocketAddr {
+        match self {
+            Self::Ip(ip) => SocketAddr::new(ip, default),
+            Self::Socket(address) => address,
+        }
+    }
+}
+
+impl Parse for Address {
+    fn expects() -> String {
+        "an IP address with an optional port, such as \"10.0.0.7\" or \"[::1]:4370\"".into()
+    }
+
+    fn parse(raw: &Raw) -> Result<Self, String> {
+        let text = raw.text().ok_or_else(String::new)?.trim();
+        let bracketed = text.strip_prefix('[').and_then(|ip| ip.strip_suffix(']'));
+        text.parse()
+            .map(Self::Socket)
+            .or_else(|_| bracketed.unwrap_or(text).parse().map(Self::Ip))
+            .map_err(|_| String::new())
+    }
+
+    fn print(&self) -> String {
+        match self {
+            Self::Ip(ip) => ip.print(),
+            Self::Socket(address) => address.print(),
+        }
+    }
+}
+
+impl Parse for Interface {
+    fn expects() -> String {
+        "an interface name such as \"eth1\", or a network such as \"10.0.0.0/8\"".into()
+    }
+
+    fn parse(raw: &Raw) -> Result<Self, String> {
+        let text = raw.text().ok_or_else(String::new)?;
+        text.trim().parse().map_err(|_| String::new())
+    }
+
+    fn print(&self) -> String {
+        self.to_string().print()
+    }
+}
 
 /// Who is asked for names; port 53 where none is given.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,7 +100,7 @@ impl Parse for NameServer {
 
 impl Parse for Iface {
     fn expects() -> String {
-        "an interface address, name or index, such as \"10.0.0.7\", \"eth0\" or \"2\" (\"0.0.0.0\" lets the system choose)".into()
+        "an interface address, name or index, such as \"10.0.0.7\", \"eth0\" or \"2\" (\"0.0.0.0\" is the gossip interface)".into()
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {

@@ -13,6 +13,8 @@ use super::{Assignment, Effective, emqx, service_links};
 const PREFIX: &str = "CONVOKE_";
 /// The variable that names the configuration file.
 pub(super) const CONFIG: &str = "CONVOKE_CONFIG";
+/// Variables of the commands that connect to a node. They are not configuration keys.
+const CLIENT: [&str; 2] = ["CONVOKE_URL", "CONVOKE_TOKEN"];
 /// Turns epmd mode on.
 const EPMD: &str = "WITH_EPMD";
 
@@ -158,7 +160,11 @@ impl Environment {
 }
 
 fn is_ours(name: &str, value: &OsStr) -> bool {
-    name.starts_with(PREFIX) && name != CONFIG && !is_link(name, value) && !is_tolerated(name)
+    name.starts_with(PREFIX)
+        && name != CONFIG
+        && !CLIENT.contains(&name)
+        && !is_link(name, value)
+        && !is_tolerated(name)
 }
 
 fn is_link(name: &str, value: &OsStr) -> bool {
@@ -184,7 +190,11 @@ fn unknown(variable: &str, origin: Origin) -> Problem {
     let variables: Vec<String> = key::all().iter().map(key::Key::variable).collect();
     let near = nearest(
         variable,
-        variables.iter().map(String::as_str).chain([CONFIG]),
+        variables
+            .iter()
+            .map(String::as_str)
+            .chain([CONFIG])
+            .chain(CLIENT),
     );
     let hint = near
         .map(|near| format!(": did you mean {near}?"))

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::origin::Origin;
 use super::value::shorten;
-use crate::logging::escape;
+use crate::escape;
 
 /// How many problems are reported before checking stops.
 pub(super) const PROBLEMS_MAX: usize = 20;

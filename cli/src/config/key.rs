@@ -75,7 +75,9 @@ pub(crate) fn all() -> &'static [Key] {
             node(),
             cluster(),
             strategies(),
-            rest(),
+            security(),
+            super::http::keys(),
+            log(),
             super::detector::keys(),
         ];
         groups.into_iter().flatten().collect()
@@ -107,11 +109,17 @@ fn node() -> Vec<Key> {
         key("node.name", |s| &mut s.node.name, "Unique node name, as name@host; a bare name uses 127.0.0.1. A number at the end of the name part is the port offset: convoke2 uses ports 4372 and 5372. Cannot be changed for an existing data directory."),
         key("node.data_dir", |s| &mut s.node.data_dir, "Directory for persistent cluster state. Default: $XDG_STATE_HOME/convoke/<node.name> if that variable is set, otherwise /var/lib/convoke/<node.name> for root and ~/.local/state/convoke/<node.name> for other users.")
             .example("\"/var/lib/convoke/convoke@127.0.0.1\""),
-        key("node.listen", |s| &mut s.node.listen, "UDP bind address for gossip. Default: the host in node.name, port 4370 + offset; in epmd mode, the first free port from dist_listen_min to dist_listen_max.").example("\"0.0.0.0:4370\""),
-        key("node.advertise", |s| &mut s.node.advertise, "Gossip address advertised to other nodes. Set it when they cannot reach the bind address (containers, NAT).")
+        key("node.listen", |s| &mut s.node.listen, "UDP bind address for gossip. \"::\" serves IPv4 and IPv6. Default address: that of node.interface, otherwise of the host in node.name. Default port: 4370 + offset; in epmd mode, the first free port from dist_listen_min to dist_listen_max.").example("\"0.0.0.0:4370\""),
+        key("node.interface", |s| &mut s.node.interface, "Selects the address to bind and advertise, by interface name or network (CIDR), instead of the host in node.name.")
+            .example("\"10.0.0.0/8\""),
+        key("node.advertise", |s| &mut s.node.advertise, "Gossip address advertised to other nodes; without a port, the bound port is used. Set it when they cannot reach the bind address (containers, NAT).")
             .example("\"203.0.113.7:4370\""),
-        key("node.rpc_listen", |s| &mut s.node.rpc_listen, "UDP bind address for RPC between nodes. Default: the host in node.name, port 5370 + offset, or any free port if that one is in use.")
+        key("node.rpc_listen", |s| &mut s.node.rpc_listen, "UDP bind address for RPC between nodes. Default: the gossip IP address, port 5370 + offset, or any free port if that one is in use.")
             .example("\"0.0.0.0:5370\""),
+        key("node.rpc_advertise_port", |s| &mut s.node.rpc_advertise_port, "RPC port advertised to other nodes, if a NAT or port mapping changes it. Default: the bound port.")
+            .example("15370").within(1, 65_535),
+        key("node.address_timeout", |s| &mut s.node.address_timeout, "How long a starting node waits for its host name to resolve or its interface to get an address. It then exits with code 75.")
+            .within(0, DAY),
         key("node.tags", |s| &mut s.node.tags, "Metadata gossiped to every member, as \"key=value\" strings with unique keys, or as a table. Limited to 512 bytes, counting key, value and 2 for each tag."),
         key("node.port_mapping", |s| &mut s.node.port_mapping, "How peers find the gossip port: conventional (4370 + offset) or epmd (registered with the host's Erlang port mapper on TCP 4369, or $ERL_EPMD_PORT). Setting WITH_EPMD=1 also selects epmd."),
         key("node.dist_listen_min", |s| &mut s.node.dist_listen_min, "First gossip port to try in epmd mode.").within(1, 65_535),
@@ -199,7 +207,7 @@ fn strategies() -> Vec<Key> {
             "Multicast group for mcast discovery, IPv4 (239.0.0.0/8) or IPv6 (ff00::/8). Use the same group and ports on all nodes.",
         ),
         key("cluster.mcast.ports", |s| &mut s.cluster.mcast.ports, "UDP ports of the group. A node queries all of them and listens on the first that no other program uses. Nodes on one host share a port."),
-        key("cluster.mcast.iface", |s| &mut s.cluster.mcast.iface, "Network interface for multicast, by address, name or index. With \"0.0.0.0\", the routing table decides."),
+        key("cluster.mcast.iface", |s| &mut s.cluster.mcast.iface, "Network interface for multicast, by address, name or index. With \"0.0.0.0\", the interface of the gossip address is used."),
         key("cluster.mcast.ttl", |s| &mut s.cluster.mcast.ttl, "TTL (hop limit) of multicast queries; 0 keeps them on this host.").within(0, 255),
         key("cluster.mcast.loop", |s| &mut s.cluster.mcast.r#loop, "Deliver this node's queries to other nodes on the same host (multicast loopback)."),
         key(
@@ -235,7 +243,7 @@ fn strategies() -> Vec<Key> {
     ]
 }
 
-fn rest() -> Vec<Key> {
+fn security() -> Vec<Key> {
     vec![
         key("security.mode", |s| &mut s.security.mode, "Authentication mode. This version supports only secret (mutual TLS derived from a shared secret) and rejects pki."),
         key("security.secret_file", |s| &mut s.security.secret_file, "File with the 256-bit secret shared by all nodes, in hexadecimal or base64. Generated with mode 0600 if it does not exist. Default: $XDG_CONFIG_HOME/convoke/secret, otherwise ~/.config/convoke/secret.")
@@ -244,8 +252,20 @@ fn rest() -> Vec<Key> {
         key("security.cert", |s| &mut s.security.cert, "PEM file with the node certificate. Reserved for pki mode.").example("\"node.pem\""),
         key("security.key", |s| &mut s.security.key, "PEM file with the node's private key. Reserved for pki mode.").example("\"node.key\""),
         key("security.crl", |s| &mut s.security.crl, "PEM file with the certificate revocation list. Reserved for pki mode.").example("\"crl.pem\""),
-        key("http.listen", |s| &mut s.http_listen, "TCP bind address for the HTTP API. This version accepts only \"off\" and serves the API on the control socket."),
-        key("log.level", |s| &mut s.log.level, "Log level: off, error, warn, info, debug or trace. Accepts per-module levels, as in \"info,quinn=debug\"."),
-        key("log.format", |s| &mut s.log.format, "Log format: text or json."),
+    ]
+}
+
+fn log() -> Vec<Key> {
+    vec![
+        key(
+            "log.level",
+            |s| &mut s.log.level,
+            "Log level: off, error, warn, info, debug or trace. Accepts per-module levels, as in \"info,quinn=debug\".",
+        ),
+        key(
+            "log.format",
+            |s| &mut s.log.format,
+            "Log format: text or json.",
+        ),
     ]
 }

@@ -1,44 +1,14 @@
 //! Types of values that few keys have.
 
 use std::fmt;
-use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 use std::time::Duration;
 
-use convoke::Peer;
 use convoke_core::NodeName;
 use convoke_core::config::QuorumRule;
-use convoke_core::name::GOSSIP_PORT_BASE;
 use convoke_discovery::etcd::Server;
 
 use super::value::{Caveat, Parse, Raw, local_name, parse_duration};
-
-/// A value that can be turned off.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Switched<T> {
-    Off,
-    On(T),
-}
-
-impl Parse for Switched<SocketAddr> {
-    fn expects() -> String {
-        format!("{}, or \"off\"", SocketAddr::expects())
-    }
-
-    fn parse(raw: &Raw) -> Result<Self, String> {
-        match raw.keyword().as_deref() {
-            Some("off") => Ok(Self::Off),
-            _ => SocketAddr::parse(raw).map(Self::On),
-        }
-    }
-
-    fn print(&self) -> String {
-        match self {
-            Self::Off => "\"off\"".into(),
-            Self::On(address) => address.print(),
-        }
-    }
-}
 
 /// What the nodes of a cluster call it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -117,42 +87,6 @@ impl Parse for QuorumRule {
     }
 }
 
-impl Parse for Peer {
-    fn expects() -> String {
-        "a node name such as \"convoke1@10.0.0.1\" or an address such as \"10.0.0.1:4370\"".into()
-    }
-
-    fn parse(raw: &Raw) -> Result<Self, String> {
-        let (Raw::Text(text) | Raw::Word(text)) = raw else {
-            return Err(String::new());
-        };
-        parse_peer(text).map_err(|_| format!("{text:?} is not a valid node name or address"))
-    }
-
-    fn print(&self) -> String {
-        self.to_string().print()
-    }
-}
-
-/// Reads a peer; a bare `name` gets the local host.
-///
-/// # Errors
-/// When it is neither a node name nor an address.
-pub(crate) fn parse_peer(text: &str) -> Result<Peer, <Peer as FromStr>::Err> {
-    match text.contains(['@', ':']) || text.is_empty() {
-        true => text.parse(),
-        false => format!("{text}@127.0.0.1").parse(),
-    }
-}
-
-/// Reads a node that a command is about.
-///
-/// # Errors
-/// When it is neither a node name nor an address; says what would be right.
-pub(crate) fn cli_peer(text: &str) -> Result<Peer, String> {
-    parse_peer(text).map_err(|_| no_node(text))
-}
-
 /// Reads the name of a node that a command is about.
 ///
 /// # Errors
@@ -162,25 +96,6 @@ pub(crate) fn cli_name(text: &str) -> Result<NodeName, String> {
         true => error.to_string(),
         false => "expected a node name such as convoke1@10.0.0.1".into(),
     })
-}
-
-fn no_node(text: &str) -> String {
-    if let Ok(ip) = text.parse::<IpAddr>() {
-        let address = SocketAddr::new(ip, GOSSIP_PORT_BASE);
-        return format!("a port or a name is missing: use {address} or name@{ip}");
-    }
-    if let Some((host, port)) = text.rsplit_once(':')
-        && !text.contains('@')
-        && !host.is_empty()
-        && port.parse::<u16>().is_err()
-    {
-        return format!("{port:?} is not a valid port: use a number from 1 to 65535");
-    }
-    match text.parse::<NodeName>() {
-        Err(error) if text.contains('@') => error.to_string(),
-        _ => "expected a node name such as convoke1@10.0.0.1, or an address such as 10.0.0.1:4370"
-            .into(),
-    }
 }
 
 /// A label of this node, `key=value`.

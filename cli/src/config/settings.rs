@@ -1,22 +1,24 @@
 //! The configuration as the program uses it: typed, complete, with its defaults.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use convoke::{Bootstrap, BootstrapSeed, Peer};
+use convoke::{Bootstrap, Interface};
 use convoke_core::config::Tuning;
 use convoke_core::{Config as EngineConfig, NodeName};
 use convoke_discovery::etcd::{EtcdOptions, Server};
 use convoke_discovery::k8s::{self, K8sOptions};
 use convoke_discovery::{DnsOptions, DnsRecord, Iface, McastOptions};
 
-use super::addresses::NameServer;
+use super::addresses::{Address, NameServer};
 use super::choice::{
     AddressType, Discovery, LogFormat, OnDown, PortMapping, Profile, RecordType, SecurityMode,
     SplitBrain,
 };
-use super::kinds::{ApiServer, Autoclean, ClusterName, Hidden, LogLevel, Suffix, Switched, Tag};
+use super::http::Http;
+use super::kinds::{ApiServer, Autoclean, ClusterName, Hidden, LogLevel, Suffix, Tag};
+use crate::target::Target;
 
 /// Everything that can be configured. [`super::key::all`] names the fields and says what they
 /// mean.
@@ -31,7 +33,7 @@ pub(crate) struct Settings {
     pub(crate) tuning: Tuning,
     /// The engine's numbers. `cluster.*` keys set some of them too.
     pub(crate) engine: EngineConfig,
-    pub(crate) http_listen: Switched<SocketAddr>,
+    pub(crate) http: Http,
     pub(crate) log: Log,
 }
 
@@ -39,9 +41,12 @@ pub(crate) struct Settings {
 pub(crate) struct Node {
     pub(crate) name: NodeName,
     pub(crate) data_dir: Option<PathBuf>,
-    pub(crate) listen: Option<SocketAddr>,
-    pub(crate) advertise: Option<SocketAddr>,
-    pub(crate) rpc_listen: Option<SocketAddr>,
+    pub(crate) listen: Option<Address>,
+    pub(crate) interface: Option<Interface>,
+    pub(crate) advertise: Option<Address>,
+    pub(crate) rpc_listen: Option<Address>,
+    pub(crate) rpc_advertise_port: Option<u16>,
+    pub(crate) address_timeout: Duration,
     pub(crate) tags: Vec<Tag>,
     pub(crate) port_mapping: PortMapping,
     pub(crate) dist_listen_min: u16,
@@ -59,7 +64,7 @@ pub(crate) struct Cluster {
     pub(crate) split_brain: SplitBrain,
     pub(crate) stable_after: Duration,
     pub(crate) on_down: OnDown,
-    pub(crate) seeds: Vec<Peer>,
+    pub(crate) seeds: Vec<Target>,
     pub(crate) mcast: Mcast,
     pub(crate) dns: Dns,
     pub(crate) etcd: Etcd,
@@ -130,7 +135,7 @@ impl Default for Settings {
             profile: Profile::Lan,
             tuning: Tuning::default(),
             engine: EngineConfig::lan(),
-            http_listen: Switched::Off,
+            http: Http::default(),
             log: Log {
                 level: LogLevel("info".into()),
                 format: LogFormat::Text,
@@ -147,8 +152,11 @@ impl Default for Node {
                 .expect("the default name is a node name"),
             data_dir: None,
             listen: None,
+            interface: None,
             advertise: None,
             rpc_listen: None,
+            rpc_advertise_port: None,
+            address_timeout: Duration::from_secs(60),
             tags: Vec::new(),
             port_mapping: PortMapping::Conventional,
             dist_listen_min: 6369,
@@ -282,15 +290,15 @@ impl Settings {
 
     /// What a new node waits for before it has quorum.
     pub(crate) fn bootstrap(&self) -> Bootstrap {
-        let seed = |peer: &Peer| match peer {
-            Peer::Name(name) => BootstrapSeed::Name(name.clone()),
-            Peer::Address(address) => BootstrapSeed::Address(*address),
-        };
         match (self.cluster.expect, self.cluster.discovery) {
             (Some(nodes), _) => Bootstrap::Expect(nodes),
-            (None, Discovery::Static) => {
-                Bootstrap::Seeds(self.cluster.seeds.iter().map(seed).collect())
-            }
+            (None, Discovery::Static) => Bootstrap::Seeds(
+                self.cluster
+                    .seeds
+                    .iter()
+                    .map(Target::bootstrap_seed)
+                    .collect(),
+            ),
             (None, _) => Bootstrap::Alone,
         }
     }

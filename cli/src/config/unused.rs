@@ -4,6 +4,7 @@ use convoke_core::config::QuorumRule;
 
 use super::choice::{AddressType, Choice, Discovery, PortMapping, RecordType, SplitBrain};
 use super::error::Problem;
+use super::http::Listen;
 use super::{Effective, Settings, differing};
 
 /// A key that is set to its default value gets no warning.
@@ -47,6 +48,12 @@ pub(super) fn reason(path: &str, settings: &Settings) -> Option<String> {
                 && cluster.split_brain == SplitBrain::Off =>
         {
             "unless cluster.quorum is \"majority\""
+        }
+        _ if path.starts_with("http.")
+            && path != "http.listen"
+            && settings.http.listen == Some(Listen::Off) =>
+        {
+            "while http.listen is \"off\""
         }
         "cluster.dns.app" if cluster.dns.record_type == RecordType::Srv => "with SRV records",
         "cluster.k8s.suffix" if cluster.k8s.address_type == AddressType::Ip => {

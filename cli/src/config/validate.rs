@@ -7,10 +7,10 @@ use convoke_discovery::etcd::Server;
 use convoke_discovery::k8s::K8sOptionsError;
 use convoke_discovery::{DnsOptionsError, McastOptionsError};
 
+use super::addresses::Address;
 use super::choice::{Discovery, PortMapping, SecurityMode, SplitBrain};
 use super::error::Problem;
 use super::key::Key;
-use super::kinds::Switched;
 use super::origin::Origin;
 use super::settings::Etcd;
 use super::value::{Parse, Setting, show_duration};
@@ -72,22 +72,9 @@ pub(super) fn problems(effective: &Effective) -> Vec<Problem> {
 /// A key, and what is wrong with it.
 type Finding = (&'static str, String);
 
-fn unavailable(settings: &Settings) -> Vec<Finding> {
-    let mut found = Vec::new();
-    let mut refuse = |key, what: &str, instead: &str| {
-        found.push((
-            key,
-            format!("{what} is not supported in this version: {instead}"),
-        ));
-    };
-    if settings.security.mode == SecurityMode::Pki {
-        refuse("security.mode", "pki mode", "use \"secret\"");
-    }
-    if settings.http_listen != Switched::Off {
-        let instead = "use \"off\" (the API is served on the control socket)";
-        refuse("http.listen", "HTTP over TCP", instead);
-    }
-    found
+fn unavailable(settings: &Settings) -> Option<Finding> {
+    let message = "pki mode is not supported in this version: use \"secret\"";
+    (settings.security.mode == SecurityMode::Pki).then(|| ("security.mode", message.into()))
 }
 
 fn contradictions(settings: &Settings) -> Vec<Finding> {
@@ -298,7 +285,8 @@ fn dns(settings: &Settings) -> Option<Finding> {
 /// The port rule needs an offset unless every port is given, or found in another way.
 fn names(settings: &Settings) -> Option<Finding> {
     let node = &settings.node;
-    let explicit = node.listen.is_some() && node.rpc_listen.is_some()
+    let has_port = |address: Option<Address>| address.and_then(Address::socket).is_some();
+    let explicit = has_port(node.listen) && has_port(node.rpc_listen)
         || node.port_mapping == PortMapping::Epmd;
     let error = node.name.port_offset().err().filter(|_| !explicit)?;
     Some(("node.name", error.to_string()))

@@ -29,7 +29,7 @@ pub(crate) enum Raw {
 
 impl Raw {
     /// The text, where there is one.
-    pub(super) fn text(&self) -> Option<&str> {
+    pub(crate) fn text(&self) -> Option<&str> {
         match self {
             Self::Text(text) | Self::Word(text) => Some(text),
             _ => None,

@@ -5,6 +5,7 @@
 //! outlives a restart); the watch loop follows it.
 
 mod locator;
+mod seeds;
 mod standing;
 mod strategy;
 mod unresolved;
@@ -14,9 +15,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use convoke::{Node, Secret};
-use convoke_discovery::{Seed, Static, Strategy, Watch, WatchOptions, watch};
+use convoke_discovery::{Seed, Strategy, Watch, WatchOptions, watch};
 
 use self::locator::Locator;
+use self::seeds::Seeds;
 use self::unresolved::Unresolved;
 use crate::api::model::{DiscoveryState, SeedState, Trouble};
 use crate::api::voting::SeedFailure;
@@ -32,7 +34,7 @@ pub(crate) struct Discovery {
     strategy: config::Discovery,
     asked: Arc<dyn Strategy>,
     /// What the static strategy reads.
-    list: Option<Arc<Static>>,
+    list: Option<Arc<Seeds>>,
     unresolved: Arc<Unresolved>,
     locator: Locator,
     /// The gossip address that the strategy started with.
@@ -43,7 +45,7 @@ pub(crate) struct Discovery {
 impl Discovery {
     /// Starts to ask the configured strategy, unless the node left its cluster earlier.
     pub(crate) fn start(node: &Node, settings: &Settings, secret: &Secret) -> Self {
-        let chosen = strategy::choose(settings, &strategy::me(node), secret);
+        let chosen = strategy::choose(node, settings, secret);
         let enabled =
             settings.cluster.discovery != config::Discovery::Manual && node.discovery_enabled();
         let interval = settings.cluster.discovery_interval;
@@ -191,9 +193,7 @@ impl Discovery {
     /// Takes the seeds of a configuration that was read again.
     pub(crate) fn reload(&self, settings: &Settings) {
         if let Some(list) = &self.list {
-            let seeds = strategy::seeds(settings);
-            self.unresolved.keep(&seeds);
-            list.replace(seeds);
+            list.reload(settings);
         }
     }
 

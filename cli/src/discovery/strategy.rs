@@ -2,24 +2,26 @@
 
 use std::sync::Arc;
 
-use convoke::{Node, Peer, Secret};
+use convoke::{Node, Secret};
 use convoke_discovery::etcd::{ClientFiles, Credentials, Etcd, EtcdOptions, TlsFiles};
 use convoke_discovery::k8s::K8s;
-use convoke_discovery::{BeaconKey, Dns, Manual, Mcast, Me, Seed, Static, Strategy};
+use convoke_discovery::{BeaconKey, Dns, Manual, Mcast, Me, Strategy};
 
+use super::seeds::Seeds;
 use crate::config::{self, Hidden, Settings, settings};
 
 /// The strategy, and the list that it reads where it is the static one.
 pub(super) struct Chosen {
     pub(super) strategy: Arc<dyn Strategy>,
-    pub(super) list: Option<Arc<Static>>,
+    pub(super) list: Option<Arc<Seeds>>,
 }
 
 /// Builds the configured strategy. Nothing is asked yet.
-pub(super) fn choose(settings: &Settings, me: &Me, secret: &Secret) -> Chosen {
+pub(super) fn choose(node: &Node, settings: &Settings, secret: &Secret) -> Chosen {
+    let me = &me(node);
     let strategy: Arc<dyn Strategy> = match settings.cluster.discovery {
         config::Discovery::Static => {
-            let list = Arc::new(Static::new(seeds(settings)));
+            let list = Arc::new(Seeds::new(node, settings));
             return Chosen {
                 strategy: list.clone(),
                 list: Some(list),
@@ -76,13 +78,4 @@ pub(super) fn me(node: &Node) -> Me {
         address: own.map_or(node.gossip_address(), |member| member.address),
         cluster: view.cluster_name().to_string(),
     }
-}
-
-/// The seeds of the static strategy.
-pub(super) fn seeds(settings: &Settings) -> Vec<Seed> {
-    let seed = |peer: &Peer| match peer {
-        Peer::Name(name) => Seed::Name(name.clone()),
-        Peer::Address(address) => Seed::Address(*address),
-    };
-    settings.cluster.seeds.iter().map(seed).collect()
 }

@@ -6,7 +6,7 @@ use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::FormatFields;
 use tracing_subscriber::fmt::format::{DefaultFields, Writer};
 
-use crate::logging::escape;
+use crate::escape;
 
 /// The message and the fields of a text log line.
 pub(super) struct TextFields;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::queue::Queue;
 use crate::config::LogFormat;
-use crate::logging::escape;
+use crate::escape;
 
 /// How long the exit waits for queued log lines.
 const EXIT_WAIT: Duration = Duration::from_secs(2);

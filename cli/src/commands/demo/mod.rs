@@ -4,7 +4,9 @@
 //! views, and checks that nothing else happened: nobody was found dead who was not, and all
 //! fingerprints are one again. The first step that is not as it must be ends the demonstration.
 
+mod controls;
 mod expect;
+mod serve;
 mod stage;
 mod timeline;
 mod watch;
@@ -36,6 +38,9 @@ const WAIT_PER_NODE: Duration = Duration::from_secs(1);
 const NAMED_MAX: usize = 6;
 
 pub(super) async fn run(args: &DemoArgs, out: &mut dyn Write) -> anyhow::Result<()> {
+    if args.serve {
+        return serve::run(args, out).await;
+    }
     let mut screen = Screen::new(out);
     screen.header(args.nodes)?;
     let beyond = u32::from(args.nodes.saturating_sub(16));

@@ -1,6 +1,7 @@
 //! The nodes of the demonstration, and the network between them.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Context as _;
@@ -11,6 +12,13 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::watch::Known;
+
+/// The values of the `zone` tag, by which the dashboard groups the nodes.
+pub(super) const ZONES: [&str; 3] = ["eu-1", "eu-2", "eu-3"];
+
+pub(super) fn zone(number: u16) -> &'static str {
+    ZONES[usize::from(number - 1) % ZONES.len()]
+}
 
 /// A node that takes part.
 pub(super) struct Actor {
@@ -25,7 +33,7 @@ pub(super) struct Actor {
 /// Everything that the play needs.
 pub(super) struct Stage {
     folder: TempDir,
-    secret: Secret,
+    pub(super) secret: Secret,
     network: Arc<FaultyNetwork>,
     /// Breaks and mends the network.
     pub(super) faults: FaultHandle,
@@ -89,6 +97,10 @@ impl Stage {
         Ok(())
     }
 
+    pub(super) fn data_dir(&self, name: &NodeName) -> PathBuf {
+        self.folder.path().join(name.as_str())
+    }
+
     /// Takes an actor off the stage.
     pub(super) fn take(&mut self, index: usize) -> Actor {
         self.actors.remove(index)
@@ -121,7 +133,8 @@ impl Stage {
             cluster_name: "demo".to_owned(),
             listen: Some(listen),
             rpc_listen: Some(SocketAddr::new(listen.ip(), 0)),
-            data_dir: Some(self.folder.path().join(name.as_str())),
+            data_dir: Some(self.data_dir(&name)),
+            tags: [("zone".to_owned(), zone(number).to_owned())].into(),
             network: self.network.clone(),
             ..Options::new(name, self.secret.clone())
         }
@@ -134,10 +147,9 @@ fn name(number: u16, address: SocketAddr) -> String {
 
 async fn actor(number: u16, options: Options) -> anyhow::Result<(u16, Actor)> {
     let name = options.name.clone();
-    let node = Node::start(options)
+    let (node, witness) = Node::start_subscribed(options)
         .await
         .with_context(|| format!("cannot start {name}"))?;
-    let witness = node.subscribe();
     Ok((
         number,
         Actor {
@@ -149,7 +161,7 @@ async fn actor(number: u16, options: Options) -> anyhow::Result<(u16, Actor)> {
 }
 
 impl Actor {
-    fn sockets(&self) -> [SocketAddr; 2] {
+    pub(super) fn sockets(&self) -> [SocketAddr; 2] {
         [self.node.gossip_address(), self.node.rpc_address()]
     }
 

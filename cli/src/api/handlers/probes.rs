@@ -1,36 +1,45 @@
 //! The liveness and readiness probes.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::StatusCode;
 use convoke::ForceLeaveError;
 
-use super::health::Health;
-use super::problem::Problem;
-use super::server::{Service, stopped};
-use super::voting::Voting;
+use crate::api::health::Health;
+use crate::api::problem::Problem;
+use crate::api::service::Service;
+use crate::api::voting::Voting;
 
 /// How long the engine may take to answer a liveness probe.
 const LIVENESS_WAIT: Duration = Duration::from_secs(1);
 
-/// `GET /livez`.
-pub(super) async fn live(State(service): State<Service>) -> Result<&'static str, Problem> {
+/// Check liveness
+#[utoipa::path(get, path = "/livez", security(()), responses(
+    (status = 200, description = "The membership engine responds", body = String),
+    (status = 503, description = "The membership engine is stalled or has stopped"),
+))]
+pub(in crate::api) async fn live(State(service): State<Service>) -> Result<&'static str, Problem> {
     if let Some(reason) = Health::of(&service.node).reason {
-        return Err(stopped(&reason));
+        return Err(Problem::stopped(&reason));
     }
     // The engine always refuses this command; the refusal shows that its loop is running.
     let answer = service.node.force_leave(service.node.name());
     match tokio::time::timeout(LIVENESS_WAIT, answer).await {
         Ok(Err(ForceLeaveError::Cluster(_))) => Ok("ok\n"),
-        Ok(_) => Err(stopped("the node has stopped")),
-        Err(_) => Err(stopped("the membership engine did not respond within 1 s")),
+        Ok(_) => Err(Problem::stopped("the node has stopped")),
+        Err(_) => Err(Problem::stopped(
+            "the membership engine did not respond within 1 s",
+        )),
     }
 }
 
-/// `GET /readyz`.
-pub(super) async fn ready(State(service): State<Service>) -> Result<&'static str, Problem> {
+/// Check readiness
+#[utoipa::path(get, path = "/readyz", security(()), responses(
+    (status = 200, description = "The node has joined and has quorum", body = String),
+    (status = 503, description = "The node is not ready; `detail` gives the reason"),
+))]
+pub(in crate::api) async fn ready(State(service): State<Service>) -> Result<&'static str, Problem> {
     // Health is read first: the view of a stalled engine is stale.
     match Health::of(&service.node)
         .reason
@@ -46,7 +55,7 @@ pub(super) async fn ready(State(service): State<Service>) -> Result<&'static str
 }
 
 fn not_ready(service: &Service) -> Option<String> {
-    if service.changing.load(Ordering::Relaxed) > 0 {
+    if service.is_changing() {
         return Some("the node is joining or leaving a cluster".into());
     }
     let (view, mut reasons) = (service.node.view(), Vec::new());

@@ -1,0 +1,130 @@
+// The node's HTTP API: response types, requests and the event stream.
+
+/**
+ * @typedef {"alive" | "suspect" | "failed" | "left"} State
+ *
+ * @typedef {object} Member
+ * @property {string} name
+ * @property {string} address
+ * @property {State} state
+ * @property {number} incarnation
+ * @property {string} since
+ * @property {number | null} rtt_ms
+ * @property {string} version
+ * @property {Record<string, string>} tags
+ *
+ * @typedef {{kind: string, unreachable: string[], since: string}} Partition
+ *
+ * @typedef {object} Cluster
+ * @property {string} name
+ * @property {string} id
+ * @property {boolean} quorum
+ * @property {Partition | null} partition
+ * @property {{policy: string, present: number, all: number} | null} down
+ * @property {{voters: number, unreachable: string[], reason: string | null}} voting
+ *
+ * @typedef {object} Status
+ * @property {Cluster} cluster
+ * @property {string} local
+ * @property {Member[]} members
+ * @property {{reason: string | null}} health
+ *
+ * @typedef {object} NodeDetails
+ * @property {string} version
+ * @property {{strategy: string, enabled: boolean, failing: {reason: string} | null}} discovery
+ *
+ * @typedef {object} ClusterEvent
+ * @property {string} at
+ * @property {string} event
+ * @property {string} [node]
+ * @property {boolean} [refused]
+ * @property {string[]} [unreachable]
+ * @property {number} [lasted_ms]
+ * @property {string} [policy]
+ * @property {number} [count]
+ *
+ * @typedef {object} Why
+ * @property {{name: string, error: string | null}[]} asked
+ * @property {{at: string, node: string, finding: string, description: string}[]} findings
+ *
+ * @typedef {{killed: string[], cut_off: string[]}} DemoFaults
+ */
+
+const READ_TIMEOUT_MS = 8_000;
+const COMMAND_TIMEOUT_MS = 30_000;
+/** Three of the node's keep-alive intervals. */
+const STREAM_TIMEOUT_MS = 45_000;
+
+/** An error response. */
+export class ApiError extends Error {
+  /** @param {number} status @param {string} detail */
+  constructor(status, detail) {
+    super(detail);
+    this.status = status;
+  }
+}
+
+/** Whether the request needs a token, or a different one. @param {unknown} error */
+export function isDenied(error) {
+  return error instanceof ApiError && (error.status === 401 || error.status === 403);
+}
+
+/** @param {unknown} error */
+export function explain(error) {
+  return error instanceof ApiError ? error.message : "The node did not respond.";
+}
+
+/** @template T @param {string} path @param {string} token @returns {Promise<T>} */
+export async function get(path, token) {
+  const response = await send(path, token, { signal: AbortSignal.timeout(READ_TIMEOUT_MS) });
+  return response.json();
+}
+
+/**
+ * @param {string} path @param {string} token @param {object} body
+ * @returns {Promise<{changed?: boolean, notes?: string[]}>}
+ */
+export async function post(path, token, body) {
+  const response = await send(path, token, {
+    method: "POST",
+    headers: { "Content-Type": "application/json" },
+    body: JSON.stringify(body),
+    signal: AbortSignal.timeout(COMMAND_TIMEOUT_MS),
+  });
+  return response.json();
+}
+
+/**
+ * Yields batches of events, starting with the node's history. `EventSource` cannot send a token.
+ * @param {string} token
+ * @param {AbortController} session Aborted if the stream falls silent.
+ * @returns {AsyncGenerator<ClusterEvent[]>}
+ */
+export async function* events(token, session) {
+  const options = { headers: { "Last-Event-ID": "0" }, signal: session.signal };
+  const { body } = await send("v1/events", token, options);
+  if (!body) return;
+  const reader = body.pipeThrough(new TextDecoderStream()).getReader();
+  let partial = "";
+  yield [];
+  for (;;) {
+    const watchdog = setTimeout(() => session.abort(), STREAM_TIMEOUT_MS);
+    const { done, value } = await reader.read().finally(() => clearTimeout(watchdog));
+    if (done) return;
+    const lines = (partial + value).split("\n");
+    partial = lines.pop() ?? "";
+    const batch = lines.filter((line) => line.startsWith("data:"));
+    if (batch.length > 0) yield batch.map((line) => JSON.parse(line.slice("data:".length)));
+  }
+}
+
+/** @param {string} path @param {string} token @param {RequestInit} options */
+async function send(path, token, options) {
+  const headers = new Headers(options.headers);
+  if (token) headers.set("Authorization", `Bearer ${token}`);
+  const response = await fetch(path, { ...options, headers, cache: "no-store" });
+  if (response.ok) return response;
+  // A reverse proxy's errors are not JSON.
+  const problem = await response.json().catch(() => null);
+  throw new ApiError(response.status, problem?.detail ?? `HTTP status ${response.status}.`);
+}

@@ -1,0 +1,71 @@
+// The operator commands: what each asks before it runs, and the request that it sends.
+
+import { get, post } from "./api.js";
+import { html } from "./dom.js";
+
+/**
+ * @typedef {object} Command
+ * @property {string} title
+ * @property {string} text The consequences, shown for confirmation.
+ * @property {string} verb The label of the confirming button.
+ * @property {string} done Shown on success.
+ * @property {boolean} [destructive]
+ * @property {boolean} [asksForNode]
+ * @property {(token: string, node: string) => ReturnType<typeof post>} send
+ */
+
+/** Each takes the name of the node that it acts on. @type {Record<string, (name: string) => Command>} */
+export const COMMANDS = {
+  join: (name) => ({
+    title: "Join a cluster",
+    text: `${name} will leave its current cluster and join the cluster of the node below.`,
+    verb: "Join",
+    done: "Joined the cluster.",
+    asksForNode: true,
+    send: (token, node) => post("v1/cluster/join", token, { node }),
+  }),
+  leave: (name) => ({
+    title: "Leave the cluster?",
+    text: `${name} will continue as a single-node cluster, with discovery disabled.`,
+    verb: "Leave",
+    done: "Left the cluster.",
+    destructive: true,
+    send: (token) => post("v1/cluster/leave", token, {}),
+  }),
+  "force-leave": (name) => ({
+    title: `Remove ${name}?`,
+    text: "It will be removed on every member, even if it is running, and will not rejoin by itself.",
+    verb: "Remove",
+    done: `Removed ${name}.`,
+    destructive: true,
+    send: (token) => post("v1/cluster/force-leave", token, { node: name }),
+  }),
+  "enable-discovery": (name) =>
+    discovery("Enable", `${name} will look for seeds periodically and join them.`),
+  "disable-discovery": (name) =>
+    discovery("Disable", `${name} will stay in its cluster but stop looking for seeds.`),
+  "run-discovery": (name) => discovery("Run", `${name} will look for seeds now and join them.`),
+  unlock: () => ({
+    title: "Enter a token",
+    text: "The read-only token, http.read-token, is enough to view the cluster.",
+    verb: "Unlock",
+    done: "Token accepted.",
+    send: (token) => get("v1/node", token),
+  }),
+};
+
+/** @param {string} command @param {string} label @param {string} [name] Default: the local node. */
+export function commandButton(command, label, name) {
+  return html("button", { "data-command": command, "data-node": name }, label);
+}
+
+/** @param {string} verb @param {string} text @returns {Command} */
+function discovery(verb, text) {
+  return {
+    title: `${verb} discovery?`,
+    text,
+    verb,
+    done: "Done.",
+    send: (token) => post("v1/cluster/discovery", token, { action: verb.toLowerCase() }),
+  };
+}

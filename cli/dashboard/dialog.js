@@ -1,0 +1,105 @@
+// Asks for confirmation and a token, runs a command, and reports the outcome.
+
+import { explain, isDenied } from "./api.js";
+import { byId, render } from "./dom.js";
+import { printable } from "./format.js";
+import { token } from "./storage.js";
+
+/** @import { Command } from "./commands.js" */
+
+const NOTICE_MS = 3_000;
+const NOTICE_MS_PER_CHARACTER = 60;
+
+export class CommandDialog {
+  #dialog = byId("dialog", HTMLDialogElement);
+  #form = byId("dialog-form", HTMLFormElement);
+  #node = byId("dialog-node", HTMLInputElement);
+  #token = byId("dialog-token", HTMLInputElement);
+  #confirm = byId("dialog-confirm", HTMLButtonElement);
+  /** @type {Command | null} */
+  #command = null;
+  #noticeTimer = 0;
+  #onDone;
+
+  /** @param {() => void} onDone Called after a command has succeeded. */
+  constructor(onDone) {
+    this.#onDone = onDone;
+    byId("dialog-cancel", HTMLElement).addEventListener("click", () => this.#dialog.close());
+    this.#form.addEventListener("submit", (event) => {
+      event.preventDefault();
+      this.#confirm.disabled = true;
+      render("dialog-confirm", "Working…");
+      render("dialog-error");
+      if (this.#command)
+        this.#send(this.#command, this.#token.disabled ? token.get() : this.#token.value.trim());
+    });
+  }
+
+  get open() {
+    return this.#dialog.open;
+  }
+
+  /** Runs a command after confirmation. @param {Command} command */
+  confirm(command) {
+    this.#command = command;
+    this.#form.reset();
+    this.#node.disabled = !command.asksForNode;
+    this.#token.disabled = token.get() !== "";
+    this.#confirm.className = command.destructive ? "danger" : "primary";
+    render("dialog-title", command.title);
+    render("dialog-text", command.text);
+    this.#prompt(command, "");
+    this.#dialog.showModal();
+  }
+
+  /** Runs a command at once, unless it has to ask for the token. @param {Command} command */
+  run(command) {
+    if (token.get()) this.#send(command, token.get());
+    else this.confirm(command);
+  }
+
+  /** @param {Command} command @param {string} credential */
+  async #send(command, credential) {
+    // The dialog can be closed, or reused, while the request is in flight.
+    const isShown = () => this.open && this.#command === command;
+    try {
+      const { changed, notes = [] } = await command.send(credential, this.#node.value.trim());
+      token.set(credential);
+      if (isShown()) {
+        this.#form.reset();
+        this.#dialog.close();
+      }
+      this.#notify([changed === false ? "Nothing changed." : command.done, ...notes].join(" "));
+      this.#onDone();
+    } catch (error) {
+      if (isShown()) this.#retry(command, error);
+      else this.#notify(explain(error));
+    }
+  }
+
+  /** @param {Command} command @param {unknown} error */
+  #retry(command, error) {
+    this.#prompt(command, explain(error));
+    if (!isDenied(error)) return;
+    this.#token.disabled = false;
+    this.#token.value = "";
+    this.#token.focus();
+  }
+
+  /** @param {Command} command @param {string} error */
+  #prompt(command, error) {
+    this.#confirm.disabled = false;
+    render("dialog-confirm", command.verb);
+    render("dialog-error", printable(error));
+  }
+
+  /** @param {string} text */
+  #notify(text) {
+    render("notice", printable(text));
+    clearTimeout(this.#noticeTimer);
+    this.#noticeTimer = setTimeout(
+      () => render("notice"),
+      NOTICE_MS + text.length * NOTICE_MS_PER_CHARACTER,
+    );
+  }
+}

@@ -1,0 +1,75 @@
+// Builds and updates elements. Strings always become text nodes, never markup.
+
+/**
+ * @typedef {Node | string | false | null | undefined} Child
+ * @typedef {Record<string, string | number | false | undefined>} Attributes
+ */
+
+/** @param {string} namespace */
+function builder(namespace) {
+  /** @param {string} tag @param {Attributes} attributes @param {Child[]} children */
+  return (tag, attributes = {}, ...children) => {
+    const element = document.createElementNS(namespace, tag);
+    for (const [name, value] of Object.entries(attributes)) {
+      if (value !== false && value !== undefined) element.setAttribute(name, String(value));
+    }
+    for (const child of children) if (child) element.append(child);
+    return element;
+  };
+}
+
+export const html = builder("http://www.w3.org/1999/xhtml");
+export const svg = builder("http://www.w3.org/2000/svg");
+
+/** @template {Element} T @param {string} id @param {new () => T} type @returns {T} */
+export function byId(id, type) {
+  const element = document.getElementById(id);
+  if (!(element instanceof type)) throw new Error(`index.html has no ${type.name} #${id}`);
+  return element;
+}
+
+/**
+ * Sets an element's children, reusing the existing nodes so that focus, text selection and scroll
+ * position survive live updates. Listeners are not copied: use `onClick`.
+ * @param {string} id @param {Child[]} children
+ */
+export function render(id, ...children) {
+  patchChildren(byId(id, Element), html("div", {}, ...children));
+}
+
+/** @param {Element} current @param {Element} wanted */
+function patchChildren(current, wanted) {
+  const [before, after] = [[...current.childNodes], [...wanted.childNodes]];
+  before.forEach((node, index) => (after[index] ? patch(node, after[index]) : node.remove()));
+  current.append(...after.slice(before.length));
+}
+
+/** @param {ChildNode} current @param {ChildNode} wanted */
+function patch(current, wanted) {
+  if (current.isEqualNode(wanted)) return;
+  if (
+    !(current instanceof Element && wanted instanceof Element) ||
+    current.tagName !== wanted.tagName
+  ) {
+    current.replaceWith(wanted);
+    return;
+  }
+  for (const name of current.getAttributeNames()) {
+    if (!wanted.hasAttribute(name)) current.removeAttribute(name);
+  }
+  for (const { name, value } of wanted.attributes) {
+    if (current.getAttribute(name) !== value) current.setAttribute(name, value);
+  }
+  patchChildren(current, wanted);
+}
+
+/**
+ * Handles clicks on all present and future elements that have an attribute.
+ * @param {string} attribute @param {(value: string, element: Element) => void} handler
+ */
+export function onClick(attribute, handler) {
+  document.addEventListener("click", ({ target }) => {
+    const element = target instanceof Element && target.closest(`[${attribute}]`);
+    if (element) handler(element.getAttribute(attribute) ?? "", element);
+  });
+}

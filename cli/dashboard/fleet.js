@@ -1,0 +1,101 @@
+// Sorts, searches and groups the member list. No DOM access.
+
+/** @import { Member, State } from "./api.js" */
+/** @typedef {{title: string, members: Member[]}} Group */
+
+/** @type {State[]} */
+export const STATES = ["alive", "suspect", "failed", "left"];
+
+/** Further groups are merged into one. */
+const GROUPS_MAX = 48;
+/** Number of tag keys offered for grouping, the most common first. */
+const TAG_KEYS_MAX = 64;
+/** Tag keys to group by initially, in order of preference. */
+const LOCATION_KEYS = ["zone", "az", "dc", "region", "rack", "role"];
+
+/** An index of one status response, so that a keystroke costs a single pass over the members. */
+export class Fleet {
+  #searchTexts;
+
+  /** @param {Member[]} members */
+  constructor(members) {
+    this.members = sortNaturally(members, (member) => member.name);
+    this.counts = countStates(members);
+    this.tagKeys = commonTagKeys(members);
+    this.#searchTexts = this.members.map((member) =>
+      [member.name, member.address, member.state, member.version, ...tags(member)]
+        .join(" ")
+        .toLowerCase(),
+    );
+  }
+
+  /** The members that contain every word, in `state` if set. @param {string} query @param {string} state */
+  search(query, state) {
+    const words = query.toLowerCase().split(/\s+/);
+    return this.members.filter(
+      (member, index) =>
+        (!state || member.state === state) &&
+        words.every((word) => this.#searchTexts[index].includes(word)),
+    );
+  }
+
+  defaultGrouping() {
+    const key = LOCATION_KEYS.find((candidate) => this.tagKeys.includes(candidate));
+    return key ? `tag:${key}` : "none";
+  }
+}
+
+/** @param {Member} member */
+export function tags(member) {
+  return Object.entries(member.tags).map(([key, value]) => `${key}=${value}`);
+}
+
+/** @param {Member[]} members */
+export function countStates(members) {
+  const counts = { alive: 0, suspect: 0, failed: 0, left: 0 };
+  for (const member of members) counts[member.state] += 1;
+  return counts;
+}
+
+/**
+ * @param {Member[]} members
+ * @param {string} grouping `none`, `state`, `version` or `tag:KEY`.
+ * @returns {Group[]}
+ */
+export function group(members, grouping) {
+  const byTitle = Map.groupBy(members, groupTitle(grouping));
+  const groups = Array.from(byTitle, ([title, grouped]) => ({ title, members: grouped }));
+  const merged = groups.sort((a, b) => b.members.length - a.members.length).splice(GROUPS_MAX);
+  const shown = sortNaturally(groups, ({ title }) => title);
+  if (merged.length > 0)
+    shown.push({ title: "Other values", members: merged.flatMap((rest) => rest.members) });
+  return shown;
+}
+
+/** @param {string} grouping @returns {(member: Member) => string} */
+function groupTitle(grouping) {
+  if (grouping === "state" || grouping === "version")
+    return (member) => member[grouping] || "unknown";
+  if (!grouping.startsWith("tag:")) return () => "All members";
+  const key = grouping.slice("tag:".length);
+  return (member) =>
+    Object.hasOwn(member.tags, key) ? `${key}=${member.tags[key]}` : `${key} not set`;
+}
+
+/** @param {Member[]} members */
+function commonTagKeys(members) {
+  /** @type {Map<string, number>} */
+  const uses = new Map();
+  for (const member of members) {
+    for (const key of Object.keys(member.tags)) uses.set(key, (uses.get(key) ?? 0) + 1);
+  }
+  const common = [...uses].sort((a, b) => b[1] - a[1]).slice(0, TAG_KEYS_MAX);
+  return common.map(([key]) => key).sort();
+}
+
+const { compare } = new Intl.Collator("en", { numeric: true });
+
+/** Puts `n2` before `n10`. @template T @param {T[]} items @param {(item: T) => string} text */
+function sortNaturally(items, text) {
+  return items.toSorted((a, b) => compare(text(a), text(b)));
+}

@@ -1,0 +1,54 @@
+// How values are shown in every panel.
+
+import { html, svg } from "./dom.js";
+
+const CLOCK = new Intl.DateTimeFormat("en", { timeStyle: "medium", hourCycle: "h23" });
+const DAY = new Intl.DateTimeFormat("en", { month: "short", day: "numeric" });
+
+export const count = new Intl.NumberFormat("en").format;
+
+/** @param {number} value */
+export function milliseconds(value) {
+  return `${Number(value.toPrecision(3))} ms`;
+}
+
+/** @param {number} ms */
+export function duration(ms) {
+  const seconds = Math.round(ms / 1000);
+  if (seconds < 120) return `${seconds} s`;
+  return seconds < 7200 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3600)} h`;
+}
+
+/** Local time, with the date unless it is today. @param {string | number} at */
+export function clock(at) {
+  const date = new Date(at);
+  const today = date.toDateString() === new Date().toDateString();
+  return today ? CLOCK.format(date) : `${DAY.format(date)} ${CLOCK.format(date)}`;
+}
+
+/** Shows control and text-direction characters in a peer's text as escapes. @param {string} text */
+export function printable(text) {
+  return text.replace(
+    /[\p{Cc}\p{Bidi_Control}]/gu,
+    (found) => `\\u{${found.charCodeAt(0).toString(16)}}`,
+  );
+}
+
+/** @param {import("./api.js").State} state */
+export function icon(state) {
+  return svg(
+    "svg",
+    { class: `icon ${state}`, "aria-hidden": "true" },
+    svg("use", { href: `#${state}` }),
+  );
+}
+
+/** A name that opens the member's details. @param {string} name */
+export function memberLink(name) {
+  return html("button", { class: "link", "data-member": name }, name);
+}
+
+/** The placeholder of a panel with nothing to show. @param {string} text */
+export function empty(text) {
+  return html("p", { class: "empty" }, text);
+}

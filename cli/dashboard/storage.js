@@ -1,0 +1,27 @@
+// Values that survive a reload. If the browser blocks storage, they last until then.
+
+/** @param {() => Storage} storage @param {string} key */
+function stored(storage, key) {
+  let value = "";
+  try {
+    value = storage().getItem(key) ?? "";
+  } catch (error) {
+    console.warn(`cannot read ${key}`, error);
+  }
+  return {
+    get: () => value,
+    /** @param {string} next */
+    set(next) {
+      value = next;
+      try {
+        storage().setItem(key, next);
+      } catch (error) {
+        console.warn(`cannot store ${key}`, error);
+      }
+    },
+  };
+}
+
+/** The bearer token, private to this tab. */
+export const token = stored(() => sessionStorage, "convoke.token");
+export const theme = stored(() => localStorage, "convoke.theme");

@@ -1,0 +1,63 @@
+// Lists of events, newest first.
+
+import { html } from "./dom.js";
+import { clock, count, duration, empty, icon, memberLink } from "./format.js";
+
+/** @import { ClusterEvent, State } from "./api.js" */
+/** @import { Child } from "./dom.js" */
+
+const ROWS_MAX = 100;
+
+/** The symbol and text of each event. @type {Record<string, (event: ClusterEvent) => [State, string]>} */
+const KINDS = {
+  member_joined: () => ["alive", "joined"],
+  member_suspected: () => ["suspect", "is suspected"],
+  member_refuted: () => ["alive", "is no longer suspected"],
+  member_failed: ({ refused }) => [
+    "failed",
+    `failed: ${refused ? "port unreachable" : "no response"}`,
+  ],
+  member_left: () => ["left", "left"],
+  member_removed: () => ["left", "was removed"],
+  member_forgotten: () => ["left", "was reaped"],
+  tags_changed: () => ["alive", "changed its tags"],
+  partition_detected: ({ unreachable = [] }) => [
+    "failed",
+    `Partition detected: ${count(unreachable.length)} unreachable`,
+  ],
+  partition_healed: ({ lasted_ms = 0 }) => [
+    "alive",
+    `Partition healed after ${duration(lasted_ms)}`,
+  ],
+  quorum_lost: () => ["failed", "Quorum lost"],
+  quorum_gained: () => ["alive", "Quorum gained"],
+  downed: ({ policy }) => ["failed", `Downed by the ${policy} policy`],
+  restored: () => ["alive", "No longer downed"],
+  missed: (event) => ["left", `${count(event.count ?? 0)} events are no longer available`],
+};
+
+/** @param {ClusterEvent[]} events Oldest first. */
+export function eventList(events) {
+  if (events.length === 0) return empty("No events yet.");
+  return timeline(events, (event) => {
+    const [state, text] = KINDS[event.event]?.(event) ?? ["left", event.event.replaceAll("_", " ")];
+    return event.node ? [state, memberLink(event.node), ` ${text}`] : [state, html("b", {}, text)];
+  });
+}
+
+/**
+ * @template {{at: string}} T
+ * @param {T[]} entries Oldest first.
+ * @param {(entry: T) => [State, ...Child[]]} describe Returns a row's symbol and content.
+ */
+export function timeline(entries, describe) {
+  const rows = entries.slice(-ROWS_MAX).map((entry) => {
+    const [state, ...content] = describe(entry);
+    const time = html("time", { datetime: entry.at, title: entry.at }, clock(entry.at));
+    return html("li", {}, icon(state), html("span", {}, ...content), time);
+  });
+  const older = entries.length - rows.length;
+  const note =
+    older > 0 && html("li", { class: "muted" }, `Older entries not shown: ${count(older)}`);
+  return html("ol", { class: "timeline" }, ...rows.reverse(), note);
+}

@@ -1,0 +1,19 @@
+# Scrapes every member of one Convoke cluster. Relative paths start at this file's directory.
+global:
+  scrape_interval: 15s
+  evaluation_interval: 15s
+
+rule_files: [alerts.yml]
+
+scrape_configs:
+  - job_name: convoke
+    authorization: &token
+      credentials_file: convoke-read.token
+    # Any members. A second one keeps the list current while the first is down.
+    http_sd_configs:
+      - url: http://10.0.0.1:18083/v1/targets
+        authorization: *token
+        refresh_interval: 15s
+      - url: http://10.0.0.2:18083/v1/targets
+        authorization: *token
+        refresh_interval: 15s

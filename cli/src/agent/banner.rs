@@ -1,0 +1,69 @@
+//! The summary that a node prints when it has started.
+
+use std::path::Path;
+
+use tracing::warn;
+
+use super::Agent;
+use crate::api::model::DiscoveryState;
+use crate::config::Effective;
+use crate::{escape, logging};
+
+/// Prints to stdout, and logs the startup warnings. A closed stdout does not stop the node.
+pub(super) fn print(agent: &Agent, effective: &Effective) {
+    let details = agent.api.details();
+    let mut text = format!("Node {} is started.\n", details.name);
+    for (label, value) in rows(agent, effective) {
+        text += &format!("  {label:14}  {}\n", escape::line(&value));
+    }
+    for warning in &details.warnings {
+        warn!("{warning}");
+    }
+    if let Err(error) = logging::print(&text) {
+        warn!(%error, "cannot write to stdout");
+    }
+}
+
+fn rows(agent: &Agent, effective: &Effective) -> Vec<(&'static str, String)> {
+    let (details, view) = (agent.api.details(), agent.node.view());
+    let path = |path: &Path| path.display().to_string();
+    let mut rows = vec![
+        ("gossip", format!("{} (udp)", details.gossip)),
+        ("rpc", format!("{} (udp)", details.rpc)),
+    ];
+    rows.extend(view.member(&details.name).map(|own| {
+        let rpc = own.rpc_address.port();
+        ("advertised", format!("{} (rpc port {rpc})", own.address))
+    }));
+    rows.extend(details.epmd.iter().map(|epmd| ("epmd", epmd.to_string())));
+    let generated = match agent.secret_is_new {
+        true => " (newly generated: copy it to the other nodes)",
+        false => "",
+    };
+    let cluster = format!("{} ({})", view.cluster_name(), view.cluster_id());
+    let file = effective.file.as_deref();
+    rows.extend([
+        ("http", agent.api.http_summary().to_owned()),
+        ("data directory", path(&details.data_dir)),
+        ("control socket", path(agent.api.socket())),
+        ("cluster", cluster),
+        ("discovery", discovery(&details.discovery)),
+        ("secret file", path(&agent.secret_file) + generated),
+        ("configuration", file.map_or_else(|| "none".into(), path)),
+    ]);
+    rows.extend(
+        details
+            .warnings
+            .iter()
+            .map(|text| ("warning", text.clone())),
+    );
+    rows
+}
+
+fn discovery(state: &DiscoveryState) -> String {
+    let strategy = &state.strategy;
+    if state.enabled || strategy == "manual" {
+        return strategy.clone();
+    }
+    format!("{strategy}, disabled (run `convoke cluster discovery enable` to resume)")
+}

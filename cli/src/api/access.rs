@@ -1,0 +1,195 @@
+//! Decides which TCP requests are allowed.
+//!
+//! Loopback clients may read without a token, and that includes any web page open in a local
+//! browser. The `Origin` check stops cross-site requests, and the `Host` check stops DNS rebinding.
+//! A rebinding page has no token, so a request with one may use any `Host`, as scrapers do.
+
+use std::net::IpAddr;
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::{anyhow, ensure};
+use axum::Extension;
+use axum::extract::{Request, State};
+use axum::http::uri::Authority;
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+
+use super::problem::Problem;
+use super::token::{Token, TokenFile};
+use crate::config::http::{HostName, Http};
+
+/// Headers that show that a loopback connection carries a proxied request.
+const PROXY_HEADERS: [&str; 3] = ["forwarded", "x-forwarded-for", "x-real-ip"];
+
+/// Who sent a request. Every request carries one as an extension.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Caller {
+    pub(super) role: Role,
+    /// Whether the client is on this host.
+    pub(super) is_local: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    Anonymous,
+    /// Presented the read-only token.
+    Reader,
+    /// Presented the operator token.
+    Operator,
+    /// Connected to the control socket.
+    Owner,
+}
+
+impl Role {
+    pub(super) const ALL: [Self; 4] = [Self::Anonymous, Self::Reader, Self::Operator, Self::Owner];
+}
+
+/// The tokens and trusted host names of a TCP listener.
+pub(super) struct Policy {
+    operator: TokenFile,
+    reader: TokenFile,
+    allowed_hosts: Vec<HostName>,
+}
+
+impl Policy {
+    pub(super) fn load(settings: &Http, data_dir: &Path) -> anyhow::Result<Self> {
+        let open = |key: &str, configured: Option<&Path>, default: &str| match configured {
+            None => TokenFile::open_or_create(data_dir, default),
+            Some(path) => TokenFile::open(path.into()).map_err(|error| {
+                anyhow!(
+                    "{key}: {error:#}: create a token with `convoke secret generate --out FILE`"
+                )
+            }),
+        };
+        let mut operator = open(
+            "http.token_file",
+            settings.token_file.as_deref(),
+            "http.token",
+        )?;
+        let mut reader = open(
+            "http.read_token_file",
+            settings.read_token_file.as_deref(),
+            "http.read-token",
+        )?;
+        ensure!(
+            !operator.has_same_token(&mut reader),
+            "http.token_file and http.read_token_file contain the same token: use two different ones"
+        );
+        Ok(Self {
+            operator,
+            reader,
+            allowed_hosts: settings.allowed_hosts.clone(),
+        })
+    }
+
+    pub(super) fn token_file(&self) -> &Path {
+        self.operator.path()
+    }
+
+    async fn authenticate(&self, headers: &HeaderMap) -> Result<Role, Problem> {
+        match headers.get(header::AUTHORIZATION).map(bearer) {
+            None => Ok(Role::Anonymous),
+            // The lesser role wins if a rotation makes the two tokens equal.
+            Some(Some(token)) if self.reader.accepts(&token).await => Ok(Role::Reader),
+            Some(Some(token)) if self.operator.accepts(&token).await => Ok(Role::Operator),
+            Some(_) => Err(Problem::new(
+                StatusCode::UNAUTHORIZED,
+                "wrong-token",
+                "the bearer token matches neither http.token_file nor http.read_token_file of this node",
+            )),
+        }
+    }
+
+    fn check_origin(&self, headers: &HeaderMap) -> Result<(), Problem> {
+        let trusted = |value| {
+            origin(value)
+                .is_some_and(|origin| self.is_listed(&origin) || Some(origin) == host(headers))
+        };
+        if headers.get_all(header::ORIGIN).iter().all(trusted) {
+            return Ok(());
+        }
+        let detail = "cross-origin requests are not allowed: if Origin names your reverse proxy, \
+                      add it to http.allowed_hosts";
+        Err(Problem::new(
+            StatusCode::FORBIDDEN,
+            "foreign-origin",
+            detail,
+        ))
+    }
+
+    fn check_host(&self, headers: &HeaderMap) -> Result<(), Problem> {
+        if host(headers).is_some_and(|host| cannot_be_rebound(&host) || self.is_listed(&host)) {
+            return Ok(());
+        }
+        let detail = "the Host header is missing or not trusted: use an IP address or localhost, \
+                      send a token, or add the name to http.allowed_hosts";
+        Err(Problem::new(StatusCode::FORBIDDEN, "foreign-host", detail))
+    }
+
+    fn is_listed(&self, authority: &Authority) -> bool {
+        self.allowed_hosts.contains(&HostName(name(authority)))
+    }
+}
+
+/// Middleware that rejects a request, or records its authenticated [`Caller`].
+pub(super) async fn authorize(
+    State(policy): State<Arc<Policy>>,
+    Extension(connection): Extension<Caller>,
+    mut request: Request,
+) -> Result<Request, Problem> {
+    let (headers, is_read) = (request.headers(), request.method().is_safe());
+    policy.check_origin(headers)?;
+    let role = policy.authenticate(headers).await?;
+    let is_proxied = PROXY_HEADERS.iter().any(|name| headers.contains_key(*name));
+    let is_local = connection.is_local && !is_proxied;
+    match role {
+        Role::Anonymous if is_read && is_local => policy.check_host(headers)?,
+        Role::Anonymous => {
+            let detail = "this request needs a bearer token: the node keeps it in http.token_file, \
+                          by default http.token in its data directory";
+            return Err(Problem::new(
+                StatusCode::UNAUTHORIZED,
+                "missing-token",
+                detail,
+            ));
+        }
+        Role::Reader if !is_read => {
+            let detail = "this token is read-only: use the one in http.token_file";
+            return Err(Problem::new(
+                StatusCode::FORBIDDEN,
+                "read-only-token",
+                detail,
+            ));
+        }
+        Role::Reader | Role::Operator | Role::Owner => {}
+    }
+    request.extensions_mut().insert(Caller { role, is_local });
+    Ok(request)
+}
+
+fn bearer(value: &HeaderValue) -> Option<Token> {
+    let (scheme, token) = value.to_str().ok()?.split_once(' ')?;
+    Token::parse(token)
+        .ok()
+        .filter(|_| scheme.eq_ignore_ascii_case("bearer"))
+}
+
+fn host(headers: &HeaderMap) -> Option<Authority> {
+    headers.get(header::HOST)?.to_str().ok()?.parse().ok()
+}
+
+fn origin(value: &HeaderValue) -> Option<Authority> {
+    match value.to_str().ok()?.split_once("://")? {
+        ("http" | "https", authority) => authority.parse().ok(),
+        _ => None,
+    }
+}
+
+fn name(authority: &Authority) -> String {
+    authority.host().trim_end_matches('.').to_ascii_lowercase()
+}
+
+fn cannot_be_rebound(host: &Authority) -> bool {
+    let name = name(host);
+    name == "localhost" || name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+}

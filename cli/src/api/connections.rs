@@ -1,0 +1,131 @@
+//! Serves HTTP/1.1 on a bounded number of connections.
+//!
+//! Refusing new connections at the limit would let idle clients lock everyone out. Instead, a new
+//! connection evicts the one that has been idle longest. A client that is slow to send its headers
+//! or to read a response counts as idle.
+
+use std::convert::Infallible;
+use std::time::{Duration, Instant};
+
+use axum::Router;
+use axum::body::Body;
+use axum::http::{Request, header};
+use http_body_util::BodyExt as _;
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::{Service as _, service_fn};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
+use tokio::io::{self, AsyncRead, AsyncWrite, AsyncWriteExt as _};
+use tokio::sync::watch;
+use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::access::Caller;
+
+/// Per listener. Both listeners together use half of the usual limit of 1,024 open files.
+const CONNECTIONS_MAX: usize = 256;
+/// Limit on the request line and headers.
+const HEAD_BYTES_MAX: usize = 32 * 1024;
+/// Time to send the headers of the next request; also the keep-alive timeout.
+const HEAD_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long input is discarded after the last response.
+const LINGER: Duration = Duration::from_secs(2);
+
+/// A task that serves a listener or a connection until this handle is dropped.
+pub(crate) type Server = AbortOnDropHandle<()>;
+
+/// The open connections of one listener. Dropping it closes them.
+pub(super) struct Connections {
+    router: Router,
+    open: Vec<(Server, watch::Receiver<Activity>)>,
+}
+
+/// What a connection is doing, and since when. The minimum is evicted first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Activity {
+    Idle(Instant),
+    Busy(Instant),
+}
+
+impl Connections {
+    pub(super) fn new(router: Router) -> Self {
+        Self {
+            router,
+            open: Vec::new(),
+        }
+    }
+
+    /// Starts serving `stream` in the background.
+    pub(super) async fn admit<S>(&mut self, stream: S, caller: Caller)
+    where
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        self.make_room();
+        let (activity, observer) = watch::channel(Activity::Idle(Instant::now()));
+        let task = tokio::spawn(serve(stream, self.router.clone(), caller, activity));
+        self.open.push((Server::new(task), observer));
+        // Lets this connection read its request before a burst of later ones can evict it.
+        tokio::task::yield_now().await;
+    }
+
+    fn make_room(&mut self) {
+        self.open.retain(|(task, _)| !task.is_finished());
+        if self.open.len() >= CONNECTIONS_MAX
+            && let Some(index) = (0..self.open.len()).min_by_key(|&i| *self.open[i].1.borrow())
+        {
+            self.open.swap_remove(index).0.abort();
+        }
+    }
+}
+
+async fn serve<S>(mut stream: S, router: Router, caller: Caller, activity: watch::Sender<Activity>)
+where
+    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+{
+    let router = TowerToHyperService::new(router);
+    let service = service_fn(move |mut request: Request<Incoming>| {
+        request.extensions_mut().insert(caller);
+        let (response, activity) = (router.call(request), activity.clone());
+        async move {
+            let busy = Busy::begin(activity);
+            let response = response.await?;
+            let content_type = response.headers().get(header::CONTENT_TYPE);
+            let is_stream = content_type.is_some_and(|value| value == "text/event-stream");
+            let busy = is_stream.then_some(busy);
+            // The body owns this closure, so an event stream stays busy until it ends.
+            let hold = move |error: axum::Error| {
+                let _busy = &busy;
+                error
+            };
+            Ok::<_, Infallible>(response.map(|body| Body::new(body.map_err(hold))))
+        }
+    });
+    let connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(HEAD_TIMEOUT)
+        .max_buf_size(HEAD_BYTES_MAX)
+        .serve_connection(TokioIo::new(&mut stream), service);
+    if let Err(error) = connection.await {
+        tracing::debug!(%error, "HTTP connection closed");
+    }
+    // Closing with unread input sends a reset, which can destroy a 413 in transit (RFC 9112 §9.6).
+    let _ = stream.shutdown().await;
+    let _ = timeout(LINGER, io::copy(&mut stream, &mut io::sink())).await;
+}
+
+/// Marks a connection as busy until dropped.
+struct Busy(watch::Sender<Activity>);
+
+impl Busy {
+    fn begin(activity: watch::Sender<Activity>) -> Self {
+        activity.send_replace(Activity::Busy(Instant::now()));
+        Self(activity)
+    }
+}
+
+impl Drop for Busy {
+    fn drop(&mut self) {
+        self.0.send_replace(Activity::Idle(Instant::now()));
+    }
+}

@@ -1,0 +1,103 @@
+//! Finds the HTTP addresses of members.
+//!
+//! Addresses are fetched by RPC on demand, so they take no room in gossip. An address changes only
+//! with a restart, which raises the incarnation, so a stable cluster is asked once. A failed member
+//! keeps its last address, which lets a scraper report it as down.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use convoke::{MemberView, Node, View};
+use convoke_core::{Incarnation, NodeName};
+use futures_util::{StreamExt as _, stream};
+use tokio::sync::Mutex;
+
+/// The name under which agents advertise their HTTP listener.
+pub(super) const SERVICE: &str = "convoke-http";
+
+const CONCURRENT_LOOKUPS: usize = 32;
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time limit for one refresh. The next one continues with the remaining members.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
+/// Delay before a member that gave no address is asked again. It doubles with each attempt.
+const RETRY_MIN: Duration = Duration::from_secs(1);
+const RETRY_MAX: Duration = Duration::from_secs(300);
+
+/// A cache with at most one entry per member.
+#[derive(Default)]
+pub(super) struct Directory(Mutex<BTreeMap<NodeName, Entry>>);
+
+#[derive(Clone, Copy)]
+struct Entry {
+    address: Option<SocketAddr>,
+    incarnation: Incarnation,
+    asked_at: Instant,
+    /// `None` once this incarnation has given an address.
+    retry_after: Option<Duration>,
+}
+
+impl Directory {
+    /// The known addresses of the members of `view`. Cancel safe.
+    pub(super) async fn addresses(
+        &self,
+        node: &Node,
+        view: &View,
+    ) -> BTreeMap<NodeName, SocketAddr> {
+        let deadline = tokio::time::sleep(REFRESH_TIMEOUT);
+        // Held during the lookups, so that concurrent requests do not repeat them.
+        let mut entries = self.0.lock().await;
+        entries.retain(|name, _| view.member(name).is_some());
+        let mut lookups = Vec::new();
+        for member in view.members().filter(|member| member.state.is_running()) {
+            let entry = entries.get(&member.name).copied();
+            if entry.is_none_or(|entry| entry.is_due(member)) {
+                lookups.push((member.clone(), entry));
+            }
+        }
+        // Unresponsive members must not use up the time of those that were never asked.
+        lookups.sort_by_key(|(_, entry)| entry.map(|entry| entry.asked_at));
+        let answers = stream::iter(lookups)
+            .map(|(member, entry)| look_up(node, member, entry))
+            .buffer_unordered(CONCURRENT_LOOKUPS)
+            .take_until(deadline);
+        tokio::pin!(answers);
+        while let Some((name, entry)) = answers.next().await {
+            entries.insert(name, entry);
+        }
+        entries
+            .iter()
+            .filter_map(|(name, entry)| Some((name.clone(), entry.address?)))
+            .collect()
+    }
+}
+
+impl Entry {
+    fn is_due(&self, member: &MemberView) -> bool {
+        self.incarnation != member.incarnation
+            || self
+                .retry_after
+                .is_some_and(|delay| self.asked_at.elapsed() >= delay)
+    }
+}
+
+async fn look_up(node: &Node, member: MemberView, previous: Option<Entry>) -> (NodeName, Entry) {
+    let backoff = previous
+        .filter(|entry| entry.incarnation == member.incarnation)
+        .and_then(|entry| entry.retry_after)
+        .map_or(RETRY_MIN, |delay| RETRY_MAX.min(delay * 2));
+    let (address, retry_after) = match node.service_address(&member, SERVICE, LOOKUP_TIMEOUT).await
+    {
+        Ok(Some(address)) => (Some(address), None),
+        // A starting agent joins its cluster before it opens its listener.
+        Ok(None) => (None, Some(backoff)),
+        Err(_) => (previous.and_then(|entry| entry.address), Some(backoff)),
+    };
+    let entry = Entry {
+        address,
+        incarnation: member.incarnation,
+        asked_at: Instant::now(),
+        retry_after,
+    };
+    (member.name, entry)
+}

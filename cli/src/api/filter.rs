@@ -1,0 +1,91 @@
+//! Selects members by name, state and tags, for both the API and `convoke members`.
+
+use std::collections::BTreeMap;
+use std::str::FromStr;
+
+use convoke::MemberState;
+use convoke_core::NodeName;
+use convoke_core::name::NAME_BYTES_MAX;
+use wildmatch::WildMatch;
+
+use crate::config::Tag;
+
+/// A member must match any of the names, any of the states and all tags. An empty list matches all.
+#[derive(Debug, Default)]
+pub(crate) struct Filter {
+    pub(crate) names: Vec<NamePattern>,
+    pub(crate) states: Vec<MemberState>,
+    pub(crate) tags: Vec<Tag>,
+}
+
+impl Filter {
+    pub(crate) fn matches(
+        &self,
+        name: &NodeName,
+        state: &str,
+        tags: &BTreeMap<String, String>,
+    ) -> bool {
+        (self.states.is_empty() || self.states.iter().any(|wanted| wanted.as_str() == state))
+            && self
+                .tags
+                .iter()
+                .all(|tag| tags.get(&tag.key) == Some(&tag.value))
+            && self.matches_name(name)
+    }
+
+    pub(crate) fn matches_name(&self, name: &NodeName) -> bool {
+        self.names.is_empty() || self.names.iter().any(|pattern| pattern.matches(name))
+    }
+}
+
+/// A case-insensitive pattern with `*` and `?`, for a whole node name or either side of its `@`.
+#[derive(Clone, Debug)]
+pub(crate) struct NamePattern(WildMatch);
+
+impl NamePattern {
+    fn matches(&self, name: &NodeName) -> bool {
+        let name = name.as_str();
+        name.split('@')
+            .chain([name])
+            .any(|part| self.0.matches(part))
+    }
+}
+
+impl FromStr for NamePattern {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let allowed = |c: char| c.is_ascii_alphanumeric() || "*?@.:_-".contains(c);
+        if (1..=NAME_BYTES_MAX).contains(&text.len()) && text.chars().all(allowed) {
+            return Ok(Self(WildMatch::new_case_insensitive(text)));
+        }
+        Err(format!(
+            "expected a node name or host of at most {NAME_BYTES_MAX} characters, optionally with \
+             the wildcards * and ?, such as 'web*' or '*@10.0.1.?'"
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pattern_matches_the_name_the_host_or_both() {
+        let name = "web12@10.0.1.7".parse().unwrap();
+        let matches = |pattern: &str| pattern.parse::<NamePattern>().unwrap().matches(&name);
+        for pattern in ["web12", "WEB*", "web??", "10.0.1.7", "*@10.0.1.?", "*"] {
+            assert!(matches(pattern), "{pattern}");
+        }
+        for pattern in ["web", "web1", "web?", "10.0.1", "web12@10.0.2.*"] {
+            assert!(!matches(pattern), "{pattern}");
+        }
+    }
+
+    #[test]
+    fn regular_expressions_and_lists_are_rejected() {
+        for pattern in ["", "^web", "web[12]", "a|b", "a,b"] {
+            assert!(pattern.parse::<NamePattern>().is_err(), "{pattern}");
+        }
+    }
+}

@@ -1,0 +1,37 @@
+//! Extractors that reject bad input with a [`Problem`] instead of axum's plain text.
+
+use axum::Json;
+use axum::extract::{FromRequest, FromRequestParts, Path, Request};
+use axum::http::request::Parts;
+use convoke_core::NodeName;
+use serde::de::DeserializeOwned;
+
+use crate::api::problem::Problem;
+use crate::config::local_name;
+
+/// A JSON request body.
+pub(in crate::api) struct Body<T>(pub(super) T);
+
+impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for Body<T> {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
+        match Json::from_request(request, state).await {
+            Ok(Json(body)) => Ok(Self(body)),
+            Err(rejection) => Err(Problem::malformed(rejection.body_text())),
+        }
+    }
+}
+
+/// The `{name}` segment of a path.
+pub(in crate::api) struct Name(pub(super) NodeName);
+
+impl<S: Send + Sync> FromRequestParts<S> for Name {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
+        let segment = Path::<String>::from_request_parts(parts, state).await;
+        let Path(name) = segment.map_err(Problem::malformed)?;
+        local_name(&name).map(Self).map_err(Problem::malformed)
+    }
+}

@@ -1,0 +1,117 @@
+//! The member list and single members.
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode, Uri};
+use convoke::{MemberView, Node};
+use convoke_core::NodeName;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::extract::Name;
+use super::query::MembersQuery;
+use super::{Answer, RPC_TIMEOUT};
+use crate::api::model::{Forgotten, Member};
+use crate::api::problem::Problem;
+use crate::api::service::Service;
+use crate::api::why::Account;
+
+/// The most alternatives that an error suggests for an unknown name.
+const SUGGESTIONS_MAX: usize = 3;
+
+/// A current member or, with `forgotten=true`, a reaped one.
+#[derive(Serialize, ToSchema)]
+#[serde(untagged)]
+pub(in crate::api) enum ListedMember {
+    Current(Member),
+    Forgotten(Forgotten),
+}
+
+/// List members, sorted by name
+#[utoipa::path(get, path = "/v1/members",
+    params(
+        ("name" = Option<Vec<String>>, Query, description = "Name or host, with the wildcards `*` and `?`; any must match"),
+        ("state" = Option<Vec<String>>, Query, description = "`alive`, `suspect`, `failed` or `left`; any must match"),
+        ("tag" = Option<Vec<String>>, Query, description = "`key=value`; all must match"),
+        ("forgotten" = Option<bool>, Query, description = "List reaped members instead"),
+        ("limit" = Option<usize>, Query, minimum = 1, description = "Page size; unlimited by default"),
+        ("after" = Option<String>, Query, description = "The last name of the previous page"),
+    ),
+    responses((status = 200, description = "One page of members", body = Vec<ListedMember>, headers(
+        ("X-Total-Count" = usize, description = "Matching members on all pages"),
+        ("Link" = String, description = "The next page, if there is one"),
+    ))),
+)]
+pub(in crate::api) async fn members(
+    State(service): State<Service>,
+    uri: Uri,
+) -> Result<(HeaderMap, Json<Vec<ListedMember>>), Problem> {
+    let query = MembersQuery::parse(&uri)?;
+    if query.forgotten {
+        let mut members = service.journal.forgotten();
+        members.retain(|member| query.filter.matches_name(&member.name));
+        let headers = query.paginate(&uri, &mut members, |member| &member.name);
+        let members = members.into_iter().map(ListedMember::Forgotten);
+        return Ok((headers, Json(members.collect())));
+    }
+    let view = service.node.view();
+    let mut members: Vec<_> = view.members().collect();
+    members.retain(|m| query.filter.matches(&m.name, m.state.as_str(), m.tags()));
+    let headers = query.paginate(&uri, &mut members, |member| &member.name);
+    let members = members.iter().map(|member| describe(&service.node, member));
+    Ok((headers, Json(members.map(ListedMember::Current).collect())))
+}
+
+/// Get one member
+#[utoipa::path(get, path = "/v1/members/{name}", params(("name" = String, Path)), responses(
+    (status = 200, description = "The member", body = Member),
+    (status = 404, description = "No member has this name"),
+))]
+pub(in crate::api) async fn member(
+    State(service): State<Service>,
+    Name(name): Name,
+) -> Answer<Member> {
+    find(&service.node, &name)
+        .map(Json)
+        .ok_or_else(|| not_a_member(&service.node, &name))
+}
+
+/// Collect the failure detector's decisions about a member from several nodes
+#[utoipa::path(get, path = "/v1/members/{name}/why", params(("name" = String, Path)), responses(
+    (status = 200, description = "The merged decision logs", body = Account),
+    (status = 404, description = "No queried node knows this name"),
+))]
+pub(in crate::api) async fn why(
+    State(service): State<Service>,
+    Name(name): Name,
+) -> Answer<Account> {
+    let node = &service.node;
+    let witnesses = node.why(&name, RPC_TIMEOUT).await;
+    let account = Account::of(name.clone(), find(node, &name), witnesses);
+    account.map(Json).ok_or_else(|| not_a_member(node, &name))
+}
+
+pub(super) fn find(node: &Node, name: &NodeName) -> Option<Member> {
+    Some(describe(node, node.view().member(name)?))
+}
+
+fn describe(node: &Node, member: &MemberView) -> Member {
+    Member::of(member, node.rtt(&member.name))
+}
+
+/// Suggests members that differ only in the host, since a bare name means this host.
+pub(super) fn not_a_member(node: &Node, name: &NodeName) -> Problem {
+    let view = node.view();
+    let similar: Vec<&str> = view
+        .members()
+        .filter(|member| member.name.local_part() == name.local_part())
+        .map(|member| member.name.as_str())
+        .take(SUGGESTIONS_MAX)
+        .collect();
+    let hint = match similar.as_slice() {
+        [] => String::new(),
+        similar => format!("; did you mean {}?", similar.join(" or ")),
+    };
+    let detail = format!("{name} is not in the cluster{hint}");
+    Problem::new(StatusCode::NOT_FOUND, "not-in-the-cluster", detail)
+}

@@ -1,0 +1,19 @@
+//! Request handlers. Their doc comments and annotations become the OpenAPI document.
+
+pub(super) mod cluster;
+pub(super) mod events;
+mod extract;
+pub(super) mod members;
+pub(super) mod monitoring;
+pub(super) mod node;
+pub(super) mod probes;
+mod query;
+
+use std::time::Duration;
+
+use super::problem::Problem;
+
+/// How long a handler waits for another member to answer.
+const RPC_TIMEOUT: Duration = Duration::from_secs(1);
+
+type Answer<T> = Result<axum::Json<T>, Problem>;

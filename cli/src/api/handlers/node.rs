@@ -1,0 +1,39 @@
+//! The local node: its view of the cluster, its details, and stopping it.
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+
+use crate::api::model::{Details, Done, Status};
+use crate::api::service::Service;
+
+/// Get the cluster as this node sees it
+#[utoipa::path(get, path = "/v1/status", responses(
+    (status = 200, description = "Members, quorum, partition and health", body = Status),
+))]
+pub(in crate::api) async fn status(State(service): State<Service>) -> Json<Status> {
+    Json(Status::of(&service.node, service.discovery.seed_failures()))
+}
+
+/// Get the details of this node
+#[utoipa::path(get, path = "/v1/node", responses(
+    (status = 200, description = "Addresses, discovery state and warnings", body = Details),
+))]
+pub(in crate::api) async fn node(State(service): State<Service>) -> Json<Details> {
+    Json(Details {
+        gossip: service.node.gossip_address(),
+        rpc: service.node.rpc_address(),
+        discovery: service.discovery.state(),
+        epmd: service.epmd.as_ref().and_then(|epmd| epmd.state()),
+        ..Details::clone(&service.details)
+    })
+}
+
+/// Leave gracefully and exit, as on SIGTERM
+#[utoipa::path(post, path = "/v1/stop", responses(
+    (status = 202, description = "The node is shutting down", body = Done),
+))]
+pub(in crate::api) async fn stop(State(service): State<Service>) -> (StatusCode, Json<Done>) {
+    service.request_stop();
+    (StatusCode::ACCEPTED, super::cluster::done(true, Vec::new()))
+}

@@ -1,0 +1,86 @@
+//! Starts and stops an agent's two listeners together.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use axum::Router;
+
+use super::connections::Server;
+use super::control::ControlSocket;
+use super::model::Details;
+use super::service::Service;
+use super::tcp::Endpoint;
+use crate::config::http::Http;
+use crate::paths::Places;
+
+/// The API of a running agent, on its control socket and, unless that is off, on TCP.
+pub(crate) struct Api {
+    service: Service,
+    socket: PathBuf,
+    http_summary: String,
+    servers: Vec<Server>,
+}
+
+impl Api {
+    /// # Errors
+    /// If the control socket, or a configured HTTP address or token file, is unusable.
+    pub(crate) fn start(
+        mut service: Service,
+        http: &Http,
+        places: &Places,
+    ) -> anyhow::Result<Self> {
+        let details = Arc::make_mut(&mut service.details);
+        let tcp = Endpoint::open(
+            http,
+            &details.name,
+            &details.data_dir,
+            &mut details.warnings,
+        )?;
+        details.http = tcp.as_ref().map(Endpoint::address);
+        let http_summary = match &tcp {
+            Some(tcp) => format!(
+                "http://{} (token in {})",
+                tcp.address(),
+                tcp.token_file().display()
+            ),
+            None => "off".into(),
+        };
+        let control = ControlSocket::open(places, details)?;
+        let socket = control.path().to_owned();
+        let mut servers = Vec::from_iter(tcp.map(|tcp| tcp.serve(service.clone(), Router::new())));
+        servers.push(control.serve(service.clone()));
+        Ok(Self {
+            service,
+            socket,
+            http_summary,
+            servers,
+        })
+    }
+
+    /// The node's details at startup, including the HTTP address and warnings.
+    pub(crate) fn details(&self) -> &Details {
+        &self.service.details
+    }
+
+    pub(crate) fn socket(&self) -> &Path {
+        &self.socket
+    }
+
+    /// The URL and token file, for the startup banner.
+    pub(crate) fn http_summary(&self) -> &str {
+        &self.http_summary
+    }
+
+    /// Completes after `POST /v1/stop`. Cancel safe.
+    pub(crate) async fn stop_requested(&self) {
+        self.service.stop_requested().await;
+    }
+
+    /// Closes the listeners and their connections, and unregisters the node.
+    pub(crate) async fn close(self) {
+        for server in self.servers {
+            server.abort();
+            let _cancelled = server.await;
+        }
+    }
+}

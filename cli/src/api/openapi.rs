@@ -1,0 +1,90 @@
+//! The OpenAPI document, generated from the handlers' annotations and the types that they serialise.
+
+use axum::Json;
+use utoipa::OpenApi;
+use utoipa::openapi::path::Operation;
+use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
+use utoipa::openapi::{Content, Ref, RefOr, Response};
+
+use super::handlers::{cluster, events, members, monitoring, node, probes};
+use super::problem::{self, Problem};
+
+/// Errors that middleware can return on every route that needs authorisation.
+const COMMON_ERRORS: [(&str, &str); 5] = [
+    ("400", "A parameter or the body is malformed"),
+    ("401", "The token is missing or wrong"),
+    (
+        "403",
+        "The token is read-only, or Host or Origin is not trusted",
+    ),
+    ("408", "The body did not arrive in time"),
+    ("413", "The body is too large"),
+];
+
+#[derive(OpenApi)]
+#[openapi(
+    info(
+        title = "Convoke",
+        description = "The HTTP API of a Convoke node. GET requests from loopback, and all requests on the control socket, need no token."
+    ),
+    paths(
+        cluster::diagnose,
+        cluster::discovery,
+        cluster::fingerprints,
+        cluster::force_leave,
+        cluster::join,
+        cluster::leave,
+        events::events,
+        members::member,
+        members::members,
+        members::why,
+        monitoring::metrics,
+        monitoring::targets,
+        node::node,
+        node::status,
+        node::stop,
+        probes::live,
+        probes::ready,
+        openapi,
+    ),
+    components(schemas(Problem)),
+    security(("token" = []))
+)]
+struct Annotations;
+
+/// Get this document
+#[utoipa::path(get, path = "/v1/openapi.json", tag = "node", responses(
+    (status = 200, description = "An OpenAPI 3.1 document", body = Object),
+))]
+pub(super) async fn openapi() -> Json<utoipa::openapi::OpenApi> {
+    let mut document = Annotations::openapi();
+    let bearer = SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer));
+    document
+        .components
+        .get_or_insert_default()
+        .add_security_scheme("token", bearer);
+    for path in document.paths.paths.values_mut() {
+        path.get
+            .iter_mut()
+            .chain(&mut path.post)
+            .for_each(describe_errors);
+    }
+    Json(document)
+}
+
+/// Adds the common errors, and gives every error a [`Problem`] body.
+fn describe_errors(operation: &mut Operation) {
+    let responses = &mut operation.responses.responses;
+    // Only open routes override the document's security requirement.
+    if operation.security.is_none() {
+        responses.extend(
+            COMMON_ERRORS.map(|(status, text)| (status.into(), Response::new(text).into())),
+        );
+    }
+    for (status, response) in responses {
+        if let (RefOr::T(response), false) = (response, status.starts_with('2')) {
+            let body = Content::new(Some(Ref::from_schema_name("Problem")));
+            response.content.insert(problem::CONTENT_TYPE.into(), body);
+        }
+    }
+}

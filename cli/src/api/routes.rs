@@ -1,0 +1,88 @@
+//! The route table and its middleware. Describe a new route in [`super::openapi`] too.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::middleware::{map_request, map_request_with_state, map_response};
+use axum::response::Response;
+use axum::routing::{get, post};
+
+use super::access::{Policy, authorize};
+use super::handlers::{cluster, events, members, monitoring, node, probes};
+use super::problem::Problem;
+use super::service::Service;
+use super::{limits, openapi};
+
+/// The routes of the control socket, which needs no token.
+pub(super) fn control(service: Service) -> Router {
+    let guarded = guarded_routes(service.clone(), Router::new());
+    open_routes(service).merge(guarded)
+}
+
+/// The routes of the TCP listener.
+pub(super) fn tcp(service: Service, extra: Router, policy: Policy) -> Router {
+    let guard = map_request_with_state(Arc::new(policy), authorize);
+    let guarded = guarded_routes(service.clone(), extra).layer(guard);
+    let page = crate::dashboard::routes().method_not_allowed_fallback(wrong_method);
+    open_routes(service).merge(page).merge(guarded)
+}
+
+/// Routes that anyone who can connect may call.
+fn open_routes(service: Service) -> Router {
+    Router::new()
+        .route("/livez", get(probes::live))
+        .route("/readyz", get(probes::ready))
+        .with_state(service)
+        .method_not_allowed_fallback(wrong_method)
+}
+
+fn guarded_routes(service: Service, extra: Router) -> Router {
+    Router::new()
+        .route("/metrics", get(monitoring::metrics))
+        .route("/v1/targets", get(monitoring::targets))
+        .route("/v1/openapi.json", get(openapi::openapi))
+        .route("/v1/status", get(node::status))
+        .route("/v1/node", get(node::node))
+        .route("/v1/stop", post(node::stop))
+        .route("/v1/members", get(members::members))
+        .route("/v1/members/{name}", get(members::member))
+        .route("/v1/members/{name}/why", get(members::why))
+        .route("/v1/events", get(events::events))
+        .route("/v1/diagnose", post(cluster::diagnose))
+        .route("/v1/cluster/fingerprints", get(cluster::fingerprints))
+        .route("/v1/cluster/join", post(cluster::join))
+        .route("/v1/cluster/leave", post(cluster::leave))
+        .route("/v1/cluster/force-leave", post(cluster::force_leave))
+        .route("/v1/cluster/discovery", post(cluster::discovery))
+        .with_state(service)
+        .merge(extra)
+        .fallback(unknown_path)
+        .method_not_allowed_fallback(wrong_method)
+        .layer(map_request(limits::buffer_body))
+        .layer(map_response(restrict_browsers))
+}
+
+/// Responses contain text from peers, which a browser must neither cache nor treat as markup.
+async fn restrict_browsers(mut response: Response) -> Response {
+    for (name, value) in [
+        (header::CACHE_CONTROL, "no-store"),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    ] {
+        response
+            .headers_mut()
+            .entry(name)
+            .or_insert(HeaderValue::from_static(value));
+    }
+    response
+}
+
+async fn unknown_path() -> Problem {
+    let detail = "unknown API path: /v1/openapi.json lists the routes";
+    Problem::new(StatusCode::NOT_FOUND, "no-such-path", detail)
+}
+
+async fn wrong_method() -> Problem {
+    let detail = "this path does not support the request method";
+    Problem::new(StatusCode::METHOD_NOT_ALLOWED, "wrong-method", detail)
+}

@@ -1,0 +1,79 @@
+//! The state that request handlers share.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use convoke::Node;
+use tokio::sync::Notify;
+
+use super::directory::Directory;
+use super::journal::Journal;
+use super::limits::StreamLimits;
+use super::model::Details;
+use crate::discovery::Discovery;
+use crate::epmd::Epmd;
+
+/// One node and its companions, as seen by the API. Clones share all state.
+#[derive(Clone)]
+pub(crate) struct Service {
+    pub(super) node: Node,
+    pub(super) journal: Journal,
+    pub(super) discovery: Arc<Discovery>,
+    pub(super) epmd: Option<Arc<Epmd>>,
+    /// As of startup.
+    pub(super) details: Arc<Details>,
+    pub(super) directory: Arc<Directory>,
+    pub(super) streams: StreamLimits,
+    stop: Arc<Notify>,
+    changes: Arc<AtomicUsize>,
+}
+
+impl Service {
+    pub(crate) fn new(
+        node: Node,
+        journal: Journal,
+        discovery: Arc<Discovery>,
+        epmd: Option<Arc<Epmd>>,
+        details: Arc<Details>,
+    ) -> Self {
+        Self {
+            node,
+            journal,
+            discovery,
+            epmd,
+            details,
+            directory: Arc::default(),
+            streams: StreamLimits::default(),
+            stop: Arc::default(),
+            changes: Arc::default(),
+        }
+    }
+
+    /// Completes after `POST /v1/stop`. Cancel safe.
+    pub(crate) async fn stop_requested(&self) {
+        self.stop.notified().await;
+    }
+
+    pub(super) fn request_stop(&self) {
+        self.stop.notify_one();
+    }
+
+    /// Marks a join or leave as in progress until the guard is dropped.
+    pub(super) fn begin_change(&self) -> Change<'_> {
+        self.changes.fetch_add(1, Ordering::Relaxed);
+        Change(&self.changes)
+    }
+
+    pub(super) fn is_changing(&self) -> bool {
+        self.changes.load(Ordering::Relaxed) > 0
+    }
+}
+
+/// See [`Service::begin_change`].
+pub(super) struct Change<'a>(&'a AtomicUsize);
+
+impl Drop for Change<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}

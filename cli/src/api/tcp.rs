@@ -1,0 +1,146 @@
+//! The TCP listener of `http.listen`.
+
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::Path;
+
+use anyhow::{Context as _, anyhow};
+use axum::Router;
+use axum::serve::Listener;
+use convoke_core::NodeName;
+use convoke_core::name::HTTP_PORT_BASE;
+use socket2::SockRef;
+use tokio::net::{TcpListener, TcpSocket};
+
+use super::access::{Caller, Policy, Role};
+use super::connections::{Connections, Server};
+use super::service::Service;
+use super::{directory, routes};
+use crate::config::http::{Http, Listen};
+use crate::exit::{Code, Exit};
+
+const BACKLOG: u32 = 1024;
+
+/// A bound listener with its access policy, not yet serving.
+pub(crate) struct Endpoint {
+    listener: TcpListener,
+    address: SocketAddr,
+    advertised: SocketAddr,
+    policy: Policy,
+}
+
+impl Endpoint {
+    /// Binds the listener and loads or generates the tokens. Returns `None` if HTTP is off.
+    ///
+    /// # Errors
+    /// If a configured address or token file is unusable. With the defaults, a failure only adds to
+    /// `warnings`: a listener that nobody asked for must not keep the node from starting.
+    pub(crate) fn open(
+        settings: &Http,
+        name: &NodeName,
+        data_dir: &Path,
+        warnings: &mut Vec<String>,
+    ) -> anyhow::Result<Option<Self>> {
+        let listener = match settings.listen {
+            Some(Listen::Off) => return Ok(None),
+            Some(Listen::Address(address)) => bind_configured(address),
+            Some(Listen::Ip(ip)) => conventional_port(name)
+                .map_err(|error| anyhow!("http.listen needs a port: {error}"))
+                .and_then(|port| bind_configured((ip, port).into())),
+            None => bind_default(name, warnings),
+        };
+        match listener.and_then(|listener| Self::new(listener, settings, data_dir)) {
+            Ok(endpoint) => Ok(Some(endpoint)),
+            Err(error) if *settings == Http::default() => {
+                warnings.push(format!("HTTP is off: {error:#}"));
+                Ok(None)
+            }
+            Err(error) => Err(Exit::error(Code::Configuration, format!("{error:#}"))),
+        }
+    }
+
+    fn new(listener: TcpListener, settings: &Http, data_dir: &Path) -> anyhow::Result<Self> {
+        let address = listener.local_addr()?;
+        Ok(Self {
+            listener,
+            address,
+            advertised: settings.advertise.map_or(address, |advertise| advertise.0),
+            policy: Policy::load(settings, data_dir)?,
+        })
+    }
+
+    pub(crate) fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// The file with the operator token.
+    pub(crate) fn token_file(&self) -> &Path {
+        self.policy.token_file()
+    }
+
+    /// Serves the API, and `extra` under the same access rules and limits.
+    pub(crate) fn serve(mut self, service: Service, extra: Router) -> Server {
+        service
+            .node
+            .advertise_service(directory::SERVICE, Some(self.advertised));
+        let mut connections = Connections::new(routes::tcp(service, extra, self.policy));
+        Server::new(tokio::spawn(async move {
+            loop {
+                let (stream, peer) = Listener::accept(&mut self.listener).await;
+                // Failure only delays small writes.
+                let _ = stream.set_nodelay(true);
+                let caller = Caller {
+                    role: Role::Anonymous,
+                    is_local: peer.ip().to_canonical().is_loopback(),
+                };
+                connections.admit(stream, caller).await;
+            }
+        }))
+    }
+}
+
+fn conventional_port(name: &NodeName) -> anyhow::Result<u16> {
+    let offset = name.port_offset().ok();
+    Ok(HTTP_PORT_BASE + offset.with_context(|| format!("{name} has no conventional HTTP port"))?)
+}
+
+fn bind_configured(address: SocketAddr) -> anyhow::Result<TcpListener> {
+    bind(address).map_err(|error| {
+        anyhow!(
+            "cannot listen on {address} (tcp): {error}: set http.listen to a free port on an \
+             address of this host, or to \"off\""
+        )
+    })
+}
+
+fn bind_default(name: &NodeName, warnings: &mut Vec<String>) -> anyhow::Result<TcpListener> {
+    let loopback = |port| {
+        bind((Ipv4Addr::LOCALHOST, port).into())
+            .with_context(|| format!("cannot use HTTP port {port}"))
+    };
+    conventional_port(name).and_then(loopback).or_else(|error| {
+        let listener = loopback(0)?;
+        let address = listener.local_addr()?;
+        warnings.push(format!(
+            "{error:#}; serving HTTP on {address} instead: set http.listen for a fixed port"
+        ));
+        Ok(listener)
+    })
+}
+
+/// The IPv6 wildcard serves both families, or IPv4 alone on a kernel without IPv6.
+fn bind(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => match TcpSocket::new_v6() {
+            Ok(socket) => SockRef::from(&socket).set_only_v6(false).map(|()| socket)?,
+            Err(_) if address.ip() == Ipv6Addr::UNSPECIFIED => {
+                return bind((Ipv4Addr::UNSPECIFIED, address.port()).into());
+            }
+            Err(error) => return Err(error),
+        },
+    };
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
+}

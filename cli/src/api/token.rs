@@ -1,0 +1,138 @@
+//! Bearer tokens and the files that hold them.
+
+use std::fs::{self, File};
+use std::io::{self, Read as _, Write as _};
+use std::ops::RangeInclusive;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, ensure};
+use axum::http::HeaderValue;
+use convoke::Secret;
+use ring::digest::{SHA256, digest};
+use tokio::sync::Mutex;
+use tracing::warn;
+
+const TOKEN_BYTES: RangeInclusive<usize> = 16..=512;
+const FILE_BYTES_MAX: u64 = 4096;
+/// How long a token is used before its file is read again.
+const CACHE_TTL: Duration = Duration::from_secs(1);
+
+/// A well-formed token. It has no `Debug` or `Display`, so it cannot be logged.
+pub(crate) struct Token(String);
+
+impl Token {
+    /// Ignores surrounding whitespace and a byte order mark. Errors do not quote the text.
+    pub(crate) fn parse(text: &str) -> anyhow::Result<Self> {
+        let text = text.trim_start_matches('\u{feff}').trim();
+        ensure!(
+            TOKEN_BYTES.contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic()),
+            "a token is one line of {} to {} printable ASCII characters without spaces",
+            TOKEN_BYTES.start(),
+            TOKEN_BYTES.end()
+        );
+        Ok(Self(text.to_owned()))
+    }
+
+    pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
+        let read = || {
+            let mut bytes = Vec::new();
+            File::open(path)?
+                .take(FILE_BYTES_MAX)
+                .read_to_end(&mut bytes)?;
+            Self::parse(&String::from_utf8_lossy(&bytes))
+        };
+        read().with_context(|| format!("cannot read a token from {}", path.display()))
+    }
+
+    /// The value of an `Authorization` header.
+    pub(crate) fn header(&self) -> HeaderValue {
+        let mut value = HeaderValue::try_from(format!("Bearer {}", self.0))
+            .expect("tokens are printable ASCII");
+        value.set_sensitive(true);
+        value
+    }
+}
+
+impl PartialEq for Token {
+    /// Compares hashes, so that timing does not reveal a matching prefix.
+    fn eq(&self, other: &Self) -> bool {
+        let hash = |token: &Self| digest(&SHA256, token.0.as_bytes());
+        hash(self).as_ref() == hash(other).as_ref()
+    }
+}
+
+/// A token that follows its file: replacing the file rotates it, and deleting the file revokes it.
+pub(super) struct TokenFile {
+    path: PathBuf,
+    cache: Mutex<Cached>,
+}
+
+struct Cached {
+    token: Option<Token>,
+    read_at: Instant,
+}
+
+impl TokenFile {
+    pub(super) fn open(path: PathBuf) -> anyhow::Result<Self> {
+        let cache = Mutex::new(Cached {
+            token: Some(read_regular(&path)?),
+            read_at: Instant::now(),
+        });
+        Ok(Self { path, cache })
+    }
+
+    /// Generates the file, with mode 0600, if it is missing or a power loss left it empty.
+    pub(super) fn open_or_create(directory: &Path, name: &str) -> anyhow::Result<Self> {
+        let path = directory.join(name);
+        if !fs::metadata(&path).is_ok_and(|file| file.len() > 0) {
+            generate(directory, &path)
+                .with_context(|| format!("cannot write {}", path.display()))?;
+        }
+        Self::open(path)
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    pub(super) fn has_same_token(&mut self, other: &mut Self) -> bool {
+        self.cache.get_mut().token == other.cache.get_mut().token
+    }
+
+    /// Cancel safe.
+    pub(super) async fn accepts(&self, presented: &Token) -> bool {
+        // Held during the read, so that concurrent requests share one.
+        let mut cached = self.cache.lock().await;
+        if cached.read_at.elapsed() >= CACHE_TTL {
+            let path = self.path.clone();
+            let read = tokio::task::spawn_blocking(move || read_regular(&path)).await;
+            let read = read.unwrap_or_else(|error| Err(error.into()));
+            if let (Err(error), Some(_)) = (&read, &cached.token) {
+                warn!("{error:#}; this token is rejected until the file is restored");
+            }
+            *cached = Cached {
+                token: read.ok(),
+                read_at: Instant::now(),
+            };
+        }
+        cached.token.as_ref() == Some(presented)
+    }
+}
+
+/// Rejects pipes, which could block and cannot be read twice.
+fn read_regular(path: &Path) -> anyhow::Result<Token> {
+    ensure!(
+        path.is_file() || !path.exists(),
+        "{} is not a regular file",
+        path.display()
+    );
+    Token::read(path)
+}
+
+fn generate(directory: &Path, path: &Path) -> io::Result<()> {
+    let mut draft = tempfile::NamedTempFile::new_in(directory)?;
+    writeln!(draft, "{}", Secret::generate().to_text().trim())?;
+    draft.persist(path)?;
+    Ok(())
+}

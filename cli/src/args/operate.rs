@@ -1,0 +1,57 @@
+//! Arguments for reaching a remote node, and those of `health` and `stop`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+
+use super::Command;
+use crate::config::cli_duration;
+use crate::exit::{Code, Exit};
+
+#[derive(Clone, Debug, Default, Args)]
+pub(crate) struct RemoteArgs {
+    /// Connect to a node's HTTP address, such as 10.0.0.7:18083 [default: $CONVOKE_URL]
+    #[arg(long, global = true, value_name = "URL", display_order = 901)]
+    pub(crate) url: Option<String>,
+    /// File with the bearer token for --url [default: the token in $CONVOKE_TOKEN]
+    #[arg(long, global = true, value_name = "FILE", display_order = 902)]
+    pub(crate) token_file: Option<PathBuf>,
+}
+
+impl RemoteArgs {
+    /// Rejects these global flags on a command that would ignore them.
+    pub(crate) fn check(&self, command: &Command) -> Result<(), Exit> {
+        use Command::{Completions, Config, Demo, Man, Secret, Simulate, Start};
+        let advice = match command {
+            _ if self.url.is_none() && self.token_file.is_none() => return Ok(()),
+            Start(_) => "set http.listen and http.token_file instead",
+            Completions { .. } | Config(_) | Demo(_) | Man { .. } | Secret(_) | Simulate(_) => {
+                "this command does not connect to one"
+            }
+            _ => return Ok(()),
+        };
+        let message = format!("--url and --token-file select a running node: {advice}");
+        Err(Exit::new(Code::Usage, message))
+    }
+}
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct HealthArgs {
+    /// Check that the node has joined and has quorum (the default)
+    #[arg(long)]
+    pub(crate) ready: bool,
+    /// Check only that the membership engine responds
+    #[arg(long, conflicts_with = "ready")]
+    pub(crate) live: bool,
+    /// Retry for up to T, such as 30s, even if the node has not started yet
+    #[arg(long, value_name = "T", value_parser = cli_duration)]
+    pub(crate) wait: Option<Duration>,
+}
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct StopArgs {
+    /// How long to wait for the node to exit
+    #[arg(long, value_name = "T", default_value = "30s", value_parser = cli_duration)]
+    pub(crate) timeout: Duration,
+}

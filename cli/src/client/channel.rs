@@ -1,0 +1,172 @@
+//! HTTP exchanges with one node, each on a new connection.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Context as _, anyhow};
+use convoke_core::NodeName;
+use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::body::{Bytes, Incoming};
+use hyper::client::conn::http1;
+use hyper::{Response, header};
+use hyper_util::rt::TokioIo;
+use serde::de::DeserializeOwned;
+use tokio::net::{TcpStream, UnixStream};
+use tokio::time::timeout;
+use tokio_util::either::Either;
+
+use super::remote::Remote;
+use crate::api::problem::Problem;
+use crate::exit::{Code, Exit};
+
+/// Time limit for a `GET`, or for the headers of a stream.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time limit for a `POST`. A join takes up to 10 s, after up to 8 s of preparation.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(25);
+/// The largest response, enough for 100,000 members.
+const BODY_BYTES_MAX: usize = 64 << 20;
+
+pub(super) type Request = hyper::Request<Full<Bytes>>;
+
+/// The route to a node. Displays as the node's name, or as its URL.
+#[derive(Clone, Debug)]
+pub(crate) enum Channel {
+    Local { name: NodeName, socket: PathBuf },
+    Remote(Remote),
+}
+
+impl Channel {
+    /// The body of a successful `GET`.
+    pub(crate) async fn text(&self, path: &str) -> anyhow::Result<String> {
+        let body = self.fetch(get(path)?).await?;
+        Ok(String::from_utf8_lossy(&body).into_owned())
+    }
+
+    pub(crate) async fn is_listening(&self) -> bool {
+        self.connect().await.is_ok()
+    }
+
+    /// The id of a local node's process, in the caller's PID namespace.
+    pub(crate) async fn local_pid(&self) -> Option<i32> {
+        match self {
+            Self::Local { socket, .. } => UnixStream::connect(socket)
+                .await
+                .ok()?
+                .peer_cred()
+                .ok()?
+                .pid(),
+            Self::Remote(_) => None,
+        }
+    }
+
+    pub(super) async fn json<T: DeserializeOwned>(&self, request: Request) -> anyhow::Result<T> {
+        serde_json::from_slice(&self.fetch(request).await?).with_context(|| {
+            format!(
+                "cannot parse the response from {self}: use the same convoke version as the node"
+            )
+        })
+    }
+
+    pub(super) async fn stream(&self, request: Request) -> anyhow::Result<Incoming> {
+        self.within(READ_TIMEOUT, self.open(request)).await?
+    }
+
+    async fn fetch(&self, request: Request) -> anyhow::Result<Bytes> {
+        let limit = match request.method().is_safe() {
+            true => READ_TIMEOUT,
+            false => CHANGE_TIMEOUT,
+        };
+        self.within(limit, async { self.read(self.open(request).await?).await })
+            .await?
+    }
+
+    /// Returns the body of a successful response, and turns any other into an error.
+    async fn open(&self, request: Request) -> anyhow::Result<Incoming> {
+        let response = self
+            .send(request)
+            .await
+            .with_context(|| self.unreachable())?;
+        let (status, body) = (response.status(), response.into_body());
+        if status.is_success() {
+            return Ok(body);
+        }
+        let problem: Problem = serde_json::from_slice(&self.read(body).await?)
+            .map_err(|_| anyhow!("{self} answered {status}: check that it is a Convoke node"))?;
+        let message = match problem.kind.rsplit(':').next() {
+            Some("missing-token") => format!(
+                "{}; pass it with --token-file or CONVOKE_TOKEN",
+                problem.detail
+            ),
+            Some("no-such-path") => format!("{self} runs a version without this command"),
+            _ => problem.detail,
+        };
+        Err(Exit::error(Code::Refused, message))
+    }
+
+    async fn send(&self, mut request: Request) -> anyhow::Result<Response<Incoming>> {
+        let (host, authorization) = match self {
+            Self::Local { .. } => ("localhost", None),
+            Self::Remote(remote) => (remote.authority.as_str(), remote.authorization.clone()),
+        };
+        let headers = request.headers_mut();
+        headers.insert(header::HOST, host.parse()?);
+        headers.extend(authorization.map(|value| (header::AUTHORIZATION, value)));
+        let (mut sender, connection) =
+            http1::handshake(TokioIo::new(self.connect().await?)).await?;
+        // A connection error also fails the request.
+        tokio::spawn(connection);
+        Ok(sender.send_request(request).await?)
+    }
+
+    async fn connect(&self) -> std::io::Result<Either<UnixStream, TcpStream>> {
+        match self {
+            Self::Local { socket, .. } => UnixStream::connect(socket).await.map(Either::Left),
+            Self::Remote(remote) => remote.connect().await.map(Either::Right),
+        }
+    }
+
+    async fn read(&self, body: Incoming) -> anyhow::Result<Bytes> {
+        match Limited::new(body, BODY_BYTES_MAX).collect().await {
+            Ok(body) => Ok(body.to_bytes()),
+            Err(error) => Err(anyhow!("cannot read the response from {self}: {error}")),
+        }
+    }
+
+    async fn within<T>(&self, limit: Duration, work: impl Future<Output = T>) -> anyhow::Result<T> {
+        let advice = match self {
+            Self::Local { .. } => "whether the process is suspended or overloaded",
+            Self::Remote(_) => "the address, the firewall and the node",
+        };
+        timeout(limit, work).await.map_err(|_| {
+            anyhow!(
+                "{self} did not respond within {} s: check {advice}",
+                limit.as_secs()
+            )
+        })
+    }
+
+    fn unreachable(&self) -> String {
+        match self {
+            Self::Local { socket, .. } => {
+                format!("cannot reach {self} on control socket {}", socket.display())
+            }
+            Self::Remote(_) => format!(
+                "cannot reach {self} (check the node's http.listen, which defaults to loopback)"
+            ),
+        }
+    }
+}
+
+impl fmt::Display for Channel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Local { name, .. } => write!(f, "{name}"),
+            Self::Remote(remote) => write!(f, "http://{}", remote.authority),
+        }
+    }
+}
+
+pub(super) fn get(path: &str) -> anyhow::Result<Request> {
+    Ok(hyper::Request::get(path).body(Full::default())?)
+}

@@ -1,0 +1,117 @@
+//! `convoke demo --serve`: a cluster that keeps running behind its first node's dashboard.
+
+use std::io::Write;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use axum::extract::State;
+use axum::extract::rejection::JsonRejection;
+use axum::http::StatusCode;
+use axum::routing::get;
+use axum::{Json, Router};
+use tokio::sync::{mpsc, oneshot, watch};
+
+use super::controls::{Action, Controls, Faults};
+use super::stage::Stage;
+use crate::api::Service;
+use crate::api::journal::Journal;
+use crate::api::model::Details;
+use crate::api::problem::Problem;
+use crate::api::tcp::Endpoint;
+use crate::args::DemoArgs;
+use crate::config::Settings;
+use crate::config::http::Listen;
+use crate::discovery::Discovery;
+use crate::signals::Signals;
+
+/// Actions run on the main task, so a client that disconnects cannot cancel one halfway.
+#[derive(Clone)]
+struct Remote {
+    actions: mpsc::Sender<(Action, oneshot::Sender<anyhow::Result<()>>)>,
+    faults: watch::Receiver<Faults>,
+}
+
+pub(super) async fn run(args: &DemoArgs, out: &mut dyn Write) -> anyhow::Result<()> {
+    let mut signals = Signals::listen().context("cannot install signal handlers")?;
+    let mut stage = Stage::new()?;
+    stage.start_all(args.nodes).await?;
+    let (endpoint, service) = open_api(&mut stage, args.http_listen)?;
+    let token = std::fs::read_to_string(endpoint.token_file()).context("cannot read the token")?;
+    let link = link(endpoint.address(), token.trim());
+    let mut controls = Controls::new(stage);
+    controls.join_all().await?;
+
+    let (actions, mut requests) = mpsc::channel(1);
+    let (publish, faults) = watch::channel(Faults::default());
+    let routes = Router::new()
+        .route("/v1/demo", get(show).post(act))
+        .with_state(Remote { actions, faults });
+    let _server = endpoint.serve(service, routes);
+    writeln!(
+        out,
+        "{} nodes are running on loopback. Open the dashboard:\n\n  {link}\n\nPress Ctrl-C to stop.",
+        args.nodes
+    )?;
+    out.flush()?;
+
+    let serve = async {
+        while let Some((action, reply)) = requests.recv().await {
+            let outcome = controls.apply(action).await;
+            publish.send_replace(controls.faults());
+            // The client may have disconnected.
+            let _ = reply.send(outcome);
+        }
+    };
+    tokio::select! {
+        () = serve => {}
+        _ = signals.next() => {}
+    }
+    controls.stop().await;
+    Ok(())
+}
+
+/// Binds the HTTP API of the first node.
+fn open_api(stage: &mut Stage, listen: Option<SocketAddr>) -> anyhow::Result<(Endpoint, Service)> {
+    let node = stage.actors[0].node.clone();
+    let data_dir = stage.data_dir(node.name());
+    let mut settings = Settings::default();
+    settings.http.listen = listen.map(Listen::Address);
+    let endpoint = Endpoint::open(&settings.http, node.name(), &data_dir, &mut Vec::new())?;
+    let endpoint = endpoint.context("cannot open the HTTP port: choose one with --http-listen")?;
+    let discovery = Arc::new(Discovery::start(&node, &settings, &stage.secret));
+    let details = Details {
+        http: Some(endpoint.address()),
+        ..crate::agent::details(&node, &data_dir, &discovery, None)
+    };
+    let since_start = std::mem::replace(&mut stage.actors[0].witness, node.subscribe());
+    let (journal, _) = Journal::keep(since_start);
+    let service = Service::new(node, journal, discovery, None, Arc::new(details));
+    Ok((endpoint, service))
+}
+
+/// The token goes in the fragment, which browsers do not send.
+fn link(mut address: SocketAddr, token: &str) -> String {
+    if address.ip().is_unspecified() {
+        address.set_ip(Ipv4Addr::LOCALHOST.into());
+    }
+    format!("http://{address}/#token={token}")
+}
+
+async fn show(State(remote): State<Remote>) -> Json<Faults> {
+    Json(remote.faults.borrow().clone())
+}
+
+async fn act(
+    State(remote): State<Remote>,
+    body: Result<Json<Action>, JsonRejection>,
+) -> Result<Json<Faults>, Problem> {
+    let Json(action) =
+        body.map_err(|error| Problem::new(error.status(), "malformed", error.body_text()))?;
+    let (reply, outcome) = oneshot::channel();
+    // A failed send drops `reply`, which is reported below.
+    let _ = remote.actions.send((action, reply)).await;
+    let outcome = outcome.await.context("the demo is stopping").flatten();
+    outcome.map_err(|error| Problem::new(StatusCode::CONFLICT, "refused", format!("{error:#}")))?;
+    Ok(show(State(remote)).await)
+}

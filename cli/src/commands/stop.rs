@@ -1,0 +1,50 @@
+//! `convoke stop`: shuts a node down gracefully and waits until it has exited.
+
+use std::fs;
+use std::io::Write;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use tokio::time::{sleep, timeout};
+
+use super::Wanted;
+use crate::api::model::{Details, Done};
+use crate::args::StopArgs;
+use crate::client::Channel;
+use crate::exit::{Code, Exit};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+
+pub(super) async fn run(
+    args: &StopArgs,
+    wanted: &Wanted,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
+    let client = wanted.client().await?;
+    let Details { name, pid, .. } = client.get("/v1/node").await?;
+    let process = client.channel().local_pid().await;
+    let accepted = client.post::<_, Done>("/v1/stop", &()).await;
+    accepted.with_context(|| format!("cannot stop {name} (pid {pid})"))?;
+    let exited = async {
+        while is_running(client.channel(), process).await {
+            sleep(POLL_INTERVAL).await;
+        }
+    };
+    timeout(args.timeout, exited).await.map_err(|_| {
+        let message = format!(
+            "{name} (pid {pid}) is still shutting down after {:?}",
+            args.timeout
+        );
+        Exit::error(Code::Timeout, message)
+    })?;
+    Ok(writeln!(out, "Node {name} is stopped.")?)
+}
+
+/// Watches the process if it is visible, so that a `start` right afterwards finds everything
+/// released. Otherwise watches the listener, which the node closes last.
+async fn is_running(channel: &Channel, process: Option<i32>) -> bool {
+    match process.and_then(|pid| fs::read_to_string(format!("/proc/{pid}/status")).ok()) {
+        Some(status) => !status.contains("\nState:\tZ"),
+        None => channel.is_listening().await,
+    }
+}

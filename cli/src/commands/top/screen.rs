@@ -1,0 +1,260 @@
+//! Draws `top`. The layout fits 80x24 and adds columns on wider terminals.
+
+use jiff::Timestamp;
+use ratatui::Frame;
+use ratatui::layout::Constraint::{Fill, Length};
+use ratatui::layout::{Layout, Rect};
+use ratatui::style::{Color, Style, Stylize};
+use ratatui::text::{Line, Span};
+use ratatui::widgets::{Block, Borders, Paragraph, Row, Table, TableState, Wrap};
+
+use super::state::{Mode, Sort, State, tags};
+use crate::api::model::{EventObject, Member, Status};
+use crate::commands::monitor;
+use crate::escape;
+
+/// Terminal width from which addresses and versions are shown.
+const WIDE: u16 = 110;
+
+pub(super) fn draw(frame: &mut Frame<'_>, state: &mut State, now: Timestamp) {
+    let mut lines = summary(&state.status);
+    let alerts = alerts(state, now).into_iter();
+    lines.extend(alerts.map(|alert| Line::from(text(&alert).red().bold())));
+    let layout = Layout::vertical([Length(lines.len() as u16), Fill(1), Length(1)]);
+    let [header, body, footer] = layout.areas(frame.area());
+    frame.render_widget(Paragraph::new(lines), header);
+    frame.render_widget(keys(state), footer);
+
+    if let Mode::Why {
+        name,
+        text: why,
+        scroll,
+    } = &mut state.mode
+    {
+        *scroll = (*scroll).min(why.lines().count().saturating_sub(1));
+        let lines: Vec<Line<'_>> = why
+            .lines()
+            .skip(*scroll)
+            .map(|line| text(line).into())
+            .collect();
+        let paragraph = Paragraph::new(lines).wrap(Wrap { trim: false });
+        frame.render_widget(paragraph.block(section(&format!("Why {name}"))), body);
+        return;
+    }
+    let [members, events] = Layout::vertical([Fill(2), Fill(1)]).areas(body);
+    draw_members(frame, members, state, now);
+    let lines: Vec<_> = state.events.iter().map(event_line).collect();
+    frame.render_widget(Paragraph::new(lines).block(section("Events (UTC)")), events);
+}
+
+fn summary(status: &Status) -> Vec<Line<'static>> {
+    let cluster = &status.cluster;
+    let title = vec![
+        "Cluster ".into(),
+        text(&cluster.name).bold(),
+        " as seen by ".into(),
+        status.local.to_string().bold(),
+    ];
+    let mut counts = Vec::new();
+    for state in ["alive", "suspect", "failed", "left"] {
+        let count = status
+            .members
+            .iter()
+            .filter(|member| member.state == state)
+            .count();
+        let (symbol, color) = appearance(state);
+        let label = format!("{symbol} {count} {state}  ");
+        counts.push(if count == 0 {
+            label.dim()
+        } else {
+            label.fg(color)
+        });
+    }
+    counts.push(if cluster.quorum {
+        "quorum".green()
+    } else {
+        "no quorum".red()
+    });
+    if let Some(voting) = cluster.voting.as_ref().filter(|voting| voting.voters > 0) {
+        let reachable = voting.voters.saturating_sub(voting.unreachable.len());
+        counts.push(format!(" ({reachable}/{} voters)", voting.voters).into());
+    }
+    vec![title.into(), counts.into()]
+}
+
+fn alerts(state: &State, now: Timestamp) -> Vec<String> {
+    if let Some(reason) = &state.disconnected {
+        let headline = "DISCONNECTED: showing the last known state, and retrying";
+        return vec![headline.to_owned(), reason.clone()];
+    }
+    let Status {
+        cluster, health, ..
+    } = &state.status;
+    let engine = health.as_ref().and_then(|health| health.reason.as_ref());
+    let voting = cluster.voting.as_ref().filter(|_| !cluster.quorum);
+    let quorum = voting.and_then(|voting| voting.reason.as_ref());
+    let alerts = [
+        engine.map(|reason| format!("UNHEALTHY: {reason}")),
+        cluster
+            .down
+            .as_ref()
+            .map(|down| format!("DOWNED by the {} policy", down.policy)),
+        cluster.partition.as_ref().map(|partition| {
+            let (count, age) = (partition.unreachable.len(), age(&partition.since, now));
+            format!(
+                "PARTITION ({}): {count} unreachable for {age}",
+                partition.kind
+            )
+        }),
+        quorum.map(|reason| format!("NO QUORUM: {reason}")),
+    ];
+    alerts.into_iter().flatten().collect()
+}
+
+/// Builds only the rows of the page that holds the cursor.
+fn draw_members(frame: &mut Frame<'_>, area: Rect, state: &mut State, now: Timestamp) {
+    state.page = usize::from(area.height.saturating_sub(2)).max(1);
+    let first = state.cursor - state.cursor % state.page;
+    let page = state.rows.iter().skip(first).take(state.page);
+    let members: Vec<&Member> = page.map(|&index| &state.status.members[index]).collect();
+    let mut title = match members.len() {
+        0 => "No members".to_owned(),
+        shown => format!(
+            "Members {}-{} of {}",
+            first + 1,
+            first + shown,
+            state.rows.len()
+        ),
+    };
+    if !state.search.is_empty() {
+        title += &format!(" matching \"{}\"", state.search);
+    }
+
+    let fit = |length: fn(&Member) -> usize| {
+        let longest = members.iter().copied().map(length).fold(8, usize::max);
+        Length(longest.min(usize::from(area.width / 2)) as u16)
+    };
+    let sortable = |title: &str, sort| match state.sort == sort {
+        true => format!("{title}▾"),
+        false => title.to_owned(),
+    };
+    let mut columns = vec![
+        (
+            sortable("NAME", Sort::Name),
+            fit(|member| member.name.as_str().len()),
+        ),
+        (sortable("STATE", Sort::State), Length(9)),
+        (format!("{:>4}", sortable("FOR", Sort::Age)), Length(4)),
+        (format!("{:>7}", sortable("RTT ms", Sort::Rtt)), Length(7)),
+    ];
+    let wide = area.width >= WIDE;
+    if wide {
+        columns.push((
+            "ADDRESS".into(),
+            fit(|member| member.address.to_string().len()),
+        ));
+        columns.push(("VERSION".into(), Length(8)));
+    }
+    columns.push(("TAGS".into(), Fill(1)));
+    let (titles, widths): (Vec<_>, Vec<_>) = columns.into_iter().unzip();
+
+    let table = Table::new(members.iter().map(|member| row(member, wide, now)), widths)
+        .header(Row::new(titles).bold())
+        .column_spacing(2)
+        .highlight_symbol("> ")
+        .row_highlight_style(Style::new().reversed())
+        .block(section(&title));
+    let mut selection = TableState::new().with_selected(state.cursor - first);
+    frame.render_stateful_widget(table, area, &mut selection);
+}
+
+fn row(member: &Member, wide: bool, now: Timestamp) -> Row<'static> {
+    let (symbol, color) = appearance(&member.state);
+    let rtt = member
+        .rtt_ms
+        .map_or_else(|| "-".into(), |ms| format!("{ms:.2}"));
+    let mut cells = vec![
+        text(member.name.as_str()),
+        text(&format!("{symbol} {}", member.state)).fg(color),
+        format!("{:>4}", age(&member.since, now)).into(),
+        format!("{rtt:>7}").into(),
+    ];
+    if wide {
+        cells.extend([member.address.to_string().into(), text(&member.version)]);
+    }
+    cells.push(text(&tags(member)));
+    Row::new(cells)
+}
+
+/// The line that `convoke monitor` prints, without the date, version and incarnation.
+fn event_line(event: &EventObject) -> Line<'static> {
+    let mut short = event.clone();
+    (short.detail.incarnation, short.detail.version) = (None, None);
+    if let Ok(at) = event.at.parse::<Timestamp>() {
+        short.at = at.strftime("%H:%M:%S").to_string();
+    }
+    let color = match event.event.as_str() {
+        "member_failed" | "partition_detected" | "quorum_lost" | "downed" => Color::Red,
+        "member_suspected" => Color::Yellow,
+        _ => Color::Reset,
+    };
+    text(&monitor::human(&short)).fg(color).into()
+}
+
+fn keys(state: &State) -> Line<'static> {
+    let mut line = Line::default();
+    let keys: &[(&str, &str)] = match state.mode {
+        Mode::Members => &[
+            ("↑↓", "select"),
+            ("Enter", "why"),
+            ("/", "search"),
+            ("s", "sort"),
+            ("q", "quit"),
+        ],
+        Mode::Why { .. } => &[("↑↓", "scroll"), ("Esc", "back"), ("q", "quit")],
+        Mode::Search => {
+            line.push_span(text(&format!("Search: {}_   ", state.search)));
+            &[("Enter", "apply"), ("Esc", "clear")]
+        }
+    };
+    for &(key, action) in keys {
+        line.push_span(key.bold());
+        line.push_span(format!(" {action}   "));
+    }
+    line
+}
+
+fn section(title: &str) -> Block<'static> {
+    let title = text(&format!("{title} ")).bold();
+    Block::new()
+        .borders(Borders::TOP)
+        .border_style(Color::DarkGray)
+        .title(title.fg(Color::Reset))
+}
+
+fn appearance(state: &str) -> (char, Color) {
+    match state {
+        "alive" => ('●', Color::Green),
+        "suspect" => ('▲', Color::Yellow),
+        "failed" => ('×', Color::Red),
+        _ => ('○', Color::Reset),
+    }
+}
+
+/// The time since an RFC 3339 timestamp, in its largest unit.
+fn age(since: &str, now: Timestamp) -> String {
+    let Ok(since) = since.parse::<Timestamp>() else {
+        return "-".to_owned();
+    };
+    match now.duration_since(since).as_secs().max(0) {
+        seconds @ ..60 => format!("{seconds}s"),
+        seconds @ 60..3600 => format!("{}m", seconds / 60),
+        seconds @ 3600..86_400 => format!("{}h", seconds / 3600),
+        seconds => format!("{}d", seconds / 86_400),
+    }
+}
+
+/// Escapes text that may come from a peer.
+fn text(raw: &str) -> Span<'static> {
+    escape::line(raw).into_owned().into()
+}

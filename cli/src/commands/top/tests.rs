@@ -1,0 +1,103 @@
+//! Presses keys and reads the rendered screen.
+
+use ratatui::Terminal;
+use ratatui::backend::TestBackend;
+use ratatui::crossterm::event::KeyCode;
+use serde_json::json;
+
+use super::feed::Update;
+use super::screen;
+use super::state::{Effect, State};
+use crate::api::model::Status;
+
+/// Members `n1` to `n<count>`, whose RTT in milliseconds equals their number.
+fn status(count: usize, failed: usize) -> Status {
+    let member = |n| {
+        json!({
+            "name": format!("n{n}@h"), "address": "10.0.0.1:4370", "incarnation": 1,
+            "state": if n == failed { "failed" } else { "alive" }, "version": "0.1.0",
+            "since": "2026-01-01T00:00:00.000Z", "rtt_ms": n, "tags": {"zone": format!("Z{}", n % 3)},
+        })
+    };
+    let status = json!({
+        "cluster": {"name": "prod", "id": "", "size": count, "fingerprint": "", "quorum": true},
+        "local": "n1@h", "running_nodes": [], "stopped_nodes": [],
+        "members": (1..=count).map(member).collect::<Vec<_>>(),
+    });
+    serde_json::from_value(status).unwrap()
+}
+
+fn render(state: &mut State, width: u16, height: u16) -> String {
+    let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
+    let now = "2026-01-01T00:05:30Z".parse().unwrap();
+    terminal
+        .draw(|frame| screen::draw(frame, state, now))
+        .unwrap();
+    terminal.backend().to_string()
+}
+
+/// Compares words, ignoring the padding between them.
+#[track_caller]
+fn assert_shows(state: &mut State, expected: &str) {
+    let screen = render(state, 80, 24);
+    let words: Vec<_> = screen.split_whitespace().collect();
+    assert!(words.join(" ").contains(expected), "{expected}:\n{screen}");
+}
+
+fn press(state: &mut State, keys: &str) {
+    for key in keys.chars() {
+        assert_eq!(state.handle_key(KeyCode::Char(key).into()), None);
+    }
+}
+
+#[test]
+fn failures_come_first_and_every_row_is_reachable() {
+    let mut state = State::new(status(1000, 700));
+    assert_shows(&mut state, "999 alive ▲ 0 suspect × 1 failed");
+    assert_shows(&mut state, "> n700@h × failed 5m 700.00 zone=Z1");
+    press(&mut state, "Gjk");
+    assert_shows(&mut state, "> n999@h");
+    press(&mut state, "sj");
+    assert_shows(&mut state, "> n2@h");
+    press(&mut state, "ss");
+    assert_shows(&mut state, "> n1000@h");
+}
+
+#[test]
+fn search_needs_every_word_and_ignores_case() {
+    let mut state = State::new(status(9, 4));
+    press(&mut state, "/zone=z1 ALIVE");
+    assert_shows(&mut state, "Members 1-2 of 2");
+    press(&mut state, "q");
+    state.handle_key(KeyCode::Enter.into());
+    assert_eq!(state.handle_key(KeyCode::Enter.into()), None);
+    assert_shows(&mut state, "No members matching");
+    state.handle_key(KeyCode::Esc.into());
+    assert_shows(&mut state, "Members 1-9 of 9");
+}
+
+#[test]
+fn the_selection_follows_its_member_when_rows_move() {
+    let mut state = State::new(status(9, 0));
+    press(&mut state, "jj");
+    state.apply(Update::Status(Box::new(status(9, 8))));
+    let explain = Effect::Explain("n3@h".parse().unwrap());
+    assert_eq!(state.handle_key(KeyCode::Enter.into()), Some(explain));
+    for (name, text) in [("n3@h", "current answer"), ("n2@h", "late answer")] {
+        state.apply(Update::Explanation(name.parse().unwrap(), text.into()));
+    }
+    assert_shows(&mut state, "current answer");
+}
+
+#[test]
+fn peer_text_is_escaped_at_every_terminal_size() {
+    let mut status = status(3, 0);
+    status.members[0].tags.insert("a".into(), "\x1b[2J".into());
+    let mut state = State::new(status);
+    assert_shows(&mut state, &crate::escape::line("a=\x1b[2J"));
+    for (width, height) in [(1, 1), (20, 4), (80, 24), (200, 60)] {
+        let screen = render(&mut state, width, height);
+        assert!(!screen.contains('\x1b'));
+        assert_eq!(screen.contains("10.0.0.1:4370"), width == 200);
+    }
+}

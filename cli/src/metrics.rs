@@ -1,0 +1,70 @@
+//! The body of `GET /metrics`: the library's metrics, and those of discovery, logging and the process.
+
+mod process;
+
+use convoke::Node;
+pub(crate) use convoke::metrics::CONTENT_TYPE;
+use convoke::metrics::NodeCollector;
+use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::registry::Registry;
+
+use crate::discovery::Discovery;
+use crate::logging;
+
+/// Does not wait for the engine, so a stalled node can still be scraped.
+pub(crate) fn render(node: &Node, discovery: &Discovery) -> String {
+    let mut registry = Registry::default();
+    registry.register_collector(Box::new(NodeCollector::new(node)));
+    register_discovery(
+        registry.sub_registry_with_prefix("convoke_discovery"),
+        discovery,
+    );
+    registry.register(
+        "convoke_log_lines_dropped",
+        "Log lines dropped because the log's reader was too slow",
+        ConstCounter::new(logging::dropped_lines()),
+    );
+    process::register(&mut registry);
+    convoke::metrics::encode(&registry).expect("the agent's metrics always encode")
+}
+
+fn register_discovery(registry: &mut Registry, discovery: &Discovery) {
+    let (state, counters) = (discovery.state(), discovery.counters());
+    let is_failing = state.enabled && (state.failing.is_some() || state.unregistered.is_some());
+    for (name, help, value) in [
+        (
+            "enabled",
+            "1 if a discovery strategy is running",
+            usize::from(state.enabled),
+        ),
+        (
+            "failing",
+            "1 if the last lookup or registration failed",
+            usize::from(is_failing),
+        ),
+        (
+            "seeds",
+            "Seeds found by the last lookup",
+            state.found.unwrap_or(0),
+        ),
+        (
+            "seeds_unreachable",
+            "Seeds that could not be resolved or joined",
+            discovery.seed_failures().len(),
+        ),
+    ] {
+        registry.register(name, help, ConstGauge::new(value));
+    }
+    for (name, help, value) in [
+        ("lookups", "Lookups", counters.runs),
+        ("lookup_failures", "Failed lookups", counters.failures),
+        (
+            "registration_failures",
+            "Failed attempts to register this node",
+            counters.registration_failures,
+        ),
+    ] {
+        registry.register(name, help, ConstCounter::new(value));
+    }
+}

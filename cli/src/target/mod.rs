@@ -1,0 +1,176 @@
+//! Another node as an operator writes it, in a seed list or on the command line.
+
+mod locate;
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::str::FromStr;
+
+use convoke::{BootstrapSeed, Peer};
+use convoke_core::name::GOSSIP_PORT_BASE;
+use convoke_core::{Host, NodeName};
+
+use crate::config::{Parse, Raw, local_name};
+
+/// The name part that stands in for a host's node until the host is resolved.
+const UNRESOLVED: &str = "unresolved";
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Target {
+    /// `name@host`, or an IP address with an optional port.
+    Peer(Peer),
+    /// A domain name with an optional port: whichever node answers there.
+    Domain(String, u16),
+    /// `name@host:port`: only that node, at that port.
+    NameAt(NodeName, u16),
+    /// A single word: the node `word@127.0.0.1` if it runs, otherwise the host `word`.
+    Word(NodeName),
+}
+
+impl Target {
+    /// The peer that can be dialed without a lookup, if any.
+    pub(crate) fn literal(&self) -> Option<Peer> {
+        match self {
+            Self::Peer(peer) => Some(peer.clone()),
+            Self::Word(name) => Some(Peer::Name(name.clone())),
+            Self::Domain(..) | Self::NameAt(..) => None,
+        }
+    }
+
+    /// The host to look up, with the gossip port.
+    pub(crate) fn endpoint(&self) -> Option<(Host, u16)> {
+        match self {
+            Self::Peer(_) => None,
+            Self::Domain(domain, port) => Some((Host::Domain(domain.clone()), *port)),
+            Self::NameAt(name, port) => Some((name.host(), *port)),
+            Self::Word(name) => Some((parse_host(name.local_part())?, GOSSIP_PORT_BASE)),
+        }
+    }
+
+    /// How this seed counts towards the first quorum before any lookup.
+    pub(crate) fn bootstrap_seed(&self) -> BootstrapSeed {
+        match self {
+            Self::Peer(Peer::Address(address)) => BootstrapSeed::Address(*address),
+            Self::Peer(Peer::Name(name)) | Self::NameAt(name, _) | Self::Word(name) => {
+                BootstrapSeed::Name(name.clone())
+            }
+            Self::Domain(domain, port) => {
+                let name = format!("{UNRESOLVED}-{port}@{domain}").parse();
+                BootstrapSeed::Name(name.expect("the domain was validated when it was parsed"))
+            }
+        }
+    }
+}
+
+impl FromStr for Target {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let text = text.trim();
+        if let Ok(peer) = text.parse() {
+            return Ok(Self::Peer(peer));
+        }
+        if let Ok(name) = local_name(text) {
+            return Ok(Self::Word(name));
+        }
+        if text.contains("://") {
+            return Err("a URL does not name a node: remove the scheme".into());
+        }
+        let (rest, port) = match text.rsplit_once(':').filter(|_| parse_host(text).is_none()) {
+            Some((rest, port)) => (rest, parse_port(port)?),
+            None => (text, GOSSIP_PORT_BASE),
+        };
+        if rest.contains('@') {
+            let name = rest
+                .parse::<NodeName>()
+                .map_err(|error| error.to_string())?;
+            return Ok(Self::NameAt(name, port));
+        }
+        match parse_host(rest) {
+            Some(Host::Ip(ip)) => Ok(Self::Peer(SocketAddr::new(ip, port).into())),
+            Some(Host::Domain(domain)) => Ok(Self::Domain(domain, port)),
+            None => Err(format!("expected {}", Self::expects())),
+        }
+    }
+}
+
+fn parse_host(text: &str) -> Option<Host> {
+    let name: NodeName = format!("{UNRESOLVED}@{text}").parse().ok()?;
+    Some(name.host())
+}
+
+fn parse_port(text: &str) -> Result<u16, String> {
+    text.parse().ok().filter(|port| *port != 0).ok_or_else(|| {
+        let text = Raw::Word(text.into()).describe();
+        format!("{text} is not a valid port: use a number from 1 to 65535")
+    })
+}
+
+impl fmt::Display for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Peer(peer) => peer.fmt(f),
+            Self::Domain(domain, port) => write!(f, "{domain}:{port}"),
+            Self::NameAt(name, port) => match name.host() {
+                Host::Ip(ip) => write!(f, "{}@{}", name.local_part(), SocketAddr::new(ip, *port)),
+                Host::Domain(_) => write!(f, "{name}:{port}"),
+            },
+            Self::Word(name) => f.write_str(name.local_part()),
+        }
+    }
+}
+
+impl Parse for Target {
+    fn expects() -> String {
+        "a node name such as \"convoke1@10.0.0.1\", a host, or an address such as \"10.0.0.1:4370\""
+            .into()
+    }
+
+    fn parse(raw: &Raw) -> Result<Self, String> {
+        let target = raw.text().ok_or_else(String::new)?.parse();
+        target.map_err(|_| format!("{} is not a valid node name or address", raw.describe()))
+    }
+
+    fn print(&self) -> String {
+        self.to_string().print()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_form_is_read_and_survives_printing() {
+        for (text, printed) in [
+            ("a2@10.0.0.1", "a2@10.0.0.1"),
+            (" 10.0.0.1 ", "10.0.0.1:4370"),
+            ("fd00::1", "[fd00::1]:4370"),
+            ("[fd00::1]", "[fd00::1]:4370"),
+            ("One.Example.org", "one.example.org:4370"),
+            ("web01:4999", "web01:4999"),
+            ("web01", "web01"),
+            ("a@h.example:4999", "a@h.example:4999"),
+            ("a@[fd00::1]:4999", "a@[fd00::1]:4999"),
+        ] {
+            let target: Target = text.parse().expect(text);
+            assert_eq!(target.to_string(), printed);
+            assert_eq!(printed.parse(), Ok(target));
+        }
+    }
+
+    #[test]
+    fn malformed_targets_are_refused_with_the_reason() {
+        for (text, reason) in [
+            ("", "expected a node name"),
+            ("10.0.0.256", "expected a node name"),
+            ("h:0", "not a valid port"),
+            ("a@h:99999", "not a valid port"),
+            ("a@b@c", "invalid node name"),
+            ("udp://h:4370", "remove the scheme"),
+        ] {
+            let error = text.parse::<Target>().expect_err(text);
+            assert!(error.contains(reason), "{text}: {error}");
+        }
+    }
+}
