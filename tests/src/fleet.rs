@@ -83,6 +83,7 @@ impl Fleet {
             args: Vec::new(),
             host: None,
             resolver: None,
+            hosts: None,
             home: self.folder().to_owned(),
             files: None,
         }
@@ -137,6 +138,16 @@ fn with_resolver(command: &Command, file: &Path) -> Command {
     after_mount(&mount, command)
 }
 
+/// The same command with another `/etc/hosts`, and the `/etc/nsswitch.conf` beside that file.
+fn with_hosts(command: &Command, file: &Path) -> Command {
+    let mount = format!(
+        "mount --bind '{}' /etc/hosts && mount --bind '{}' /etc/nsswitch.conf",
+        file.display(),
+        file.with_extension("nss").display()
+    );
+    after_mount(&mount, command)
+}
+
 /// The same command, where the files of `folder` are at `path` under `/run`.
 fn with_files_at(command: &Command, path: &str, folder: &Path) -> Command {
     let folder = folder.display();
@@ -171,6 +182,7 @@ pub struct Launch {
     args: Vec<String>,
     host: Option<Host>,
     resolver: Option<PathBuf>,
+    hosts: Option<PathBuf>,
     home: PathBuf,
     files: Option<(String, PathBuf)>,
 }
@@ -219,6 +231,20 @@ impl Launch {
         std::fs::write(&file, text).expect("the fleet's folder is writable");
         self.resolver = Some(file);
         self
+    }
+
+    /// With this hosts file as its only source of names, in a mount namespace of the process.
+    /// A second call changes the file of a node that is already running.
+    pub fn hosts(mut self, text: &str) -> Self {
+        let file = self.fleet.folder().join(format!("{}.hosts", self.name));
+        for (path, text) in [
+            (&file, text),
+            (&file.with_extension("nss"), "hosts: files\n"),
+        ] {
+            std::fs::write(path, text).expect("the fleet's folder is writable");
+        }
+        self.hosts = Some(file);
+        self.env("RESOLV_MULTI", "on")
     }
 
     /// With these arguments to `start`.
@@ -290,6 +316,9 @@ impl Launch {
         }
         if let Some(file) = &self.resolver {
             command = with_resolver(&command, file);
+        }
+        if let Some(file) = &self.hosts {
+            command = with_hosts(&command, file);
         }
         match &self.host {
             Some(host) => host.wrap(&command),

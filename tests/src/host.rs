@@ -39,6 +39,22 @@ impl Host {
         self.namespace.nft(lines)
     }
 
+    /// Runs these lines of `ip` on it.
+    pub fn ip(&self, lines: &str) {
+        self.namespace.ip(lines);
+    }
+
+    /// Connects it to another host by a link that has this interface name on both.
+    pub fn connect(&self, other: &Self, interface: &str) {
+        let peer = other.namespace.name();
+        self.ip(&format!(
+            "link add {interface} type veth peer name {interface} netns {peer}\n"
+        ));
+        for host in [self, other] {
+            host.ip(&format!("link set {interface} up\n"));
+        }
+    }
+
     pub(crate) fn namespace(&self) -> &Namespace {
         &self.namespace
     }

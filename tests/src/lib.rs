@@ -15,6 +15,7 @@
 //! [`throughout`] watches that a condition holds for a while.
 
 mod block;
+mod curl;
 mod cut;
 pub mod discovering;
 pub mod figures;
@@ -29,7 +30,9 @@ mod program;
 pub mod server;
 mod status;
 mod wait;
+pub mod web;
 
+pub use curl::curl;
 pub use cut::{Cut, Hosts};
 pub use fleet::{Fleet, Launch};
 pub use host::Host;

@@ -1,12 +1,18 @@
 //! The files in `cli/deploy/`: each is what it claims to be, and their configuration is accepted.
 
+mod notify;
+mod package;
+mod pods;
+
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use convoke_tests::Fleet;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Container, Service, ServiceAccount};
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -91,6 +97,34 @@ fn node(set: &StatefulSet) -> Container {
         .expect("it runs a node")
 }
 
+/// The pods' `convoke.toml`.
+fn configuration() -> String {
+    let config: ConfigMap = read("ConfigMap");
+    config.data.expect("it has data")["convoke.toml"].clone()
+}
+
+/// The variables of one pod, expanded as the kubelet does.
+fn environment(ordinal: u8, ip: IpAddr) -> BTreeMap<String, String> {
+    let fields = BTreeMap::from([
+        ("metadata.name", format!("convoke-{ordinal}")),
+        ("metadata.namespace", "fleet".to_owned()),
+        ("status.podIP", ip.to_string()),
+    ]);
+    let mut variables = BTreeMap::<String, String>::new();
+    for variable in node(&read("StatefulSet")).env.expect("it has variables") {
+        let mut value = match variable.value_from.and_then(|source| source.field_ref) {
+            Some(field) => fields[field.field_path.as_str()].clone(),
+            None => variable.value.expect("a literal value"),
+        };
+        for (name, earlier) in &variables {
+            value = value.replace(&format!("$({name})"), earlier);
+        }
+        assert!(!value.contains("$("), "{value} uses an undefined variable");
+        variables.insert(variable.name, value);
+    }
+    variables
+}
+
 #[test]
 fn a_field_that_kubernetes_does_not_know_is_noticed() {
     let written = serde_json::json!({"metadata": {"name": "x"}, "spec": {"clusterIp": "None"}});
@@ -108,6 +142,7 @@ fn the_documents_for_kubernetes_are_what_it_knows_and_belong_together() {
         kinds,
         [
             "ConfigMap",
+            "PodDisruptionBudget",
             "Role",
             "RoleBinding",
             "Service",
@@ -149,6 +184,9 @@ fn the_documents_for_kubernetes_are_what_it_knows_and_belong_together() {
     let services = service.spec.expect("it has a spec");
     assert_eq!(services.selector, pods);
     assert_eq!(services.cluster_ip.as_deref(), Some("None"), "headless");
+    assert_eq!(services.publish_not_ready_addresses, Some(true));
+    let budget: PodDisruptionBudget = read("PodDisruptionBudget");
+    assert_eq!(budget.spec.unwrap().selector, Some(spec.selector));
     assert_eq!(spec.service_name, service.metadata.name);
     assert_eq!(spec.pod_management_policy.as_deref(), Some("Parallel"));
     let pod = spec.template.spec.expect("it has pods");
@@ -188,12 +226,7 @@ fn the_documents_for_kubernetes_are_what_it_knows_and_belong_together() {
 #[test]
 fn the_configuration_of_the_stateful_set_is_accepted() {
     let fleet = Fleet::new();
-    let config: ConfigMap = read("ConfigMap");
-    let configured = config
-        .data
-        .expect("it has data")
-        .remove("convoke.toml")
-        .expect("it is mounted as that");
+    let configured = configuration();
     let path = fleet.folder().join("convoke.toml");
     std::fs::write(&path, &configured).expect("the folder is writable");
 
@@ -209,29 +242,12 @@ fn the_configuration_of_the_stateful_set_is_accepted() {
 
     let mut command = fleet.command(&["config", "show"]);
     command.env("CONVOKE_CONFIG", &path);
-    let set: StatefulSet = read("StatefulSet");
-    let pods = [
-        ("$(POD_NAME)", "convoke-0"),
-        ("$(POD_NAMESPACE)", "fleet"),
-        ("$(POD_IP)", "10.1.2.3"),
-    ];
-    for variable in node(&set).env.expect("it has variables") {
-        if let Some(value) = variable.value {
-            let value = pods
-                .iter()
-                .fold(value, |value, (name, of_pod)| value.replace(name, of_pod));
-            assert!(
-                !value.contains("$("),
-                "{value} is not made of what is set before it"
-            );
-            command.env(&variable.name, value);
-        }
-    }
+    command.envs(environment(0, [10, 1, 2, 3].into()));
     let shown = convoke_tests::run(&mut command);
     shown.expect_code(0);
     for words in [
         "convoke@convoke-0.convoke.fleet.svc.cluster.local",
-        "10.1.2.3:4370",
+        "10.1.2.3",
         "hostname",
     ] {
         assert!(shown.stdout.contains(words), "no {words} in {shown:?}");
@@ -262,6 +278,7 @@ fn the_unit_tells_systemd_what_the_program_does() {
     for (key, value) in [
         ("Type", "notify"),
         ("ExecStart", "/usr/local/bin/convoke start"),
+        ("WatchdogSec", "30s"),
         ("Restart", "on-failure"),
         ("RestartPreventExitStatus", "78"),
         ("NoNewPrivileges", "yes"),
@@ -339,7 +356,7 @@ fn the_container_runs_the_program_as_nobody_special() {
         );
     }
     assert_eq!(all("USER"), ["65532:65532"]);
-    assert_eq!(all("EXPOSE"), ["4370/udp 5370/udp"]);
+    assert_eq!(all("EXPOSE"), ["4370/udp 5370/udp 18083/tcp"]);
     let list = |step: &str| -> Vec<String> {
         serde_json::from_str(all(step)[0]).expect("the form without a shell")
     };

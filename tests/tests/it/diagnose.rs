@@ -1,6 +1,8 @@
 //! `convoke diagnose`: on the way to a node each step fails for itself, is named, and comes with
 //! its fix; a failed join says the same.
 
+mod addresses;
+
 use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 

@@ -1,7 +1,10 @@
 //! Integration tests of whole clusters: real processes, networks and discovery services.
 
+mod addresses;
 mod bad_input;
+mod clocks;
 mod compatibility;
+mod dashboard;
 mod deploy;
 mod diagnose;
 mod discovery_dns;
@@ -14,7 +17,11 @@ mod epmd;
 mod failure;
 mod forgetting;
 mod graph;
+mod http_api;
+mod input;
 mod killed;
+mod layers;
+mod monitoring;
 mod names;
 mod network;
 mod operators;
@@ -24,6 +31,7 @@ mod refusal;
 mod removal;
 mod scale;
 mod stuck;
+mod top;
 mod tour;
 mod upgrade;
 mod voting;

@@ -1,0 +1,57 @@
+// Drives one page for the Rust tests in tests/tests/it/dashboard.
+//
+// Each input line is a JSON array: an action and its arguments. Each output line is null for
+// success, or a string that describes the failure. The browser closes when the input ends.
+
+import assert from "node:assert/strict";
+import { createInterface } from "node:readline";
+import axe from "axe-core";
+import { openPage } from "./chromium.js";
+
+const { browser, page, problems } = await openPage();
+
+let networkChanged = false;
+page.on("requestfailed", (request) => {
+  networkChanged ||= request.failure().errorText.includes("ERR_NETWORK_CHANGED");
+});
+
+const actions = {
+  // Chromium cancels its requests when a new namespace's IPv6 addresses come up.
+  async open(url) {
+    do {
+      networkChanged = false;
+      await page.goto("about:blank");
+      await page.goto(url).catch((error) => assert(networkChanged, error));
+    } while (networkChanged);
+  },
+  click: (selector) => page.locator(selector).click(),
+  fill: (selector, text) => page.locator(selector).fill(text),
+  choose: (selector, label) => page.locator(selector).selectOption({ label }),
+  press: (key) => page.keyboard.press(key),
+  sees: (selector, hasText) => page.locator(selector, { hasText }).first().waitFor(),
+  lacks: (selector) => page.locator(selector).first().waitFor({ state: "hidden" }),
+  url: (url) => page.waitForURL((current) => current.href === url),
+  async audit() {
+    await page.evaluate(axe.source);
+    const { violations } = await page.evaluate(() =>
+      window.axe.run({ runOnly: ["wcag2a", "wcag2aa"] }),
+    );
+    assert.deepEqual(
+      violations.flatMap(({ help, nodes }) => nodes.map(({ html }) => `${help}: ${html}`)),
+      [],
+    );
+  },
+};
+
+for await (const line of createInterface({ input: process.stdin })) {
+  const [action, ...parameters] = JSON.parse(line);
+  try {
+    await actions[action](...parameters);
+    assert.deepEqual(problems, []);
+    console.log("null");
+  } catch (error) {
+    const text = await page.locator("body").innerText();
+    console.log(JSON.stringify([error.message, ...problems, "The page shows:", text].join("\n")));
+  }
+}
+await browser.close();

@@ -1,0 +1,104 @@
+//! A page in Chromium, driven through `tests/browser/driver.js` with Playwright selectors.
+//!
+//! Every step waits for its element, and fails after a script error or a CSP violation.
+
+use std::io::{BufRead, BufReader, Write};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use convoke_tests::Host;
+use serde_json::json;
+
+pub(super) struct Browser(Child);
+
+/// The command that runs a Node.js script on `host`. The path is relative to this crate.
+pub(super) fn script(host: &Host, path: &str) -> Command {
+    let mut node = Command::new("node");
+    node.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join(path));
+    host.wrap(node.envs(std::env::vars_os()))
+}
+
+impl Browser {
+    pub(super) fn open(host: &Host, url: &str) -> Self {
+        let mut driver = script(host, "browser/driver.js");
+        driver.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut browser = Self(driver.spawn().expect("the driver starts"));
+        browser.step(&["open", url]);
+        browser
+    }
+
+    #[track_caller]
+    pub(super) fn click(&mut self, selector: &str) {
+        self.step(&["click", selector]);
+    }
+
+    #[track_caller]
+    pub(super) fn click_button(&mut self, label: &str) {
+        self.click(&format!("role=button[name=\"{label}\"s]"));
+    }
+
+    #[track_caller]
+    pub(super) fn fill(&mut self, selector: &str, text: &str) {
+        self.step(&["fill", selector, text]);
+    }
+
+    #[track_caller]
+    pub(super) fn choose(&mut self, selector: &str, label: &str) {
+        self.step(&["choose", selector, label]);
+    }
+
+    /// Presses keys whose names are separated by spaces.
+    #[track_caller]
+    pub(super) fn press(&mut self, keys: &str) {
+        for key in keys.split(' ') {
+            self.step(&["press", key]);
+        }
+    }
+
+    /// Waits for a visible element that contains `text`.
+    #[track_caller]
+    pub(super) fn sees(&mut self, selector: &str, text: &str) {
+        self.step(&["sees", selector, text]);
+    }
+
+    /// Waits until the element is absent or hidden.
+    #[track_caller]
+    pub(super) fn lacks(&mut self, selector: &str) {
+        self.step(&["lacks", selector]);
+    }
+
+    #[track_caller]
+    pub(super) fn has_url(&mut self, url: &str) {
+        self.step(&["url", url]);
+    }
+
+    /// Checks the page against axe-core's WCAG 2 A and AA rules, which include contrast.
+    #[track_caller]
+    pub(super) fn audit(&mut self) {
+        self.step(&["audit"]);
+    }
+
+    #[track_caller]
+    fn step(&mut self, step: &[&str]) {
+        let input = self.0.stdin.as_mut().expect("piped");
+        writeln!(input, "{}", json!(step)).expect("the driver is running");
+        let output = BufReader::new(self.0.stdout.as_mut().expect("piped"));
+        let reply = output.lines().next().and_then(Result::ok);
+        let reply = reply.expect("the driver replies: it needs `npm ci` in tests/browser");
+        if let Some(failure) = serde_json::from_str::<Option<String>>(&reply).expect("JSON") {
+            panic!("{step:?}: {failure}");
+        }
+    }
+}
+
+impl Drop for Browser {
+    fn drop(&mut self) {
+        // `wait` closes stdin, on which the driver closes the browser.
+        let _ = self.0.wait();
+    }
+}
+
+/// The selector of a member's tile on the map.
+pub(super) fn tile(name: &str) -> String {
+    format!("#map [data-member='{name}']")
+}

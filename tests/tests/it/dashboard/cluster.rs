@@ -1,0 +1,86 @@
+//! One page, never reloaded, follows five real nodes.
+
+use convoke_tests::{Cut, Network, Node};
+
+use super::browser::{Browser, tile};
+
+const MARKUP: &str = "<img src=x onerror=alert(1)><s>text</s>";
+
+#[test]
+fn the_page_shows_join_partition_heal_and_kill() {
+    let network = Network::new(5);
+    let mut nodes = Node::start_all((1..=5).map(|n| {
+        let zone = if n <= 3 { "east" } else { MARKUP };
+        network
+            .launch(n)
+            .env("CONVOKE_NODE_TAGS", format!("zone={zone}"))
+    }));
+    let url = format!("http://{}/", nodes[0].http_address());
+    let page = &mut Browser::open(network.host(1), &url);
+    page.sees("#counts", "alive 1");
+
+    for node in &nodes[1..] {
+        node.join(&nodes[0].name);
+        page.sees(&tile(&node.name), "alive");
+        page.sees("#timeline", &format!("{} joined", node.name));
+    }
+    Node::wait_until_voters(&nodes);
+    page.sees("#quorum", "Yes 5 of 5");
+    page.sees("#latency", "Median");
+
+    use_the_keyboard(page, &url);
+    partition_and_heal(page, &network);
+
+    nodes[1].kill();
+    page.sees(&tile(&nodes[1].name), "failed");
+    page.click("[data-state=failed]");
+    page.sees("#matches", "1 of 5");
+    page.click(&tile(&nodes[1].name));
+    page.sees("#detail li", &format!("{} failed", nodes[1].name));
+    page.sees("#detail li", "declared");
+
+    lose_the_node(page, &mut nodes[0]);
+}
+
+fn use_the_keyboard(page: &mut Browser, url: &str) {
+    page.press("/ I M G");
+    page.sees("#matches", "2 of 5");
+    page.has_url(&format!("{url}#search=IMG"));
+    page.press("Tab Tab Home ArrowRight Enter");
+    page.sees("#detail:focus h2", &Network::name(5));
+    page.sees("#detail", MARKUP);
+    page.sees("#map", MARKUP);
+    page.lacks("main img, main s");
+    page.press("Escape");
+    page.sees("#map:focus", &Network::name(4));
+    page.lacks("#detail");
+    page.fill("#search", "");
+}
+
+fn partition_and_heal(page: &mut Browser, network: &Network) {
+    network.cut(&Cut::sides(&[1..=3, 4..=5]));
+    page.sees("#alerts", "Network partition");
+    for n in 1..=5 {
+        let side = if n <= 3 { "This side" } else { "Unreachable" };
+        page.sees(&format!("[aria-label='{side}']"), &Network::name(n));
+    }
+    page.sees("#quorum", "Yes 3 of 5");
+    network.mend();
+    page.sees("#timeline", "Partition healed");
+    page.sees("#counts", "alive 5");
+    page.lacks("#alerts .alert");
+}
+
+/// A frozen node keeps its connections open, and a killed one closes them.
+fn lose_the_node(page: &mut Browser, node: &mut Node) {
+    let banner = format!("Lost connection to {}", node.name);
+    node.freeze();
+    page.sees("#lost", &banner);
+    node.thaw();
+    page.sees("#connection", "Live");
+    node.kill();
+    page.sees("#lost", &banner);
+    node.restart();
+    page.sees("#connection", "Live");
+    page.lacks("#lost .alert");
+}

@@ -1,0 +1,60 @@
+//! Tokens and operator commands, from a browser on another host.
+
+use convoke_tests::{Network, Node};
+
+use super::browser::{Browser, tile};
+
+#[test]
+fn commands_need_the_operator_token_and_confirmation() {
+    let network = Network::new(2);
+    let address = format!("{}:8080", Network::address(1));
+    let node = network
+        .launch(1)
+        .env("CONVOKE_HTTP_LISTEN", &address)
+        .start();
+    let peer = network.launch(2).start();
+    let page = &mut Browser::open(network.host(2), &format!("http://{address}/"));
+
+    page.sees("#lost", "requires a token");
+    page.click_button("Enter token…");
+    submit(page, "#dialog-token", "not-the-token-of-this-node");
+    page.sees("#dialog-error", "token");
+    page.lacks("#cluster");
+    submit(page, "#dialog-token", &node.http_read_token());
+    page.sees("#counts", "alive 1");
+    for theme in ["Light", "Dark"] {
+        page.choose("#theme", theme);
+        page.audit();
+    }
+
+    page.click_button("Join…");
+    submit(page, "#dialog-node", &peer.name);
+    page.sees("#dialog-error", "read-only");
+    node.expect_alone();
+    submit(page, "#dialog-token", &node.http_token());
+    page.lacks("#dialog");
+    Node::wait_until_one(&[&node, &peer]);
+
+    page.click(&tile(&peer.name));
+    page.click_button("Force leave…");
+    page.sees("#dialog :focus", "Cancel");
+    page.press("Enter");
+    page.lacks("#dialog");
+    Node::wait_until_one(&[&node, &peer]);
+    page.click_button("Force leave…");
+    page.click_button("Remove");
+    page.sees("#detail", "was removed");
+    page.lacks(&tile(&peer.name));
+
+    page.click_button("Leave…");
+    page.click_button("Leave");
+    page.sees("#dialog-error", "not in a cluster");
+    page.press("Escape");
+    page.click_button("Forget token");
+    page.sees("#lost", "requires a token");
+}
+
+fn submit(page: &mut Browser, field: &str, text: &str) {
+    page.fill(field, text);
+    page.press("Enter");
+}

@@ -1,0 +1,54 @@
+//! `convoke demo --serve`, operated through the link that it prints.
+
+use std::io::{BufRead, BufReader};
+use std::process::{Child, Stdio};
+
+use convoke_tests::{Fleet, Host};
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::browser::{Browser, tile};
+
+/// Kills the demo if the test fails.
+struct Demo(Child);
+
+impl Drop for Demo {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
+
+#[test]
+fn the_controls_partition_heal_kill_and_restart() {
+    let (fleet, host) = (Fleet::new(), Host::new());
+    let temporary = tempfile::tempdir().unwrap();
+    let mut command = host.wrap(&fleet.command(&["demo", "--serve", "--nodes", "6"]));
+    command.env("TMPDIR", temporary.path());
+    let mut demo = Demo(command.stdout(Stdio::piped()).spawn().unwrap());
+    let output = BufReader::new(demo.0.stdout.as_mut().unwrap());
+    let link = output
+        .lines()
+        .map(Result::unwrap)
+        .find(|line| line.contains("http://"));
+    let link = link.expect("the demo prints a link");
+
+    let mut page = Browser::open(&host, link.trim());
+    page.has_url("http://127.0.0.1:18084/");
+    page.sees("#quorum", "Yes 6 of 6");
+    page.click_button("Partition");
+    page.sees("#map [aria-label='zone=c']", "failed");
+    page.sees("#counts", "failed 2");
+    page.click_button("Heal");
+    page.sees("#counts", "alive 6");
+
+    let last = tile("n6@127.77.0.6");
+    page.click_button("Kill a node");
+    page.sees(&last, "failed");
+    page.click(&last);
+    page.click_button("Restart");
+    page.sees(&last, "alive");
+
+    kill_process(Pid::from_child(&demo.0), Signal::INT).unwrap();
+    page.sees("#connection", "Disconnected");
+    assert!(demo.0.wait().unwrap().success());
+    assert_eq!(temporary.path().read_dir().unwrap().count(), 0);
+}

@@ -1,0 +1,84 @@
+//! The Debian package, built from the program under test and unpacked.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use convoke_tests::{Fleet, Run, artifact, run, run_within};
+
+const PATIENCE: Duration = Duration::from_secs(240);
+
+fn build(binary: &Path, out: &Path) -> Run {
+    let mut command = Command::new(super::file("debian/build"));
+    command.arg("--binary").arg(binary).arg("--out").arg(out);
+    run_within(command.env("DPKG_DEB_COMPRESSOR_TYPE", "none"), PATIENCE)
+}
+
+#[test]
+fn the_package_is_complete_and_its_program_runs_the_demo() {
+    let fleet = Fleet::new();
+    let root = fleet.folder().join("root");
+    let built = build(&artifact("convoke"), &fleet.folder().join("my packages"));
+    let package = built.expect_code(0).stdout.trim();
+    run(Command::new("dpkg-deb")
+        .args(["--raw-extract", package])
+        .arg(&root))
+    .expect_code(0);
+
+    for (path, expected) in [
+        (
+            "DEBIAN/control",
+            concat!("Version: ", env!("CARGO_PKG_VERSION")),
+        ),
+        ("DEBIAN/control", "Depends: libc6"),
+        ("DEBIAN/conffiles", "/etc/convoke/convoke.toml"),
+        ("etc/convoke/convoke.toml", "[cluster]"),
+        (
+            "usr/lib/systemd/system/convoke.service",
+            "ExecStart=/usr/bin/convoke start",
+        ),
+        (
+            "usr/share/bash-completion/completions/convoke",
+            "force-leave",
+        ),
+        (
+            "usr/share/fish/vendor_completions.d/convoke.fish",
+            "force-leave",
+        ),
+        ("usr/share/zsh/vendor-completions/_convoke", "force-leave"),
+        ("usr/share/convoke/alerts.yml", "ConvokePartition"),
+        (
+            "usr/share/doc/convoke/copyright",
+            "Permission is hereby granted",
+        ),
+    ] {
+        let text = fs::read_to_string(root.join(path)).expect(path);
+        assert!(text.contains(expected), "no {expected:?} in {path}");
+    }
+    for page in ["convoke.1.gz", "convoke-cluster-join.1.gz"] {
+        let page = run(Command::new("zcat").arg(root.join("usr/share/man/man1").join(page)));
+        assert!(page.stdout.contains(".SH SYNOPSIS"), "{page:?}");
+    }
+
+    let packaged = fleet.launch(1).binary(Some(&root.join("usr/bin/convoke")));
+    run(packaged
+        .command(&["config", "check"])
+        .arg(root.join("etc/convoke/convoke.toml")))
+    .expect_code(0);
+    let demo = run_within(&mut packaged.command(&["demo", "--nodes", "8"]), PATIENCE);
+    assert!(demo.expect_code(0).stdout.contains("heal"), "{demo:?}");
+}
+
+#[test]
+fn only_a_convoke_program_is_packaged() {
+    let out = tempfile::tempdir().unwrap();
+    for (binary, complaint) in [
+        ("/nonexistent", "not an executable"),
+        ("/bin/true", "not a convoke program"),
+    ] {
+        build(binary.as_ref(), out.path())
+            .expect_code(1)
+            .expect_complaint(&[binary, complaint]);
+    }
+}

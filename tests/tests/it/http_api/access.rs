@@ -1,0 +1,161 @@
+//! Tokens, `Host` and `Origin`.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
+use convoke_tests::web::Request;
+use convoke_tests::{Fleet, run};
+
+use super::contract::Api;
+use super::wait_for;
+
+const FIRST: &str = "first-0123456789abcdef";
+const SECOND: &str = "second-0123456789abcdef";
+
+#[test]
+fn every_post_needs_the_operator_token() {
+    let node = Fleet::new().start(1);
+    let (api, token) = (Api::of(&node), node.http_token());
+    for path in api.paths("post") {
+        let post = || Request::post(&path, "{}");
+        let refusal = api.expect_problem(401, "missing-token", &post());
+        assert!(
+            refusal
+                .header("www-authenticate")
+                .unwrap()
+                .starts_with("Bearer")
+        );
+        for wrong in ["", FIRST, &token[..32], &format!("{token}0")] {
+            api.expect_problem(401, "wrong-token", &post().token(wrong));
+        }
+        api.expect_problem(
+            403,
+            "read-only-token",
+            &post().token(&node.http_read_token()),
+        );
+    }
+    for (scheme, status) in [("Basic", 401), ("bearer", 409)] {
+        let leave = Request::post("/v1/cluster/leave", "");
+        api.expect(
+            status,
+            &leave.header("Authorization", &format!("{scheme} {token}")),
+        );
+    }
+}
+
+#[test]
+fn every_get_but_the_probes_is_guarded() {
+    let node = Fleet::new().start(1);
+    let api = Api::of(&node);
+    for path in api.paths("get") {
+        for (name, value, status, kind) in [
+            ("Host", "other.example", 403, "foreign-host"),
+            ("Origin", "http://other.example", 403, "foreign-origin"),
+            ("X-Forwarded-For", "192.0.2.1", 401, "missing-token"),
+            ("Authorization", "Bearer wrong", 401, "wrong-token"),
+        ] {
+            let request = Request::get(&path.replace("{name}", &node.name)).header(name, value);
+            if path == "/livez" || path == "/readyz" {
+                wait_for(&200, || api.send(&request).status);
+            } else {
+                api.expect_problem(status, kind, &request);
+            }
+        }
+    }
+}
+
+#[test]
+fn only_trusted_hosts_and_origins_are_accepted() {
+    let launch = Fleet::new().launch(1);
+    let node = launch
+        .env("CONVOKE_HTTP_ALLOWED_HOSTS", "proxy.example")
+        .start();
+    let (api, token) = (Api::of(&node), node.http_read_token());
+    for (host, status) in [
+        ("localhost:8080", 200),
+        ("[::1]:1", 200),
+        ("Proxy.Example.", 200),
+        ("localhost.other.example", 403),
+        ("127.0.0.1.other.example", 403),
+        ("sub.proxy.example", 403),
+        ("", 403),
+    ] {
+        let request = Request::get("/metrics").header("Host", host);
+        api.expect(status, &request);
+        api.expect(200, &request.token(&token));
+    }
+    for (origin, status) in [
+        (format!("http://{}", api.address).as_str(), 409),
+        ("https://proxy.example", 409),
+        ("http://127.0.0.1:1", 403),
+        ("https://proxy.example.other.example", 403),
+        ("null", 403),
+    ] {
+        let leave = Request::post("/v1/cluster/leave", "").token(&node.http_token());
+        api.expect(status, &leave.header("Origin", origin));
+    }
+}
+
+#[test]
+fn generated_tokens_are_private_stable_and_never_printed() {
+    let mut node = Fleet::new()
+        .launch(1)
+        .args(&["--log-level", "trace"])
+        .start();
+    let tokens = [node.http_token(), node.http_read_token()];
+    for file in ["http.token", "http.read-token"] {
+        let metadata = fs::metadata(node.data_dir().join(file)).unwrap();
+        assert_eq!(metadata.permissions().mode() & 0o777, 0o600);
+    }
+    node.kill();
+    node.restart();
+    let (api, mut output) = (Api::of(&node), String::new());
+    for token in &tokens {
+        output += &api.expect(200, &Request::get("/v1/node").token(token)).body;
+    }
+    node.terminate();
+    output += &node.log();
+    assert!(tokens.iter().all(|token| !output.contains(token)));
+}
+
+#[test]
+fn a_mounted_token_is_rotated_and_revoked_without_a_restart() {
+    let fleet = Fleet::new();
+    let (file, link) = (fleet.folder().join("data"), fleet.folder().join("token"));
+    fs::write(&file, format!("{FIRST}\r\n")).unwrap();
+    std::os::unix::fs::symlink(&file, &link).unwrap();
+    let link = link.to_str().unwrap();
+    let launch = fleet.launch(1).env("CONVOKE_HTTP_READ_TOKEN_FILE", link);
+    let shown = run(&mut launch.command(&["config", "show"])).stdout;
+    assert!(shown.contains(link) && !shown.contains(FIRST), "{shown}");
+
+    let node = launch.start();
+    let api = Api::of(&node);
+    let statuses =
+        || [FIRST, SECOND].map(|token| api.send(&Request::get("/metrics").token(token)).status);
+    assert_eq!(statuses(), [200, 401]);
+    fs::write(&file, SECOND).unwrap();
+    wait_for(&[401, 200], statuses);
+    fs::remove_file(&file).unwrap();
+    wait_for(&[401, 401], statuses);
+}
+
+#[test]
+fn an_unusable_token_file_stops_the_start() {
+    let fleet = Fleet::new();
+    let file = fleet.folder().join("token");
+    let launch = fleet
+        .launch(1)
+        .env("CONVOKE_HTTP_TOKEN_FILE", file.to_str().unwrap())
+        .env("CONVOKE_HTTP_READ_TOKEN_FILE", file.to_str().unwrap());
+    launch
+        .run_to_end()
+        .expect_code(78)
+        .expect_complaint(&["http.token_file", "no such file"]);
+    for (text, complaint) in [("hunter2", "16 to 512"), (FIRST, "same token")] {
+        fs::write(&file, text).unwrap();
+        let refused = launch.run_to_end();
+        refused.expect_code(78).expect_complaint(&[complaint]);
+        assert!(!refused.stderr.contains(text));
+    }
+}

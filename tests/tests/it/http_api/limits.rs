@@ -1,0 +1,104 @@
+//! Limits on bodies, headers, connections and streams.
+
+use std::io::{ErrorKind, Read as _, Write as _};
+use std::net::TcpStream;
+use std::os::unix::net::UnixStream;
+
+use convoke_tests::Fleet;
+use convoke_tests::web::{Request, exchange};
+use rustix::process::{Resource, getrlimit, setrlimit};
+
+use super::contract::Api;
+use super::{DEADLINE, wait_for};
+
+const BODY_BYTES_MAX: usize = 65_536;
+const CONNECTIONS_MAX: usize = 256;
+const STREAMS_MAX: usize = 32;
+
+#[test]
+fn oversize_requests_are_refused_with_the_limit() {
+    let node = Fleet::new().start(1);
+    let (api, token) = (Api::of(&node), node.http_token());
+    let post = |path: &str, bytes| Request::post(path, " ".repeat(bytes)).token(&token);
+    api.expect(409, &post("/v1/cluster/leave", BODY_BYTES_MAX));
+    for path in api.paths("post") {
+        let refusal = api.expect_problem(413, "too-large", &post(&path, BODY_BYTES_MAX + 1));
+        assert!(refusal.body.contains("65536 bytes"), "{refusal:?}");
+    }
+    let head = format!("POST /v1/stop HTTP/1.1\r\nAuthorization: Bearer {token}\r\n");
+    let filler = "x".repeat(0x10001);
+    for (rest, status) in [
+        ("Content-Length: 9999999999\r\n\r\n".to_owned(), 413),
+        (
+            format!("Transfer-Encoding: chunked\r\n\r\n10001\r\n{filler}\r\n"),
+            413,
+        ),
+        (format!("X-Filler: {filler}\r\n\r\n"), 431),
+    ] {
+        assert_eq!(
+            exchange(api.address, &format!("{head}{rest}")).0.status,
+            status
+        );
+    }
+}
+
+#[test]
+fn slow_clients_are_disconnected() {
+    let node = Fleet::new().start(1);
+    let (address, unfinished) = (
+        node.http_address(),
+        "GET /v1/node HTTP/1.1\r\nHost: localhost\r\n",
+    );
+    let mut silent = TcpStream::connect(address).unwrap();
+    let (response, _) = exchange(address, &format!("{unfinished}Content-Length: 1\r\n\r\n"));
+    assert_eq!(response.status, 408);
+    silent.set_read_timeout(Some(DEADLINE)).unwrap();
+    assert_eq!(silent.read(&mut [0]).unwrap(), 0);
+}
+
+#[test]
+fn idle_clients_lock_out_neither_the_operator_nor_the_probes() {
+    let node = Fleet::new().start(1);
+    let (api, token) = (Api::of(&node), node.http_token());
+    let mut files = getrlimit(Resource::Nofile);
+    files.current = files.maximum;
+    setrlimit(Resource::Nofile, files).unwrap();
+
+    let events = Request::get("/v1/events");
+    let mut streams: Vec<_> = (0..STREAMS_MAX).map(|_| events.open(api.address)).collect();
+    api.expect_problem(429, "too-many-streams", &events);
+    let stalled = ["", "GET /v1/sta", "GET /v1/none HTTP/1.1\r\n\r\n"]
+        .iter()
+        .cycle()
+        .take(1000)
+        .map(|text| {
+            let mut stream = TcpStream::connect(api.address).unwrap();
+            stream.write_all(text.as_bytes()).unwrap();
+            stream
+        });
+    let stalled: Vec<_> = stalled.collect();
+    let socket = node.data_dir().join("control.sock");
+    let _local: Vec<_> = (0..CONNECTIONS_MAX + 10)
+        .map(|_| UnixStream::connect(&socket).unwrap())
+        .collect();
+
+    api.expect(409, &Request::post("/v1/cluster/leave", "").token(&token));
+    for path in ["/livez", "/readyz", "/metrics"] {
+        // A connection that is locked out fails the first attempt; only a 503 is retried.
+        wait_for(&200, || api.send(&Request::get(path)).status);
+    }
+    assert_eq!(events.clone().token(&token).open(api.address).0.status, 200);
+    node.convoke(&["members"]).expect_code(0);
+    assert!(stalled.iter().filter(|stream| is_open(stream)).count() <= CONNECTIONS_MAX);
+    assert!(streams.iter().all(|(_, stream)| is_open(stream.get_ref())));
+
+    streams.pop();
+    wait_for(&200, || events.open(api.address).0.status);
+}
+
+fn is_open(mut stream: &TcpStream) -> bool {
+    stream.set_nonblocking(true).expect("a valid socket");
+    stream
+        .read_to_end(&mut Vec::new())
+        .is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
+}

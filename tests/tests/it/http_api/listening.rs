@@ -1,0 +1,83 @@
+//! Binding the listeners, and recreating the control socket.
+
+use std::fs;
+use std::net::TcpListener;
+
+use convoke_tests::web::Request;
+use convoke_tests::{Fleet, Node};
+
+use super::contract::Api;
+use super::wait_for;
+
+fn status(node: &Node) -> String {
+    node.convoke(&["cluster", "status"])
+        .expect_code(0)
+        .stdout
+        .clone()
+}
+
+#[test]
+fn a_taken_default_port_gives_way_to_a_free_one() {
+    let fleet = Fleet::new();
+    let nodes = [1, 2].map(|n| {
+        fleet
+            .launch_named(&format!("n873@{}", fleet.address(n)))
+            .start()
+    });
+    assert_eq!(nodes[0].http_address().to_string(), "127.0.0.1:18956");
+    let api = Api::of(&nodes[1]);
+    assert_eq!(
+        api.expect(200, &Request::get("/v1/node")).json()["name"],
+        nodes[1].name
+    );
+    assert!(status(&nodes[1]).contains(&format!("serving HTTP on {}", api.address)));
+    wait_for(&true, || {
+        nodes[1].log().contains(&format!("http://{}", api.address))
+    });
+}
+
+#[test]
+fn a_taken_configured_port_is_an_error() {
+    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = taken.local_addr().unwrap().to_string();
+    let refused = Fleet::new()
+        .launch(1)
+        .args(&["--http-listen", &address])
+        .run_to_end();
+    refused
+        .expect_code(78)
+        .expect_complaint(&[&address, "in use", "http.listen"]);
+}
+
+#[test]
+fn the_default_listener_never_prevents_a_start() {
+    let launch = Fleet::new().launch_named("n5000@127.0.0.1");
+    let mut node = launch
+        .args(&["--listen", "127.0.0.1:0", "--rpc-listen", "127.0.0.1:0"])
+        .start();
+    Api::of(&node).expect(200, &Request::get("/v1/node"));
+    node.kill();
+    fs::write(node.data_dir().join("http.token"), "damaged").unwrap();
+    node.restart();
+    assert!(status(&node).contains("HTTP is off: cannot read a token"));
+}
+
+#[test]
+fn a_deleted_socket_or_registry_entry_does_not_hide_the_node() {
+    let fleet = Fleet::new();
+    let runtime = fleet.folder().join("runtime");
+    let launch = fleet
+        .launch(1)
+        .env("XDG_RUNTIME_DIR", runtime.to_str().unwrap());
+    let members = || convoke_tests::run(&mut launch.command(&["members"]));
+    let node = launch.clone().start();
+
+    node.freeze();
+    fs::remove_file(node.data_dir().join("control.sock")).unwrap();
+    members()
+        .expect_code(1)
+        .expect_complaint(&["is running", "control.sock was deleted"]);
+    fs::remove_dir_all(&runtime).unwrap();
+    node.thaw();
+    wait_for(&true, || members().stdout.contains(&node.name));
+}

@@ -1,0 +1,24 @@
+//! The HTTP API over TCP, and the commands that use it.
+
+mod access;
+mod commands;
+mod contract;
+mod limits;
+mod listening;
+mod remote;
+mod routes;
+
+use std::fmt::Debug;
+use std::time::Duration;
+
+use convoke_tests::eventually;
+
+const DEADLINE: Duration = Duration::from_secs(60);
+
+#[track_caller]
+fn wait_for<T: Debug + PartialEq>(expected: &T, mut observe: impl FnMut() -> T) {
+    eventually(&format!("{expected:?}"), DEADLINE, || match observe() {
+        found if found == *expected => Ok(()),
+        found => Err(format!("found {found:?}")),
+    });
+}

@@ -1,0 +1,195 @@
+//! What the routes return.
+
+use convoke_tests::web::Request;
+use convoke_tests::{Fleet, Node};
+use serde_json::{Value, json};
+
+use super::contract::{Api, list};
+use super::{DEADLINE, wait_for};
+
+#[test]
+fn every_documented_operation_succeeds_and_matches_its_schema() {
+    let fleet = Fleet::new();
+    let mut other = fleet.start(2);
+    let mut node = fleet
+        .launch(1)
+        .args(&["--seed", &fleet.name(1), "--tag", "zone=a"])
+        .start();
+    let (api, token) = (Api::of(&node), node.http_token());
+    let post = |path, body: &Value| Request::post(path, body).token(&token);
+    let target = json!({"node": other.name});
+
+    api.expect(
+        200,
+        &post("/v1/cluster/discovery", &json!({"action": "run"})),
+    );
+    api.expect(200, &post("/v1/cluster/join", &target));
+    api.expect(409, &post("/v1/cluster/join", &target));
+    api.expect(200, &post("/v1/diagnose", &target));
+    for path in api.paths("get") {
+        let request =
+            Request::get(&path.replace("{name}", &other.name)).header("Last-Event-ID", "0");
+        wait_for(&200, || api.send(&request).status);
+    }
+    api.expect(200, &post("/v1/cluster/leave", &Value::Null));
+
+    node.join(&other.name);
+    wait_for(&2, || node.view().cluster.voting.voters);
+    other.kill();
+    node.wait_for_state(&other.name, "failed", DEADLINE);
+    wait_for(&503, || api.send(&Request::get("/readyz")).status);
+    api.expect(200, &Request::get("/v1/status"));
+    api.expect(
+        200,
+        &Request::get(&format!("/v1/members/{}/why", other.name)),
+    );
+    api.expect(200, &post("/v1/cluster/force-leave", &target));
+    for event in node.events() {
+        let last = (event.seq - 1).to_string();
+        let next = api.expect(
+            200,
+            &Request::get("/v1/events").header("Last-Event-ID", &last),
+        );
+        assert_eq!(next.json()["event"], event.event);
+    }
+    api.expect(202, &post("/v1/stop", &Value::Null));
+    assert_eq!(node.wait_until_ended(DEADLINE), Some(0));
+    let documented = ["get", "post"].iter().flat_map(|method| api.paths(method));
+    assert_eq!(api.covered.take(), documented.collect());
+}
+
+#[test]
+fn bad_requests_get_problem_details() {
+    let node = Fleet::new().start(1);
+    let api = Api::of(&node);
+    let many = "name=a&".repeat(33);
+    for query in [
+        "state=dead",
+        "tag=zone",
+        "name=",
+        "limit=0",
+        "after=a@b@c",
+        "forgotten=1",
+        "forgotten=true&state=left",
+        &many,
+    ] {
+        api.expect_problem(
+            400,
+            "malformed",
+            &Request::get(&format!("/v1/members?{query}")),
+        );
+    }
+    for (path, status) in [
+        ("/v1/members/%ff", 400),
+        ("/v1/members/nobody", 404),
+        ("/v1/none", 404),
+        ("/v1/stop", 405),
+    ] {
+        api.expect(status, &Request::get(path));
+    }
+    for body in ["", "{", r#"{"node":1}"#, r#"{"node":"a@b@c"}"#] {
+        let join = Request::post("/v1/cluster/join", body).token(&node.http_token());
+        api.expect_problem(400, "malformed", &join);
+    }
+}
+
+#[test]
+fn members_are_filtered_and_paged() {
+    let fleet = Fleet::new();
+    let mut nodes = [(1, "zone=a"), (2, "zone=b"), (3, "zone=a")]
+        .map(|(n, tag)| fleet.launch(n).args(&["--tag", tag]).start());
+    join(&nodes);
+    nodes[2].terminate();
+    nodes[0].wait_for_state(&nodes[2].name, "left", DEADLINE);
+    let api = Api::of(&nodes[0]);
+    let get = |path: &str| api.expect(200, &Request::get(path));
+    let numbers = |members: Value| -> Vec<u8> {
+        let number = |member: &Value| (1..=3).find(|&n| member["name"] == fleet.name(n)).unwrap();
+        list(&members).iter().map(number).collect()
+    };
+    for (query, expected) in [
+        ("", &[1, 2, 3][..]),
+        ("state=left", &[3]),
+        ("state=alive&state=suspect", &[1, 2]),
+        ("tag=zone%3Da&state=alive", &[1]),
+        ("tag=zone=a&tag=zone=b", &[]),
+        ("name=convoke1&name=conv*2@*", &[1, 2]),
+        ("forgotten=true", &[]),
+    ] {
+        assert_eq!(
+            numbers(get(&format!("/v1/members?{query}")).json()),
+            expected,
+            "{query}"
+        );
+    }
+    for (query, expected) in [
+        ("limit=1", vec![[1], [2], [3]]),
+        ("tag=zone=a&limit=1", vec![[1], [3]]),
+    ] {
+        let mut next = Some(format!("/v1/members?{query}"));
+        for members in &expected {
+            let page = get(&next.unwrap());
+            assert_eq!(numbers(page.json()), members);
+            assert_eq!(
+                page.header("x-total-count").unwrap().parse(),
+                Ok(expected.len())
+            );
+            next = page
+                .header("link")
+                .map(|link| link.split(['<', '>']).nth(1).unwrap().into());
+        }
+        assert_eq!(next, None);
+    }
+    let listed = nodes[0].convoke(&[
+        "members", "--json", "--name", "*e2", "--name", "convoke3", "--tag", "zone=a",
+    ]);
+    assert_eq!(numbers(listed.stdout.parse().unwrap()), [3]);
+}
+
+#[test]
+fn targets_follow_each_members_real_address() {
+    let fleet = Fleet::new();
+    let mut nodes = [(1, "127.0.0.1:0"), (2, "127.0.0.1:0"), (3, "off")].map(|(n, listen)| {
+        fleet
+            .launch(n)
+            .args(&["--http-listen", listen, "--tag", "rack.id=7"])
+            .start()
+    });
+    join(&nodes);
+    let api = Api::of(&nodes[0]);
+    let groups = || api.expect(200, &Request::get("/v1/targets")).json();
+    let targets = || {
+        list(&groups())
+            .iter()
+            .map(|group| group["targets"][0].clone())
+            .collect::<Value>()
+    };
+    let both = json!([api.address, nodes[1].http_address()]);
+    wait_for(&both, targets);
+    assert_eq!(groups()[1]["labels"]["__meta_convoke_node"], nodes[1].name);
+    assert_eq!(groups()[1]["labels"]["__meta_convoke_tag_rack_id"], "7");
+    let members = api.expect(200, &Request::get("/v1/members")).json();
+    assert_eq!(members[1]["tags"], json!({"rack.id": "7"}));
+
+    nodes[1].kill();
+    wait_for(&json!("failed"), || {
+        groups()[1]["labels"]["__meta_convoke_state"].take()
+    });
+    assert_eq!(targets(), both);
+    nodes[1].restart_as(|launch| {
+        launch
+            .env("CONVOKE_HTTP_ADVERTISE", "192.0.2.7:80")
+            .args(&["--seed", &fleet.name(1)])
+    });
+    wait_for(&json!([api.address, "192.0.2.7:80"]), targets);
+    Node::wait_until_one(&nodes.each_ref());
+    nodes[1].terminate();
+    wait_for(&json!([api.address]), targets);
+}
+
+fn join(nodes: &[Node]) {
+    for node in &nodes[1..] {
+        node.join(&nodes[0].name);
+    }
+    Node::wait_until_voters(nodes);
+}

@@ -1,0 +1,120 @@
+//! `convoke config import`.
+
+use convoke_tests::{Fleet, Run};
+use toml::{Table, toml};
+
+use super::{config, write};
+
+fn import(text: &str) -> Run {
+    config(&["import"], text)
+}
+
+/// The output, which must pass `config check` without a warning.
+#[track_caller]
+fn converted(imported: &Run) -> Table {
+    let text = &imported.expect_code(0).stdout;
+    assert_eq!(config(&["check"], text).expect_code(0).stderr, "");
+    assert!(!format!("{imported:?}").contains("do-not-print"));
+    text.parse().expect("TOML")
+}
+
+#[test]
+fn an_emqx_4_file_is_converted() {
+    let imported = import(include_str!("emqx4.conf"));
+    let expected = toml! {
+        [node]
+        name = "app@192.0.2.1"
+        [cluster]
+        name = "shop"
+        discovery = "static"
+        autoheal = false
+        autoclean = "never"
+        static.seeds = ["app@192.0.2.1", "app@192.0.2.2"]
+    };
+    assert_eq!(converted(&imported), expected);
+    imported.expect_complaint(&[
+        "c.conf:12:1: node.cookie",
+        "node.data_dir",
+        "node.global_gc_interval: no equivalent",
+        "cluster.etcd.server: has no effect",
+        "auth (1), listener (3), module (1), zone (1)",
+    ]);
+}
+
+#[test]
+fn an_emqx_5_file_is_converted() {
+    let imported = import(include_str!("emqx5.conf"));
+    let expected = toml! {
+        [node]
+        name = "app@shop-0.shop.prod.svc.cluster.local"
+        [cluster]
+        name = "emqxcl"
+        discovery = "k8s"
+        autoclean = "24h"
+        [cluster.k8s]
+        apiserver = "https://kubernetes.default.svc:443"
+        service_name = "shop"
+        address_type = "hostname"
+        app_name = "app"
+        suffix = "svc.cluster.local"
+    };
+    assert_eq!(converted(&imported), expected);
+    imported.expect_complaint(&[
+        "node.role",
+        "set cluster.k8s.namespace yourself",
+        "overridden at c.conf:16:1",
+        "rule_engine (1)",
+    ]);
+}
+
+#[test]
+fn seed_lists_are_read_in_every_form() {
+    for seeds in [
+        "a@h,b@h",
+        "\"a@h, b@h\"",
+        "['a@h', 'b@h']",
+        "[\n\"a@h\" # first\nb@h,\n]",
+    ] {
+        let imported = import(&format!(
+            "cluster.discovery = static\ncluster.static.seeds = {seeds}"
+        ));
+        assert_eq!(
+            converted(&imported)["cluster"]["static"]["seeds"],
+            vec!["a@h", "b@h"].into()
+        );
+    }
+}
+
+#[test]
+fn includes_are_followed_and_missing_ones_listed() {
+    let fleet = Fleet::new();
+    write(
+        &fleet,
+        "run/emqx.conf",
+        "include gone.conf\ncluster { include \"etcd.conf\" }",
+    );
+    write(
+        &fleet,
+        "run/etcd.conf",
+        "discovery_strategy = etcd\netcd { server = \"https://h:1\", ssl_options.cacertfile = /ca }",
+    );
+    let imported = fleet.convoke(&["config", "import", "run/emqx.conf"]);
+    let expected = toml! { server = ["https://h:1"] prefix = "emqxcl" ssl.cacertfile = "/ca" };
+    assert_eq!(converted(&imported)["cluster"]["etcd"], expected.into());
+    imported.expect_complaint(&["run/gone.conf was not found"]);
+}
+
+#[test]
+fn unusable_files_are_refused_with_the_reason() {
+    for (text, reason) in [
+        ("mqtt.max_qos = 2", "no node or cluster settings"),
+        ("node {\n name = a", "c.conf:2:10: missing `}`"),
+        ("node {\n name = \"a }", "missing closing quote"),
+        ("include c.conf", "include itself"),
+        (&"a {".repeat(10_000), "more than 32 levels"),
+        (&"node.a = 1\n".repeat(1001), "more than 1000"),
+        ("cluster.discovery = static", "has no seeds"),
+    ] {
+        import(text).expect_code(78).expect_complaint(&[reason]);
+    }
+}

@@ -1,0 +1,50 @@
+//! Configuration, secrets and node addresses in the forms that people and tools write.
+
+mod environment;
+mod escaping;
+mod files;
+mod import;
+mod secrets;
+mod targets;
+
+use std::time::Duration;
+
+use convoke_tests::{Fleet, Node, Run, eventually};
+
+const WAIT: Duration = Duration::from_secs(60);
+
+fn write(fleet: &Fleet, name: &str, content: impl AsRef<[u8]>) {
+    std::fs::write(fleet.folder().join(name), content).expect("a writable folder");
+}
+
+/// Runs `convoke config COMMAND FILE` on a file with this content.
+fn config(command: &[&str], content: impl AsRef<[u8]>) -> Run {
+    let fleet = Fleet::new();
+    write(&fleet, "c.conf", content);
+    fleet.convoke(&[&["config"], command, &["c.conf"]].concat())
+}
+
+/// Asserts that the output of `config show` has these `key = value` lines.
+#[track_caller]
+fn expect_values(shown: &Run, expected: &[&str]) {
+    for value in expected {
+        let mut lines = shown.expect_code(0).stdout.lines();
+        assert!(
+            lines.any(|line| line.starts_with(&format!("{value}  "))),
+            "no {value} in\n{}",
+            shown.stdout
+        );
+    }
+}
+
+/// Returns the log once it contains `text`.
+fn wait_for_log(node: &Node, text: &str) -> String {
+    eventually(text, WAIT, || {
+        let log = node.log();
+        if log.contains(text) {
+            Ok(log)
+        } else {
+            Err(log)
+        }
+    })
+}

@@ -1,0 +1,81 @@
+//! Hosts and ports as seeds and as targets of `cluster join`.
+
+use convoke_tests::{Fleet, Launch, Node, eventually};
+
+use super::{WAIT, wait_for_log};
+
+/// Node `n` on port 4370. The host `web0N` has an unused address first, then that of node `N`.
+fn launch(fleet: &Fleet, n: u8) -> Launch {
+    let entries = (1..=3).map(|host| {
+        let (unused, used) = (fleet.address(host), fleet.address(10 + host));
+        let names = format!("web0{host} web0{host}.test");
+        format!("{unused} {names}\n{used} {names}\n")
+    });
+    fleet
+        .launch_named(&format!("app@{}", fleet.address(10 + n)))
+        .hosts(&entries.collect::<String>())
+}
+
+#[test]
+fn hosts_as_seeds_count_once_each_towards_the_first_quorum() {
+    let fleet = Fleet::new();
+    let start = |n| {
+        launch(&fleet, n)
+            .args(&["--seed", "web01,web02.test,gone.invalid:4370"])
+            .env("CONVOKE_CLUSTER_DISCOVERY_INTERVAL", "500ms")
+            .start()
+    };
+    let first = start(1);
+    eventually("the node counts itself", WAIT, || match first.ready() {
+        Err(reason) if reason.contains("met 1, need 2") => Ok(()),
+        other => Err(format!("{other:?}")),
+    });
+    wait_for_log(&first, "cannot resolve gone.invalid");
+    let nodes = [first, start(2)];
+    Node::wait_until_one(&nodes.each_ref());
+    Node::wait_until_voters(&nodes);
+}
+
+#[test]
+fn hosts_are_joined_at_the_address_that_answers() {
+    let fleet = Fleet::new();
+    let nodes = [1, 2, 3].map(|n| launch(&fleet, n).start());
+    nodes[1].join("web01");
+    nodes[2].join("web02.test:4370");
+    Node::wait_until_one(&nodes.each_ref());
+}
+
+#[test]
+fn a_name_with_a_port_reaches_only_that_node() {
+    let fleet = Fleet::new();
+    let address = format!("{}:4999", fleet.address(1));
+    let first = fleet.launch(1).args(&["--listen", &address]).start();
+    let second = fleet
+        .launch(2)
+        .args(&["--seed", &format!("convoke1@{address}")])
+        .start();
+    Node::wait_until_one(&[&first, &second]);
+    second
+        .convoke(&["cluster", "join", &format!("other@{address}")])
+        .expect_code(1)
+        .expect_complaint(&[&format!("is {}, not other@", first.name)]);
+}
+
+#[test]
+fn join_tries_several_targets_and_stops_at_a_member() {
+    let fleet = Fleet::new();
+    let [node, peer, outsider] = [1, 2, 3].map(|n| fleet.start(n));
+    let join = |targets: &[&str]| node.convoke(&[&["cluster", "join"], targets].concat());
+    let absent = fleet.address(9).to_string();
+    join(&[&node.name, &absent])
+        .expect_code(1)
+        .expect_complaint(&["none of the nodes"]);
+    join(&[&node.name, &absent, &peer.name, &outsider.name])
+        .expect_code(0)
+        .expect_complaint(&[&format!("cannot join {absent}:4370")]);
+    join(&[&format!("{},{}", peer.name, outsider.name)])
+        .expect_code(1)
+        .expect_complaint(&["already in the cluster"]);
+    Node::wait_until_one(&[&node, &peer]);
+    outsider.expect_alone();
+}

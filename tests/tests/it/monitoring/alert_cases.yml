@@ -1,0 +1,129 @@
+# For `promtool test rules`: each input fires exactly the expected alert.
+rule_files: [../../../../cli/deploy/monitoring/alerts.yml]
+tests:
+  # No alert: a spare voter, views that differ during churn, one stall and one burst of drops.
+  - interval: 1m
+    input_series:
+      - &up {series: 'up{job="convoke", instance="up"}', values: '1x40'}
+      - {series: 'convoke_quorum', values: '1x40'}
+      - {series: 'convoke_voters', values: '5x40'}
+      - {series: 'convoke_voters_unreachable', values: '1x40'}
+      - {series: 'convoke_view_fingerprint{instance="a"}', values: '1+1x40'}
+      - {series: 'convoke_view_fingerprint{instance="b"}', values: '2+1x40'}
+      - {series: 'convoke_stalls_total', values: '0x25 1x15'}
+      - {series: 'convoke_dropped_total', values: '0x27 900x13'}
+    promql_expr_test:
+      - &firing {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 30m}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_quorum', values: '0x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeNoQuorum"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_partition', values: '1x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokePartition"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_downed', values: '1x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeDowned"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_node_info{cluster_id="a"}', values: '1x40'}
+      - {series: 'convoke_node_info{cluster_id="b"}', values: '1x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeSeparateClusters"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_quorum', values: '1x40'}
+      - {series: 'convoke_voters', values: '5x40'}
+      - {series: 'convoke_voters_unreachable', values: '2x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeQuorumAtRisk"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_members{state="failed"}', values: '1x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeMembersFailed"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_view_fingerprint{instance="a"}', values: '7x40'}
+      - {series: 'convoke_view_fingerprint{instance="b"}', values: '8x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeViewsDiverged"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'up{job="convoke"}', values: '0x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeTargetDown"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="other"}', values: '0x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeNoTargets"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_engine_up', values: '0x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeEngineStalled"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_stalls_total', values: '0+1x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeFrequentStalls"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_refutations_total', values: '0+1x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeFlapping"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_local_health_score', values: '4x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeLocalHealthDegraded"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_probe_rtt_seconds_bucket{le="0.5"}', values: '0+1x40'}
+      - {series: 'convoke_probe_rtt_seconds_bucket{le="1.0"}', values: '0+9x40'}
+      - {series: 'convoke_probe_rtt_seconds_bucket{le="+Inf"}', values: '0+9x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeSlowProbes"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_dropped_total', values: '0+60x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeDropping"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_handshake_failures_total{direction="inbound"}', values: '0+12x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeHandshakesFailing"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_discovery_failing', values: '1x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeDiscoveryFailing"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_storage_failing', values: '1x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeStorageFailing"}', value: 1}]}

@@ -1,0 +1,135 @@
+//! The metrics, alert rules and Grafana dashboard, against a real Prometheus.
+
+mod prometheus;
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use convoke_tests::{Cut, Network, curl, run};
+use serde_json::Value;
+
+use self::prometheus::Prometheus;
+
+const PACKAGE: &str = env!("CARGO_MANIFEST_DIR");
+const ALERT_CASES: &str = "tests/it/monitoring/alert_cases.yml";
+const TOKEN: &str = "0123456789abcdef0123456789abcdef";
+
+#[test]
+fn prometheus_discovers_a_cluster_fills_the_dashboard_and_alerts_on_a_partition() {
+    let (network, directory) = (Network::new(3), tempfile::tempdir().unwrap());
+    let token = directory.path().join("convoke-read.token");
+    fs::write(&token, TOKEN).unwrap();
+    let _nodes = network.start_cluster_as(|launch| {
+        launch
+            .env("CONVOKE_HTTP_LISTEN", "0.0.0.0:18083")
+            .env("CONVOKE_HTTP_READ_TOKEN_FILE", token.display().to_string())
+    });
+    let host = network.host(3);
+    let prometheus = Prometheus::start(host, directory.path());
+    let url = format!("http://{}:18083/metrics", Network::address(1));
+    let page = curl(host, &[&url, "--oauth2-bearer", TOKEN]).unwrap();
+    expect_valid_and_documented(&page);
+
+    prometheus.wait_for(r#"count(convoke_members{state="alive"} == 3) == 3"#);
+    for query in dashboard_queries() {
+        prometheus.wait_for(&query);
+    }
+    // A misspelled metric or label would silence a rule.
+    for rule in rules() {
+        let words = rule["expr"]
+            .as_str()
+            .unwrap()
+            .split([' ', '\n', '(', ')', '[']);
+        for selector in words.filter(|word| word.starts_with("convoke_")) {
+            prometheus.wait_for(selector);
+        }
+    }
+
+    let no_alert = r#"absent(ALERTS{alertname="ConvokePartition"}) and sum(convoke_quorum) == 3"#;
+    prometheus.wait_for(no_alert);
+    network.cut(&Cut::sides(&[1..=2, 3..=3]));
+    prometheus.wait_for(r#"ALERTS{alertname="ConvokePartition", alertstate="firing"}"#);
+    prometheus.wait_for(r#"ALERTS{alertname="ConvokeNoQuorum"}"#);
+    prometheus.wait_for("convoke_partition_unreachable_members == 2");
+    network.mend();
+    prometheus.wait_for(no_alert);
+}
+
+#[test]
+fn every_alert_is_valid_fires_on_its_condition_and_has_a_runbook_entry() {
+    for args in [
+        ["check", "rules", "../cli/deploy/monitoring/alerts.yml"],
+        ["test", "rules", ALERT_CASES],
+    ] {
+        run(Command::new("promtool").args(args).current_dir(PACKAGE)).expect_code(0);
+    }
+    let (cases, runbook) = (read(ALERT_CASES), read("../cli/docs/runbook.md"));
+    assert_eq!(runbook.matches("\n## ").count(), rules().len());
+    for rule in rules() {
+        let name = rule["alert"].as_str().unwrap();
+        assert!(cases.contains(&format!("\"{name}\"")), "{name} has no case");
+        assert!(
+            runbook.contains(&format!("## {name}\n")),
+            "{name} has no entry"
+        );
+        let link = format!("cli/docs/runbook.md#{}", name.to_lowercase());
+        assert_eq!(rule["annotations"]["runbook"], link);
+    }
+}
+
+fn expect_valid_and_documented(page: &str) {
+    let lint = r#"printf %s "$0" | promtool check metrics"#;
+    run(Command::new("sh").args(["-c", lint, page])).expect_code(0);
+    let manual = read("../cli/docs/monitoring.md");
+    let families = page
+        .lines()
+        .filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next());
+    for name in families {
+        let short = name.trim_start_matches("convoke_");
+        assert!(
+            manual.contains(&format!("`{short}`")),
+            "{name} is not documented"
+        );
+    }
+}
+
+/// Every panel's queries, with the variables filled in as Grafana does.
+fn dashboard_queries() -> Vec<String> {
+    let text = supplied("grafana.json")
+        .replace("$job", "convoke")
+        .replace("$instance", ".*")
+        .replace("$__rate_interval", "1m");
+    let dashboard: Value = serde_json::from_str(&text).expect("the dashboard is JSON");
+    let panels = list(&dashboard["panels"])
+        .iter()
+        .filter(|panel| panel["type"] != "row");
+    panels
+        .flat_map(|panel| list(&panel["targets"]))
+        .map(|target| target["expr"].as_str().expect("a query").to_owned())
+        .collect()
+}
+
+fn rules() -> Vec<Value> {
+    let file: Value = serde_saphyr::from_str(&supplied("alerts.yml")).expect("the rules are YAML");
+    list(&file["groups"])
+        .iter()
+        .flat_map(|group| list(&group["rules"]))
+        .cloned()
+        .collect()
+}
+
+fn list(value: &Value) -> &[Value] {
+    value
+        .as_array()
+        .filter(|items| !items.is_empty())
+        .expect("a non-empty list")
+}
+
+fn supplied(name: &str) -> String {
+    read(&format!("../cli/deploy/monitoring/{name}"))
+}
+
+fn read(path: &str) -> String {
+    fs::read_to_string(Path::new(PACKAGE).join(path)).expect(path)
+}

@@ -1,0 +1,79 @@
+//! A Prometheus server with the supplied configuration and rules, on a host of a test network.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use std::time::Duration;
+
+use convoke_tests::{Host, Network, curl, eventually};
+use serde_json::Value;
+
+use super::supplied;
+
+const ADDRESS: &str = "127.0.0.1:9090";
+const PATIENCE: Duration = Duration::from_secs(120);
+
+pub(super) struct Prometheus {
+    host: Host,
+    child: Child,
+    log: PathBuf,
+}
+
+impl Prometheus {
+    /// `directory` must hold the token file. Only the addresses and intervals are changed.
+    pub(super) fn start(host: &Host, directory: &Path) -> Self {
+        let config = supplied("prometheus.yml")
+            .replace("10.0.0.1", &Network::address(1).to_string())
+            .replace("10.0.0.2", &Network::address(2).to_string())
+            .replace("15s", "2s");
+        for (name, text) in [
+            ("prometheus.yml", config),
+            ("alerts.yml", supplied("alerts.yml")),
+        ] {
+            fs::write(directory.join(name), text).expect("a writable directory");
+        }
+        let mut command = Command::new("prometheus");
+        command
+            .args(["--config.file=prometheus.yml", "--storage.tsdb.path=data"])
+            .args(["--web.listen-address", ADDRESS])
+            .env("PATH", std::env::var_os("PATH").unwrap_or_default())
+            .current_dir(directory);
+        let log = directory.join("prometheus.log");
+        let output = File::create(&log).expect("a writable directory");
+        let child = host
+            .wrap(&command)
+            .stderr(output)
+            .spawn()
+            .expect("iproute2 is installed");
+        Self {
+            host: host.clone(),
+            child,
+            log,
+        }
+    }
+
+    /// Waits until the query returns at least one series.
+    pub(super) fn wait_for(&self, query: &str) {
+        let (url, form) = (
+            format!("http://{ADDRESS}/api/v1/query"),
+            format!("query={query}"),
+        );
+        eventually(query, PATIENCE, || {
+            let body = curl(&self.host, &[&url, "--data-urlencode", &form])?;
+            let answer: Value = serde_json::from_str(&body).expect("Prometheus answers in JSON");
+            let value = answer["data"]["result"][0]["value"][1].as_str();
+            value.filter(|value| *value != "NaN").map(drop).ok_or(body)
+        });
+    }
+}
+
+impl Drop for Prometheus {
+    #[expect(clippy::print_stderr, reason = "explains a failed test")]
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+        if std::thread::panicking() {
+            eprintln!("{}", fs::read_to_string(&self.log).unwrap_or_default());
+        }
+    }
+}
