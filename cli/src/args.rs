@@ -162,8 +162,8 @@ pub(crate) struct StatusArgs {
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct MembersArgs {
-    /// List only members whose name or host matches one of these; * and ? are wildcards
-    #[arg(value_name = "NAME")]
+    /// List only members whose name or host matches; * and ? are wildcards (repeatable)
+    #[arg(long = "name", value_name = "PATTERN")]
     pub(crate) names: Vec<NamePattern>,
     /// List only members in this state
     #[arg(long, value_name = "S")]

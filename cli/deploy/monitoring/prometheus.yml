@@ -8,6 +8,8 @@ rule_files: [alerts.yml]
 scrape_configs:
   - job_name: convoke
     authorization: &token
+      # Some versions of Prometheus have no default type for http_sd.
+      type: Bearer
       credentials_file: convoke-read.token
     # Any members. A second one keeps the list current while the first is down.
     http_sd_configs:

@@ -1,6 +1,8 @@
 //! `GET /v1/members/{name}/why`: what several nodes found about a member of late, in the order of
 //! time.
 
+pub(crate) mod describe;
+
 use std::net::SocketAddr;
 
 use convoke::{Testimony, Way, What, Witness};
@@ -38,6 +40,9 @@ pub(crate) struct Found {
     /// Who found it.
     pub(crate) node: String,
     pub(crate) finding: String,
+    /// The finding in words, with `node` as the subject. The wording may change.
+    #[serde(default)]
+    pub(crate) description: String,
     pub(crate) incarnation: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
@@ -110,7 +115,11 @@ impl Found {
             incarnation: told.incarnation.0,
             ..Self::default()
         };
-        found.with(told.what)
+        let found = found.with(told.what);
+        Self {
+            description: describe::describe(&found),
+            ..found
+        }
     }
 
     fn with(self, what: What) -> Self {
@@ -249,7 +258,7 @@ mod tests {
         assert_eq!(account.asked[2].name, c);
         assert!(account.asked[2].error.is_some() && account.asked[1].error.is_none());
         let json = serde_json::to_string(&account.findings[1]).unwrap();
-        let expected = r#"{"at":"1970-01-01T00:00:02.000Z","node":"a@h","finding":"accused","incarnation":7,"by":"b@h","refused":true}"#;
+        let expected = r#"{"at":"1970-01-01T00:00:02.000Z","node":"a@h","finding":"accused","description":"learned that b@h suspects it; port unreachable","incarnation":7,"by":"b@h","refused":true}"#;
         assert_eq!(json, expected);
     }
 

@@ -165,8 +165,8 @@ fn a_value_of_the_wrong_type_is_told_with_its_place_and_what_would_be_right() {
             "c.toml:2:22: cluster.discovery_interval: expected a duration such as \"200ms\", \"5s\" or \"1m 30s\", found 5",
         ),
         (
-            "[node]\nlisten = \"10.0.0.1\"",
-            "c.toml:2:10: node.listen: expected an address with a port, such as \"10.0.0.7:4370\" or \"[::1]:4370\", found \"10.0.0.1\"",
+            "[node]\nlisten = \"web01:4370\"",
+            "c.toml:2:10: node.listen: expected an IP address with an optional port, such as \"10.0.0.7\" or \"[::1]:4370\", found \"web01:4370\"",
         ),
         (
             "[cluster]\nquorum = \"static:0\"",
@@ -583,19 +583,10 @@ fn show_says_which_values_follow_from_what() {
 
 #[test]
 fn what_this_version_lacks_is_refused_in_plain_words() {
-    let cases = [
-        (
-            "[security]\nmode = \"pki\"",
-            "c.toml:2:8: security.mode: pki mode is not supported in this version: use \"secret\"",
-        ),
-        (
-            "[http]\nlisten = \"127.0.0.1:18083\"",
-            "c.toml:2:10: http.listen: HTTP over TCP is not supported in this version: use \"off\" (the API is served on the control socket)",
-        ),
-    ];
-    for (text, expected) in cases {
-        assert_eq!(problem(text), expected);
-    }
+    assert_eq!(
+        problem("[security]\nmode = \"pki\""),
+        "c.toml:2:8: security.mode: pki mode is not supported in this version: use \"secret\""
+    );
 }
 
 #[test]

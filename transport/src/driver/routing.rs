@@ -40,12 +40,15 @@ impl Driver {
         target: &Target,
         result: Result<Arc<Link>, DialError>,
     ) {
-        let result = result.or_else(|error| self.replace_dial(now, target, &error).ok_or(error));
+        let result = result.or_else(|error| self.replace_dial(now, target).ok_or(error));
         if !self.dials.end(target, result.as_ref().map_err(drop)) {
             return;
         }
         match result {
-            Ok(link) => self.on_seed_answered(now, target, &link.contact().name),
+            Ok(link) => {
+                self.report_detour(target, link.contact());
+                self.on_seed_answered(now, target, &link.contact().name);
+            }
             Err(error) => {
                 let cause = error.to_string();
                 if let DialError::Myself(_) = error {
@@ -77,28 +80,40 @@ impl Driver {
         }
     }
 
-    /// A working connection to a live member, for packets to its advertised address.
-    fn substitute(&self, now: Instant, to: &Contact) -> Option<Arc<Link>> {
-        let member = self.engine.member(to.id())?;
-        if !member.is_present() || member.profile.address != to.address {
-            return None;
-        }
-        let cluster = self.engine.membership().cluster.tag();
-        self.shared.pool.working(to.id(), cluster, now)
+    /// Whether this is a live member at its advertised address.
+    fn is_advertised(&self, contact: &Contact) -> bool {
+        let member = self.engine.member(contact.id());
+        member
+            .is_some_and(|member| member.is_present() && member.profile.address == contact.address)
     }
 
-    fn replace_dial(&self, now: Instant, target: &Target, error: &DialError) -> Option<Arc<Link>> {
+    /// A working connection to a live member, for packets to its advertised address.
+    fn substitute(&self, now: Instant, to: &Contact) -> Option<Arc<Link>> {
+        let cluster = self.engine.membership().cluster.tag();
+        let link = self.shared.pool.working(to.id(), cluster, now);
+        link.filter(|_| self.is_advertised(to))
+    }
+
+    fn replace_dial(&self, now: Instant, target: &Target) -> Option<Arc<Link>> {
         let Target::Node(contact) = target else {
             return None;
         };
         let link = self.substitute(now, contact)?;
-        if link.replace(contact.address) {
-            let (member, actual) = (&contact.name, link.contact().address);
-            tracing::warn!(
-                node = %self.shared.name(),
-                "{member} cannot be dialed at its advertised address, so its connection from {actual} is used. Correct its node.advertise ({error})"
-            );
-        }
+        link.replace(contact.address);
         Some(link)
+    }
+
+    fn report_detour(&self, target: &Target, actual: &Contact) {
+        if let Target::Node(contact) = target
+            && contact.address != actual.address
+            && self.is_advertised(contact)
+        {
+            self.shared.log_limited(contact.address, || {
+                format!(
+                    "does not reach {}, so a connection to {} is used: correct that node's node.advertise",
+                    actual.name, actual.address
+                )
+            });
+        }
     }
 }

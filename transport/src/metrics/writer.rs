@@ -71,7 +71,12 @@ impl Writer<'_> {
     pub(super) fn histogram(&mut self, name: &str, help: &str, of: &RttHistogram) -> fmt::Result {
         let buckets: Vec<_> = of
             .buckets()
-            .map(|(bound, count)| (bound.map_or(f64::MAX, |bound| bound.as_secs_f64()), count))
+            .map(|(bound, count)| {
+                (
+                    bound.map_or(f64::INFINITY, |bound| bound.as_secs_f64()),
+                    count,
+                )
+            })
             .collect();
         self.family(name, help, MetricType::Histogram, |metric| {
             metric.encode_histogram::<NoLabelSet>(

@@ -102,9 +102,11 @@ impl Link {
             || self.replaces.get() == Some(&address)
     }
 
-    /// Uses this connection for the peer's advertised address. Returns whether it did not before.
-    pub(crate) fn replace(&self, advertised: SocketAddr) -> bool {
-        !self.leads_to(advertised) && self.replaces.set(advertised).is_ok()
+    /// Uses this connection for the peer's advertised address, unless it already replaces another.
+    pub(crate) fn replace(&self, advertised: SocketAddr) {
+        if !self.leads_to(advertised) {
+            self.replaces.get_or_init(|| advertised);
+        }
     }
 
     /// Whether the peer's last packet had this cluster tag. A joiner under a member's name has another.

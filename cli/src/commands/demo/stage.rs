@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::watch::Known;
 
 /// The values of the `zone` tag, by which the dashboard groups the nodes.
-pub(super) const ZONES: [&str; 3] = ["eu-1", "eu-2", "eu-3"];
+pub(super) const ZONES: [&str; 3] = ["a", "b", "c"];
 
 pub(super) fn zone(number: u16) -> &'static str {
     ZONES[usize::from(number - 1) % ZONES.len()]
