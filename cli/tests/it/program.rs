@@ -732,7 +732,10 @@ fn usage_errors_and_absent_nodes_have_codes_of_their_own() {
         assert!(out.is_empty() && !err.is_empty(), "{line}");
     }
     for (line, expected) in [
-        ("cluster join 10.0.0.1", "10.0.0.1:4370 or name@10.0.0.1"),
+        ("cluster join udp://10.0.0.1", "remove the scheme"),
+        ("status", "cluster status"),
+        ("join a@h", "cluster join"),
+        ("leave", "cluster leave"),
         ("cluster join a@b@c", "the host after the '@' must be"),
         ("cluster join 127.0.0.1:99999", "is not a valid port"),
         ("cluster force-leave 10.0.0.1:4370", "expected a node name"),

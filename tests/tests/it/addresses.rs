@@ -169,16 +169,24 @@ fn a_clone_refuses_to_start_and_names_the_original() {
 }
 
 #[test]
-fn a_member_with_a_dead_advertised_address_is_reached_through_its_connection() {
-    let network = Network::new(2);
-    let nodes = pair(|n| {
-        network.launch(n).args(&[
-            "--advertise",
-            if n == 1 { "10.77.0.1" } else { "10.77.0.9" },
-        ])
-    });
-    wait_for_log(&nodes[0], "its connection from 10.77.0.2:4372 is used");
-    wait_for_address(&nodes[0], &nodes[1], "10.77.0.9:4372");
+fn a_member_with_a_dead_advertised_address_is_reached_by_its_name_or_its_connection() {
+    for name in ["convoke2@10.77.0.2", "convoke2@10.77.0.9"] {
+        let network = Network::new(2);
+        let nodes = pair(|n| match n {
+            1 => network.launch(1),
+            _ => network.launch_named(2, name).args(&[
+                "--listen",
+                "10.77.0.2",
+                "--advertise",
+                "10.77.0.9",
+            ]),
+        });
+        wait_for_log(&nodes[0], "a connection to 10.77.0.2:4372 is used");
+        wait_for_address(&nodes[0], &nodes[1], "10.77.0.9:4372");
+        nodes[0]
+            .convoke(&["cluster", "status", "--wait-converged"])
+            .expect_code(0);
+    }
 }
 
 #[test]

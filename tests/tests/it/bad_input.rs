@@ -178,15 +178,18 @@ fn a_taken_port_is_refused() {
 #[test]
 fn a_host_that_is_not_of_this_machine_is_refused() {
     let fleet = Fleet::new();
-    // TEST-NET-1 belongs to nobody.
-    expect_refusal(
-        &fleet.launch_named("convoke1@192.0.2.1").run_to_end(),
-        &["192.0.2.1:4371"],
-    );
-    let unresolved = fleet
-        .launch_named("convoke1@no-such-host.invalid")
-        .run_to_end();
-    expect_refusal(&unresolved, &["no-such-host.invalid"]);
+    // TEST-NET-1 belongs to nobody. An address or a DNS record may come later, so the code is 75.
+    for (host, named) in [
+        ("192.0.2.1", "192.0.2.1:4371"),
+        ("no-such-host.invalid", "no-such-host.invalid"),
+    ] {
+        fleet
+            .launch_named(&format!("convoke1@{host}"))
+            .env("CONVOKE_NODE_ADDRESS_TIMEOUT", "0s")
+            .run_to_end()
+            .expect_code(75)
+            .expect_complaint(&[named]);
+    }
 }
 
 #[test]

@@ -1,17 +1,12 @@
 //! Faults in routes, host names and advertised addresses.
 
-use std::process::Command;
 use std::time::Duration;
 
-use convoke_tests::{Host, Network, Node, eventually, run};
+use convoke_tests::{Network, Node, eventually};
 
 use super::Diagnosis;
 
 const DEADLINE: Duration = Duration::from_secs(60);
-
-fn ip(host: &Host, arguments: &str) {
-    run(&mut host.wrap(Command::new("ip").args(arguments.split(' ')))).expect_code(0);
-}
 
 /// Retries, because a handshake can time out on a loaded machine.
 fn verdict(node: &Node, target: &str, expected: &str) -> Diagnosis {
@@ -31,12 +26,12 @@ fn a_wrong_family_and_a_small_mtu_are_named() {
     let ipv6 = format!("[{}]:4372", Network::address_v6(2));
     Diagnosis::by(&node, &ipv6).expect_failed("udp", &["address family"], &["node.listen"]);
 
-    ip(network.host(1), "link set eth0 mtu 1227");
+    network.host(1).ip("link set eth0 mtu 1227\n");
     Diagnosis::by(&node, &peer.name).expect_failed("udp", &["MTU of 1227"], &["1280"]);
     node.convoke(&["cluster", "join", &peer.name])
         .expect_code(1)
         .expect_complaint(&["MTU of 1227"]);
-    ip(network.host(1), "link set eth0 mtu 1228");
+    network.host(1).ip("link set eth0 mtu 1228\n");
     verdict(&node, &peer.name, "ok");
 }
 
@@ -64,12 +59,12 @@ fn every_address_of_a_name_is_checked() {
 fn a_stale_advertised_address_is_named() {
     let network = Network::new(2);
     let node = network.launch(1).start();
-    ip(network.host(2), "addr add 10.77.0.99/16 dev eth0");
+    network.host(2).ip("addr add 10.77.0.99/16 dev eth0\n");
     let arguments = ["--listen", "0.0.0.0:4372", "--advertise", "10.77.0.99:4372"];
     let peer = network.launch(2).args(&arguments).start();
     peer.join(&node.name);
     Node::wait_until_one(&[&node, &peer]);
-    ip(network.host(2), "addr del 10.77.0.99/16 dev eth0");
+    network.host(2).ip("addr del 10.77.0.99/16 dev eth0\n");
     let found = ["10.77.0.99:4372", "stale", "answers at 10.77.0.2:4372"];
     verdict(&node, &peer.name, "name").expect_failed("name", &found, &["node.advertise"]);
 }
@@ -77,12 +72,14 @@ fn a_stale_advertised_address_is_named() {
 #[test]
 fn a_cloned_machine_and_a_copied_advertised_address_are_named() {
     let network = Network::new(3);
-    let (peer, original) = (network.launch(1).start(), network.launch(2).start());
+    let peer = network.launch(1).start();
     let arguments = ["--listen", "0.0.0.0:4372", "--advertise", "10.77.0.2:4372"];
     let clone = network
-        .launch_named(3, &original.name)
+        .launch_named(3, &Network::name(2))
         .at_home_with_secret("clone");
+    // A clone that finds the original running refuses to start.
     let mut clone = clone.args(&arguments).start();
+    let original = network.launch(2).start();
     for (node, target, other) in [
         (&clone, &*peer.name, "10.77.0.2:4372"),
         (&original, "10.77.0.3:4372", "10.77.0.3:4372"),

@@ -20,7 +20,8 @@ fn another_host_needs_a_token_for_everything_but_the_probes() {
     let (reader, operator) = (exposed.http_read_token(), exposed.http_token());
     let call = |token: &str, args: &[&str]| {
         let launch = network.launch(2).env("CONVOKE_URL", &url);
-        run(&mut launch.env("CONVOKE_TOKEN", token).command(args))
+        let command = launch.env("CONVOKE_TOKEN", token).command(args);
+        run(&mut network.host(2).wrap(&command))
     };
     for probe in ["--live", "--ready"] {
         call("", &["health", probe, "--wait", "50s"]).expect_code(0);
@@ -42,7 +43,10 @@ fn another_host_needs_a_token_for_everything_but_the_probes() {
     );
     call(&operator, &["cluster", "join", &private.name]).expect_code(0);
 
-    let from_first = |url: &str| run(&mut network.launch(1).command(&["members", "--url", url]));
+    let from_first = |url: &str| {
+        let command = network.launch(1).command(&["members", "--url", url]);
+        run(&mut network.host(1).wrap(&command))
+    };
     from_first("127.0.0.1:8080").expect_code(0);
     let default = format!("{}:{}", Network::address(2), private.http_address().port());
     from_first(&default)

@@ -46,7 +46,8 @@ fn prometheus_discovers_a_cluster_fills_the_dashboard_and_alerts_on_a_partition(
         }
     }
 
-    let no_alert = r#"absent(ALERTS{alertname="ConvokePartition"}) and sum(convoke_quorum) == 3"#;
+    let no_alert =
+        r#"absent(ALERTS{alertname="ConvokePartition"}) and on() sum(convoke_quorum) == 3"#;
     prometheus.wait_for(no_alert);
     network.cut(&Cut::sides(&[1..=2, 3..=3]));
     prometheus.wait_for(r#"ALERTS{alertname="ConvokePartition", alertstate="firing"}"#);

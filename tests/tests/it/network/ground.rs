@@ -256,7 +256,8 @@ pub(crate) fn start_last_first(mut launches: Vec<Launch>) -> Vec<Node> {
     let oldest = launches.pop().expect("there are some").start();
     let mut nodes = Node::start_all(launches.into_iter());
     nodes.push(oldest);
-    for node in &nodes[1..] {
+    // The oldest joins first: its policy then applies to every voter set, also with mixed policies.
+    for node in nodes[1..].iter().rev() {
         node.join(&nodes[0].name);
     }
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());

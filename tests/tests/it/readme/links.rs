@@ -37,6 +37,7 @@ fn pages(folder: &Path) -> Vec<PathBuf> {
         let path = entry.expect("the repository is readable").path();
         let skipped = path.ends_with(".git")
             || path.ends_with("target")
+            || path.ends_with("node_modules")
             || path.join("CACHEDIR.TAG").exists();
         if path.is_dir() && !skipped {
             found.extend(pages(&path));
