@@ -15,7 +15,7 @@ mod commands;
 mod outputs;
 mod replies;
 mod routing;
-mod seeds;
+pub(crate) mod seeds;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -174,6 +174,10 @@ impl Driver {
         if now - self.swept >= SWEEP_INTERVAL {
             self.swept = now;
             self.shared.pool.sweep(now);
+            // Without quorum, a failure is the explanation, however rarely discovery runs.
+            if self.engine.has_quorum() {
+                self.seeds.expire(now);
+            }
         }
     }
 

@@ -24,8 +24,8 @@ pub(crate) use keys::DerivedKeys;
 
 /// How long a secret is.
 pub const SECRET_BYTES: usize = 32;
-/// Of 32 random bytes fewer than 16 different ones are seen in one of 10²⁰ secrets.
-const DIFFERENT_BYTES_MIN: usize = 16;
+/// Fewer distinct bytes mean a repeated pattern. 32 random bytes have about 30.
+const DIFFERENT_BYTES_MIN: usize = 12;
 
 /// The cluster's secret. Wiped from memory when it is dropped; never shown by `Debug`.
 #[derive(Clone, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Serves HTTP/1.1 on a bounded number of connections.
 //!
 //! Refusing new connections at the limit would let idle clients lock everyone out. Instead, a new
-//! connection evicts the one that has been idle longest. A client that is slow to send its headers
+//! connection evicts the one that has been idle longest. A client that is slow to send its request
 //! or to read a response counts as idle.
 
 use std::convert::Infallible;
@@ -11,7 +11,7 @@ use axum::Router;
 use axum::body::Body;
 use axum::http::{Request, header};
 use http_body_util::BodyExt as _;
-use hyper::body::Incoming;
+use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -86,9 +86,9 @@ where
     let router = TowerToHyperService::new(router);
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(caller);
-        let (response, activity) = (router.call(request), activity.clone());
+        let busy = Busy(activity.clone());
+        let response = router.call(request.map(|body| busy.begin_after(body)));
         async move {
-            let busy = Busy::begin(activity);
             let response = response.await?;
             let content_type = response.headers().get(header::CONTENT_TYPE);
             let is_stream = content_type.is_some_and(|value| value == "text/event-stream");
@@ -118,9 +118,18 @@ where
 struct Busy(watch::Sender<Activity>);
 
 impl Busy {
-    fn begin(activity: watch::Sender<Activity>) -> Self {
-        activity.send_replace(Activity::Busy(Instant::now()));
-        Self(activity)
+    /// Begins as soon as the whole body has arrived.
+    fn begin_after(&self, body: Incoming) -> Body {
+        let activity = self.0.clone();
+        let begin = move || activity.send_replace(Activity::Busy(Instant::now()));
+        if body.is_end_stream() {
+            begin();
+            return Body::new(body);
+        }
+        Body::new(body.with_trailers(async move {
+            begin();
+            None
+        }))
     }
 }
 

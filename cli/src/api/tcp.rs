@@ -55,6 +55,7 @@ impl Endpoint {
                 warnings.push(format!("HTTP is off: {error:#}"));
                 Ok(None)
             }
+            Err(error) if error.is::<Exit>() => Err(error),
             Err(error) => Err(Exit::error(Code::Configuration, format!("{error:#}"))),
         }
     }
@@ -106,10 +107,15 @@ fn conventional_port(name: &NodeName) -> anyhow::Result<u16> {
 
 fn bind_configured(address: SocketAddr) -> anyhow::Result<TcpListener> {
     bind(address).map_err(|error| {
-        anyhow!(
+        let code = match error.kind() {
+            io::ErrorKind::AddrNotAvailable => Code::Temporary,
+            _ => Code::Configuration,
+        };
+        let message = format!(
             "cannot listen on {address} (tcp): {error}: set http.listen to a free port on an \
              address of this host, or to \"off\""
-        )
+        );
+        Exit::error(code, message)
     })
 }
 

@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
 use std::ops::RangeInclusive;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -120,11 +121,17 @@ impl TokenFile {
     }
 }
 
-/// Rejects pipes, which could block and cannot be read twice.
+/// Rejects pipes, which could block and cannot be read twice, and files that others can replace.
 fn read_regular(path: &Path) -> anyhow::Result<Token> {
     ensure!(
         path.is_file() || !path.exists(),
         "{} is not a regular file",
+        path.display()
+    );
+    let is_shared = |of: std::fs::Metadata| of.permissions().mode() & 0o002 != 0;
+    ensure!(
+        !path.metadata().is_ok_and(is_shared),
+        "all users can write the token file {0}: run `chmod 600 {0}`",
         path.display()
     );
     Token::read(path)

@@ -94,8 +94,9 @@ until one succeeds.
 | `host:4999`, `[fd00::7]:4999` | Any node at that port |
 | `web01` | The node `web01@127.0.0.1` if it runs, otherwise the host `web01` |
 
-Seed hosts are resolved in every discovery pass, and all their addresses are tried. Each counts as one
-seed for the [first quorum](quorum.md), so set `cluster.expect` if one name resolves to several nodes.
+Seed hosts are resolved in every discovery pass, and all their addresses are tried. Each address of one
+family counts as a seed for the [first quorum](quorum.md), unless a member is named after the host. Set
+`cluster.expect` if a name has addresses where no node runs.
 
 ## Secret file
 

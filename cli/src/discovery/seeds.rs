@@ -1,5 +1,6 @@
 //! Static discovery over the configured seeds. Hosts are resolved again in every pass.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -24,13 +25,15 @@ struct State {
     bootstraps: bool,
     /// Why targets could not be resolved in the last pass.
     failures: Vec<String>,
+    /// Words that turned out to be the host of a member, and so no longer name a local node.
+    hosts: BTreeSet<NodeName>,
 }
 
 /// What one target stands for at present.
 struct Resolved {
     peers: Vec<Peer>,
-    /// A target counts once towards the first quorum, however many addresses it has.
-    counts_as: BootstrapSeed,
+    /// How the target counts towards the first quorum.
+    counts_as: Vec<BootstrapSeed>,
     failure: Option<String>,
 }
 
@@ -67,7 +70,10 @@ impl Seeds {
         );
         let is_current = |state: &State| state.bootstraps && state.targets == targets;
         if is_current(&self.state()) {
-            let seeds = resolved.iter().map(|of| of.counts_as.clone()).collect();
+            let seeds = resolved
+                .iter()
+                .flat_map(|of| of.counts_as.clone())
+                .collect();
             self.node.set_bootstrap(Bootstrap::Seeds(seeds)).await;
         }
         resolved.into_iter().flat_map(|of| of.peers).collect()
@@ -76,7 +82,7 @@ impl Seeds {
     async fn resolve(&self, target: &Target) -> Resolved {
         let mut resolved = Resolved {
             peers: target.literal().into_iter().collect(),
-            counts_as: target.bootstrap_seed(),
+            counts_as: vec![target.bootstrap_seed()],
             failure: None,
         };
         if let Target::Word(name) | Target::NameAt(name, _) = target
@@ -85,15 +91,22 @@ impl Seeds {
             resolved.peers = vec![target.literal().unwrap_or(address.into())];
             return resolved;
         }
+        if matches!(target, Target::Word(word) if self.state().hosts.contains(word)) {
+            resolved.peers.clear();
+        }
         self.propose(&resolved.peers).await;
         let found = match target {
             Target::NameAt(..) => target.locate(&self.node).await.map(|peer| vec![peer]),
             _ => target.addresses().await.map(|addresses| {
-                if let Some(name) = self.member_at(target, &addresses) {
-                    resolved.counts_as = BootstrapSeed::Name(name);
-                    resolved.peers.clear();
-                } else if let Some(first) = addresses.first() {
-                    resolved.counts_as = BootstrapSeed::Address(*first);
+                let seeds = self.count(target, &addresses);
+                let is_member = |seed: &BootstrapSeed| matches!(seed, BootstrapSeed::Name(_));
+                if let Target::Word(word) = target
+                    && seeds.iter().any(is_member)
+                {
+                    self.state().hosts.insert(word.clone());
+                }
+                if !seeds.is_empty() {
+                    resolved.counts_as = seeds;
                 }
                 addresses.into_iter().map(Peer::Address).collect()
             }),
@@ -124,20 +137,35 @@ impl Seeds {
         view.member(running).map(|member| member.address)
     }
 
-    fn member_at(&self, target: &Target, addresses: &[SocketAddr]) -> Option<NodeName> {
-        let (host, port) = target.endpoint()?;
-        // Debian's hosts file maps the machine's own name to 127.0.1.1.
-        let is_this_host = addresses.iter().any(|address| address.ip().is_loopback());
+    /// A host that a member is named after is one seed. Any other name may stand for several nodes,
+    /// which must not each form a cluster, so every address counts, in one address family.
+    fn count(&self, target: &Target, addresses: &[SocketAddr]) -> Vec<BootstrapSeed> {
+        let Some((host, port)) = target.endpoint() else {
+            return Vec::new();
+        };
         let view = self.node.view();
-        let mut members = view.running().filter_map(|name| view.member(name));
-        let found = members.find(|member| {
-            let is_me = is_this_host
-                && member.name == *self.node.name()
-                && !member.address.ip().is_loopback();
-            addresses.contains(&member.address)
-                || (member.address.port() == port && (is_me || member.name.host() == host))
-        });
-        found.map(|member| member.name.clone())
+        let running = || view.members().filter(|member| member.state.is_running());
+        let named = running().find(|of| of.address.port() == port && of.name.host() == host);
+        if let Some(member) = named {
+            return vec![BootstrapSeed::Name(member.name.clone())];
+        }
+        let own = view.member(self.node.name()).map(|own| own.address);
+        let own = own.unwrap_or(self.node.gossip_address());
+        let in_family = |address: &SocketAddr| address.is_ipv4() == own.is_ipv4();
+        let has_family = addresses.iter().any(in_family);
+        let seed = |address: &SocketAddr| {
+            // Debian's hosts file maps the machine's own name to 127.0.1.1.
+            let is_own =
+                address.ip().is_loopback() && !own.ip().is_loopback() && port == own.port();
+            let address = if is_own { own } else { *address };
+            running()
+                .find(|member| member.address == address)
+                .map_or(BootstrapSeed::Address(address), |member| {
+                    BootstrapSeed::Name(member.name.clone())
+                })
+        };
+        let counted = addresses.iter().filter(|at| !has_family || in_family(at));
+        counted.map(seed).collect()
     }
 
     fn report(&self, failures: Vec<String>) {

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use convoke::diagnose::Diagnosis;
+use convoke::diagnose::{Check, Diagnosis};
 use convoke::{Node, Peer};
 use convoke_core::Host;
 use futures_util::stream::{FuturesUnordered, StreamExt};
@@ -76,13 +76,14 @@ impl Target {
             Self::NameAt(name, _) => Some(name),
             _ => None,
         };
-        let mut fallback = match (wanted, addresses.as_slice()) {
-            (None, [only]) => return Ok(Peer::Address(*only)),
-            (None, [first, ..]) => Ok(Peer::Address(*first)),
-            _ => Err(format!(
-                "no response from {self}: check that the node runs and its UDP port is open"
-            )),
-        };
+        if let (None, [only]) = (wanted, addresses.as_slice()) {
+            return Ok(Peer::Address(*only));
+        }
+        let tried: Vec<_> = addresses.iter().map(SocketAddr::to_string).collect();
+        let mut fallback = Err(format!(
+            "no response from {self} at {}: check that the node runs and its UDP port is open",
+            tried.join(", ")
+        ));
         let probes = addresses.into_iter().map(|address| {
             let found = probe(address.into());
             async move { (address, found.await) }
@@ -98,6 +99,8 @@ impl Target {
                 (Some(_), None, Some(reason)) => Err(format!("cannot reach {self}: {reason}")),
                 (None, Some(_), None) if !found.is_myself => return Ok(address.into()),
                 (None, Some(_), _) => Ok(address.into()),
+                // A refusal, such as of the secret, is worth reporting in full.
+                (None, None, _) if found.failed() > Some(Check::Udp) => Ok(address.into()),
                 (_, None, _) => fallback,
             };
         }

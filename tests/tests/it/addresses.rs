@@ -30,6 +30,14 @@ fn renumber(network: &Network, n: u8) {
     ));
 }
 
+fn sysctl(host: &Host, setting: &str) {
+    let mut enable = std::process::Command::new("/bin/sh");
+    enable
+        .args(["-c", &format!("echo 1 > /proc/sys/net/ipv4/{setting}")])
+        .env("PATH", std::env::var_os("PATH").unwrap_or_default());
+    convoke_tests::run(&mut host.wrap(&enable)).expect_code(0);
+}
+
 #[track_caller]
 fn wait_for<T: Debug>(what: &str, read: impl Fn() -> T, holds: impl Fn(&T) -> bool) {
     eventually(what, LIMIT, || {
@@ -123,6 +131,8 @@ fn running_nodes_follow_their_name_or_interface_to_a_new_address() {
             &["--interface", "10.77.0.0/16"]
         })
     });
+    // As on a load balancer, binding does not show whether the host has an address.
+    sysctl(network.host(2), "ip_nonlocal_bind");
     renumber(&network, 2);
     wait_for_address(&nodes[0], &nodes[1], "10.77.1.2:4370");
     renumber(&network, 1);
@@ -213,11 +223,7 @@ fn gossip_and_rpc_pass_a_nat_that_changes_the_ports() {
     router.connect(&private, "lan");
     router.ip("addr add 192.168.0.1/24 dev lan\n");
     private.ip("addr add 192.168.0.2/24 dev lan\nroute add default via 192.168.0.1\n");
-    let mut forward = std::process::Command::new("/bin/sh");
-    forward
-        .args(["-c", "echo 1 > /proc/sys/net/ipv4/ip_forward"])
-        .env("PATH", std::env::var_os("PATH").unwrap_or_default());
-    convoke_tests::run(&mut router.wrap(&forward)).expect_code(0);
+    sysctl(router, "ip_forward");
     router.firewall(
         "table ip nat {
             chain inbound {

@@ -1,10 +1,10 @@
 //! Chooses the IP addresses that a node binds and advertises.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 
 use convoke_core::{Host, NodeName};
 
-use super::interfaces::Assigned;
+use super::interfaces::{Assigned, wildcard};
 use super::{AddressError, Interface, Interfaces, lookup, serves_family};
 
 /// The address settings of a node.
@@ -61,7 +61,7 @@ impl Policy {
         if self.interface.is_some() && self.listen.is_some() && source == Source::Configured {
             Some("node.interface has no effect, because node.listen or node.advertise sets the address".to_owned())
         } else if !advertise.is_loopback() {
-            (self.advertise.is_none() && listen.is_unspecified() && !Interfaces::can_bind(advertise)).then(|| format!(
+            (self.advertise.is_none() && listen.is_unspecified() && !Interfaces::is_local(advertise)).then(|| format!(
                 "the advertised address {advertise} is not on this machine: correct node.name or its DNS record. Behind NAT, set node.advertise"
             ))
         } else if matches!(source, Source::HostName | Source::Primary) && !self.is_named_local() {
@@ -198,13 +198,6 @@ impl Policy {
             Host::Ip(ip) => ip.to_string(),
             Host::Domain(domain) => domain,
         }
-    }
-}
-
-fn wildcard(like: IpAddr) -> IpAddr {
-    match like {
-        IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
-        IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
     }
 }
 

@@ -1,7 +1,7 @@
 //! This machine's network interfaces, and selection among them.
 
 use std::fmt;
-use std::net::{IpAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::str::FromStr;
 
 use ipnet::IpNet;
@@ -95,17 +95,37 @@ impl Interfaces {
         Self(assigned.collect())
     }
 
-    /// Whether the address belongs to this machine. Cheap, and needs no snapshot.
-    pub(crate) fn can_bind(ip: IpAddr) -> bool {
-        let missing = |error: std::io::Error| error.kind() == std::io::ErrorKind::AddrNotAvailable;
-        !UdpSocket::bind((ip, 0)).is_err_and(missing)
+    /// Whether the address belongs to this machine. Usually needs no snapshot.
+    ///
+    /// Binding is no test, because `ip_nonlocal_bind` lets any address be bound. Instead, the route
+    /// to a primary address has that address as its source.
+    pub(crate) fn is_local(ip: IpAddr) -> bool {
+        let is_source = || {
+            let socket = UdpSocket::bind((wildcard(ip), 0)).ok()?;
+            socket.connect((ip, 1)).ok()?;
+            Some(socket.local_addr().ok()?.ip() == ip)
+        };
+        ip.is_unspecified() || ip.is_loopback() || is_source() == Some(true) || Self::read().has(ip)
+    }
+
+    pub(crate) fn addresses(&self) -> Vec<IpAddr> {
+        self.0.iter().map(|assigned| assigned.ip).collect()
     }
 
     pub(super) fn has(&self, ip: IpAddr) -> bool {
+        let missing = |error: std::io::Error| error.kind() == std::io::ErrorKind::AddrNotAvailable;
         match self.0.as_slice() {
-            [] => Self::can_bind(ip),
+            [] => !UdpSocket::bind((ip, 0)).is_err_and(missing),
             all => ip.is_loopback() || all.iter().any(|assigned| assigned.ip == ip),
         }
+    }
+}
+
+/// The unspecified address of the same family.
+pub(super) fn wildcard(like: IpAddr) -> IpAddr {
+    match like {
+        IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+        IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
     }
 }
 

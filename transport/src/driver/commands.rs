@@ -46,14 +46,14 @@ impl Driver {
             }
             Command::SetBootstrap(bootstrap, reply) => {
                 self.seeds.set_bootstrap(bootstrap);
-                self.engine.set_bootstrap(now, self.seeds.bootstrap());
+                self.update_bootstrap(now);
                 self.drain();
                 answer(reply, ());
             }
             Command::SetAddress(address) => self.engine.set_address(now, address),
             Command::ConcedeName => self.engine.concede_name(now),
             Command::Propose(target) => {
-                self.seeds.propose(&target);
+                self.seeds.propose(&target, now);
                 self.engine.propose(now, target);
             }
             Command::Persist(reply) => {

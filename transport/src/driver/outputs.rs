@@ -71,7 +71,12 @@ impl Driver {
 
     fn on_event(&mut self, now: Instant, event: Event) {
         match &event {
-            Event::MemberJoined(member) => self.seeds.joined(member),
+            Event::MemberJoined(member) => {
+                self.seeds.joined(member);
+                if self.seeds.lists(member.address) {
+                    self.update_bootstrap(now);
+                }
+            }
             Event::MemberSuspected(_) => self.dials.expect_silence(now),
             // Another try at it is to be a fresh connection: an old one would be backing off.
             Event::MemberFailed { member, .. } => {

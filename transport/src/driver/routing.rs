@@ -71,12 +71,19 @@ impl Driver {
         self.seeds.failed(address, reason, is_present);
     }
 
+    pub(super) fn update_bootstrap(&mut self, now: Instant) {
+        if self.engine.quorum_status().epoch().is_none() {
+            let bootstrap = self.seeds.bootstrap(&self.engine);
+            self.engine.set_bootstrap(now, bootstrap);
+        }
+    }
+
     fn on_seed_answered(&mut self, now: Instant, target: &Target, name: &NodeName) {
         if self.seeds.dialed(target, Some(name.id())) == Some(Change::Found) {
             tracing::info!(node = %self.shared.name(), seed = %address_of(target), "seed is now reachable");
         }
         if self.seeds.identify(address_of(target), name) {
-            self.engine.set_bootstrap(now, self.seeds.bootstrap());
+            self.update_bootstrap(now);
         }
     }
 

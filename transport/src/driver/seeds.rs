@@ -3,15 +3,18 @@
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use convoke_core::voting::{Bootstrap, Seed as BootstrapSeed};
-use convoke_core::{NodeId, NodeName, Profile, Target};
+use convoke_core::{Engine, Instant, NodeId, NodeName, Profile, Target};
 
 use crate::quic::address_of;
 use crate::quic::shared::SeedFailures;
 
 /// Seeds that are remembered. Before more all are forgotten: what is lost is told once more then.
 const SEEDS_MAX: usize = 1024;
+/// A seed that was not proposed for this long is taken to be no longer listed.
+const UNLISTED_AFTER: Duration = Duration::from_secs(30);
 
 /// What is to be told of a seed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +39,7 @@ pub(crate) struct Seeds {
 
 #[derive(Debug, Default)]
 struct Seed {
+    proposed: Instant,
     /// Whether the last dial failed.
     lost: bool,
     /// The node that was named or that answered. It may advertise another address.
@@ -55,20 +59,23 @@ impl Seeds {
         self.bootstrap = bootstrap;
     }
 
-    /// The bootstrap condition, with names for the addresses that have answered. A seed then counts
-    /// even if it advertises another address.
-    pub(crate) fn bootstrap(&self) -> Bootstrap {
-        let mut bootstrap = self.bootstrap.clone();
-        if let Bootstrap::Seeds(seeds) = &mut bootstrap {
-            for seed in seeds {
-                if let BootstrapSeed::Address(address) = seed
-                    && let Some(name) = self.names.get(address)
-                {
-                    *seed = BootstrapSeed::Name(name.clone());
-                }
-            }
-        }
-        bootstrap
+    /// The bootstrap condition, with names for the addresses whose nodes are known. A seed then
+    /// counts even if it advertises another address, and only once if it is listed in several forms.
+    pub(crate) fn bootstrap(&self, engine: &Engine) -> Bootstrap {
+        name_seeds(&self.bootstrap, |address| {
+            let mut members = engine.members().map(|(_, member)| member);
+            let mut advertiser =
+                || members.find(|of| of.is_present() && of.profile.address == address);
+            let answered = self.names.get(&address);
+            answered
+                .or_else(|| Some(&advertiser()?.profile.name))
+                .cloned()
+        })
+    }
+
+    /// Whether the bootstrap condition lists this address.
+    pub(crate) fn lists(&self, address: SocketAddr) -> bool {
+        lists(&self.bootstrap, address)
     }
 
     /// Records who answered at an address. Returns whether [`Seeds::bootstrap`] changed.
@@ -78,7 +85,7 @@ impl Seeds {
     }
 
     /// Discovery proposed it.
-    pub(crate) fn propose(&mut self, target: &Target) {
+    pub(crate) fn propose(&mut self, target: &Target, now: Instant) {
         let address = address_of(target);
         if self.seeds.len() >= SEEDS_MAX && !self.seeds.contains_key(&address) {
             self.seeds.clear();
@@ -86,6 +93,7 @@ impl Seeds {
             self.unpublished = true;
         }
         let seed = self.seeds.entry(address).or_default();
+        seed.proposed = now;
         if let Target::Node(contact) = target {
             seed.node = Some(contact.id());
         }
@@ -133,11 +141,37 @@ impl Seeds {
         self.unpublished |= self.failures.len() < before;
     }
 
+    /// Clears the failures of seeds that discovery no longer lists.
+    pub(crate) fn expire(&mut self, now: Instant) {
+        let before = self.failures.len();
+        self.failures
+            .retain(|address, _| now - self.seeds[address].proposed < UNLISTED_AFTER);
+        self.unpublished |= self.failures.len() < before;
+    }
+
     pub(crate) fn publish(&mut self, to: &SeedFailures) {
         if std::mem::take(&mut self.unpublished) {
             to.store(Arc::new(self.failures.clone().into_iter().collect()));
         }
     }
+}
+
+/// Replaces each address in a list of seeds by the name of its node, if `name` knows it.
+pub(crate) fn name_seeds(
+    bootstrap: &Bootstrap,
+    name: impl Fn(SocketAddr) -> Option<NodeName>,
+) -> Bootstrap {
+    let mut named = bootstrap.clone();
+    if let Bootstrap::Seeds(seeds) = &mut named {
+        for seed in seeds {
+            if let BootstrapSeed::Address(address) = seed
+                && let Some(name) = name(*address)
+            {
+                *seed = BootstrapSeed::Name(name);
+            }
+        }
+    }
+    named
 }
 
 fn lists(bootstrap: &Bootstrap, address: SocketAddr) -> bool {
@@ -153,7 +187,7 @@ mod tests {
         let seed = Target::Address(SocketAddr::from(([127, 0, 0, 1], 1)));
         let mut seeds = Seeds::default();
         assert_eq!(seeds.dialed(&seed, None), None, "nobody proposed it");
-        seeds.propose(&seed);
+        seeds.propose(&seed, Instant::ORIGIN);
         assert_eq!(seeds.dialed(&seed, Some(NodeId(1))), None);
         assert_eq!(seeds.dialed(&seed, None), Some(Change::Lost));
         assert_eq!(seeds.dialed(&seed, None), None);
@@ -165,7 +199,7 @@ mod tests {
         let seed = |n: u16| Target::Address(SocketAddr::from(([127, 0, 0, 1], n)));
         let mut seeds = Seeds::default();
         for n in 1..=4 * SEEDS_MAX as u16 {
-            seeds.propose(&seed(n));
+            seeds.propose(&seed(n), Instant::ORIGIN);
             assert_eq!(seeds.dialed(&seed(n), None), Some(Change::Lost));
             assert!(seeds.seeds.len() <= SEEDS_MAX);
         }

@@ -59,10 +59,17 @@ impl Monitor {
     }
 
     async fn run(mut self) {
-        let mut missed = 0;
+        let (mut missed, mut assigned) = (0, Vec::new());
         for check in 1..u64::MAX {
             tokio::time::sleep(INTERVAL).await;
             missed = if self.has_address() { 0 } else { missed + 1 };
+            if missed > 0 {
+                // A new address restarts the frequent lookups, because DNS may follow it late.
+                let current = Interfaces::read().addresses();
+                if std::mem::replace(&mut assigned, current) != assigned {
+                    missed = 1;
+                }
+            }
             let is_slow_turn = check.is_multiple_of(SLOW_EVERY);
             // The default route may appear after the start.
             let may_change = missed > 0 || self.choice.source == Source::Primary;
@@ -82,13 +89,16 @@ impl Monitor {
             Some(_) => self.choice.listen,
             None => self.choice.advertise,
         };
-        !ip.is_loopback() && Interfaces::can_bind(ip)
+        !ip.is_loopback() && Interfaces::is_local(ip)
     }
 
     async fn refresh(&mut self) -> Result<(), StartError> {
         let choice = self.policy.choose().await?;
         // Between two DHCP leases, loopback may be all that is left.
         if choice.advertise.is_loopback() || choice.advertise.is_unspecified() {
+            return Ok(());
+        }
+        if self.has_address() && !Interfaces::is_local(choice.advertise) {
             return Ok(());
         }
         if choice.listen != self.choice.listen {
@@ -131,7 +141,7 @@ impl Monitor {
 /// machine. Gossip cannot detect this: two processes at one address look like a restart.
 pub(super) async fn is_taken(shared: &Shared, address: SocketAddr) -> bool {
     let listen = shared.bound().gossip.ip();
-    if Interfaces::can_bind(address.ip()) || RouteProblem::find(listen, address).is_some() {
+    if Interfaces::is_local(address.ip()) || RouteProblem::find(listen, address).is_some() {
         return false;
     }
     let name = shared.name().clone();

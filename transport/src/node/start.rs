@@ -13,6 +13,7 @@ use futures_util::{StreamExt, stream};
 use tokio::sync::mpsc;
 
 use crate::driver::Driver;
+use crate::driver::seeds::name_seeds;
 use crate::error::{StartError, TagsError};
 use crate::events::Subscription;
 use crate::identity::{GOSSIP_ALPN, Identity, RPC_ALPN};
@@ -255,11 +256,12 @@ fn engine(
         contacts,
         tombstones,
     };
+    let own_name = |address| (address == ports.advertised).then(|| options.name.clone());
     Engine::with_voting(
         options.engine.clone(),
         start,
         votes,
-        options.bootstrap.clone(),
+        name_seeds(&options.bootstrap, own_name),
         u64::from_le_bytes(random()),
         shared.now(),
     )

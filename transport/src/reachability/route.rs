@@ -27,9 +27,9 @@ impl RouteProblem {
     pub(crate) fn find(listen: IpAddr, to: SocketAddr) -> Option<Self> {
         if !serves_family(listen, to.ip()) {
             Some(Self::Family(listen))
-        } else if listen.is_loopback() && !Interfaces::can_bind(to.ip()) {
+        } else if listen.is_loopback() && !Interfaces::is_local(to.ip()) {
             Some(Self::Loopback(listen))
-        } else if !Interfaces::can_bind(listen) {
+        } else if !Interfaces::is_local(listen) {
             Some(Self::AddressLost(listen))
         } else {
             route_mtu(listen, to)

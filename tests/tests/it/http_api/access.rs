@@ -158,4 +158,7 @@ fn an_unusable_token_file_stops_the_start() {
         refused.expect_code(78).expect_complaint(&[complaint]);
         assert!(!refused.stderr.contains(text));
     }
+    fs::set_permissions(&file, fs::Permissions::from_mode(0o666)).unwrap();
+    let refused = launch.run_to_end();
+    refused.expect_code(78).expect_complaint(&["chmod 600"]);
 }

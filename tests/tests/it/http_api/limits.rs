@@ -67,15 +67,21 @@ fn idle_clients_lock_out_neither_the_operator_nor_the_probes() {
     let events = Request::get("/v1/events");
     let mut streams: Vec<_> = (0..STREAMS_MAX).map(|_| events.open(api.address)).collect();
     api.expect_problem(429, "too-many-streams", &events);
-    let stalled = ["", "GET /v1/sta", "GET /v1/none HTTP/1.1\r\n\r\n"]
-        .iter()
-        .cycle()
-        .take(1000)
-        .map(|text| {
-            let mut stream = TcpStream::connect(api.address).unwrap();
-            stream.write_all(text.as_bytes()).unwrap();
-            stream
-        });
+    let without_body = "GET /v1/node HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n";
+    let stalled = [
+        "",
+        "GET /v1/sta",
+        "GET /v1/none HTTP/1.1\r\n\r\n",
+        without_body,
+    ]
+    .into_iter()
+    .cycle()
+    .take(1200)
+    .map(|text| {
+        let mut stream = TcpStream::connect(api.address).unwrap();
+        stream.write_all(text.as_bytes()).unwrap();
+        stream
+    });
     let stalled: Vec<_> = stalled.collect();
     let socket = node.data_dir().join("control.sock");
     let _local: Vec<_> = (0..CONNECTIONS_MAX + 10)

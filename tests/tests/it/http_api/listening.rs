@@ -50,6 +50,13 @@ fn a_taken_configured_port_is_an_error() {
 }
 
 #[test]
+fn an_address_that_the_host_lacks_is_a_temporary_error() {
+    let launch = Fleet::new().launch(1).args(&["--http-listen", "192.0.2.1"]);
+    let refused = launch.run_to_end();
+    refused.expect_code(75).expect_complaint(&["http.listen"]);
+}
+
+#[test]
 fn the_default_listener_never_prevents_a_start() {
     let launch = Fleet::new().launch_named("n5000@127.0.0.1");
     let mut node = launch

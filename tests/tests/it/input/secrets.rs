@@ -36,6 +36,9 @@ fn every_encoding_gives_the_same_secret() {
     ] {
         assert_eq!(fingerprint(content, 0o600).expect_code(0).stdout, expected);
     }
+    fingerprint("ZXhhbXBsZS1vbmx5LW5vdC1hLXJlYWwtc2VjcmV0ISE=\n", 0o600).expect_code(0);
+    fingerprint(format!("\u{feff}{}", "0123456789abcdef".repeat(4)), 0o600)
+        .expect_complaint(&["too weak"]);
     fingerprint("A".repeat(43), 0o600).expect_complaint(&["too weak"]);
     fingerprint(&BASE64[..40], 0o600).expect_complaint(&["32 bytes in base64"]);
 }

@@ -1,5 +1,7 @@
 //! Hosts and ports as seeds and as targets of `cluster join`.
 
+use std::net::Ipv4Addr;
+
 use convoke_tests::{Fleet, Launch, Node, eventually};
 
 use super::{WAIT, wait_for_log};
@@ -17,23 +19,35 @@ fn launch(fleet: &Fleet, n: u8) -> Launch {
 }
 
 #[test]
-fn hosts_as_seeds_count_once_each_towards_the_first_quorum() {
+fn hosts_as_seeds_count_once_for_each_node_that_they_may_stand_for() {
     let fleet = Fleet::new();
-    let start = |n| {
-        launch(&fleet, n)
-            .args(&["--seed", "web01,web02.test,gone.invalid:4370"])
-            .env("CONVOKE_CLUSTER_DISCOVERY_INTERVAL", "500ms")
-            .start()
-    };
-    let first = start(1);
-    eventually("the node counts itself", WAIT, || match first.ready() {
-        Err(reason) if reason.contains("met 1, need 2") => Ok(()),
-        other => Err(format!("{other:?}")),
-    });
-    wait_for_log(&first, "cannot resolve gone.invalid");
-    let nodes = [first, start(2)];
-    Node::wait_until_one(&nodes.each_ref());
-    Node::wait_until_voters(&nodes);
+    let [a, b, c] = [1, 2, 3].map(|n| fleet.address(n));
+    let hosts = format!("{a} all.test web01\n{b} all.test\n{c} all.test\n");
+    for seeds in [
+        "all.test".to_owned(),
+        format!("{a},web01,app@{a},{b}"),
+        format!("web01,{b},gone.invalid:4370"),
+    ] {
+        let data = tempfile::tempdir().unwrap();
+        let start = |ip: Ipv4Addr| {
+            let data_dir = data.path().join(ip.to_string());
+            let launch = fleet.launch_named(&format!("app@{ip}")).hosts(&hosts);
+            launch
+                .args(&["--seed", &seeds])
+                .env("CONVOKE_NODE_DATA_DIR", data_dir.to_string_lossy())
+                .env("CONVOKE_CLUSTER_DISCOVERY_INTERVAL", "500ms")
+                .start()
+        };
+        let first = start(a);
+        eventually(&seeds, WAIT, || match first.ready() {
+            Err(reason) if reason.contains("met 1, need 2") => Ok(()),
+            other => Err(format!("{other:?}")),
+        });
+        if seeds.contains("gone") {
+            wait_for_log(&first, "cannot resolve gone.invalid");
+        }
+        Node::wait_until_voters(&[first, start(b)]);
+    }
 }
 
 #[test]
