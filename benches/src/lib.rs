@@ -1,10 +1,11 @@
 //! What the benches share: clusters of plausible members, an engine in a [`crowd`] of them, two in
 //! a [`comparison`], a [`pair`] of endpoints; the [`instructions`] of the hot paths; the [`proof`]; and [`convergence`], of
-//! real nodes.
+//! real nodes, and the [`fleet`] benchmark of one process per node.
 
 pub mod comparison;
 pub mod convergence;
 pub mod crowd;
+pub mod fleet;
 pub mod instructions;
 pub mod pair;
 pub mod proof;

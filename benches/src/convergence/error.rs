@@ -14,7 +14,7 @@ const BUILD: &str = if cfg!(debug_assertions) {
 
 /// Why a round gave nothing.
 #[derive(Debug, Error)]
-pub(super) enum Error {
+pub(crate) enum Error {
     /// A program that is needed does not run.
     #[error("{program} does not run: {cause} (install {package})")]
     Missing {

@@ -21,7 +21,7 @@ const HOST: &str = "CONVERGENCE_HOST_NETWORK";
 ///
 /// # Errors
 /// Where the system has no `/proc`.
-pub(super) fn apart(program: &Path) -> Result<Command, Error> {
+pub(crate) fn apart(program: &Path) -> Result<Command, Error> {
     let mut command = Command::new("unshare");
     command.env(HOST, network()?);
     command.args(["--net", "--pid", "--fork", "--kill-child", "--mount-proc"]);
@@ -44,14 +44,14 @@ pub(super) fn find_tools() -> Result<(), Error> {
 /// The namespace that this process is in. Only [`Ground::new`] makes one, where it is sure that it
 /// is not the host's.
 #[derive(Debug)]
-pub(super) struct Ground(());
+pub(crate) struct Ground(());
 
 impl Ground {
     /// Takes the namespace into use that [`apart`] made.
     ///
     /// # Errors
     /// Where this process is in no namespace of its own, or `ip` or `nft` is missing.
-    pub(super) fn new() -> Result<Self, Error> {
+    pub(crate) fn new() -> Result<Self, Error> {
         if !is_apart(std::env::var_os(HOST), &network()?) {
             return Err(Error::NoNamespace("the round is on the host's".to_owned()));
         }
@@ -62,7 +62,7 @@ impl Ground {
     }
 
     /// The address of node `number`.
-    pub(super) fn address(number: usize) -> Ipv4Addr {
+    pub(crate) fn address(number: usize) -> Ipv4Addr {
         let [_, a, b, c] = u32::try_from(number + 1)
             .expect("arguments bound the nodes")
             .to_be_bytes();

@@ -16,7 +16,7 @@ static LEFT_OUT: AtomicU64 = AtomicU64::new(0);
 
 /// Whose CPU time and memory are those of the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Whose {
+pub(crate) enum Whose {
     /// This process's: the nodes run in it.
     Own,
     /// All other processes' of the namespace that this one is alone in with them.
@@ -25,7 +25,7 @@ pub(super) enum Whose {
 
 /// What was used up to a moment.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Used {
+pub(crate) struct Used {
     whose: Whose,
     at: Instant,
     cpu: Duration,
@@ -35,15 +35,15 @@ pub(super) struct Used {
 
 /// What was used in between.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Use {
+pub(crate) struct Use {
     /// How long it was.
-    pub(super) lasted: Duration,
+    pub(crate) lasted: Duration,
     /// CPU time of all threads that serve nodes, user and system, to the nanosecond.
-    pub(super) cpu: Duration,
+    pub(crate) cpu: Duration,
     /// Bytes over the loopback interface, IP headers included, Ethernet's not.
-    pub(super) bytes: u64,
+    pub(crate) bytes: u64,
     /// Packets over the loopback interface.
-    pub(super) packets: u64,
+    pub(crate) packets: u64,
 }
 
 impl Used {
@@ -51,7 +51,7 @@ impl Used {
     ///
     /// # Errors
     /// Where the system has no `/proc`.
-    pub(super) fn now(whose: Whose) -> Result<Self, Error> {
+    pub(crate) fn now(whose: Whose) -> Result<Self, Error> {
         let cpu = match whose {
             Whose::Own => own_cpu(),
             Whose::Others => others()?.into_iter().map(cpu).sum(),
@@ -66,11 +66,16 @@ impl Used {
         })
     }
 
+    /// The total CPU time of the processes that were running.
+    pub(crate) fn cpu(&self) -> Duration {
+        self.cpu
+    }
+
     /// From then on until now.
     ///
     /// # Errors
     /// Where the system has no `/proc`.
-    pub(super) fn since_then(&self) -> Result<Use, Error> {
+    pub(crate) fn since_then(&self) -> Result<Use, Error> {
         let now = Self::now(self.whose)?;
         Ok(Use {
             lasted: now.at - self.at,
@@ -86,7 +91,7 @@ impl Used {
 ///
 /// # Errors
 /// Where the system has no `/proc`.
-pub(super) fn held(whose: Whose) -> Result<u64, Error> {
+pub(crate) fn held(whose: Whose) -> Result<u64, Error> {
     match whose {
         Whose::Own => resident(None),
         // One that has just ended holds nothing.
@@ -98,7 +103,7 @@ pub(super) fn held(whose: Whose) -> Result<u64, Error> {
 }
 
 /// Notes what the calling thread has taken so far: it serves the bench, and no node.
-pub(super) fn leave_out_this_thread() {
+pub(crate) fn leave_out_this_thread() {
     let nanos = used(ClockId::ThreadCPUTime).as_nanos();
     LEFT_OUT.store(u64::try_from(nanos).unwrap_or(u64::MAX), Ordering::Relaxed);
 }
@@ -137,7 +142,7 @@ fn others() -> Result<Vec<u32>, Error> {
 ///
 /// # Errors
 /// Where there is no such process.
-pub(super) fn resident(process: Option<u32>) -> Result<u64, Error> {
+pub(crate) fn resident(process: Option<u32>) -> Result<u64, Error> {
     let process = process.map_or("self".to_owned(), |id| id.to_string());
     let text = read(&format!("/proc/{process}/status"))?;
     let line = text.lines().find_map(|line| line.strip_prefix("VmRSS:"));

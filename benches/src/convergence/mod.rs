@@ -27,12 +27,12 @@ mod child;
 mod cluster;
 mod convoke;
 mod engine;
-mod error;
+pub(crate) mod error;
 mod figure;
-mod ground;
+pub(crate) mod ground;
 mod html;
 mod measure;
-mod meter;
+pub(crate) mod meter;
 mod outcome;
 mod panics;
 #[cfg(feature = "peers")]

@@ -1,0 +1,5 @@
+//! The fleet benchmark: one process per node.
+
+fn main() -> anyhow::Result<()> {
+    convoke_benches::fleet::main()
+}

@@ -1,0 +1,127 @@
+//! How each kind of agent is started and stopped, and how its log reads.
+
+use std::fmt;
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::Context as _;
+use clap::ValueEnum;
+
+use super::views::Change;
+
+/// Serf encrypts too, as Convoke always does. The fleet never leaves its network namespace.
+const SERF_KEY: &str = "Y29udm9rZS1mbGVldC1iZW5jaG1hcmstb25seS1rZXk=";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum Subject {
+    Convoke,
+    Serf,
+}
+
+impl Subject {
+    pub(super) fn check(self, convoke: &Path) -> anyhow::Result<()> {
+        let (program, flag) = match self {
+            Self::Convoke => (convoke, "--version"),
+            Self::Serf => (Path::new("serf"), "version"),
+        };
+        let output = Command::new(program).arg(flag).output();
+        output.with_context(|| format!("cannot run {}", program.display()))?;
+        Ok(())
+    }
+
+    /// An agent at the lowest priority, which keeps its state under `home` and joins through `seed`.
+    pub(super) fn command(
+        self,
+        convoke: &Path,
+        home: &Path,
+        ip: Ipv4Addr,
+        seed: Ipv4Addr,
+    ) -> Command {
+        let mut command = Command::new("nice");
+        command.args(["-n", "19"]).env_clear();
+        command.env("PATH", std::env::var_os("PATH").unwrap_or_default());
+        match self {
+            Self::Convoke => command
+                .arg(convoke)
+                .args(["start", "--config", "/dev/null"])
+                .arg(format!("--node-name=node@{ip}"))
+                .arg(format!("--seed=node@{seed}"))
+                .arg(format!("--http-listen={ip}"))
+                .arg("--secret-file")
+                .arg(home.with_file_name("secret"))
+                // As on separate hosts, agents do not share a runtime directory.
+                .envs([("HOME", home), ("XDG_RUNTIME_DIR", home)])
+                .arg("--data-dir")
+                .arg(home),
+            Self::Serf => command
+                .args(["serf", "agent", "-encrypt", SERF_KEY])
+                .arg(format!("-node=node@{ip}"))
+                .arg(format!("-bind={ip}"))
+                .arg(format!("-rpc-addr={ip}:7373"))
+                .args((ip != seed).then(|| format!("-retry-join={seed}")))
+                .arg("-retry-interval=1s")
+                .arg("-snapshot")
+                .arg(home.join("snapshot")),
+        };
+        command
+    }
+
+    /// Whether the line says that the agent has started.
+    pub(super) fn is_started(self, line: &str) -> bool {
+        match self {
+            Self::Convoke => line.ends_with(" is started."),
+            Self::Serf => line.contains("Serf agent running"),
+        }
+    }
+
+    /// The membership change that a log line reports.
+    pub(super) fn change(self, line: &str) -> Option<(Ipv4Addr, Change)> {
+        let (kind, member) = match self {
+            Self::Convoke => {
+                let (_, event) = line.split_once(": member ")?;
+                (
+                    event.split(' ').next()?,
+                    event.split_once("member=node@")?.1,
+                )
+            }
+            Self::Serf => line
+                .split_once("serf: EventMember")?
+                .1
+                .split_once(": node@")?,
+        };
+        let change = match kind {
+            "joined" | "Join" => Change::Joined,
+            "failed" | "Failed" => Change::Failed,
+            "left" | "Leave" => Change::Left,
+            _ => return None,
+        };
+        Some((member.split(' ').next()?.parse().ok()?, change))
+    }
+}
+
+impl fmt::Display for Subject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Convoke => "convoke",
+            Self::Serf => "serf",
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_log_formats_are_read() {
+        let failed = Some((Ipv4Addr::new(127, 77, 0, 4), Change::Failed));
+        let convoke = |event| {
+            let fields = "node=node@127.77.0.1 member=node@127.77.0.4 incarnation=1";
+            Subject::Convoke.change(&format!("WARN convoke::view: member {event} {fields}"))
+        };
+        assert_eq!((convoke("failed"), convoke("suspected")), (failed, None));
+        let serf = "[INFO] serf: EventMemberFailed: node@127.77.0.4 127.77.0.4";
+        assert_eq!(Subject::Serf.change(serf), failed);
+    }
+}
