@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, bail};
 use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit};
 
-use super::subject::Subject;
+use super::subject::{CONFIG, Subject};
 use super::views::{Change, View};
 use crate::convergence::ground::Ground;
 
@@ -46,6 +46,7 @@ impl Agents {
         let limit = getrlimit(Resource::Nofile);
         let current = limit.maximum;
         setrlimit(Resource::Nofile, Rlimit { current, ..limit })?;
+        fs::write(folder.join(CONFIG), "# Defaults\n")?;
         Ok(Self {
             subject,
             program,

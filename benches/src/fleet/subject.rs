@@ -13,6 +13,9 @@ use super::views::Change;
 /// Serf encrypts too, as Convoke always does. The fleet never leaves its network namespace.
 const SERF_KEY: &str = "Y29udm9rZS1mbGVldC1iZW5jaG1hcmstb25seS1rZXk=";
 
+/// A file of defaults beside the data directories. It keeps the host's own configuration out.
+pub(super) const CONFIG: &str = "convoke.toml";
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Subject {
     Convoke,
@@ -44,7 +47,8 @@ impl Subject {
         match self {
             Self::Convoke => command
                 .arg(convoke)
-                .args(["start", "--config", "/dev/null"])
+                .args(["start", "--config"])
+                .arg(home.with_file_name(CONFIG))
                 .arg(format!("--node-name=node@{ip}"))
                 .arg(format!("--seed=node@{seed}"))
                 .arg(format!("--http-listen={ip}"))

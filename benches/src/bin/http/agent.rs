@@ -36,12 +36,17 @@ pub(crate) async fn cluster(
     size: usize,
     args: &[&str],
 ) -> io::Result<Vec<Agent>> {
+    // Keeps the host's own configuration out.
+    let config = home.join("convoke.toml");
+    std::fs::create_dir_all(home)?;
+    std::fs::write(&config, "# Defaults\n")?;
     let mut agents: Vec<Agent> = Vec::new();
     for n in 0..size {
         let data_dir = home.join(n.to_string());
         let mut command = Command::new(program);
         command
-            .args(["start", "--config", "/dev/null", "--log-level", "error"])
+            .args(["start", "--log-level", "error", "--config"])
+            .arg(&config)
             .args(["--listen", FREE_PORT, "--rpc-listen", FREE_PORT])
             .args(["--node-name", &format!("n{n}"), "--data-dir"])
             .arg(&data_dir)
