@@ -3,7 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use xxhash_rust::xxh3::xxh3_64;
+
 use super::protocol::{Action, Carrier, EPOCH_MS, Health, Identity, Protocol};
+use super::trace::hash_debug;
 use super::voting::Payload;
 use super::world::World;
 use crate::codec::{self, HEADER_BYTES, PACKET_BYTES_MAX, message_bytes};
@@ -219,6 +222,15 @@ impl Protocol for Engine {
 
     fn packet_bytes(packet: &Packet) -> usize {
         HEADER_BYTES + packet.messages.iter().map(message_bytes).sum::<usize>()
+    }
+
+    fn packet_hash(packet: &Packet) -> u64 {
+        xxh3_64(&codec::encode(packet))
+    }
+
+    fn diagnostics_hash(&self) -> u64 {
+        let findings: Vec<_> = self.findings().collect();
+        hash_debug(&(self.stats(), findings, self.partition(), self.awareness()))
     }
 
     fn cold_patience(config: &Config) -> Duration {

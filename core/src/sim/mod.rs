@@ -22,6 +22,7 @@ pub mod protocol;
 mod queue;
 pub mod report;
 mod scenario;
+mod trace;
 mod voting;
 mod watch;
 mod world;

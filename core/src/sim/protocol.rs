@@ -124,6 +124,16 @@ pub trait Protocol: Sized {
     /// The size of a packet in bytes, as its encoder makes it, without the transport's headers.
     fn packet_bytes(packet: &Self::Packet) -> usize;
 
+    /// A hash of a packet's contents, for [`World::trace`](super::World::trace).
+    fn packet_hash(_packet: &Self::Packet) -> u64 {
+        0
+    }
+
+    /// A hash of the state that no [`Action`] shows, such as counters, for the same trace.
+    fn diagnostics_hash(&self) -> u64 {
+        0
+    }
+
     /// How long a datagram waits for a handshake, and a handshake goes on for datagrams alone.
     fn cold_patience(_config: &Self::Config) -> Duration {
         Duration::ZERO

@@ -67,7 +67,7 @@ pub struct World<P: Protocol> {
     pub(super) dials: BTreeMap<(usize, SocketAddr), Dial<P>>,
     pub(super) addresses: BTreeMap<SocketAddr, usize>,
     numbers: HashMap<NodeId, Vec<usize>, BuildHasherDefault<IdHasher>>,
-    trace: u64,
+    pub(super) trace: u64,
 }
 
 /// The most cores that processes may share.
@@ -417,11 +417,6 @@ impl<P: Protocol> World<P> {
         self.numbers.get(&id).map_or(&[], Vec::as_slice)
     }
 
-    /// What stands for everything that happened: equal for equal runs.
-    pub fn trace(&self) -> u64 {
-        self.trace
-    }
-
     // ---- time ----
 
     /// Lets time pass.
@@ -594,7 +589,10 @@ impl<P: Protocol> World<P> {
         loop {
             let process = self.nodes[number].process_mut();
             let time = process.clock(self.now);
-            match process.engine.poll(time) {
+            let action = process.engine.poll(time);
+            self.trace_action(number, &action);
+            let process = self.nodes[number].process_mut();
+            match action {
                 Action::Transmit { to, class, packet } => {
                     self.emit(number, to, class, Payload::Gossip(packet));
                 }
@@ -639,6 +637,7 @@ impl<P: Protocol> World<P> {
         class: Class,
         packet: Payload<P::Packet>,
     ) {
+        self.trace_packet(&to, class, &packet);
         match &mut self.nodes[number].process_mut().stopped {
             Stopped::Blocked(held) => hold(held, (to, class, packet)),
             _ => self.transmit(number, to, class, packet),
@@ -677,13 +676,6 @@ impl<P: Protocol> World<P> {
         }
         if self.keeps_events {
             node.signals.push((self.now, signal));
-        }
-    }
-
-    pub(super) fn fold(&mut self, words: &[u64]) {
-        self.trace = self.trace.rotate_left(5) ^ self.now.as_micros();
-        for word in words {
-            self.trace = (self.trace.rotate_left(5) ^ word).wrapping_mul(0x517c_c1b7_2722_0a95);
         }
     }
 }

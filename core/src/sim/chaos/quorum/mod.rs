@@ -46,6 +46,8 @@ pub struct Report {
     pub overlap: Duration,
     /// The configuration, the steps and, after a violation, each node's state.
     pub log: String,
+    /// The [trace hash](World::trace) of the trial.
+    pub trace: u64,
 }
 
 /// A cluster under test.
@@ -137,6 +139,7 @@ impl Trial {
 
     fn finish(mut self, result: Result<(), String>) -> Report {
         self.report.violation = result.err();
+        self.report.trace = self.world.trace();
         if self.report.violation.is_some() {
             for node in self.world.running() {
                 let engine = self.world.nodes[node].engine();
