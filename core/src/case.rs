@@ -142,14 +142,14 @@ pub enum Way {
     Knock,
 }
 
-/// The findings of one node, the oldest first.
+/// The findings of one node, oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct Casebook {
+pub(crate) struct DecisionLog {
     findings: VecDeque<Arc<Finding>>,
     recorded: u64,
 }
 
-impl Casebook {
+impl DecisionLog {
     pub(crate) fn record(&mut self, finding: Finding) {
         let about = |held: &Arc<Finding>| held.about == finding.about;
         let known = self.findings.iter().filter(|held| about(held)).count();
@@ -197,7 +197,7 @@ mod tests {
         }
     }
 
-    fn times(book: &Casebook, member: usize) -> Vec<u64> {
+    fn times(book: &DecisionLog, member: usize) -> Vec<u64> {
         let name = finding(member, 0).about;
         let about = book.findings().filter(|held| held.about == name);
         about.map(|held| held.at.as_micros()).collect()
@@ -205,7 +205,7 @@ mod tests {
 
     #[test]
     fn a_member_that_comes_and_goes_does_not_push_out_the_others() {
-        let mut book = Casebook::default();
+        let mut book = DecisionLog::default();
         book.record(finding(1, 0));
         for at in 1..=1000 {
             book.record(finding(2, at));
@@ -218,7 +218,7 @@ mod tests {
 
     #[test]
     fn a_full_book_keeps_the_newest_of_all() {
-        let mut book = Casebook::default();
+        let mut book = DecisionLog::default();
         for member in 0..FINDINGS_MAX + 3 {
             book.record(finding(member, member as u64));
         }

@@ -23,6 +23,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::member::{Fingerprint, Profile, Standing, State};
+pub use crate::message::limits::{ITEMS_MAX, RANGES_MAX, RECORDS_MAX, WANT_MAX};
 use crate::message::{
     ClusterTag, Compare, JoinGranted, JoinRequest, Message, Messages, Packet, Refusal, Refutation,
     Refutations, Rumor, Summaries,
@@ -38,18 +39,10 @@ pub const HEADER_BYTES: usize = 1 + 4 + 8;
 pub const PACKET_BYTES_MAX: usize = 1 << 20;
 /// The most messages in a packet, unknown ones included.
 pub const MESSAGES_MAX: usize = 1024;
-/// The most ranges in a [`Compare`] or a [`Summaries`].
-pub const RANGES_MAX: usize = 4096;
-/// The most facts in a [`Summaries`].
-pub const ITEMS_MAX: usize = 8192;
-/// The most ids in a [`Message::Want`].
-pub const WANT_MAX: usize = 8192;
 /// The most verdicts in a [`Message::Verdicts`].
 pub const VERDICTS_MAX: usize = 1024;
 /// The most members in a [`Message::Refutations`].
 pub const REFUTATIONS_MAX: usize = 1024;
-/// The most facts in a [`Message::Records`].
-pub const RECORDS_MAX: usize = 8192;
 /// The most members that a [`JoinGranted`] names.
 pub const GRANTED_MEMBERS_MAX: usize = 1024;
 /// The longest name of a cluster in bytes.

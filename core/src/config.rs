@@ -8,6 +8,9 @@ use std::time::Duration;
 pub use tuning::{Tuning, TuningError};
 pub use validate::ConfigError;
 
+/// Minimum duration of a whole probe, direct and indirect, at full local health.
+pub(crate) const PROBE_DURATION_MIN: Duration = ms(300);
+
 const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }

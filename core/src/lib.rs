@@ -43,47 +43,43 @@
 //! | [`stats`], [`case`] | Counters and the failure detector's decision log |
 //! | `sim` (feature `sim`) | Cluster simulator that runs in virtual time |
 
-mod awareness;
+mod anti_entropy;
 pub mod case;
 pub mod codec;
-mod company;
 #[cfg(test)]
 mod compatibility;
 pub mod config;
+mod context;
+mod detector;
 mod dissemination;
-mod divergence;
 pub mod engine;
-mod jury;
-mod knock;
-mod mates;
+mod id_map;
+mod lifecycle;
+#[cfg(feature = "sim")]
+mod limit;
+mod local;
 pub mod member;
+mod members;
 pub mod message;
 pub mod name;
-mod newcomer;
 pub mod output;
 mod partition;
-mod probe;
 mod quorum;
 pub mod reconcile;
-mod ring;
-mod roster;
+mod reconnect;
 #[cfg(feature = "sim")]
 pub mod sim;
-mod split_brain;
 pub mod stats;
-mod suspicion;
 pub mod time;
-mod timers;
-mod turns;
 pub mod voting;
 
 pub use config::Config;
 pub use engine::{Acquaintance, Departure, Engine, Start};
+pub use id_map::IdHasher;
 pub use member::{Admission, Fingerprint, Incarnation, Instance, Life, Member, Profile, State};
+pub use members::observers;
 pub use message::{ClusterId, Contact, Packet};
 pub use name::{Host, NodeId, NodeName};
 pub use output::{Class, Event, Membership, Output, Signal, Target, Transmit};
-pub use ring::observers;
-pub use roster::IdHasher;
 pub use stats::Stats;
 pub use time::Instant;

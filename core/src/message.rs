@@ -9,6 +9,9 @@
 //!   A ── Compare ──▶ B ── Compare, Summaries ──▶ A ── Records, Want ──▶ B ── Records ──▶ A
 //! ```
 
+pub(crate) mod compact;
+pub(crate) mod limits;
+
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,9 +19,9 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize};
 use smallvec::SmallVec;
 
-pub use crate::company::{IdPrefix, Refutation, Refutations, Short};
 use crate::member::{Admission, Fingerprint, Incarnation, Life, Profile, Standing};
 use crate::name::{NodeId, NodeName};
+pub use compact::{IdPrefix, Refutation, Refutations, Short};
 
 /// The identity of a cluster: random, or derived from its name where discovery is on.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -440,7 +443,32 @@ fn shared<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Arc<Profile>, D:
     Profile::deserialize(deserializer).map(Arc::new)
 }
 
+impl Failed {
+    /// A declaration with no flag set.
+    pub(crate) fn new(id: NodeId, life: Life, by: NodeId, accusers: u8) -> Self {
+        Self {
+            id,
+            life,
+            by,
+            accusers,
+            doubtful: false,
+            refused: false,
+            heard: false,
+        }
+    }
+}
+
 impl Rumor {
+    /// Whether the member left or was removed.
+    pub(crate) fn is_leave(&self) -> bool {
+        matches!(self, Self::Left { .. } | Self::Removed { .. })
+    }
+
+    /// Whether this is the record of a member whose port was found closed.
+    pub(crate) fn is_refused_record(&self) -> bool {
+        matches!(self, Self::Absent { refused: true, .. })
+    }
+
     /// Whom it is about.
     pub fn id(&self) -> NodeId {
         match self {

@@ -232,6 +232,22 @@ pub struct Membership {
     pub down: bool,
 }
 
+impl Membership {
+    /// The membership of a node without stored state. `cluster` is random, or derived from the
+    /// cluster name if discovery is on.
+    pub fn founding(cluster: ClusterId, incarnation: Incarnation, discovery: bool) -> Self {
+        Self {
+            cluster,
+            admission: Admission(1),
+            admitted: false,
+            incarnation,
+            discovery,
+            withdrawn: false,
+            down: false,
+        }
+    }
+}
+
 /// Why a join failed. Whichever it is, the node is still in the cluster it was in.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum JoinError {

@@ -27,8 +27,8 @@
 //! Source: range-based set reconciliation (Meyer 2023), over hashed ids and with lattice facts
 //! instead of opaque items.
 
-use crate::codec::{ITEMS_MAX, RANGES_MAX, RECORDS_MAX, WANT_MAX};
 use crate::member::Standing;
+use crate::message::limits::{ITEMS_MAX, RANGES_MAX, RECORDS_MAX, WANT_MAX};
 use crate::message::{Compare, Range, RangeHash, Summaries};
 use crate::name::NodeId;
 

@@ -3,8 +3,8 @@
 use super::golden::assert_golden;
 use super::samples::{ID, LIFE, ipv6_profile, profile, states};
 use crate::member::Standing;
+use crate::members::Roster;
 use crate::message::Rumor;
-use crate::roster::Roster;
 use crate::{ClusterId, Config, Instant, NodeId, NodeName, Profile, observers, reconcile};
 
 #[test]

@@ -18,8 +18,7 @@
 
 use std::time::Duration;
 
-use super::Config;
-use crate::probe::PROBE_DURATION_MIN;
+use super::{Config, PROBE_DURATION_MIN};
 
 /// How many probe intervals a crash waits to be met by a probe, in tenths, in 49 of 50 cases: half of one
 /// in the middle, and more where two neighbours found no moment that was even for both.

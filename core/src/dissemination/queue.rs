@@ -1,33 +1,30 @@
-//! The queue of rumors: at most one about each member, found by member and by turn.
+//! The rumor queue: at most one rumor per member, indexed by member and by send priority.
 //!
-//! A storm fills it with thousands, so whatever one rumor does (it comes, comes again, is sent, has
-//! to go) costs a few steps in a tree, however many wait. Only the end of a slow tick, and an
-//! agreement, pass over all of them.
+//! A storm queues thousands, so each operation on one rumor takes logarithmic time. Only the end of a
+//! gossip round and an agreement pass over all of them.
 
 use std::collections::BTreeMap;
 
-use super::is_goodbye;
+use crate::id_map::IdMap;
 use crate::message::Rumor;
 use crate::name::NodeId;
-use crate::roster::ById;
 
-/// The most ticks that a rumor stays, even if every peer was skipped.
+/// Maximum number of gossip rounds that a rumor stays, even if it was never retransmitted.
 pub(super) const TICKS_MAX: u8 = 15;
-/// The most that are remembered to have repeated a goodbye: no more are next to a node.
-const TELLERS_MAX: usize = 6;
-/// An empty queue keeps room for so many: what a storm took is given back.
-const ROOM: usize = 16;
+/// Maximum number of senders recorded for a leave: the number of adjacent members.
+const SENDERS_MAX: usize = 6;
+/// Capacity that an empty queue keeps.
+const CAPACITY_IDLE: usize = 16;
 
-/// Who told of a rumor.
+/// The peers from which a rumor was received.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Tellers {
-    /// Whom it came from.
+pub(crate) struct Senders {
     pub(crate) first: Option<NodeId>,
-    /// Who repeated it, if it is a goodbye: others are told all the same.
+    /// Senders of duplicates. Recorded only for leaves.
     others: Vec<NodeId>,
 }
 
-impl Tellers {
+impl Senders {
     fn new(first: Option<NodeId>) -> Self {
         Self {
             first,
@@ -36,7 +33,7 @@ impl Tellers {
     }
 
     fn add(&mut self, peer: NodeId) {
-        if self.others.len() < TELLERS_MAX && !self.contains(peer) {
+        if self.others.len() < SENDERS_MAX && !self.contains(peer) {
             self.others.push(peer);
         }
     }
@@ -46,31 +43,29 @@ impl Tellers {
     }
 }
 
-/// A rumor that waits to be sent (again).
 #[derive(Debug)]
 struct Queued {
     rumor: Rumor,
-    tellers: Tellers,
-    /// How urgent it is: smaller first.
+    senders: Senders,
+    /// Lower values are sent first.
     urgency: u8,
-    /// Its number, in the order of arrival.
     arrival: u64,
+    /// Whether it has yet to be sent for the first time.
     fresh: bool,
-    /// Whether the fingerprint tells that a peer knows it.
+    /// Whether an equal fingerprint shows that a peer has it.
     covered: bool,
-    /// Whether it says of a member what everybody knows, but the life.
+    /// Whether only the version in its profile is new.
     restated: bool,
-    /// Whether one that it took the place of said something new of the member.
-    owes: bool,
-    /// How often it was repeated, here or by others to this node.
+    /// Whether it replaced a queued rumor with a new profile, which peers may lack.
+    replaces_new: bool,
+    /// Retransmissions plus duplicates received.
     sent: u8,
     ticks: u8,
 }
 
-/// The rumors of a node.
 #[derive(Debug)]
 pub(super) struct Queue {
-    rumors: ById<Queued>,
+    rumors: IdMap<Queued>,
     order: Order,
     arrivals: u64,
     retransmits_max: u8,
@@ -79,7 +74,7 @@ pub(super) struct Queue {
 impl Queue {
     pub(super) fn new(retransmits_max: u8) -> Self {
         Self {
-            rumors: ById::default(),
+            rumors: IdMap::default(),
             order: Order::default(),
             arrivals: 0,
             retransmits_max,
@@ -91,109 +86,105 @@ impl Queue {
     }
 
     pub(super) fn has_fresh(&self) -> bool {
-        let first = self.order.turns.first_key_value();
-        first.is_some_and(|(turn, _)| *turn < Turn::FIRST_DUE)
+        let first = self.order.ranks.first_key_value();
+        first.is_some_and(|(rank, _)| *rank < Rank::FIRST_DUE)
     }
 
-    /// How urgent what is fresh is, the most urgent first.
+    /// The urgencies of the fresh rumors, most urgent first.
     pub(super) fn fresh_urgencies(&self) -> impl Iterator<Item = u8> {
-        let fresh = self.order.turns.range(..Turn::FIRST_DUE);
+        let fresh = self.order.ranks.range(..Rank::FIRST_DUE);
         fresh.filter_map(|(_, id)| Some(self.rumors.get(id)?.urgency))
     }
 
-    /// Puts a rumor at the end, in place of an older one about the same member.
+    /// Appends a rumor, replacing any older one about the same member.
     pub(super) fn push(&mut self, rumor: Rumor, from: Option<NodeId>, urgency: u8, covered: bool) {
         let id = rumor.id();
         self.arrivals += 1;
         let queued = Queued {
             rumor,
-            tellers: Tellers::new(from),
+            senders: Senders::new(from),
             urgency,
             arrival: self.arrivals,
             fresh: true,
             covered,
             restated: false,
-            owes: false,
+            replaces_new: false,
             sent: 0,
             ticks: 0,
         };
-        self.order.enter(id, queued.place(self.retransmits_max));
+        self.order.enter(id, queued.position(self.retransmits_max));
         if let (index, Some(older)) = self.rumors.insert_full(id, queued) {
-            self.order.leave(older.place(self.retransmits_max));
-            self.rumors[index].owes = older.owes || older.says_new();
+            self.order.leave(older.position(self.retransmits_max));
+            self.rumors[index].replaces_new = older.replaces_new || older.has_new_profile();
         }
     }
 
-    /// Drops the one that matters least: one that was sent often enough, or of the least urgent the one
-    /// that was sent most often, and came last.
+    /// Drops a finished rumor, or else the least urgent, most sent and newest.
     pub(super) fn drop_least(&mut self) {
-        let turns = &self.order.turns;
-        let last = turns.last_key_value();
-        // In a storm nothing but what is fresh waits.
-        let sent = last.filter(|(turn, _)| **turn >= Turn::FIRST_DUE);
-        let fresh = sent.and_then(|_| turns.range(..Turn::FIRST_DUE).next_back());
+        let ranks = &self.order.ranks;
+        let last = ranks.last_key_value();
+        let sent = last.filter(|(rank, _)| **rank >= Rank::FIRST_DUE);
+        let fresh = sent.and_then(|_| ranks.range(..Rank::FIRST_DUE).next_back());
         let least = fresh
             .into_iter()
             .chain(last)
-            .max_by_key(|(turn, _)| turn.dispensability());
+            .max_by_key(|(rank, _)| rank.dispensability());
         if let Some(queued) = least.and_then(|(_, id)| self.rumors.swap_remove(id)) {
-            self.order.leave(queued.place(self.retransmits_max));
+            self.order.leave(queued.position(self.retransmits_max));
         }
     }
 
-    /// This very fact was repeated by somebody else.
-    pub(super) fn count_heard(&mut self, rumor: &Rumor, from: Option<NodeId>) {
+    /// Counts a duplicate in place of one retransmission.
+    pub(super) fn count_duplicate(&mut self, rumor: &Rumor, from: Option<NodeId>) {
         self.change_fact(rumor, |queued| {
             queued.sent = queued.sent.saturating_add(1);
-            if let Some(from) = from.filter(|_| is_goodbye(rumor)) {
-                queued.tellers.add(from);
+            if let Some(from) = from.filter(|_| rumor.is_leave()) {
+                queued.senders.add(from);
             }
         });
     }
 
-    /// The fingerprint tells of this very fact by now.
+    /// Records that the local fingerprint now reflects this rumor.
     pub(super) fn cover(&mut self, rumor: &Rumor) {
         self.change_fact(rumor, |queued| queued.covered = true);
     }
 
-    /// This very fact says of a member what was said before, but the life.
+    /// Records that only the version in this rumor's profile is new.
     pub(super) fn restate(&mut self, rumor: &Rumor) {
         let queued = self.rumors.get_mut(&rumor.id());
-        // It stays where it is in the lines.
         if let Some(queued) = queued.filter(|queued| queued.is(rumor)) {
             queued.restated = true;
         }
     }
 
-    /// Whether those who hear this very fact know all that it says of the member, but the life.
+    /// Whether the rumor may be sent in compact form.
     pub(super) fn is_restated(&self, rumor: &Rumor) -> bool {
         let queued = self.rumors.get(&rumor.id());
         queued.is_some_and(|queued| queued.is(rumor) && queued.is_restated())
     }
 
-    /// Takes what is fresh, the most urgent first, then the oldest, so many at the most: each with
-    /// the peers that it came from, and how often it was heard again since.
-    pub(super) fn take_fresh(&mut self, max: usize) -> Vec<(Rumor, Tellers, u8)> {
-        let fresh = self.order.turns.range(..Turn::FIRST_DUE).take(max);
+    /// Takes up to `max` fresh rumors by urgency and age, each with its senders and duplicate
+    /// count.
+    pub(super) fn take_fresh(&mut self, max: usize) -> Vec<(Rumor, Senders, u8)> {
+        let fresh = self.order.ranks.range(..Rank::FIRST_DUE).take(max);
         let fresh: Vec<_> = fresh.map(|(_, &id)| id).collect();
         let taken = fresh.into_iter().filter_map(|id| {
             let queued = self.change(id, |queued| queued.fresh = false)?;
-            Some((queued.rumor.clone(), queued.tellers.clone(), queued.sent))
+            Some((queued.rumor.clone(), queued.senders.clone(), queued.sent))
         });
         taken.collect()
     }
 
-    /// Gives what is to be repeated, the most urgent and least sent first, then the oldest, and
-    /// whether it is restated, as long as `take` takes more. `uncovered`: only that of which the
-    /// fingerprint does not tell.
+    /// Offers rumors to retransmit, with their restated flag, until `take` declines: most urgent,
+    /// least sent and oldest first. `uncovered` skips those that the fingerprint reflects.
     pub(super) fn take_due(&mut self, uncovered: bool, mut take: impl FnMut(&Rumor, bool) -> bool) {
         let order = &self.order;
-        let line = if uncovered {
+        let index = if uncovered {
             &order.uncovered
         } else {
-            &order.turns
+            &order.ranks
         };
-        let due = line.range(Turn::FIRST_DUE..Turn::FIRST_DONE);
+        let due = index.range(Rank::FIRST_DUE..Rank::FIRST_DONE);
         let due = due.map(|(_, &id)| id);
         let taken = due.take_while(|id| {
             let queued = &self.rumors[id];
@@ -204,7 +195,7 @@ impl Queue {
         }
     }
 
-    /// A slow tick is over: what was sent often enough, or stayed long enough, goes.
+    /// Ends a gossip round, dropping rumors that were sent often enough or are too old.
     pub(super) fn end_tick(&mut self) {
         let retransmits_max = self.retransmits_max;
         self.retain(|queued| {
@@ -213,13 +204,13 @@ impl Queue {
         });
     }
 
-    /// What was sent, and is covered, goes.
+    /// Drops the rumors that were sent and that the fingerprint reflects.
     pub(super) fn drop_covered(&mut self) {
         self.retain(|queued| queued.fresh || !queued.covered);
     }
 
     pub(super) fn clear(&mut self) {
-        self.rumors = ById::default();
+        self.rumors = IdMap::default();
         self.order = Order::default();
     }
 
@@ -232,10 +223,10 @@ impl Queue {
 
     fn change(&mut self, id: NodeId, change: impl FnOnce(&mut Queued)) -> Option<&Queued> {
         let queued = self.rumors.get_mut(&id)?;
-        let was = queued.place(self.retransmits_max);
+        let was = queued.position(self.retransmits_max);
         change(queued);
         self.order
-            .replace(id, was, queued.place(self.retransmits_max));
+            .replace(id, was, queued.position(self.retransmits_max));
         Some(queued)
     }
 
@@ -244,23 +235,23 @@ impl Queue {
         self.rumors.retain(|_, queued| {
             let kept = keep(queued);
             if !kept {
-                order.leave(queued.place(retransmits_max));
+                order.leave(queued.position(retransmits_max));
             }
             kept
         });
         if self.rumors.is_empty() {
-            self.rumors.shrink_to(ROOM);
+            self.rumors.shrink_to(CAPACITY_IDLE);
         }
     }
 }
 
-/// When it is whose turn, as one number, which trees compare fast: what is fresh before what is to be
-/// repeated, and that before what was sent often enough; then the most urgent, the least sent, the oldest.
+/// Send priority, packed for fast comparison: fresh, due or done; then urgency, send count and
+/// arrival.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Turn(u64);
+struct Rank(u64);
 
-impl Turn {
-    /// So many rumors come in nine thousand years, at a thousand a second.
+impl Rank {
+    /// Enough for 9,000 years at 1,000 rumors per second.
     const ARRIVAL_BITS: u32 = 48;
     const SENT_BITS: u32 = 8;
     const FIRST_DUE: Self = Self(1 << 63);
@@ -279,72 +270,71 @@ impl Turn {
         Self(Self::FIRST_DONE.0 | Self::due(urgency, sent, arrival).0)
     }
 
-    /// The greater, the less it matters that it is sent: what is done is beyond all urgencies.
+    /// Higher values are dropped first. Finished rumors rank above every urgency.
     fn dispensability(self) -> u64 {
         (self.0 & !Self::FIRST_DUE.0) >> (Self::ARRIVAL_BITS + Self::SENT_BITS)
     }
 }
 
-/// Where a rumor stands in the lines.
+/// A rumor's keys in the two indexes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Place {
-    turn: Turn,
-    /// The same turn, if it is to be repeated to those as well whose fingerprint is the same.
-    uncovered: Option<Turn>,
+struct Position {
+    rank: Rank,
+    uncovered: Option<Rank>,
 }
 
 impl Queued {
-    /// Whether it is this very fact: about each member there is one.
+    /// Whether this is the same state as `rumor`, which is about the same member.
     fn is(&self, rumor: &Rumor) -> bool {
         self.rumor.standing() == rumor.standing()
     }
 
     fn is_restated(&self) -> bool {
-        self.restated && !self.owes
+        self.restated && !self.replaces_new
     }
 
-    fn says_new(&self) -> bool {
+    fn has_new_profile(&self) -> bool {
         matches!(self.rumor, Rumor::Alive(_) | Rumor::Absent { .. }) && !self.restated
     }
 
-    fn place(&self, retransmits_max: u8) -> Place {
+    fn position(&self, retransmits_max: u8) -> Position {
         let (urgency, sent, arrival) = (self.urgency, self.sent, self.arrival);
-        let turn = match self.fresh {
-            true => Turn::fresh(urgency, arrival),
-            false if sent < retransmits_max => Turn::due(urgency, sent, arrival),
-            false => Turn::done(urgency, sent, arrival),
+        let rank = match self.fresh {
+            true => Rank::fresh(urgency, arrival),
+            false if sent < retransmits_max => Rank::due(urgency, sent, arrival),
+            false => Rank::done(urgency, sent, arrival),
         };
-        Place {
-            turn,
-            uncovered: (!self.fresh && !self.covered).then_some(turn),
+        Position {
+            rank,
+            uncovered: (!self.fresh && !self.covered).then_some(rank),
         }
     }
 }
 
-/// The ids of the queue in the order in which they are taken. No two have the same number.
+/// Member ids by rank.
 #[derive(Debug, Default)]
 struct Order {
-    turns: BTreeMap<Turn, NodeId>,
-    /// The part of what is to be repeated that no fingerprint covers.
-    uncovered: BTreeMap<Turn, NodeId>,
+    ranks: BTreeMap<Rank, NodeId>,
+    /// The sent rumors that the fingerprint does not reflect.
+    uncovered: BTreeMap<Rank, NodeId>,
 }
 
 impl Order {
-    fn enter(&mut self, id: NodeId, place: Place) {
-        self.turns.insert(place.turn, id);
-        if let Some(turn) = place.uncovered {
-            self.uncovered.insert(turn, id);
+    fn enter(&mut self, id: NodeId, position: Position) {
+        self.ranks.insert(position.rank, id);
+        if let Some(rank) = position.uncovered {
+            self.uncovered.insert(rank, id);
         }
     }
 
-    fn leave(&mut self, place: Place) {
-        self.turns.remove(&place.turn);
-        if let Some(turn) = place.uncovered {
-            self.uncovered.remove(&turn);
+    fn leave(&mut self, position: Position) {
+        self.ranks.remove(&position.rank);
+        if let Some(rank) = position.uncovered {
+            self.uncovered.remove(&rank);
         }
     }
 
-    fn replace(&mut self, id: NodeId, was: Place, is: Place) {
+    fn replace(&mut self, id: NodeId, was: Position, is: Position) {
         if was != is {
             self.leave(was);
             self.enter(id, is);

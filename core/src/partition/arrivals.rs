@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::members::Roster;
 use crate::name::NodeId;
-use crate::roster::Roster;
 use crate::time::Instant;
 
 /// Further arrivals are not recorded; their predecessors look partitioned until they are reaped.
@@ -29,7 +29,7 @@ impl Arrivals {
     }
 
     /// Whether another live member, or the local node `me`, has the address of `failed`.
-    pub(crate) fn replace(&self, failed: NodeId, me: NodeId, roster: &Roster) -> bool {
+    pub(crate) fn is_replaced(&self, failed: NodeId, me: NodeId, roster: &Roster) -> bool {
         let Some(address) = roster.member(failed).map(|member| member.profile.address) else {
             return false;
         };

@@ -13,10 +13,10 @@ use crate::codec::{self, HEADER_BYTES, PACKET_BYTES_MAX, message_bytes};
 use crate::config::Config;
 use crate::engine::{Acquaintance, Departure, Engine, Start};
 use crate::member::{Admission, Incarnation, Life, Profile, Standing, State};
+use crate::members::Roster;
 use crate::message::{ClusterId, Contact, Message, Packet, Rumor};
 use crate::name::NodeId;
 use crate::output::{Class, JoinError, Membership, Output, Signal, Target, Transmit};
-use crate::roster::Roster;
 use crate::time::Instant;
 
 /// A data directory.
@@ -124,7 +124,7 @@ impl Protocol for Engine {
             ..Membership::founding(SETTLED, profile.life.incarnation, false)
         };
         let start = start(profile, "convoke".into(), memory);
-        Self::new(config.clone(), start, seed, now).among(fleet.0.clone())
+        Self::new(config.clone(), start, seed, now).among(fleet.0.clone(), now)
     }
 
     fn persist(&self, memory: &mut Memory) {

@@ -11,7 +11,6 @@ pub mod chaos;
 mod check;
 mod connection;
 mod convoke;
-pub(crate) mod copies;
 mod differences;
 mod hail;
 mod knock;

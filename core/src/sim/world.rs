@@ -14,7 +14,6 @@ use std::time::Duration;
 use super::carriage::{Dial, Flight};
 use super::check::Checks;
 use super::connection::Connections;
-use super::copies;
 use super::knock::Knock;
 use super::ledger::Ledger;
 use super::network::Network;
@@ -23,9 +22,10 @@ use super::protocol::{Action, Protocol};
 use super::queue::Queue;
 use super::voting::{Payload, Write};
 use super::watch::word;
+use crate::id_map::IdHasher;
+use crate::message::compact::intern;
 use crate::name::{NodeId, NodeName};
 use crate::output::{Class, Event, Signal, Target};
-use crate::roster::IdHasher;
 use crate::time::Instant;
 
 /// The whole of it.
@@ -158,7 +158,7 @@ pub(super) enum Happening<P: Protocol> {
 impl<P: Protocol> World<P> {
     /// An empty world.
     pub fn empty(seed: u64, config: P::Config) -> Self {
-        copies::begin();
+        intern::begin();
         let mut rng = fastrand::Rng::with_seed(seed);
         Self {
             config,

@@ -21,9 +21,9 @@ use super::tally::Tally;
 use super::voters::{Seats, Version, Voter, VoterSet};
 use crate::config::SplitBrain;
 use crate::member::{Life, State};
+use crate::members::Roster;
 use crate::message::Contact;
 use crate::name::NodeId;
-use crate::roster::Roster;
 use crate::time::Instant;
 
 #[derive(Debug)]

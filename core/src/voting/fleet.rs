@@ -3,9 +3,9 @@
 use super::voters::{Voter, VoterSet};
 use crate::config::Config;
 use crate::member::{Member, Profile, State};
+use crate::members::Roster;
 use crate::message::ClusterTag;
 use crate::name::NodeId;
-use crate::roster::Roster;
 use crate::time::Instant;
 
 #[derive(Clone, Copy)]

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use super::bootstrap::{Bootstrap, Seed};
 use super::voters::{Seats, VoterSet};
+use crate::members::Roster;
 use crate::name::NodeName;
-use crate::roster::Roster;
 
 /// The most names that one message lists.
 const NAMES_SHOWN_MAX: usize = 8;

@@ -25,6 +25,21 @@ const CRATES: &[(&str, &[&[&str]])] = &[(
         &["node"],
         &["metrics"],
     ],
+), (
+    "core",
+    &[
+        &["config", "limit", "name", "stats", "time"],
+        &["id_map", "member"],
+        &["case", "message"],
+        &["output", "reconcile"],
+        &["local", "members"],
+        &["context", "voting"],
+        &["codec"],
+        &["anti_entropy", "detector", "dissemination", "lifecycle", "partition", "reconnect"],
+        &["quorum"],
+        &["engine"],
+        &["sim"],
+    ],
 )];
 
 #[test]

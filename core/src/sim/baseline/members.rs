@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasherDefault;
 use std::sync::Arc;
 
+use crate::id_map::IdHasher;
 use crate::member::{Admission, Incarnation, Life, Profile, Standing};
 use crate::name::NodeId;
-use crate::roster::IdHasher;
 use crate::time::Instant;
 
 /// The most members that are known, the dead included. News of more are not taken.

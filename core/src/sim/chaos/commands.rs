@@ -43,7 +43,7 @@ impl Storm {
         };
         let (engine, id) = (self.world.nodes[by].engine(), self.world.nodes[node].id());
         let later = engine.member(id).map(|member| member.standing.life);
-        engine.buried(id).is_some_and(|buried| buried >= ended)
+        engine.tombstone(id).is_some_and(|buried| buried >= ended)
             || later.is_some_and(|later| later.admission > ended)
     }
 
@@ -104,7 +104,7 @@ impl Storm {
             return;
         }
         self.removers.insert(by);
-        let ended = self.world.nodes[by].engine().buried(name.id());
+        let ended = self.world.nodes[by].engine().tombstone(name.id());
         let ended = ended.unwrap_or_default();
         // Who knows of an earlier stay only has ended that one.
         if ended >= self.stay_of(node) {

@@ -1,0 +1,94 @@
+//! The messages of one sync. Each reply depends only on the roster and the message that it answers;
+//! [`crate::reconcile`] has the algorithm.
+
+use std::collections::BTreeMap;
+
+use crate::codec::message_bytes;
+use crate::context::Context;
+use crate::message::{Compare, Contact, Message, Rumor, Summaries};
+use crate::name::NodeId;
+use crate::output::Class;
+use crate::reconcile;
+
+/// A packet of records is sent once it reaches this size.
+const RECORDS_BYTES: usize = 256 << 10;
+
+/// Starts a sync.
+pub(crate) fn open(cx: &mut Context<'_>, peer: NodeId) {
+    cx.stats.reconciliations += 1;
+    let compare = Compare {
+        cluster: cx.local.cluster(),
+        ranges: reconcile::opening(&cx.roster.sync_view()),
+    };
+    cx.send(peer, Class::Reliable, [Message::Compare(compare)]);
+}
+
+pub(crate) fn on_compare(cx: &mut Context<'_>, from: &Contact, compare: &Compare) {
+    let answer = reconcile::answer_compare(&cx.roster.sync_view(), compare);
+    let (cluster, mut messages) = (cx.local.cluster(), Vec::new());
+    if !answer.compare.is_empty() {
+        let ranges = answer.compare;
+        messages.push(Message::Compare(Compare { cluster, ranges }));
+    }
+    if !answer.ranges.is_empty() {
+        let (ranges, items) = (answer.ranges, answer.items);
+        messages.push(Message::Summaries(Summaries {
+            cluster,
+            ranges,
+            items,
+        }));
+    }
+    if !messages.is_empty() {
+        cx.reply(from, Class::Reliable, messages);
+    }
+}
+
+pub(crate) fn on_summaries(
+    cx: &mut Context<'_>,
+    from: &Contact,
+    summaries: &Summaries,
+    rations: &mut super::Rations,
+) {
+    let mut answer = reconcile::answer_summaries(&cx.roster.sync_view(), summaries);
+    // A peer that was away while a member was reaped would hear of it from nobody else.
+    let theirs: BTreeMap<_, _> = summaries.items.iter().copied().collect();
+    let mut reaped = Vec::new();
+    answer.want.retain(|&id| {
+        let update = theirs
+            .get(&id)
+            .and_then(|&theirs| cx.roster.uncompared_update(id, theirs, cx.now));
+        update.map(|update| reaped.push(update)).is_none()
+    });
+    send_in_packets(cx, from, reaped);
+    if !answer.want.is_empty() {
+        cx.reply(from, Class::Reliable, [Message::Want(answer.want)]);
+    }
+    rations.apply(cx, summaries, &mut answer.send);
+    send_records(cx, from, &answer.send);
+}
+
+/// Sends the full records of these nodes.
+pub(crate) fn send_records(cx: &mut Context<'_>, to: &Contact, ids: &[NodeId]) {
+    let records = ids
+        .iter()
+        .filter_map(|&id| cx.roster.rumor(id, cx.now))
+        .collect();
+    send_in_packets(cx, to, records);
+}
+
+fn send_in_packets(cx: &mut Context<'_>, to: &Contact, records: Vec<Rumor>) {
+    cx.stats.records_sent += records.len() as u64;
+    let (mut packet, mut bytes) = (Vec::new(), 0);
+    for record in records {
+        bytes += message_bytes(&Message::Rumor(record.clone()));
+        packet.push(record);
+        if bytes >= RECORDS_BYTES {
+            let full = std::mem::take(&mut packet);
+            cx.reply(to, Class::Reliable, [Message::Records(full)]);
+            bytes = 0;
+        }
+    }
+    if !packet.is_empty() {
+        cx.reply(to, Class::Reliable, [Message::Records(packet)]);
+    }
+}

@@ -1,0 +1,166 @@
+//! Anti-entropy: finds and repairs differences between two member lists that gossip left behind.
+//!
+//! [`AntiEntropy`] watches the fingerprints of peers and decides when to sync. [`exchange`] runs the
+//! sync, and the engine merges the records that it brings.
+//!
+//! Invariants:
+//!
+//! 1. Nodes that agree exchange nothing. There is no periodic full sync.
+//! 2. At most one sync is scheduled, no sooner than `reconcile_interval` after the last.
+//! 3. A sync keeps no state, so either node may change or restart in the middle of one.
+
+pub(crate) mod exchange;
+mod rations;
+mod trigger;
+
+use std::time::Duration;
+
+use crate::context::{Context, Timer};
+use crate::member::Fingerprint;
+use crate::name::NodeId;
+use crate::time::Instant;
+use rations::Rations;
+use trigger::Trigger;
+
+/// How long a sync waits for local rumors that have not been sent yet.
+const FRESH_WAIT: Duration = Duration::from_millis(50);
+
+/// Each `lag` argument is the extra time that gossip currently needs, and delays the sync.
+#[derive(Debug, Default)]
+pub(crate) struct AntiEntropy {
+    trigger: Trigger,
+    rations: Rations,
+}
+
+impl AntiEntropy {
+    pub(crate) fn reset(&mut self) {
+        self.trigger.clear();
+    }
+
+    pub(crate) fn rations(&mut self) -> &mut Rations {
+        &mut self.rations
+    }
+
+    /// Whether the peer last showed this fingerprint.
+    pub(crate) fn agrees(&self, peer: NodeId, ours: Fingerprint) -> bool {
+        self.trigger.agrees(peer, ours)
+    }
+
+    /// Whether most recent peers have the local member list.
+    pub(crate) fn do_most_agree(&self, cx: &Context<'_>) -> bool {
+        self.trigger.do_most_agree(cx.roster.fingerprint(), cx.now)
+    }
+
+    pub(crate) fn on_fingerprint(
+        &mut self,
+        cx: &mut Context<'_>,
+        peer: NodeId,
+        theirs: Fingerprint,
+        lag: Duration,
+    ) {
+        let ours = cx.roster.fingerprint();
+        let due = self
+            .trigger
+            .on_fingerprint(peer, theirs, ours, cx.config, cx.now, cx.rng);
+        schedule(cx, due, lag);
+    }
+
+    /// Handles the digest of absent nodes in the ack of a peer with the same live members.
+    pub(crate) fn on_absent_digest(
+        &mut self,
+        cx: &mut Context<'_>,
+        peer: NodeId,
+        theirs: u32,
+        lag: Duration,
+    ) {
+        if theirs != cx.roster.absent_digest() {
+            let age = cx.roster.absent_digest_age(cx.now);
+            let due = self.trigger.on_absent(peer, age, cx.config, cx.now, cx.rng);
+            schedule(cx, due, lag);
+        }
+    }
+
+    /// Postpones a scheduled sync. In a mass failure every node lacks some declarations, so it may
+    /// wait until they stop.
+    pub(crate) fn on_view_changed(
+        &mut self,
+        cx: &mut Context<'_>,
+        mass_failure: bool,
+        lag: Duration,
+    ) {
+        let longest = match mass_failure {
+            true => cx.config.suspicion_max,
+            false => cx.config.reconcile_delay_max,
+        };
+        let due = self.trigger.on_changed(cx.config, longest, cx.now, cx.rng);
+        schedule(cx, due, lag);
+    }
+
+    pub(crate) fn on_member_gone(&mut self, id: NodeId) {
+        self.trigger.forget(id);
+    }
+
+    /// Returns the peer to sync with now. `has_fresh` postpones it until gossip has caught up.
+    pub(crate) fn on_timer(&mut self, cx: &mut Context<'_>, has_fresh: bool) -> Option<NodeId> {
+        if has_fresh {
+            cx.timers.set(Timer::Sync, cx.now + FRESH_WAIT);
+            return None;
+        }
+        self.trigger.begin(cx.now)
+    }
+
+    #[cfg(feature = "sim")]
+    pub(crate) fn limit(&self) -> crate::limit::Limit {
+        self.trigger.limit()
+    }
+}
+
+fn schedule(cx: &mut Context<'_>, due: Option<Instant>, lag: Duration) {
+    if let Some(due) = due {
+        cx.timers.set(Timer::Sync, due + lag);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::context::fixture::{Fixture, contact, id, profile};
+    use crate::message::{Message, Rumor};
+
+    #[test]
+    fn a_different_fingerprint_leads_to_a_sync_once_gossip_is_flushed() {
+        let (mut node, mut sync) = (Fixture::new(3), AntiEntropy::default());
+        sync.on_fingerprint(&mut node.cx(), id(1), Fingerprint(1), Duration::ZERO);
+        for (has_fresh, peer) in [(true, None), (false, Some(id(1)))] {
+            node.expire(Timer::Sync);
+            assert_eq!(sync.on_timer(&mut node.cx(), has_fresh), peer);
+        }
+    }
+
+    #[test]
+    fn a_sync_sends_only_the_missing_record() {
+        let (mut full, mut behind) = (Fixture::new(20), Fixture::new(19));
+        exchange::open(&mut full.cx(), id(1));
+        let [(_, Message::Compare(compare))] = &full.take().sent[..] else {
+            panic!("a sync opens with a comparison");
+        };
+        exchange::on_compare(&mut behind.cx(), &contact(0), compare);
+        let [(_, Message::Summaries(summaries))] = &behind.take().sent[..] else {
+            panic!("a small range is listed");
+        };
+        exchange::on_summaries(
+            &mut full.cx(),
+            &contact(1),
+            summaries,
+            &mut Rations::default(),
+        );
+        let record = Message::Records(vec![Rumor::Alive(profile(19))]);
+        assert!(
+            full.take()
+                .sent
+                .into_iter()
+                .map(|(_, sent)| sent)
+                .eq([record])
+        );
+    }
+}

@@ -1,0 +1,209 @@
+//! Confirmation probes: checking a member directly before relying on what others say about it.
+//!
+//! The node pings the member by datagram and then over a stream, each time with a control ping to
+//! another member. A declaration thus rests on several paths, and one node's error stays local.
+
+use std::collections::BTreeMap;
+
+use super::observations::Observations;
+use super::peers;
+use super::suspects::Suspects;
+use crate::case::What;
+use crate::context::{Context, Purpose, Timer};
+use crate::member::Life;
+use crate::message::{Message, Ping, SeqNo};
+use crate::name::NodeId;
+use crate::output::Class;
+use crate::time::Instant;
+
+#[derive(Debug, Default)]
+pub(super) struct Confirmations {
+    running: BTreeMap<NodeId, Confirmation>,
+    /// Declarations to verify: the version, and whether they say that the port is closed.
+    queued: BTreeMap<NodeId, (Life, bool)>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Confirmation {
+    pub(super) life: Life,
+    pub(super) started: Instant,
+    pub(super) reason: Reason,
+    seq: SeqNo,
+    /// How the latest ping was sent.
+    class: Class,
+}
+
+/// Why a member is checked, which decides what its silence leads to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reason {
+    /// Another node reported it. Silence adds a local report.
+    Report,
+    /// Its suspicion timed out on old evidence. Silence lets the declaration proceed.
+    Recheck,
+    /// Another node declared it failed. Silence accepts that.
+    Declaration { refused: bool },
+}
+
+impl Confirmations {
+    pub(super) fn started(&self, id: NodeId) -> Option<Instant> {
+        self.running.get(&id).map(|running| running.started)
+    }
+
+    /// Starts a confirmation probe, unless one is running or the local node is leaving.
+    pub(super) fn start(
+        &mut self,
+        cx: &mut Context<'_>,
+        seen: &mut Observations,
+        suspects: &mut Suspects,
+        (id, life): (NodeId, Life),
+        reason: Reason,
+    ) {
+        if let Some(suspicion) = suspects.get_mut(id) {
+            suspicion.checked = true;
+        }
+        if self.running.contains_key(&id) || cx.local.is_leaving() {
+            return;
+        }
+        cx.stats.trials += 1;
+        // A member that others declared failed is rarely a neighbor. On a new connection a
+        // datagram is no faster than a stream.
+        let class = match reason {
+            Reason::Declaration { .. } => Class::Reliable,
+            Reason::Report | Reason::Recheck => Class::Datagram,
+        };
+        let confirmation = Confirmation {
+            life,
+            started: cx.now,
+            reason,
+            seq: cx.request(id, Purpose::Confirm),
+            class,
+        };
+        self.running.insert(id, confirmation);
+        seen.ports.start(cx, id);
+        confirmation.send(cx, seen, id);
+    }
+
+    /// Queues the verification of another node's declaration.
+    pub(super) fn enqueue(&mut self, cx: &mut Context<'_>, id: NodeId, life: Life, refused: bool) {
+        let known = self.queued.contains_key(&id) || self.running.contains_key(&id);
+        if known || self.queued.len() >= cx.config.members_max {
+            cx.stats.over_limit += 1;
+        } else {
+            self.queued.insert(id, (life, refused));
+        }
+    }
+
+    /// Starts queued verifications while fewer than `challenges_max` probes are running.
+    pub(super) fn start_queued(
+        &mut self,
+        cx: &mut Context<'_>,
+        seen: &mut Observations,
+        suspects: &mut Suspects,
+    ) {
+        while self.running.len() < cx.config.challenges_max
+            && let Some((id, (life, refused))) = self.queued.pop_first()
+        {
+            if cx.roster.is_present(id) {
+                self.start(
+                    cx,
+                    seen,
+                    suspects,
+                    (id, life),
+                    Reason::Declaration { refused },
+                );
+            }
+        }
+    }
+
+    /// Advances a confirmation probe. Returns it once it has failed.
+    pub(super) fn on_timer(
+        &mut self,
+        cx: &mut Context<'_>,
+        seen: &mut Observations,
+        suspects: &mut Suspects,
+        id: NodeId,
+    ) -> Option<Confirmation> {
+        let running = self.running.get_mut(&id)?;
+        if running.class == Class::Datagram {
+            running.retry_over_stream(cx, seen, id);
+            return None;
+        }
+        let failed = self.stop(cx, id)?;
+        if seen.may_suspect(cx, failed.started) {
+            return Some(failed);
+        }
+        self.start(cx, seen, suspects, (id, failed.life), failed.reason);
+        None
+    }
+
+    /// Returns whether the ack ended a confirmation probe.
+    pub(super) fn on_ack(
+        &mut self,
+        cx: &mut Context<'_>,
+        seen: &mut Observations,
+        id: NodeId,
+        seq: SeqNo,
+    ) -> bool {
+        let Some(running) = self.running.get(&id).filter(|running| running.seq == seq) else {
+            return false;
+        };
+        cx.record(id, running.life, What::Answered);
+        seen.ports.forget(id);
+        self.stop(cx, id);
+        true
+    }
+
+    /// Speeds up the probe of a member whose port is closed.
+    pub(super) fn hasten(&mut self, cx: &mut Context<'_>, seen: &Observations, id: NodeId) {
+        let Some(running) = self.running.get_mut(&id) else {
+            return;
+        };
+        if running.class == Class::Datagram {
+            running.retry_over_stream(cx, seen, id);
+        } else if running.is_shortened(seen, id) {
+            cx.timers
+                .set_by(Timer::Confirm(id), cx.now + seen.timeout(cx, id));
+        }
+    }
+
+    pub(super) fn stop(&mut self, cx: &mut Context<'_>, id: NodeId) -> Option<Confirmation> {
+        let stopped = self.running.remove(&id)?;
+        cx.requests.close(stopped.seq);
+        cx.timers.stop(Timer::Confirm(id));
+        Some(stopped)
+    }
+
+    #[cfg(feature = "sim")]
+    pub(super) fn limits(&self, members_max: usize) -> [crate::limit::Limit; 2] {
+        [
+            ("confirmation probes", self.running.len(), members_max),
+            ("queued confirmation probes", self.queued.len(), members_max),
+        ]
+    }
+}
+
+impl Confirmation {
+    fn retry_over_stream(&mut self, cx: &mut Context<'_>, seen: &Observations, id: NodeId) {
+        self.class = Class::Reliable;
+        self.send(cx, seen, id);
+    }
+
+    fn send(&self, cx: &mut Context<'_>, seen: &Observations, id: NodeId) {
+        let ping = Ping::new(self.seq, Some(self.life));
+        cx.send(id, self.class, [Message::Ping(ping)]);
+        peers::send_control_ping(cx, id);
+        let mut timeout = seen.timeout(cx, id);
+        if self.class == Class::Reliable && !self.is_shortened(seen, id) {
+            timeout *= 2;
+        }
+        cx.timers.end_slack(cx.now);
+        cx.timers.set(Timer::Confirm(id), cx.now + timeout);
+    }
+
+    /// Whether a closed port halves the wait for the stream. It does not when verifying a
+    /// declaration, which has only one try, over a new connection.
+    fn is_shortened(&self, seen: &Observations, id: NodeId) -> bool {
+        !matches!(self.reason, Reason::Declaration { .. })
+            && seen.ports.is_refused(id, self.started)
+    }
+}

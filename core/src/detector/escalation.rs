@@ -1,0 +1,162 @@
+//! Who is told of a local suspicion: primary observers first, then others until enough confirm it.
+
+use std::time::Duration;
+
+use super::observations::Observations;
+use super::peers;
+use super::suspicion::Suspicion;
+use crate::context::{Context, Purpose, Timer};
+use crate::members::OBSERVERS_MAX;
+use crate::message::{Message, PingRequest, Suspect};
+use crate::name::NodeId;
+use crate::output::Class;
+
+/// Number of non-observers that probe a suspect, across all reporters. If two parts of a network
+/// reach each other only through a third, one member in thirty has no observer that all can reach.
+const DETOUR_RELAYS: usize = 6;
+/// Escalation steps are `suspicion_min` divided by this apart.
+const STEP_DIVISOR: u32 = 3;
+/// Observers added per step. Each may be dead too, and needs a new connection.
+const OBSERVERS_PER_STEP: usize = 2;
+/// For this many times `suspicion_min`, escalation is left to the first primary observer that
+/// reported, and opens no connections while many members fail.
+const RESTRAINT: u32 = 2;
+
+/// Sends a new local report to the suspect, earlier reporters and primary observers.
+pub(super) fn announce(
+    cx: &mut Context<'_>,
+    seen: &Observations,
+    id: NodeId,
+    suspicion: &mut Suspicion,
+    refused: bool,
+) {
+    let (observers, delay) = if refused {
+        // The declaration is near, and needs a reply to a request sent since the suspicion began.
+        peers::send_control_ping(cx, id);
+        (
+            peers::primary_observers(cx, id),
+            cx.config.probe_timeout_max,
+        )
+    } else if seen.are_many_failing(cx) && !peers::primary_observers(cx, id).contains(&cx.me) {
+        // The primary observers will notice by themselves, and ask for what they need.
+        (Vec::new(), step(cx))
+    } else {
+        (peers::observers_to_contact(cx, id), step(cx))
+    };
+    let reporters = suspicion.reporters().to_vec();
+    for to in observers.into_iter().chain(reporters).chain([id]) {
+        notify(cx, id, suspicion, to);
+    }
+    cx.timers.set(Timer::Escalate(id), cx.now + delay);
+}
+
+/// Sends the local report on `id` to `to`, unless it has been sent there.
+pub(super) fn notify(cx: &mut Context<'_>, id: NodeId, suspicion: &mut Suspicion, to: NodeId) {
+    let (life, refused) = (suspicion.life, suspicion.was_refused(cx.me));
+    if to == cx.me || !suspicion.mark_notified(to, refused) {
+        return;
+    }
+    // The suspect is told again by every ping and after any packet that it sends. With a closed
+    // port there is no time for that.
+    let class = match to == id && !refused {
+        true => Class::Datagram,
+        false => Class::Reliable,
+    };
+    cx.send(to, class, [Message::Suspect(Suspect { id, life, refused })]);
+}
+
+/// One escalation step. Without confirmations the primary observers may be dead too; with them,
+/// they may be the only ones that cannot reach the suspect.
+pub(super) fn on_timer(
+    cx: &mut Context<'_>,
+    seen: &mut Observations,
+    id: NodeId,
+    suspicion: &mut Suspicion,
+) {
+    if !suspicion.detoured && seen.paths.try_detour(cx.config.cut_window, cx.now) {
+        suspicion.detoured = true;
+        detour(cx, seen, id, suspicion);
+    }
+    if ask_more_observers(cx, seen, id, suspicion) || !suspicion.detoured {
+        cx.timers.set(Timer::Escalate(id), cx.now + step(cx));
+    }
+}
+
+fn step(cx: &Context<'_>) -> Duration {
+    cx.config.suspicion_min / STEP_DIVISOR
+}
+
+/// Returns whether another step may be needed.
+fn ask_more_observers(
+    cx: &mut Context<'_>,
+    seen: &Observations,
+    id: NodeId,
+    suspicion: &mut Suspicion,
+) -> bool {
+    let refused = suspicion.was_refused(cx.me);
+    let (enough, count) = if refused {
+        (suspicion.is_refused(cx.config), OBSERVERS_MAX)
+    } else {
+        let quorum = usize::from(peers::failure_quorum(cx));
+        let missing = quorum.saturating_sub(suspicion.reporters().len());
+        (missing == 0, missing.min(OBSERVERS_PER_STEP))
+    };
+    if enough {
+        return false;
+    }
+    if !refused && is_left_to_another(cx, id, suspicion) {
+        return true;
+    }
+    let mut others = peers::healthy_observers(cx, id);
+    others.retain(|&to| to != cx.me && !suspicion.was_notified(to, refused));
+    let any_left = !others.is_empty();
+    let is_young = cx.now.since(suspicion.since()) < cx.config.suspicion_min * RESTRAINT;
+    if !refused && is_young && seen.are_many_failing(cx) {
+        // The members next to the gaps in the rings become its observers anyway.
+        let neighbors = cx.neighbors();
+        others.retain(|to| neighbors.contains(to));
+    }
+    for to in others.into_iter().take(count) {
+        notify(cx, id, suspicion, to);
+    }
+    any_left
+}
+
+/// Whether the first primary observer that reported, or one that still may, is to escalate. If
+/// every reporter did, each would open its own connections.
+fn is_left_to_another(cx: &Context<'_>, id: NodeId, suspicion: &Suspicion) -> bool {
+    let mut primary = peers::primary_observers(cx, id).into_iter();
+    let first = primary.find(|observer| suspicion.reporters().contains(observer));
+    let wait = match first {
+        Some(_) => cx.config.suspicion_min * RESTRAINT,
+        None => cx.config.suspicion_min / 2,
+    };
+    first != Some(cx.me) && cx.now.since(suspicion.since()) < wait
+}
+
+/// Probes the suspect through members that do not observe it, neighbors first. If one gets through,
+/// the suspect learns of the suspicion and refutes it.
+fn detour(cx: &mut Context<'_>, seen: &Observations, id: NodeId, suspicion: &Suspicion) {
+    let mut excluded = peers::healthy_observers(cx, id);
+    excluded.extend([cx.me, id]);
+    let mut relays = cx.neighbors();
+    relays.retain(|relay| cx.roster.is_healthy(*relay) && !excluded.contains(relay));
+    cx.rng.shuffle(&mut relays);
+    let share = DETOUR_RELAYS.div_ceil(suspicion.reporters().len().max(1));
+    relays.truncate(if seen.are_many_failing(cx) {
+        share
+    } else {
+        DETOUR_RELAYS
+    });
+    peers::top_up(cx, &mut relays, share, &excluded);
+    let nack_after_ms = u16::try_from(cx.config.probe_timeout_max.as_millis()).unwrap_or(u16::MAX);
+    for relay in relays {
+        let request = PingRequest {
+            seq: cx.request(id, Purpose::Detour),
+            target: id,
+            suspect: Some(suspicion.life),
+            nack_after_ms,
+        };
+        cx.send(relay, Class::Datagram, [Message::PingRequest(request)]);
+    }
+}

@@ -1,0 +1,742 @@
+//! The failure detector: probes members, collects suspicions, and decides that a member has failed.
+//!
+//! ```text
+//!   probe ─ no ack ─▶ suspects ─ timeout ─▶ Decision::Fail
+//!                      │    ▲
+//!           escalation ▼    │ report
+//!             observers run confirm        declarations of others ─ grace ─▶ Decision::Commit
+//! ```
+//!
+//! Invariants:
+//!
+//! 1. It never changes the roster. It returns a [`Decision`], which the engine applies at once.
+//! 2. A suspicion is about one version of a live member, and ends when the member refutes or goes.
+//! 3. It declares a failure only after a recent probe of its own went unanswered.
+//! 4. Time in which the local node was paused or received nothing does not count against others.
+//!
+//! Sources: SWIM §4.1 to §4.3; Lifeguard §IV.
+
+mod awareness;
+mod confirm;
+mod declarations;
+mod escalation;
+mod flaps;
+mod history;
+mod observations;
+mod paths;
+mod peers;
+mod port_check;
+mod probe;
+mod relay;
+mod report;
+mod scan;
+mod schedule;
+mod suspects;
+mod suspicion;
+mod targets;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use crate::case::{Way, What};
+use crate::context::{Context, Purpose, Request, Timer};
+use crate::member::Life;
+use crate::message::{Ack, Contact, Failed, Ping, PingRequest, Rumor, SeqNo, Suspect};
+use crate::name::NodeId;
+use crate::output::Class;
+use crate::time::Instant;
+use confirm::{Confirmations, Reason};
+use declarations::{Declarations, Held, Released};
+use observations::Observations;
+use probe::{Acked, Prober};
+pub(crate) use report::Report;
+use report::Source;
+use suspects::{Expiry, Suspects};
+
+/// Number of control pings that a suspected node sends, to learn whether anyone receives them.
+const CONTROL_PINGS_WHEN_SUSPECTED: usize = 3;
+/// Two failed probes within this many probe intervals start a scan.
+const SCAN_TRIGGER_INTERVALS: u32 = 3;
+
+#[derive(Debug)]
+pub(crate) struct Detector {
+    seen: Observations,
+    prober: Prober,
+    suspects: Suspects,
+    confirmations: Confirmations,
+    declarations: Declarations,
+}
+
+/// What the detector asks the engine to do.
+#[derive(Debug)]
+#[must_use]
+pub(crate) enum Decision {
+    /// Mark the member as suspected, then call [`Detector::on_marked`].
+    Suspect(Report),
+    /// Clear the member's suspect flag, then call [`Detector::start_queued`].
+    Clear(NodeId),
+    /// Merge and gossip a local declaration, then call [`Detector::start_queued`].
+    Fail(Failed),
+    /// Merge and gossip a declaration.
+    Accept { failed: Failed, from: NodeId },
+    /// Gossip a declaration without merging it yet.
+    Forward { failed: Failed, from: NodeId },
+    /// Merge a declaration that was forwarded earlier.
+    Commit { failed: Failed, from: NodeId },
+    /// Count a declaration as received again.
+    Duplicate { failed: Failed, from: NodeId },
+}
+
+impl Detector {
+    pub(crate) fn new(cx: &mut Context<'_>) -> Self {
+        Self {
+            seen: Observations::new(cx.config, cx.now),
+            prober: Prober::new(cx.rng),
+            suspects: Suspects::default(),
+            confirmations: Confirmations::default(),
+            declarations: Declarations::default(),
+        }
+    }
+
+    /// Schedules the first probe in a cluster.
+    pub(crate) fn start(&self, cx: &mut Context<'_>) {
+        let first = cx.now + cx.config.probe_interval.mul_f64(cx.rng.f64());
+        cx.timers.set(Timer::Probe, first);
+    }
+
+    /// Forgets the current cluster. Local health and rate limits remain.
+    pub(crate) fn reset(&mut self) {
+        self.seen.reset();
+        self.prober.reset();
+        (self.suspects, self.confirmations, self.declarations) = Default::default();
+    }
+
+    pub(crate) fn sweep(&mut self, cx: &Context<'_>) {
+        self.seen.ports.sweep(cx.now);
+        self.suspects.sweep(cx);
+        self.declarations.sweep(cx);
+    }
+
+    // ---- queries ----
+
+    /// The local health score. 0 is healthy.
+    pub(crate) fn awareness(&self) -> u32 {
+        self.seen.awareness.score()
+    }
+
+    /// Time since the last packet from anyone.
+    pub(crate) fn silence(&self, now: Instant) -> Duration {
+        self.seen.awareness.silence(now)
+    }
+
+    pub(crate) fn suspect_count(&self) -> usize {
+        self.suspects.len()
+    }
+
+    pub(crate) fn is_lossy(&self) -> bool {
+        self.seen.paths.is_lossy()
+    }
+
+    /// Whether any packet was lost recently.
+    pub(crate) fn saw_loss(&self) -> bool {
+        self.seen.paths.saw_loss()
+    }
+
+    /// Whether most recent probes failed.
+    pub(crate) fn may_be_cut_off(&self, cx: &Context<'_>) -> bool {
+        self.seen.may_be_cut_off(cx)
+    }
+
+    /// Whether a suspect kept sending without refuting, which suggests a one-way partition.
+    pub(crate) fn spoke_without_refuting(&self, id: NodeId) -> bool {
+        let suspicion = self.suspects.get(id);
+        suspicion.is_some_and(suspicion::Suspicion::spoke_without_refuting)
+    }
+
+    /// Whether a port check sent since `since` was refused.
+    pub(crate) fn is_port_closed(&self, id: NodeId, since: Instant) -> bool {
+        self.seen.ports.is_refused(id, since)
+    }
+
+    // ---- commands ----
+
+    /// Pings a member without probing it. A suspect is asked to refute.
+    pub(crate) fn ping(&self, cx: &mut Context<'_>, id: NodeId) {
+        cx.ping(id, Purpose::Contact, self.suspects.life(id));
+    }
+
+    pub(crate) fn check_port(&mut self, cx: &mut Context<'_>, id: NodeId) {
+        self.seen.ports.start(cx, id);
+    }
+
+    /// Starts as many queued confirmation probes as may run.
+    pub(crate) fn start_queued(&mut self, cx: &mut Context<'_>) {
+        self.confirmations
+            .start_queued(cx, &mut self.seen, &mut self.suspects);
+    }
+
+    /// Sets until when gossip shows a mass failure.
+    pub(crate) fn set_mass_failure(&mut self, until: Option<Instant>) {
+        self.seen.set_mass_failure(until);
+    }
+
+    // ---- timers ----
+
+    /// Handles one of the detector's timers. A joiner does not probe until after `bootstrap_end`.
+    pub(crate) fn on_timer(
+        &mut self,
+        cx: &mut Context<'_>,
+        timer: Timer,
+        bootstrap_end: Option<Instant>,
+    ) -> Option<Decision> {
+        let (seen, suspects) = (&mut self.seen, &mut self.suspects);
+        match timer {
+            Timer::Probe | Timer::RingsChanged => {
+                self.prober.on_timer(cx, seen, suspects, bootstrap_end);
+            }
+            Timer::Scan => self.prober.step_scan(cx, seen, suspects),
+            Timer::RelayNack(seq) => relay::send_nack(cx, seq),
+            Timer::ProbeStage(seq) => {
+                let report = self.prober.on_stage_timer(cx, seen, suspects, seq)?;
+                return self.report(cx, report);
+            }
+            Timer::Escalate(id) if suspects.reported_by(id, cx.me).is_some() => {
+                escalation::on_timer(cx, seen, id, suspects.get_mut(id)?);
+            }
+            Timer::Suspicion(id) => return self.on_suspicion_timeout(cx, id),
+            Timer::Confirm(id) => return self.on_confirm_timeout(cx, id),
+            Timer::Grace(id) => match self.declarations.release(cx, suspects, id)? {
+                Released::Apply { failed, from } => return Some(Decision::Commit { failed, from }),
+                Released::Verify(failed) => {
+                    self.confirmations
+                        .enqueue(cx, id, failed.life, failed.refused);
+                    self.start_queued(cx);
+                }
+            },
+            _ => {}
+        }
+        None
+    }
+
+    fn on_suspicion_timeout(&mut self, cx: &mut Context<'_>, id: NodeId) -> Option<Decision> {
+        match self.suspects.on_timeout(cx, &self.seen, id)? {
+            Expiry::Declare(failed) => return Some(Decision::Fail(failed)),
+            Expiry::Recheck(life) => self.confirm(cx, id, life, Reason::Recheck),
+        }
+        None
+    }
+
+    fn on_confirm_timeout(&mut self, cx: &mut Context<'_>, id: NodeId) -> Option<Decision> {
+        let failed = self
+            .confirmations
+            .on_timer(cx, &mut self.seen, &mut self.suspects, id)?;
+        let (life, refused) = (failed.life, self.seen.ports.is_refused(id, failed.started));
+        match failed.reason {
+            Reason::Report => {
+                let source = Source::Local(Way::Trial);
+                self.report(
+                    cx,
+                    Report {
+                        id,
+                        life,
+                        refused,
+                        source,
+                    },
+                )
+            }
+            Reason::Recheck => {
+                if let Some(suspicion) = self.suspects.get_mut(id) {
+                    suspicion.probe_failed = Some(cx.now);
+                }
+                let decision = self.on_suspicion_timeout(cx, id);
+                if decision.is_none() {
+                    self.start_queued(cx);
+                }
+                decision
+            }
+            Reason::Declaration { refused: claimed } => {
+                cx.record(id, life, What::Confirmed);
+                // If the rate limit prevented a local port check, the claim stands.
+                let unchecked = !self.seen.ports.was_checked(id, failed.started);
+                Some(Decision::Fail(Failed {
+                    doubtful: self.seen.may_be_cut_off(cx),
+                    refused: refused || (claimed && unchecked),
+                    ..Failed::new(id, life, cx.me, cx.config.verdict_quorum)
+                }))
+            }
+        }
+    }
+
+    fn confirm(&mut self, cx: &mut Context<'_>, id: NodeId, life: Life, reason: Reason) {
+        self.confirmations
+            .start(cx, &mut self.seen, &mut self.suspects, (id, life), reason);
+    }
+
+    // ---- packets ----
+
+    /// Records that a packet arrived. Returns the silence that it ended.
+    pub(crate) fn on_packet(&mut self, now: Instant) -> Duration {
+        let silence = self.silence(now);
+        self.seen.awareness.on_packet(now);
+        silence
+    }
+
+    /// Records a sign of life that is not a refutation. Returns whether `id` is a suspect.
+    pub(crate) fn on_heard(&mut self, id: NodeId, now: Instant) -> bool {
+        let suspicion = self.suspects.get_mut(id);
+        suspicion
+            .map(|suspicion| suspicion.on_packet(now))
+            .is_some()
+    }
+
+    /// Returns the ack for a ping.
+    pub(crate) fn on_ping(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: NodeId,
+        class: Class,
+        ping: &Ping,
+    ) -> Ack {
+        Ack {
+            seq: ping.seq,
+            absent: cx.roster.absent_digest(),
+            turn: self.prober.on_ping(cx, &mut self.seen, from, class, ping),
+        }
+    }
+
+    pub(crate) fn on_ping_request(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: NodeId,
+        request: &PingRequest,
+    ) {
+        relay::on_ping_request(cx, &mut self.seen.ports, from, request);
+    }
+
+    /// Records a reply to any request, as proof of connectivity.
+    pub(crate) fn on_reply(&mut self, request: Request) {
+        self.seen.awareness.on_reply(request.sent);
+    }
+
+    /// Handles an ack for one of the detector's requests.
+    pub(crate) fn on_ack(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: NodeId,
+        request: Request,
+        ack: &Ack,
+    ) -> Vec<Decision> {
+        let direct = request.to == from;
+        match request.purpose {
+            Purpose::Probe => match self
+                .prober
+                .on_ack(cx, &mut self.seen, from, request.to, ack)
+            {
+                Acked::InTime if direct => {
+                    let held = self.declarations.on_sender_acked(cx, from).into_iter();
+                    return held
+                        .map(|failed| Decision::Forward { failed, from })
+                        .collect();
+                }
+                // The local node has seen the suspect alive, whatever others report.
+                Acked::Late if self.suspects.get(from).is_some() => {
+                    return vec![self.clear(cx, from, What::AnsweredLate)];
+                }
+                _ => {}
+            },
+            Purpose::Relay { requester, seq } if direct => {
+                relay::forward_ack(cx, ack.seq, requester, seq);
+            }
+            Purpose::Detour if !direct => self.seen.paths.on_relayed_ack(request.to, from),
+            Purpose::Confirm
+                if direct && self.confirmations.on_ack(cx, &mut self.seen, from, ack.seq) =>
+            {
+                self.start_queued(cx);
+            }
+            _ => {}
+        }
+        Vec::new()
+    }
+
+    /// Returns whether the nack belongs to a probe in progress.
+    pub(crate) fn on_nack(&mut self, from: NodeId, seq: SeqNo) -> bool {
+        self.prober.on_nack(&mut self.seen, from, seq)
+    }
+
+    /// Records that a rumor arrived only on retransmission.
+    pub(crate) fn on_missed_rumor(&mut self) {
+        self.seen.paths.on_missed_rumor();
+    }
+
+    /// Handles the refusal of a port check.
+    pub(crate) fn on_port_closed(
+        &mut self,
+        cx: &mut Context<'_>,
+        at: &Contact,
+    ) -> Option<Decision> {
+        let id = at.id();
+        if cx.roster.contact_or_unseen(id).as_ref() != Some(at) || !self.seen.ports.refuse(id) {
+            return None;
+        }
+        cx.stats.refusals += 1;
+        self.prober.shorten(cx, &self.seen, id);
+        self.confirmations.hasten(cx, &self.seen, id);
+        // Processes are often killed together, and gossip sent to the others would use up their
+        // hosts' ICMP allowance before their turn.
+        if self
+            .seen
+            .ports
+            .may_probe_others(cx.config.probe_interval, cx.now)
+        {
+            let mut others = cx.rings().subjects().to_vec();
+            others.retain(|&other| other != id);
+            self.prober
+                .probe_now(cx, &self.seen, &self.suspects, others);
+        }
+        if self.prober.is_probing(id) || self.confirmations.started(id).is_some() {
+            return None;
+        }
+        let report = Report {
+            id,
+            life: self.suspects.reported_by(id, cx.me)?.life,
+            refused: true,
+            source: Source::Local(Way::Knock),
+        };
+        self.report(cx, report)
+    }
+
+    // ---- suspicions ----
+
+    /// Handles a report by `by` about another member, sent directly or forwarded by `via`.
+    pub(crate) fn on_suspect(
+        &mut self,
+        cx: &mut Context<'_>,
+        suspect: &Suspect,
+        by: NodeId,
+        via: Option<NodeId>,
+    ) -> Option<Decision> {
+        let &Suspect { id, life, refused } = suspect;
+        if peers::is_distrusted(cx, by) || !is_current(cx, id, life) {
+            cx.stats.unbelieved += 1;
+            return None;
+        }
+        let source = Source::Peer { by, via };
+        self.report(
+            cx,
+            Report {
+                id,
+                life,
+                refused,
+                source,
+            },
+        )
+    }
+
+    /// Opens a suspicion for a report, unless it is about an outdated version.
+    fn report(&mut self, cx: &mut Context<'_>, report: Report) -> Option<Decision> {
+        let suspected = self.suspects.life(report.id);
+        if !is_current(cx, report.id, report.life) || suspected > Some(report.life) {
+            self.follow_up(cx, &report);
+            return None;
+        }
+        if suspected < Some(report.life) {
+            self.end_suspicion(cx, report.id);
+            self.suspects.open(cx, report.id, report.life);
+        }
+        Some(Decision::Suspect(report))
+    }
+
+    /// Completes [`Decision::Suspect`]. `newly` is false if the member was marked already.
+    pub(crate) fn on_marked(&mut self, cx: &mut Context<'_>, report: &Report, newly: bool) {
+        let &Report {
+            id, life, refused, ..
+        } = report;
+        if newly {
+            self.suspects.discount_observer(cx, id);
+        }
+        match (self.suspects.count(cx, report), &report.source) {
+            (None, _) => {}
+            (Some(suspicion), Source::Local(way)) => {
+                let way = way.clone();
+                cx.record(id, life, What::Silent { way, refused });
+                escalation::announce(cx, &self.seen, id, suspicion, refused);
+            }
+            (Some(suspicion), &Source::Peer { by, via }) => {
+                let what = What::Accused {
+                    by: cx.name_of(by),
+                    via: via.and_then(|via| cx.name_of(via)),
+                    refused,
+                };
+                cx.record(id, life, what);
+                if suspicion.reporters().contains(&cx.me) {
+                    escalation::notify(cx, id, suspicion, by);
+                }
+            }
+        }
+        self.follow_up(cx, report);
+    }
+
+    /// Starts the probes that a report calls for, whether or not it was counted.
+    fn follow_up(&mut self, cx: &mut Context<'_>, report: &Report) {
+        let id = report.id;
+        match report.source {
+            Source::Local(Way::Probe { .. }) => {
+                let window = cx.config.probe_interval * SCAN_TRIGGER_INTERVALS;
+                self.seen.history.on_reported(id, window, cx.now);
+                if self.seen.history.reported_several(window, cx.now) {
+                    self.prober.start_scan(cx, &self.seen, &self.suspects);
+                }
+            }
+            Source::Local(Way::Trial) => self.start_queued(cx),
+            Source::Local(Way::Knock) => {}
+            Source::Peer { .. } => {
+                let unchecked = self.suspects.get(id).is_some_and(|held| !held.checked);
+                if unchecked && cx.rings().subjects().contains(&id) {
+                    self.confirm(cx, id, report.life, Reason::Report);
+                }
+            }
+        }
+    }
+
+    /// Drops a suspicion that the member did not refute.
+    pub(crate) fn clear(&mut self, cx: &mut Context<'_>, id: NodeId, why: What) -> Decision {
+        if let Some(life) = cx.roster.present_life(id) {
+            cx.record(id, life, why);
+        }
+        self.end_suspicion(cx, id);
+        Decision::Clear(id)
+    }
+
+    fn end_suspicion(&mut self, cx: &mut Context<'_>, id: NodeId) {
+        self.suspects.close(cx, id);
+        self.seen.ports.forget(id);
+        self.confirmations.stop(cx, id);
+    }
+
+    // ---- declarations by others ----
+
+    /// Handles a declaration that outranks the member's current state.
+    pub(crate) fn on_declaration(
+        &mut self,
+        cx: &mut Context<'_>,
+        failed: Failed,
+        from: NodeId,
+    ) -> Option<Decision> {
+        let Failed {
+            id,
+            life,
+            by,
+            refused,
+            ..
+        } = failed;
+        if peers::is_distrusted(cx, by) || peers::is_distrusted(cx, from) {
+            cx.stats.unbelieved += 1;
+            return None;
+        }
+        if !cx.roster.is_present(id) {
+            return Some(Decision::Accept { failed, from });
+        }
+        // An author that reaches few members may be at fault itself. Only observers check.
+        let author_cut_off = failed.doubtful && !self.seen.may_be_cut_off(cx);
+        if author_cut_off && !cx.rings().subjects().contains(&id) {
+            return None;
+        }
+        if author_cut_off
+            || failed.accusers < peers::failure_quorum(cx)
+            || self
+                .declarations
+                .may_be_remote(cx, &self.suspects, &[by, from])
+        {
+            return self.on_suspect(cx, &Suspect { id, life, refused }, by, Some(from));
+        }
+        match refused {
+            true => Some(Decision::Accept { failed, from }),
+            false => self.hold(cx, failed, from),
+        }
+    }
+
+    /// Handles a full record that marks a live member as failed. It may describe the other side of
+    /// a partition, so it is accepted at once only if the local node suspects the member too.
+    /// Call [`Self::start_queued`] after a batch of records.
+    pub(crate) fn on_failure_record(
+        &mut self,
+        cx: &mut Context<'_>,
+        record: &Rumor,
+        sender: &Contact,
+    ) -> Option<Decision> {
+        let (id, life, from) = (record.id(), record.standing().life, sender.id());
+        let refused = record.is_refused_record();
+        let mut failed = Failed {
+            doubtful: self.seen.may_be_cut_off(cx),
+            refused,
+            ..Failed::new(id, life, from, cx.config.verdict_quorum)
+        };
+        if self.declarations.is_pending(id, life) {
+            return Some(Decision::Duplicate { failed, from });
+        }
+        if let Some(suspicion) = self.suspects.reported_by(id, cx.me) {
+            let what = What::Believed {
+                by: None,
+                via: Some(sender.name.clone()),
+                accusers: 0,
+                refused,
+            };
+            cx.record(id, life, what);
+            failed.by = cx.me;
+            failed.accusers = u8::try_from(suspicion.reporters().len()).unwrap_or(u8::MAX);
+            return Some(Decision::Accept { failed, from });
+        }
+        // In a mass failure this is probably a missed declaration, and each check would waste a dial.
+        if self.seen.is_mass_failure(cx.now)
+            && !self.declarations.may_be_remote(cx, &self.suspects, &[from])
+        {
+            return self.hold(cx, failed, from);
+        }
+        self.confirmations.enqueue(cx, id, life, refused);
+        None
+    }
+
+    fn hold(&mut self, cx: &mut Context<'_>, failed: Failed, from: NodeId) -> Option<Decision> {
+        match self
+            .declarations
+            .hold(cx, &self.seen, &self.suspects, &failed, from)
+        {
+            Held::Duplicate => {
+                cx.stats.stale_rumors += 1;
+                Some(Decision::Duplicate { failed, from })
+            }
+            Held::Forward => Some(Decision::Forward { failed, from }),
+            Held::ProbeSender => {
+                self.prober
+                    .probe_now(cx, &self.seen, &self.suspects, [from]);
+                None
+            }
+        }
+    }
+
+    // ---- membership changes ----
+
+    /// Handles a live member's new version. Returns whether that version is suspected already.
+    pub(crate) fn on_member_renewed(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: NodeId,
+        life: Life,
+        was_suspected: bool,
+        restarted: bool,
+    ) -> bool {
+        self.declarations.on_renewed(cx, id, life);
+        let still_suspected = self.suspects.life(id) >= Some(life);
+        if !still_suspected {
+            if !restarted && self.suspects.reported_by(id, cx.me).is_some() {
+                self.seen
+                    .history
+                    .on_refuted(id, cx.config.cut_window, cx.now);
+                if self.seen.is_unreliable(cx) {
+                    self.prober.stop_scan();
+                }
+            }
+            self.end_suspicion(cx, id);
+            self.start_queued(cx);
+        }
+        if restarted {
+            self.forget(id);
+        } else if was_suspected {
+            self.suspects.on_flap(cx, id);
+        }
+        still_suspected
+    }
+
+    pub(crate) fn on_member_returned(&mut self, id: NodeId, restarted: bool, now: Instant) {
+        self.declarations.on_returned(id, restarted, now);
+    }
+
+    /// Handles a member that failed, left or was removed. Call [`Self::start_queued`] afterwards.
+    pub(crate) fn on_member_gone(&mut self, cx: &mut Context<'_>, id: NodeId) {
+        self.end_suspicion(cx, id);
+        self.suspects.discount_observer(cx, id);
+        self.forget(id);
+    }
+
+    fn forget(&mut self, id: NodeId) {
+        self.seen.paths.forget(id);
+        self.prober.forget(id);
+    }
+
+    // ---- the local node ----
+
+    pub(crate) fn on_joined_cluster(&mut self) {
+        self.prober.on_joined_cluster();
+    }
+
+    pub(crate) fn on_leaving(&mut self) {
+        self.confirmations = Confirmations::default();
+    }
+
+    /// Lowers local health, after a suspect message about the local node.
+    pub(crate) fn penalize(&mut self) {
+        self.seen.awareness.worsen(1);
+    }
+
+    /// Records that `by` suspects the local node or considers it failed.
+    pub(crate) fn on_local_suspected(&self, cx: &mut Context<'_>, by: NodeId) {
+        cx.requests.on_suspected(cx.now);
+        if cx.requests.is_streak_short() {
+            for _ in 0..CONTROL_PINGS_WHEN_SUSPECTED {
+                peers::send_control_ping(cx, cx.me);
+            }
+        }
+        let by = cx.name_of(by);
+        cx.record(cx.me, cx.local.life(), What::Denied { by });
+    }
+
+    /// After a long silence, the suspects that only the local node reported, to [`Self::clear`].
+    /// `None` if the cluster is too small for silence to indicate a local fault.
+    pub(crate) fn unconfirmed_suspects(&self, cx: &Context<'_>) -> Option<Vec<NodeId>> {
+        let is_own = |id: &NodeId| {
+            self.suspects
+                .get(*id)
+                .is_some_and(|held| held.reporters() == [cx.me])
+        };
+        let gated = self.seen.awareness.is_gated(cx.roster.present());
+        gated.then(|| self.suspects.ids().filter(is_own).collect())
+    }
+
+    pub(crate) fn on_stall(&mut self, cx: &mut Context<'_>, stall: Duration) {
+        self.seen.awareness.worsen(1);
+        self.seen.awareness.on_stall(stall, cx.now);
+        self.extend_deadlines(cx, stall);
+    }
+
+    /// Gives probes and suspects back the time in which the local node could not receive.
+    pub(crate) fn extend_deadlines(&mut self, cx: &mut Context<'_>, lost: Duration) {
+        let now = cx.now;
+        cx.timers.extend_detection(|timer| {
+            let started = match timer {
+                Timer::ProbeStage(seq) => self.prober.started(seq),
+                Timer::Confirm(id) => self.confirmations.started(id),
+                _ => None,
+            };
+            started.map_or(Duration::ZERO, |started| now.since(started).min(lost))
+        });
+        self.suspects.extend(cx, lost);
+    }
+
+    #[cfg(feature = "sim")]
+    pub(crate) fn limits(&self, members_max: usize) -> impl Iterator<Item = crate::limit::Limit> {
+        let suspects = self.suspects.limits(members_max);
+        suspects
+            .chain(self.prober.limits(members_max))
+            .chain(self.confirmations.limits(members_max))
+            .chain(self.declarations.limits(members_max))
+            .chain(self.seen.history.limits(members_max))
+            .chain(self.seen.paths.limits())
+            .chain([self.seen.ports.limit()])
+    }
+}
+
+/// Whether a member is live at a version no later than `life`.
+fn is_current(cx: &Context<'_>, id: NodeId, life: Life) -> bool {
+    cx.roster.present_life(id).is_some_and(|held| held <= life)
+}

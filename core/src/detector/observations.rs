@@ -1,0 +1,107 @@
+//! The measurements that all parts of the detector share, and what they say about the local node.
+
+use std::time::Duration;
+
+use super::awareness::Awareness;
+use super::history::History;
+use super::paths::Paths;
+use super::peers::failure_quorum;
+use super::port_check::PortChecks;
+use crate::config::Config;
+use crate::context::Context;
+use crate::name::NodeId;
+use crate::time::Instant;
+
+/// How long a poorly confirmed suspicion waits, in multiples of `suspicion_max`.
+const UNCONFIRMED_WAIT: u32 = 2;
+
+#[derive(Debug)]
+pub(super) struct Observations {
+    pub(super) awareness: Awareness,
+    pub(super) paths: Paths,
+    pub(super) history: History,
+    pub(super) ports: PortChecks,
+    /// When the node last lacked witnesses.
+    lacked_witnesses: Option<Instant>,
+    /// Until when gossip shows a mass failure.
+    mass_failure_until: Option<Instant>,
+}
+
+/// The wait of a poorly confirmed suspicion, and the window over which probe outcomes count.
+pub(super) fn unconfirmed_wait(config: &Config) -> Duration {
+    config.suspicion_max * UNCONFIRMED_WAIT
+}
+
+impl Observations {
+    pub(super) fn new(config: &Config, now: Instant) -> Self {
+        Self {
+            awareness: Awareness::new(config, now),
+            paths: Paths::default(),
+            history: History::default(),
+            ports: PortChecks::default(),
+            lacked_witnesses: None,
+            mass_failure_until: None,
+        }
+    }
+
+    /// Forgets other members. Local health and rate limits remain.
+    pub(super) fn reset(&mut self) {
+        (self.paths, self.history) = Default::default();
+        self.ports.clear();
+        self.lacked_witnesses = None;
+    }
+
+    pub(super) fn on_outcome(&mut self, cx: &Context<'_>, id: NodeId, acked: bool) {
+        if self.lacks_witnesses(cx) {
+            self.lacked_witnesses = Some(cx.now);
+        }
+        self.history.on_outcome(id, acked, cx.now);
+    }
+
+    /// The direct probe timeout for a member, stretched by local health.
+    pub(super) fn timeout(&self, cx: &Context<'_>, id: NodeId) -> Duration {
+        self.awareness.stretch(self.paths.timeout(id, cx.config))
+    }
+
+    /// See [`Awareness::may_suspect`].
+    pub(super) fn may_suspect(&self, cx: &Context<'_>, since: Instant) -> bool {
+        let (present, silence_max) = (cx.roster.present(), cx.config.silence_max);
+        self.awareness
+            .may_suspect(since, present, silence_max, cx.now)
+    }
+
+    /// See [`History::may_be_cut_off`].
+    pub(super) fn may_be_cut_off(&self, cx: &Context<'_>) -> bool {
+        self.history
+            .may_be_cut_off(unconfirmed_wait(cx.config), cx.now)
+    }
+
+    /// Whether the node may be cut off together with too few others to confirm a failure.
+    pub(super) fn lacks_witnesses(&self, cx: &Context<'_>) -> bool {
+        let (quorum, window) = (failure_quorum(cx).into(), unconfirmed_wait(cx.config));
+        self.history.lacks_witnesses(quorum, window, cx.now)
+    }
+
+    pub(super) fn lacked_witnesses_at(&self) -> Option<Instant> {
+        self.lacked_witnesses
+    }
+
+    /// See [`History::is_unreliable`].
+    pub(super) fn is_unreliable(&self, cx: &Context<'_>) -> bool {
+        self.history.is_unreliable(cx.config.cut_window, cx.now)
+    }
+
+    pub(super) fn set_mass_failure(&mut self, until: Option<Instant>) {
+        self.mass_failure_until = until;
+    }
+
+    /// Whether gossip shows a mass failure.
+    pub(super) fn is_mass_failure(&self, now: Instant) -> bool {
+        self.mass_failure_until.is_some_and(|until| now <= until)
+    }
+
+    /// Whether gossip or local probes show that several members are failing at once.
+    pub(super) fn are_many_failing(&self, cx: &Context<'_>) -> bool {
+        self.is_mass_failure(cx.now) || self.history.reported_several(cx.config.cut_window, cx.now)
+    }
+}

@@ -1,0 +1,30 @@
+//! A report that a member is unresponsive.
+
+use crate::case::Way;
+use crate::member::Life;
+use crate::name::NodeId;
+
+#[derive(Debug)]
+pub(crate) struct Report {
+    pub(super) id: NodeId,
+    pub(super) life: Life,
+    /// Whether the reporter found the member's port closed.
+    pub(super) refused: bool,
+    pub(super) source: Source,
+}
+
+#[derive(Debug)]
+pub(super) enum Source {
+    Local(Way),
+    /// A suspect message from `by`, or its unconfirmed declaration as forwarded by `via`.
+    Peer {
+        by: NodeId,
+        via: Option<NodeId>,
+    },
+}
+
+impl Report {
+    pub(crate) fn suspect(&self) -> NodeId {
+        self.id
+    }
+}

@@ -1,0 +1,204 @@
+//! The rumors that still have to be sent, and when to stop sending them.
+//!
+//! The retransmit count does not grow with log N. Every packet carries a fingerprint, so a node sees
+//! which peers have its member list, and stops once a few do. Anti-entropy repairs what is missed.
+
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use super::pacing::Pacing;
+use super::queue::{Queue, Senders};
+use crate::config::Config;
+use crate::member::State;
+use crate::message::Rumor;
+use crate::name::NodeId;
+use crate::time::Instant;
+
+/// Number of distinct peers with the local fingerprint that ends retransmission.
+const AGREEING_MIN: usize = 3;
+/// The same after a lazy push.
+const AGREEING_AFTER_MIN: usize = 2;
+/// Maximum rumors per flush: about twenty datagrams per recipient. The rest go with the next one.
+const FLUSH_RUMORS_MAX: usize = 256;
+/// Minimum fanout of a declaration in a mass failure.
+const MASS_FAILURE_FANOUT_MIN: usize = 2;
+/// Retransmissions that it skips.
+const MASS_FAILURE_RETRANSMITS_SKIPPED: usize = 2;
+/// The urgency of the local node's own profile, and of other members'. Lower is more urgent.
+const OWN: u8 = 0;
+const JOIN: u8 = 3;
+
+#[derive(Debug)]
+pub(super) struct Backlog {
+    me: NodeId,
+    queue: Queue,
+    pacing: Pacing,
+    /// The peers that showed the current local fingerprint.
+    agreeing: Vec<NodeId>,
+    /// Whether a leave went to only some adjacent members. The next round is for the others.
+    lazy_push: bool,
+}
+
+/// A rumor to send for the first time.
+#[derive(Debug)]
+pub(super) struct Fresh {
+    pub(super) rumor: Rumor,
+    pub(super) senders: Senders,
+    pub(super) reach: Reach,
+}
+
+/// The first recipients of a rumor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reach {
+    /// This many ring successors.
+    Successors(usize),
+    /// The adjacent members, except those that sent it.
+    Adjacent,
+}
+
+impl Backlog {
+    pub(super) fn new(config: &Config, me: NodeId, now: Instant) -> Self {
+        Self {
+            me,
+            queue: Queue::new(config.retransmits_max),
+            pacing: Pacing::new(config, now),
+            agreeing: Vec::new(),
+            lazy_push: false,
+        }
+    }
+
+    pub(super) fn pacing(&self) -> &Pacing {
+        &self.pacing
+    }
+
+    pub(super) fn queue(&self) -> &Queue {
+        &self.queue
+    }
+
+    pub(super) fn queue_mut(&mut self) -> &mut Queue {
+        &mut self.queue
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.queue.len() == 0
+    }
+
+    /// Queues a rumor. Returns whether one was dropped to stay within `rumors_max`.
+    pub(super) fn push(
+        &mut self,
+        rumor: Rumor,
+        from: Option<NodeId>,
+        covered: bool,
+        rumors_max: usize,
+    ) -> bool {
+        let urgency = urgency(&rumor, self.me);
+        self.queue.push(rumor, from, urgency, covered);
+        let full = self.queue.len() > rumors_max;
+        if full {
+            self.queue.drop_least();
+        }
+        full
+    }
+
+    /// Whether nothing is fresh but the local node's own profile.
+    pub(super) fn has_only_own(&self) -> bool {
+        self.queue.fresh_urgencies().all(|urgency| urgency == OWN)
+    }
+
+    /// Whether nothing is fresh but profiles of live members.
+    pub(super) fn has_only_joins(&self) -> bool {
+        let first = self.queue.fresh_urgencies().find(|&urgency| urgency != OWN);
+        first.is_none_or(|urgency| urgency == JOIN)
+    }
+
+    /// Takes fresh rumors, most urgent first. Under load the batching delay grows to the gossip
+    /// interval or `delay_max`, whichever is longer.
+    pub(super) fn flush(
+        &mut self,
+        config: &Config,
+        fanout: usize,
+        members: usize,
+        now: Instant,
+        delay_max: Duration,
+    ) -> Vec<Fresh> {
+        self.pacing
+            .on_flush(config.gossip_interval.max(delay_max), now);
+        let fresh = self.queue.take_fresh(FLUSH_RUMORS_MAX);
+        // The `heard` flag is in no fingerprint, so such a rumor keeps its full fanout.
+        let is_failure = |rumor: &Rumor| matches!(rumor, Rumor::Failed(failed) if !failed.heard);
+        let failures = fresh.iter().filter(|(rumor, ..)| is_failure(rumor)).count();
+        if failures > 0 {
+            self.pacing
+                .on_failures_flushed(config, failures, members, now);
+        }
+        let mass_failure = self.pacing.is_mass_failure(now);
+        let fresh = fresh.into_iter().map(|(rumor, senders, duplicates)| {
+            let reach = if rumor.is_leave() {
+                Reach::Adjacent
+            } else if mass_failure && is_failure(&rumor) {
+                for _ in 0..MASS_FAILURE_RETRANSMITS_SKIPPED {
+                    self.queue.count_duplicate(&rumor, None);
+                }
+                let reduced = fanout.saturating_sub(1 + usize::from(duplicates));
+                Reach::Successors(reduced.max(MASS_FAILURE_FANOUT_MIN))
+            } else {
+                Reach::Successors(fanout)
+            };
+            Fresh {
+                rumor,
+                senders,
+                reach,
+            }
+        });
+        fresh.collect()
+    }
+
+    pub(super) fn begin_lazy_push(&mut self) {
+        self.lazy_push = true;
+    }
+
+    pub(super) fn is_lazy_push(&self) -> bool {
+        self.lazy_push
+    }
+
+    /// Ends a gossip round.
+    pub(super) fn end_tick(&mut self) {
+        self.queue.end_tick();
+        if std::mem::take(&mut self.lazy_push) && self.agreeing.len() >= AGREEING_AFTER_MIN {
+            self.queue.drop_covered();
+        }
+    }
+
+    pub(super) fn on_view_changed(&mut self) {
+        self.agreeing.clear();
+    }
+
+    /// Records a peer with the local fingerprint. Once enough have it, the rumors it reflects go.
+    pub(super) fn on_agreement(&mut self, peer: NodeId) {
+        if self.is_empty() || self.agreeing.contains(&peer) {
+            return;
+        }
+        self.agreeing.push(peer);
+        if self.agreeing.len() >= AGREEING_MIN && !self.lazy_push {
+            self.queue.drop_covered();
+        }
+    }
+
+    /// Drops all rumors. The batching delays remain.
+    pub(super) fn clear(&mut self) {
+        self.queue.clear();
+        self.agreeing.clear();
+        self.lazy_push = false;
+    }
+}
+
+fn urgency(rumor: &Rumor, me: NodeId) -> u8 {
+    match rumor.standing().state {
+        State::Alive if rumor.id() == me => OWN,
+        State::Removed | State::Left => 1,
+        State::Failed => 2,
+        State::Alive => JOIN,
+    }
+}

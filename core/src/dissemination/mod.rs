@@ -1,0 +1,395 @@
+//! Dissemination: gossips accepted updates to the rest of the cluster.
+//!
+//! A fresh rumor waits a few milliseconds for others, then goes to the first ring successors, which
+//! do the same. A leave goes to the adjacent members in both directions. Periodic gossip rounds
+//! retransmit to random neighbors until enough of them show the local fingerprint.
+//!
+//! Invariants:
+//!
+//! 1. At most one rumor per member is queued, and at most `rumors_max` in all.
+//! 2. A rumor is retransmitted at most `retransmits_max` times.
+//! 3. Every packet fits `datagram_bytes_max`, unless a single rumor is larger.
+//! 4. Delivery is best effort. Anti-entropy guarantees convergence.
+
+mod backlog;
+mod batch;
+mod bootstrap;
+mod pacing;
+mod queue;
+mod recipients;
+mod temporary;
+
+use std::time::Duration;
+
+use crate::codec::HEADER_BYTES;
+use crate::context::{Context, Timer};
+use crate::member::Member;
+use crate::members::distinct;
+use crate::message::Rumor;
+use crate::name::NodeId;
+use crate::output::Class;
+use crate::time::Instant;
+use backlog::{Backlog, Fresh, Reach};
+use batch::Batch;
+use bootstrap::Bootstrap;
+use recipients::Recipient;
+pub(crate) use temporary::Cause;
+use temporary::TemporaryPeers;
+
+/// Number of random neighbors per gossip round.
+const GOSSIP_PEERS: usize = 2;
+/// Above this size, a leave goes to only `goodbye_fanout` members at first.
+const LAZY_PUSH_MEMBERS: usize = 256;
+
+#[derive(Debug)]
+pub(crate) struct Dissemination {
+    backlog: Backlog,
+    temporary: TemporaryPeers,
+    bootstrap: Bootstrap,
+}
+
+impl Dissemination {
+    pub(crate) fn new(cx: &Context<'_>) -> Self {
+        Self {
+            backlog: Backlog::new(cx.config, cx.me, cx.now),
+            temporary: TemporaryPeers::default(),
+            bootstrap: Bootstrap::none(),
+        }
+    }
+
+    /// Forgets the current cluster. The batching delays remain.
+    pub(crate) fn reset(&mut self) {
+        self.backlog.clear();
+        self.temporary = TemporaryPeers::default();
+        self.bootstrap = Bootstrap::none();
+    }
+
+    pub(crate) fn sweep(&mut self, now: Instant) {
+        self.temporary.sweep(now);
+    }
+
+    pub(crate) fn on_stall(&mut self, stall: Duration, now: Instant) {
+        self.bootstrap.on_stall(stall, now);
+    }
+
+    // ---- queries ----
+
+    /// Number of queued rumors.
+    pub(crate) fn len(&self) -> usize {
+        self.backlog.queue().len()
+    }
+
+    /// Whether a rumor has yet to be sent for the first time.
+    pub(crate) fn has_fresh(&self) -> bool {
+        self.backlog.queue().has_fresh()
+    }
+
+    /// See [`pacing::Pacing::lag`].
+    pub(crate) fn lag(&self, now: Instant) -> Duration {
+        self.backlog.pacing().lag(now)
+    }
+
+    pub(crate) fn is_mass_failure(&self, now: Instant) -> bool {
+        self.backlog.pacing().is_mass_failure(now)
+    }
+
+    /// Changes only in [`Self::flush`].
+    pub(crate) fn mass_failure_until(&self) -> Option<Instant> {
+        self.backlog.pacing().mass_failure_until()
+    }
+
+    // ---- rumors ----
+
+    /// Queues a rumor. `covered` means that the local fingerprint reflects it. Returns whether to
+    /// [`Self::flush`] at once.
+    #[must_use]
+    pub(crate) fn push(
+        &mut self,
+        cx: &mut Context<'_>,
+        rumor: Rumor,
+        from: Option<NodeId>,
+        covered: bool,
+    ) -> bool {
+        let pacing = self.backlog.pacing();
+        let is_immediate = pacing.is_immediate(&rumor, cx.now);
+        cx.timers
+            .set_by(Timer::Flush, pacing.flush_at(&rumor, cx.now, cx.rng));
+        let dropped = self
+            .backlog
+            .push(rumor, from, covered, cx.config.rumors_max);
+        cx.stats.rumors_dropped += u64::from(dropped);
+        is_immediate
+    }
+
+    pub(crate) fn on_duplicate(&mut self, rumor: &Rumor, from: Option<NodeId>) {
+        self.backlog.queue_mut().count_duplicate(rumor, from);
+    }
+
+    /// Records that the local fingerprint now reflects a queued rumor.
+    pub(crate) fn mark_covered(&mut self, rumor: &Rumor) {
+        self.backlog.queue_mut().cover(rumor);
+    }
+
+    /// Records that only the version in a queued profile is new, so that it can be sent compactly.
+    pub(crate) fn mark_restated(&mut self, rumor: &Rumor) {
+        self.backlog.queue_mut().restate(rumor);
+    }
+
+    pub(crate) fn on_view_changed(&mut self) {
+        self.backlog.on_view_changed();
+    }
+
+    /// Records that a peer showed the local fingerprint.
+    pub(crate) fn on_agreement(&mut self, peer: NodeId) {
+        self.backlog.on_agreement(peer);
+        self.bootstrap.on_agreement();
+    }
+
+    pub(crate) fn add_temporary_peer(&mut self, cx: &mut Context<'_>, id: NodeId, cause: Cause) {
+        self.temporary.add(cx, id, cause);
+    }
+
+    // ---- sending ----
+
+    /// Sends the fresh rumors. A `lossy` network gets one more recipient.
+    pub(crate) fn flush(&mut self, cx: &mut Context<'_>, lossy: bool, saw_loss: bool) {
+        cx.timers.stop(Timer::Flush);
+        // The seed announces a joiner, so the joiner's own profile can wait.
+        let hold = self.bootstrap.until().filter(|&until| until > cx.now);
+        if let Some(until) = hold.filter(|_| self.backlog.has_only_own()) {
+            return cx.timers.set(Timer::Flush, until);
+        }
+        let fanout = cx.config.fanout.saturating_add(lossy.into());
+        let may_be_lazy = cx.config.goodbye_fanout < fanout
+            && cx.roster.present() > LAZY_PUSH_MEMBERS
+            && !cx.timers.is_set(Timer::Gossip)
+            && !self.is_mass_failure(cx.now)
+            && !saw_loss;
+        let only_joins = self.backlog.has_only_joins();
+        let bootstrap_peers = only_joins.then(|| self.bootstrap_peers(cx)).flatten();
+        let delay_max = self.bootstrap.batching_delay(cx.now);
+        let fresh = self
+            .backlog
+            .flush(cx.config, fanout, cx.roster.len(), cx.now, delay_max);
+        let is_relayed =
+            |fresh: &Fresh| fresh.reach == Reach::Adjacent && fresh.senders.first.is_some();
+        let mut adjacent_max = fanout;
+        if may_be_lazy && fresh.iter().any(is_relayed) {
+            self.backlog.begin_lazy_push();
+            adjacent_max = cx.config.goodbye_fanout;
+        }
+        for recipient in self.recipients(cx, fanout, adjacent_max, bootstrap_peers) {
+            let needed = fresh.iter().filter(|fresh| recipient.needs(fresh));
+            self.send_all(cx, recipient.id, needed.map(|fresh| &fresh.rumor));
+        }
+        if self.has_fresh() {
+            let next = self.backlog.pacing().next_flush_at(cx.now, cx.rng);
+            cx.timers.set(Timer::Flush, next);
+        }
+        if !self.backlog.is_empty() {
+            cx.timers
+                .set_by(Timer::Gossip, cx.now + cx.config.gossip_interval);
+        }
+    }
+
+    fn recipients(
+        &self,
+        cx: &mut Context<'_>,
+        fanout: usize,
+        adjacent_max: usize,
+        bootstrap_peers: Option<Vec<NodeId>>,
+    ) -> Vec<Recipient> {
+        let rings = cx.rings();
+        let (mut successors, mut adjacent) =
+            (rings.successors().to_vec(), rings.adjacent().to_vec());
+        if self.is_mass_failure(cx.now) {
+            // Suspects are likely to be dead too.
+            adjacent.sort_by_key(|&id| !cx.roster.is_healthy(id));
+            successors.sort_by_key(|&id| !cx.roster.is_healthy(id));
+        }
+        adjacent.truncate(adjacent_max);
+        successors.truncate(fanout);
+        if bootstrap_peers.is_some() {
+            // The seed is nobody's bootstrap peer, so it relies on its ring predecessors.
+            successors.retain(|&id| self.bootstrap.is_seed(id));
+        }
+        let mut direct = bootstrap_peers.unwrap_or_default();
+        direct.extend(self.temporary.current(cx.now));
+        Recipient::list(&successors, &direct, &adjacent)
+    }
+
+    /// Sends rumors in as few datagrams as possible.
+    fn send_all<'a>(
+        &self,
+        cx: &mut Context<'_>,
+        to: NodeId,
+        rumors: impl Iterator<Item = &'a Rumor>,
+    ) {
+        let (room, mut batch) = (room(cx), Batch::default());
+        for rumor in rumors {
+            let restated = self.backlog.queue().is_restated(rumor);
+            if !batch.push(rumor, restated, room) {
+                send(cx, to, Class::Datagram, std::mem::take(&mut batch));
+                batch.push(rumor, restated, room);
+            }
+        }
+        send(cx, to, Class::Datagram, batch);
+    }
+
+    /// Runs a gossip round. `agrees` tells whether a peer last showed the local fingerprint.
+    pub(crate) fn retransmit(&mut self, cx: &mut Context<'_>, agrees: impl Fn(NodeId) -> bool) {
+        let mut peers = self.bootstrap_peers(cx).unwrap_or_else(|| {
+            let rings = cx.rings();
+            distinct(rings.successors().iter().chain(rings.subjects()).copied())
+        });
+        cx.rng.shuffle(&mut peers);
+        let is_lazy = self.backlog.is_lazy_push();
+        if is_lazy {
+            let told = cx.config.goodbye_fanout;
+            let others = cx.rings().adjacent().iter().skip(told);
+            peers = distinct(others.copied().chain(peers));
+        }
+        for peer in peers.into_iter().take(GOSSIP_PEERS) {
+            let (room, mut batch) = (room(cx), Batch::default());
+            let push = |rumor: &Rumor, restated| batch.push(rumor, restated, room);
+            self.backlog.queue_mut().take_due(agrees(peer), push);
+            let class = if is_lazy && !agrees(peer) {
+                Class::Reliable
+            } else {
+                Class::Datagram
+            };
+            send(cx, peer, class, batch);
+        }
+        self.backlog.end_tick();
+        if !self.backlog.is_empty() {
+            cx.timers
+                .set(Timer::Gossip, cx.now + cx.config.gossip_interval);
+        }
+    }
+
+    // ---- bootstrap ----
+
+    /// Starts the bootstrap period, after a join request to `seed` that took `latency`.
+    pub(crate) fn begin_bootstrap(
+        &mut self,
+        cx: &mut Context<'_>,
+        seed: NodeId,
+        latency: Duration,
+    ) {
+        self.bootstrap = Bootstrap::begin(seed, latency, cx.now);
+        cx.timers
+            .set(Timer::Bootstrap, self.bootstrap.next_check(cx.now, cx.rng));
+    }
+
+    /// The end of the bootstrap period, if the local node has joined a cluster.
+    pub(crate) fn bootstrap_end(&self) -> Option<Instant> {
+        self.bootstrap.until()
+    }
+
+    /// See [`Bootstrap::reply_time`].
+    pub(crate) fn reply_time(&self, now: Instant) -> Duration {
+        self.bootstrap.reply_time(now)
+    }
+
+    /// The bootstrap peers, during the bootstrap period.
+    pub(crate) fn bootstrap_peers(&mut self, cx: &mut Context<'_>) -> Option<Vec<NodeId>> {
+        if !self.bootstrap.is_active(cx.now) {
+            return None;
+        }
+        let (me, roster) = (cx.me, cx.roster);
+        let peers = self.bootstrap.peers(
+            |id| roster.is_present(id),
+            |fits| roster.random_present(cx.rng, |id, _: &Member| id != me && fits(id)),
+        );
+        Some(peers.to_vec())
+    }
+
+    /// Returns a peer to sync with, if a joiner's updates are overdue.
+    pub(crate) fn on_bootstrap_timer(&mut self, cx: &mut Context<'_>) -> Option<NodeId> {
+        self.bootstrap_peers(cx)?;
+        let peer = self.bootstrap.sync_peer(cx.now);
+        cx.timers
+            .set(Timer::Bootstrap, self.bootstrap.next_check(cx.now, cx.rng));
+        peer
+    }
+
+    /// Records that a peer sent membership updates.
+    pub(crate) fn on_update(&mut self, from: NodeId, now: Instant) {
+        self.bootstrap.on_update(from, now);
+    }
+
+    pub(crate) fn on_member_added(&mut self, now: Instant) {
+        self.bootstrap.on_member_added(now);
+    }
+
+    #[cfg(feature = "sim")]
+    pub(crate) fn limits(&self, rumors_max: usize) -> [crate::limit::Limit; 3] {
+        let rumors = ("rumors", self.len(), rumors_max);
+        [rumors, self.temporary.limit(), self.bootstrap.limit()]
+    }
+}
+
+/// Bytes available for messages in one datagram.
+fn room(cx: &Context<'_>) -> usize {
+    cx.config.datagram_bytes_max.saturating_sub(HEADER_BYTES)
+}
+
+fn send(cx: &mut Context<'_>, to: NodeId, class: Class, batch: Batch) {
+    if !batch.is_empty() {
+        cx.send(to, class, batch.into_messages());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::context::fixture::{Fixture, contact, profile};
+    use crate::output::Target;
+
+    /// A node of 30 that has queued the profile of a non-member, received from its first successor.
+    fn with_rumor() -> (Fixture, Dissemination) {
+        let mut node = Fixture::new(30);
+        let mut gossip = Dissemination::new(&node.cx());
+        let from = node.cx().rings().successors()[0];
+        assert!(!gossip.push(&mut node.cx(), Rumor::Alive(profile(99)), Some(from), true));
+        node.expire(Timer::Flush);
+        (node, gossip)
+    }
+
+    #[test]
+    fn a_fresh_rumor_goes_to_the_successors_except_its_sender() {
+        let (mut node, mut gossip) = with_rumor();
+        gossip.flush(&mut node.cx(), false, false);
+        let successors = node.cx().rings().successors()[1..4].to_vec();
+        let expected = successors
+            .iter()
+            .filter_map(|&id| node.shared.roster.contact(id));
+        let expected: Vec<_> = expected.map(Target::Node).collect();
+        assert!(node.take().sent.into_iter().map(|(to, _)| to).eq(expected));
+    }
+
+    #[test]
+    fn a_temporary_peer_gets_fresh_rumors() {
+        let (mut node, mut gossip) = with_rumor();
+        let neighbors = node.cx().neighbors();
+        let far = (1..30)
+            .map(contact)
+            .find(|far| !neighbors.contains(&far.id()))
+            .unwrap();
+        gossip.add_temporary_peer(&mut node.cx(), far.id(), Cause::Contact);
+        gossip.flush(&mut node.cx(), false, false);
+        let far = Target::Node(far);
+        assert!(node.take().sent.iter().any(|(to, _)| *to == far));
+    }
+
+    #[test]
+    fn gossip_rounds_skip_peers_that_agree() {
+        let (mut node, mut gossip) = with_rumor();
+        gossip.flush(&mut node.cx(), false, false);
+        node.take();
+        for (agrees, sent) in [(true, 0), (false, GOSSIP_PEERS)] {
+            gossip.retransmit(&mut node.cx(), |_| agrees);
+            assert_eq!(node.take().sent.len(), sent);
+        }
+    }
+}

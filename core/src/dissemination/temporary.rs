@@ -1,0 +1,82 @@
+//! Temporary gossip peers: members that receive every fresh rumor for a while.
+//!
+//! A member that just returned may have a whole side of a partition behind it, and one that just
+//! joined is on nobody's rings yet.
+
+use std::collections::BTreeMap;
+
+use crate::context::Context;
+use crate::name::NodeId;
+use crate::time::Instant;
+
+const PEERS_MAX: usize = 64;
+/// Limit for adding a member whose return was only gossiped. Each peer costs every node a handshake
+/// and a copy of all rumors: four doubled the time to merge on two cores. With none it grows up to
+/// eightfold.
+const INDIRECT_MAX: usize = 1;
+/// Approximate number of nodes that add such a member. Handshakes from all could overload it.
+const INDIRECT_SAMPLE: usize = 16;
+/// Limit for adding a joiner. In a join storm more would cost the seed megabytes.
+const JOINERS_MAX: usize = 8;
+
+/// Each peer, and until when it is one.
+#[derive(Debug, Default)]
+pub(super) struct TemporaryPeers(BTreeMap<NodeId, Instant>);
+
+/// Why a member becomes a temporary peer.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Cause {
+    /// It contacted the local node across what may have been a partition.
+    Contact,
+    /// Others reported its return.
+    Gossip,
+    /// The local node admitted it.
+    Join,
+}
+
+impl TemporaryPeers {
+    pub(super) fn add(&mut self, cx: &mut Context<'_>, id: NodeId, cause: Cause) {
+        let allowed = match cause {
+            Cause::Contact => self.0.len() < PEERS_MAX || self.0.contains_key(&id),
+            Cause::Gossip => cx.is_sampled(INDIRECT_SAMPLE) && self.0.len() < INDIRECT_MAX,
+            Cause::Join => self.0.len() < JOINERS_MAX,
+        };
+        if allowed {
+            self.0.insert(id, cx.now + cx.config.bridge);
+        }
+    }
+
+    pub(super) fn current(&self, now: Instant) -> impl Iterator<Item = NodeId> {
+        let current = self.0.iter().filter(move |(_, until)| **until > now);
+        current.map(|(&id, _)| id)
+    }
+
+    pub(super) fn sweep(&mut self, now: Instant) {
+        self.0.retain(|_, until| *until > now);
+    }
+
+    #[cfg(feature = "sim")]
+    pub(super) fn limit(&self) -> crate::limit::Limit {
+        ("temporary peers", self.0.len(), PEERS_MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::context::fixture::Fixture;
+
+    #[test]
+    fn weaker_causes_leave_room_for_direct_contacts() {
+        let (mut node, mut peers) = (Fixture::new(5), TemporaryPeers::default());
+        let counts = [Cause::Gossip, Cause::Join, Cause::Contact].map(|cause| {
+            (0..100).for_each(|id| peers.add(&mut node.cx(), NodeId(id), cause));
+            peers.current(node.now).count()
+        });
+        assert_eq!(counts, [INDIRECT_MAX, JOINERS_MAX, PEERS_MAX]);
+        assert_eq!(
+            peers.current(node.now + node.shared.config.bridge).count(),
+            0
+        );
+    }
+}

@@ -1,0 +1,451 @@
+//! Changes of the local node's membership: the lifecycle decides them, and they reset every component.
+
+use std::net::SocketAddr;
+
+use super::dispatch::SWEEP_INTERVAL;
+use super::{Departure, Engine};
+use crate::case::What;
+use crate::context::Timer;
+use crate::dissemination::Cause;
+use crate::lifecycle::{Applicant, Grant, Prepared, leave};
+use crate::member::{Admission, Fingerprint, Life, Profile, Standing};
+use crate::message::{ClusterId, Contact, JoinGranted, JoinRefused, JoinRequest, Message, Rumor};
+use crate::name::{NodeId, NodeName};
+use crate::output::{
+    Change, Class, Event, ForceLeaveError, JoinError, LeaveError, MemberEvent, Signal, Target,
+};
+use crate::time::Instant;
+use crate::voting::Election;
+
+impl Engine {
+    // ---- joining ----
+
+    /// Starts a join. It ends with a [`Signal::JoinEnded`] within [`crate::Config::join_timeout`].
+    ///
+    /// # Errors
+    /// When the target is this node or already a member, or a join or leave is in progress.
+    pub fn join(&mut self, now: Instant, target: Target) -> Result<(), JoinError> {
+        self.lifecycle.join(&mut self.shared.at(now), target)
+    }
+
+    /// Reports a node that discovery found. It is ignored while discovery is off or a join or leave
+    /// is in progress, if it is a live member, and if it is a failed one and autoheal is off.
+    pub fn propose(&mut self, now: Instant, target: Target) {
+        self.lifecycle.propose(&mut self.shared.at(now), target);
+    }
+
+    /// Reports that a packet could not be sent or a connection could not be made. Only a join acts
+    /// on this; a member's state is left to the failure detector.
+    pub fn handle_unreachable(&mut self, now: Instant, to: &Target, cause: &str) {
+        self.lifecycle
+            .on_unreachable(&mut self.shared.at(now), to, cause);
+    }
+
+    /// Answers a [`Signal::Prepare`]: the application is ready. Does nothing if no change waits.
+    pub fn prepared(&mut self, now: Instant) {
+        let cx = &mut self.shared.at(now);
+        if self.lifecycle.is_preparing_join()
+            && self.quorum.must_hand_over(cx)
+            && !self.quorum.is_resigning()
+        {
+            cx.timers
+                .set(Timer::Join, now + cx.config.leave_linger.saturating_mul(2));
+            return self.vote(now, Election::resign);
+        }
+        match self.lifecycle.on_prepared() {
+            Some(Prepared::SwitchCluster(grant)) => self.switch_cluster(now, &grant),
+            Some(Prepared::Leave) => self.begin_leave(now, Departure::Leave),
+            None => {}
+        }
+    }
+
+    pub(super) fn on_join_timer(&mut self, now: Instant) {
+        if self.lifecycle.is_preparing_join() && self.quorum.is_resigning() {
+            return self.prepared(now);
+        }
+        let cx = &mut self.shared.at(now);
+        if self.lifecycle.on_join_timer(cx) {
+            let (peers, reply_time) = (
+                self.dissemination.bootstrap_peers(cx),
+                self.dissemination.reply_time(now),
+            );
+            if let Some(source) = self.lifecycle.next_source(cx, peers.as_deref(), reply_time) {
+                self.sync_with(now, source);
+            }
+            self.lifecycle.ping_seed(&mut self.shared.at(now));
+        }
+    }
+
+    pub(super) fn on_join_refused(&mut self, now: Instant, from: &Contact, refused: JoinRefused) {
+        if self
+            .lifecycle
+            .is_removal(&mut self.shared.at(now), &refused)
+        {
+            self.on_removed(now, from);
+        }
+        self.lifecycle
+            .on_refused(&mut self.shared.at(now), from, refused);
+    }
+
+    /// Applies a grant for the current cluster, after a restart, discovery or a manual heal.
+    pub(super) fn on_join_granted(
+        &mut self,
+        now: Instant,
+        from: &Contact,
+        fingerprint: Fingerprint,
+        granted: JoinGranted,
+    ) {
+        let Some(grant) =
+            self.lifecycle
+                .on_granted(&mut self.shared.at(now), from, fingerprint, granted)
+        else {
+            return;
+        };
+        let (admission, incarnation, own) = (
+            grant.message.admission,
+            grant.message.floor,
+            self.shared.local.life(),
+        );
+        if admission > own.admission || incarnation >= own.incarnation {
+            self.announce(
+                now,
+                self.shared.local.profile_above(Life {
+                    admission,
+                    incarnation,
+                }),
+            );
+        }
+        if grant.message.quorum {
+            self.shared.roster.clear_unseen();
+        }
+        if self.shared.local.mark_admitted() {
+            self.signal_membership();
+        }
+        self.catch_up(now, &grant, false);
+    }
+
+    fn switch_cluster(&mut self, now: Instant, grant: &Grant) {
+        if self.size() > 1 {
+            self.emit_about_local(now, Event::MemberLeft);
+            self.flush_before_leaving(now);
+            self.shared
+                .roster
+                .apply(now, &self.shared.local.leave_rumor());
+            let cx = &mut self.shared.at(now);
+            leave::notify_successors(cx);
+            leave::notify_lost(cx, self.partitions.reachability().lost);
+        }
+        self.reset(now);
+        let granted = &grant.message;
+        if !granted.quorum {
+            self.partitions.begin_verification(now);
+        }
+        self.shared
+            .local
+            .enter(granted.cluster, granted.admission, granted.floor);
+        self.start_in_cluster(now);
+        self.vote(now, |election, fleet| {
+            election.on_joined(fleet, granted.quorum);
+        });
+        self.signal_membership();
+        self.detector.on_joined_cluster();
+        self.dissemination.begin_bootstrap(
+            &mut self.shared.at(now),
+            grant.seed.id(),
+            grant.latency,
+        );
+        self.catch_up(now, grant, true);
+    }
+
+    fn catch_up(&mut self, now: Instant, grant: &Grant, changed_cluster: bool) {
+        let reply_time = self.dissemination.reply_time(now);
+        if !self
+            .lifecycle
+            .begin_catch_up(grant, changed_cluster, reply_time, now)
+        {
+            return;
+        }
+        let (me, seed) = (self.shared.local.id(), grant.seed.id());
+        for profile in grant
+            .message
+            .members
+            .iter()
+            .filter(|profile| profile.id() != me)
+        {
+            self.merge(now, &Rumor::Alive(profile.clone()), Some(seed), false);
+        }
+        self.lifecycle.on_grant_merged(&mut self.shared.at(now));
+        self.gossip(now, self.shared.local.alive_rumor(), Some(seed), true);
+        self.vote(now, |election, fleet| election.on_admitted(fleet, seed));
+    }
+
+    // ---- other nodes ----
+
+    pub(super) fn on_join_request(&mut self, now: Instant, from: &Contact, request: JoinRequest) {
+        let closed = self.quorum.is_closed_to(from.id());
+        if let Some(applicant) =
+            self.lifecycle
+                .on_join_request(&mut self.shared.at(now), from, request, closed)
+        {
+            self.admit(now, from.id(), &applicant);
+        }
+    }
+
+    pub(super) fn admit(&mut self, now: Instant, id: NodeId, applicant: &Applicant) {
+        self.check_for_pause(now);
+        let quorum =
+            self.has_quorum() && self.downed().is_none() && !self.shared.roster.has_unseen();
+        let cx = &mut self.shared.at(now);
+        applicant.grant(cx, quorum);
+        // Without autoheal, the joiner must not carry this side's rumors to another side.
+        if cx.config.autoheal || self.partitions.kind().is_none() {
+            self.dissemination.add_temporary_peer(cx, id, Cause::Join);
+        }
+    }
+
+    /// Treats a node that reports being in another cluster as having left this one.
+    pub(super) fn on_wrong_cluster(&mut self, now: Instant, from: &Contact) {
+        let (id, roster) = (from.id(), &mut self.shared.roster);
+        let member = roster
+            .member(id)
+            .map(|member| (member.standing.life, member.profile.address));
+        // A sender at another address may be a removed process whose name has a new holder.
+        let moved = member.is_some_and(|(_, address)| address != from.address);
+        if !(moved && roster.ended(id, Admission::default()).is_some()) {
+            roster.mark_elsewhere(id);
+            if let Some((life, _)) = member {
+                self.merge(now, &Rumor::Left { id, life }, Some(id), true);
+            }
+        }
+        self.lifecycle.on_peer_moved(&mut self.shared.at(now), id);
+    }
+
+    /// Removes a member, running or not. It cannot refute that. A stored member that has not been
+    /// seen since this node started can be removed too.
+    ///
+    /// # Errors
+    /// When it is this node, or unknown.
+    pub fn force_leave(&mut self, now: Instant, name: &NodeName) -> Result<(), ForceLeaveError> {
+        let (id, cx) = (name.id(), &mut self.shared.at(now));
+        if id == cx.me {
+            return Err(ForceLeaveError::Myself);
+        }
+        let member = cx.roster.member(id).map(|member| member.standing.life);
+        let unseen = cx
+            .roster
+            .acquaintance(id)
+            .filter(|_| cx.roster.is_unseen(id));
+        let voter = self
+            .quorum
+            .election()
+            .and_then(|election| election.seated_at(id));
+        let life = member
+            .or(unseen.map(|entry| entry.standing.life))
+            .max(voter);
+        let life = life.ok_or(ForceLeaveError::NotInCluster)?;
+        cx.record(id, life, What::Removed { via: None });
+        let admission = life.admission;
+        let rumor = Rumor::Removed { id, admission };
+        cx.send(id, Class::Reliable, [Message::Rumor(rumor.clone())]);
+        self.merge(now, &rumor, None, true);
+        self.vote(now, Election::on_force_leave);
+        Ok(())
+    }
+
+    // ---- leaving ----
+
+    /// Starts a graceful leave, which ends with a [`Signal::LeaveEnded`]. A [`Departure::Leave`]
+    /// first emits a [`Signal::Prepare`], which [`Engine::prepared`] answers.
+    ///
+    /// # Errors
+    /// When the node is alone, or a join or leave is in progress. A shutdown always starts.
+    pub fn leave(&mut self, now: Instant, departure: Departure) -> Result<(), LeaveError> {
+        let cx = &mut self.shared.at(now);
+        if departure == Departure::Leave {
+            let rejoining = self.reconnect.is_rejoining(cx);
+            return self.lifecycle.prepare_leave(cx, rejoining);
+        }
+        if !cx.local.is_leaving() {
+            self.lifecycle.prepare_shutdown(cx);
+            self.begin_leave(now, departure);
+        }
+        Ok(())
+    }
+
+    fn begin_leave(&mut self, now: Instant, departure: Departure) {
+        let neighbors = self.shared.at(now).neighbors();
+        self.flush_before_leaving(now);
+        if self.size() > 1 {
+            self.emit_about_local(now, Event::MemberLeft);
+        }
+        self.shared
+            .roster
+            .apply(now, &self.shared.local.leave_rumor());
+        self.on_view_changed(now, self.shared.local.id());
+        self.shared.local.mark_leaving();
+        self.detector.on_leaving();
+        let cx = &mut self.shared.at(now);
+        leave::notify_lost(cx, self.partitions.reachability().lost);
+        self.lifecycle.begin_leave(cx, departure, &neighbors);
+        self.finish_leave(now);
+    }
+
+    /// Unsent rumors, such as a removal, would otherwise be lost.
+    fn flush_before_leaving(&mut self, now: Instant) {
+        if self.dissemination.has_fresh() {
+            self.flush(now);
+        }
+    }
+
+    /// Completes the leave if it has nothing left to wait for. Returns whether it did.
+    pub(super) fn finish_leave(&mut self, now: Instant) -> bool {
+        let cx = &self.shared.at(now);
+        match self
+            .lifecycle
+            .leave_outcome(cx, self.quorum.must_hand_over(cx))
+        {
+            None => return false,
+            Some(Departure::Shutdown) => self.shared.timers.clear(),
+            Some(Departure::Leave) => self.go_alone(now, Change::Leave),
+        }
+        self.shared.at(now).signal(Signal::LeaveEnded);
+        true
+    }
+
+    // ---- rumors about the local node ----
+
+    pub(super) fn on_rumor_about_local(&mut self, now: Instant, from: &Contact, rumor: &Rumor) {
+        let local = &self.shared.local;
+        match rumor {
+            Rumor::Removed { admission, .. } if *admission >= local.life().admission => {
+                self.on_removed(now, from);
+            }
+            Rumor::Removed { .. } => {
+                // The peer has not heard of the readmission.
+                let cx = &mut self.shared.at(now);
+                if cx.may_notify(from) {
+                    cx.reply(
+                        from,
+                        Class::Reliable,
+                        [Message::Rumor(cx.local.alive_rumor())],
+                    );
+                }
+            }
+            _ if local.is_leaving() => {}
+            Rumor::Alive(other) | Rumor::Absent { profile: other, .. }
+                if other.instance != local.profile().instance =>
+            {
+                self.on_name_conflict(now, other);
+            }
+            Rumor::Alive(_) => {}
+            _ if rumor.standing() > Standing::alive(local.life()) => {
+                self.refute(now, rumor.standing().life, Some(from.id()));
+                let cx = &mut self.shared.at(now);
+                self.dissemination
+                    .add_temporary_peer(cx, from.id(), Cause::Contact);
+                cx.reply(
+                    from,
+                    Class::Datagram,
+                    [Message::Rumor(cx.local.alive_rumor())],
+                );
+            }
+            _ => {}
+        }
+    }
+
+    /// Handles another process with the local name. At the local address it can only be a
+    /// predecessor. Elsewhere it is running, and the one that started first keeps the name.
+    fn on_name_conflict(&mut self, now: Instant, other: &Profile) {
+        let own = self.profile();
+        if other.life < own.life {
+            return;
+        }
+        match other.address != own.address && other.instance < own.instance {
+            true => self.yield_name(now, other.address),
+            false => self.refute(now, other.life, None),
+        }
+    }
+
+    /// Gives up this node's name, because another process answers to it at this node's advertised
+    /// address. The node continues alone. It sends no leave message, which would evict the owner.
+    pub fn concede_name(&mut self, now: Instant) {
+        if !self.shared.local.is_leaving() && !self.shared.local.is_withdrawn() {
+            self.yield_name(now, self.profile().address);
+        }
+    }
+
+    fn yield_name(&mut self, now: Instant, winner: SocketAddr) {
+        self.evict(
+            now,
+            What::GaveWay,
+            Signal::NameConflict { winner },
+            Event::MemberLeft,
+        );
+    }
+
+    fn on_removed(&mut self, now: Instant, from: &Contact) {
+        let via = Some(from.name.clone());
+        self.evict(
+            now,
+            What::Removed { via },
+            Signal::Removed,
+            Event::MemberRemoved,
+        );
+    }
+
+    /// Ends the local membership without a leave message.
+    fn evict(&mut self, now: Instant, what: What, signal: Signal, event: fn(MemberEvent) -> Event) {
+        let cx = &mut self.shared.at(now);
+        cx.record(cx.me, cx.local.life(), what);
+        cx.signal(signal);
+        self.lifecycle.abort(cx);
+        cx.signal(Signal::Prepare(Change::Removed));
+        self.emit_about_local(now, event);
+        self.go_alone(now, Change::Removed);
+    }
+
+    fn emit_about_local(&mut self, now: Instant, event: fn(MemberEvent) -> Event) {
+        let (name, life) = (self.profile().name.clone(), self.profile().life);
+        self.shared.at(now).emit(event(MemberEvent { name, life }));
+    }
+
+    // ---- resetting ----
+
+    /// Moves to a new cluster of one, and lets the application resume.
+    fn go_alone(&mut self, now: Instant, change: Change) {
+        self.reset(now);
+        let (high, low) = (self.shared.rng.u64(..), self.shared.rng.u64(..));
+        self.shared
+            .local
+            .withdraw(ClusterId(u128::from(high) << 64 | u128::from(low)));
+        self.start_in_cluster(now);
+        self.vote(now, Election::on_alone);
+        self.update_quorum(now);
+        self.signal_membership();
+        self.shared.at(now).signal(Signal::Resume(change, true));
+    }
+
+    /// Forgets the current cluster.
+    fn reset(&mut self, now: Instant) {
+        self.shared.reset();
+        self.detector.reset();
+        self.dissemination.reset();
+        self.anti_entropy.reset();
+        self.lifecycle.reset();
+        self.partitions.reset(&mut self.shared.at(now));
+        self.quorum.reset(&mut self.shared.at(now));
+    }
+
+    /// Starts as the only known member of the local node's cluster.
+    pub(super) fn start_in_cluster(&mut self, now: Instant) {
+        self.shared
+            .roster
+            .apply(now, &self.shared.local.alive_rumor());
+        let cx = &mut self.shared.at(now);
+        cx.mark_changed(cx.me);
+        self.detector.start(cx);
+        cx.timers
+            .set(Timer::Sweep, now + SWEEP_INTERVAL.mul_f64(cx.rng.f64()));
+        self.reconnect.start(cx);
+    }
+}

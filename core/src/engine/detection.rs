@@ -1,0 +1,159 @@
+//! Feeds the failure detector, applies its decisions, and refutes suspicions of the local node.
+
+use super::Engine;
+use crate::case::What;
+use crate::detector::Decision;
+use crate::member::Life;
+use crate::message::{Contact, Failed, Message, Messages, Ping, Rumor, Suspect};
+use crate::name::NodeId;
+use crate::output::{Class, Event, MemberEvent};
+use crate::partition::is_deaf;
+use crate::time::Instant;
+
+impl Engine {
+    /// Reports that a port check ([`Output::Knock`](crate::Output::Knock)) found the port closed.
+    pub fn handle_refused(&mut self, now: Instant, at: &Contact) {
+        let decision = self.detector.on_port_closed(&mut self.shared.at(now), at);
+        self.apply(now, decision);
+    }
+
+    /// Reports that a member closed its connection because it considers this node failed. If that
+    /// member then fails probes, the partition is one-way.
+    pub fn handle_hung_up(&mut self, now: Instant, by: &Contact) {
+        self.detector.on_heard(by.id(), now);
+        if self.member(by.id()).is_some() {
+            self.partitions.on_closed(&self.shared.at(now), by.id());
+        }
+    }
+
+    pub(super) fn apply(&mut self, now: Instant, decisions: impl IntoIterator<Item = Decision>) {
+        for decision in decisions {
+            match decision {
+                Decision::Suspect(report) => {
+                    let newly = self
+                        .shared
+                        .roster
+                        .set_suspected(now, report.suspect(), true);
+                    if newly {
+                        self.shared.stats.suspicions += 1;
+                        self.on_suspect_flag_changed(now, report.suspect(), Event::MemberSuspected);
+                    }
+                    self.detector
+                        .on_marked(&mut self.shared.at(now), &report, newly);
+                }
+                Decision::Clear(id) => {
+                    self.shared.roster.set_suspected(now, id, false);
+                    self.on_suspect_flag_changed(now, id, Event::MemberRefuted);
+                    self.detector.start_queued(&mut self.shared.at(now));
+                }
+                Decision::Fail(failed) => {
+                    self.merge(now, &Rumor::Failed(failed), None, true);
+                    self.detector.start_queued(&mut self.shared.at(now));
+                }
+                Decision::Accept { failed, from } => {
+                    self.merge(now, &Rumor::Failed(failed), Some(from), true);
+                }
+                Decision::Forward { failed, from } => {
+                    self.gossip(now, Rumor::Failed(failed), Some(from), false);
+                }
+                Decision::Commit { failed, from } => {
+                    let rumor = Rumor::Failed(failed);
+                    if self.merge(now, &rumor, Some(from), false) {
+                        self.dissemination.mark_covered(&rumor);
+                    }
+                }
+                Decision::Duplicate { failed, from } => {
+                    self.dissemination
+                        .on_duplicate(&Rumor::Failed(failed), Some(from));
+                }
+            }
+        }
+    }
+
+    fn on_suspect_flag_changed(
+        &mut self,
+        now: Instant,
+        id: NodeId,
+        event: fn(MemberEvent) -> Event,
+    ) {
+        self.on_health_changed(now, id);
+        let cx = &mut self.shared.at(now);
+        if let Some(member) = cx.member_event(id) {
+            cx.emit(event(member));
+        }
+    }
+
+    /// After a long silence the fault was probably local, so suspects get the benefit of the doubt.
+    pub(super) fn on_any_packet(&mut self, now: Instant) {
+        let silence = self.detector.on_packet(now);
+        if is_deaf(&self.shared.config, silence) {
+            self.shared.requests.end_streak();
+            if let Some(suspects) = self.detector.unconfirmed_suspects(&self.shared.at(now)) {
+                for id in suspects {
+                    let decision =
+                        self.detector
+                            .clear(&mut self.shared.at(now), id, What::Withdrawn);
+                    self.apply(now, [decision]);
+                }
+                self.detector
+                    .extend_deadlines(&mut self.shared.at(now), silence);
+            }
+        }
+        if self.partitions.reachability().isolated {
+            self.assess_partition(now);
+        }
+    }
+
+    pub(super) fn on_any_reply(&mut self, now: Instant) {
+        self.shared.requests.end_streak();
+        if self.partitions.reachability().isolated {
+            self.assess_partition(now);
+        }
+    }
+
+    pub(super) fn on_ping(&mut self, now: Instant, from: &Contact, class: Class, ping: &Ping) {
+        let ack = self
+            .detector
+            .on_ping(&mut self.shared.at(now), from.id(), class, ping);
+        let mut reply = Messages::from([Message::Ack(ack)]);
+        if let Some(life) = ping.suspect.filter(|_| !self.shared.local.is_leaving()) {
+            if life >= self.shared.local.life() {
+                self.refute(now, life, Some(from.id()));
+            }
+            reply.push(Message::Rumor(self.shared.local.alive_rumor()));
+        }
+        self.shared.at(now).reply(from, class, reply);
+    }
+
+    pub(super) fn on_suspect(&mut self, now: Instant, from: NodeId, suspect: &Suspect) {
+        let local = &self.shared.local;
+        if suspect.id != local.id() {
+            let decision = self
+                .detector
+                .on_suspect(&mut self.shared.at(now), suspect, from, None);
+            self.apply(now, decision);
+        } else if suspect.life >= local.life() && !local.is_leaving() {
+            self.detector.penalize();
+            self.refute(now, suspect.life, Some(from));
+        }
+    }
+
+    /// Announces the local node at a version above `life`, which `by` suspects (SWIM §4.2).
+    pub(super) fn refute(&mut self, now: Instant, life: Life, by: Option<NodeId>) {
+        if let Some(by) = by {
+            self.detector
+                .on_local_suspected(&mut self.shared.at(now), by);
+        }
+        self.shared.stats.refutations += 1;
+        self.announce(now, self.shared.local.profile_above(life));
+    }
+
+    /// Tells a node that it is considered failed, so that it can refute.
+    pub(super) fn notify_failed(&mut self, now: Instant, to: &Contact, life: Life) {
+        let cx = &mut self.shared.at(now);
+        if cx.may_notify(to) {
+            let failed = Failed::new(to.id(), life, cx.me, cx.config.verdict_quorum);
+            cx.reply(to, Class::Datagram, [Message::Rumor(Rumor::Failed(failed))]);
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! What the simulator needs beyond the public API: shortcuts for setup, and invariant checks.
+
+use super::Engine;
+use crate::case::FINDINGS_MAX;
+use crate::context::{Shared, Timer};
+use crate::member::{Admission, Standing};
+use crate::members::Roster;
+use crate::name::NodeId;
+use crate::time::Instant;
+use crate::voting::{Election, VoteRecord};
+
+impl Engine {
+    /// The same node as a long-standing member of this roster.
+    pub(crate) fn among(mut self, roster: Roster, now: Instant) -> Self {
+        roster
+            .members()
+            .for_each(|(id, _)| self.shared.rings.touch(id));
+        self.shared.roster = roster;
+        self.shared.timers.stop(Timer::Rejoin);
+        self.shared.outbox.clear_changed();
+        let (quorum, cx, evidence) = self.quorum_at(now);
+        quorum.initialize(&cx, evidence);
+        self
+    }
+
+    /// Enables voting on such a member.
+    pub(crate) fn enable_settled_voting(&mut self, now: Instant, like: Option<VoteRecord>) {
+        self.install(now, |fleet, seed| Election::settled(fleet, like, seed));
+    }
+
+    /// Announces the version of the release that predates voting.
+    pub(crate) fn pose_as_released(&mut self, now: Instant) {
+        let mut profile = self.shared.local.profile_above(self.shared.local.life());
+        profile.version = "0.1.0".into();
+        self.announce(now, profile);
+    }
+
+    pub(crate) fn tombstone(&self, id: NodeId) -> Option<Admission> {
+        self.shared.roster.tombstone(id)
+    }
+
+    /// The state that a rumor about a non-member has to outrank.
+    pub(crate) fn floor(&self, id: NodeId) -> Option<Standing> {
+        let stored = self
+            .shared
+            .roster
+            .acquaintance(id)
+            .map(|entry| entry.standing);
+        self.tombstone(id).map(Standing::removed).max(stored)
+    }
+
+    /// Lets a test of the checkers break an invariant.
+    #[cfg(test)]
+    pub(crate) fn tamper(&mut self) -> (&mut crate::config::Config, &mut Roster) {
+        (&mut self.shared.config, &mut self.shared.roster)
+    }
+
+    /// Checks that every table is within its limit.
+    pub(crate) fn check_limits(&self) -> Result<(), String> {
+        let Shared {
+            config,
+            roster,
+            requests,
+            ..
+        } = &self.shared;
+        let members = config.members_max;
+        let shared = [
+            ("members", roster.len(), members),
+            (
+                "unseen members",
+                roster.unseen().len(),
+                members + config.address_book_max,
+            ),
+            (
+                "tombstones",
+                roster.tombstones().count(),
+                config.tombstones_max,
+            ),
+            ("relays", requests.relays(), config.relays_max),
+            ("findings", self.shared.log.len(), FINDINGS_MAX),
+            requests.limit(),
+            self.shared.outbox.limit(),
+            self.anti_entropy.limit(),
+        ];
+        let check = |(what, len, max): crate::limit::Limit| match len > max {
+            true => Err(format!("{len} {what}, more than {max}")),
+            false => Ok(()),
+        };
+        shared.into_iter().try_for_each(check)?;
+        self.detector.limits(members).try_for_each(check)?;
+        self.dissemination
+            .limits(config.rumors_max)
+            .into_iter()
+            .try_for_each(check)?;
+        self.lifecycle.limits().into_iter().try_for_each(check)
+    }
+
+    /// Checks that the roster's counts and hashes equal the sums over its members.
+    pub(crate) fn check_roster(&self) -> Result<(), String> {
+        self.shared.roster.check_sums()
+    }
+}

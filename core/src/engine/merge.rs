@@ -1,0 +1,394 @@
+//! Merges rumors into the roster and notifies the components of each change.
+
+mod findings;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::Engine;
+use crate::context::Timer;
+use crate::detector::Decision;
+use crate::dissemination::Cause;
+use crate::member::{Instance, Member, Profile, Standing, State};
+use crate::members::{Change, Transition};
+use crate::message::{Contact, Failed, Rumor};
+use crate::name::NodeId;
+use crate::output::{Event, MemberEvent};
+use crate::time::Instant;
+use findings::Before;
+
+impl Engine {
+    // ---- receiving ----
+
+    /// Handles a gossiped rumor. `None` is a compact one that matches no member.
+    pub(super) fn on_rumor(&mut self, now: Instant, from: &Contact, rumor: Option<Rumor>) {
+        let Some(rumor) = rumor else {
+            self.shared.stats.stale_rumors += 1;
+            return;
+        };
+        if rumor.id() == self.shared.local.id() {
+            return self.on_rumor_about_local(now, from, &rumor);
+        }
+        self.dissemination.on_update(from.id(), now);
+        match rumor {
+            Rumor::Failed(failed) => self.on_declaration(now, from.id(), failed),
+            Rumor::Absent { .. } => {
+                self.on_record(now, from, &rumor, true);
+                self.detector.start_queued(&mut self.shared.at(now));
+            }
+            _ => {
+                self.merge(now, &rumor, Some(from.id()), true);
+            }
+        }
+    }
+
+    fn on_declaration(&mut self, now: Instant, from: NodeId, failed: Failed) {
+        let Some(held) = self.member(failed.id).map(|member| member.standing) else {
+            self.shared.stats.stale_rumors += 1;
+            return;
+        };
+        let standing = Standing::failed(failed.life);
+        if standing > held {
+            let decision = self
+                .detector
+                .on_declaration(&mut self.shared.at(now), failed, from);
+            return self.apply(now, decision);
+        }
+        let trusted = failed.by == self.shared.local.id()
+            || self.member(failed.by).is_none_or(Member::is_present);
+        if !(standing == held && trusted && self.merge_failure_details(now, from, &failed)) {
+            self.on_stale(&Rumor::Failed(failed), Some(from));
+        }
+    }
+
+    /// Handles the records that anti-entropy brought. A joiner does not gossip the list it reads.
+    pub(super) fn on_records(&mut self, now: Instant, from: &Contact, records: &[Rumor]) {
+        self.dissemination.on_update(from.id(), now);
+        let (gossip, cluster) = (
+            !self.lifecycle.is_catching_up(),
+            self.shared.local.cluster(),
+        );
+        for record in records {
+            match record.id() == self.shared.local.id() {
+                true => self.on_rumor_about_local(now, from, record),
+                false => self.on_record(now, from, record, gossip),
+            }
+            if self.shared.local.cluster() != cluster {
+                return;
+            }
+        }
+        self.detector.start_queued(&mut self.shared.at(now));
+    }
+
+    /// Merges a record, except that the detector decides about one that fails a live member.
+    fn on_record(&mut self, now: Instant, from: &Contact, record: &Rumor, gossip: bool) {
+        let standing = record.standing();
+        let is_outranked = |member: &Member| member.is_present() && standing > member.standing;
+        if standing.state != State::Failed || !self.member(record.id()).is_some_and(is_outranked) {
+            self.merge(now, record, Some(from.id()), gossip);
+            return;
+        }
+        match self
+            .detector
+            .on_failure_record(&mut self.shared.at(now), record, from)
+        {
+            Some(Decision::Accept { failed, from }) => {
+                self.merge(now, &Rumor::Failed(failed), Some(from), gossip);
+            }
+            decision => self.apply(now, decision),
+        }
+    }
+
+    // ---- merging ----
+
+    /// Merges a rumor about another node and notifies the components. Returns whether a member's
+    /// state changed, in which case the rumor is also queued if `gossip` is set.
+    pub(super) fn merge(
+        &mut self,
+        now: Instant,
+        rumor: &Rumor,
+        from: Option<NodeId>,
+        gossip: bool,
+    ) -> bool {
+        if self.shared.roster.is_known(rumor) {
+            // The common case: a duplicate from another neighbor.
+            self.on_stale(rumor, from);
+            return false;
+        }
+        let before = Before::of(&self.shared.at(now), rumor);
+        let transition = self.shared.roster.apply(now, rumor);
+        if self.shared.roster.resolve_unseen(rumor.id()) {
+            self.reconnect.on_unseen_appeared(now);
+        }
+        findings::record(&mut self.shared.at(now), rumor, from, &transition, &before);
+        let restated = before.restated;
+        let Some(covered) = self.on_transition(now, rumor, from, transition, before) else {
+            return false;
+        };
+        if gossip {
+            self.gossip(now, rumor.clone(), from, covered);
+            if restated {
+                self.dissemination.mark_restated(rumor);
+            }
+        }
+        true
+    }
+
+    /// Returns whether the fingerprint changed, or `None` if there is nothing to gossip.
+    fn on_transition(
+        &mut self,
+        now: Instant,
+        rumor: &Rumor,
+        from: Option<NodeId>,
+        transition: Transition,
+        before: Before,
+    ) -> Option<bool> {
+        let id = rumor.id();
+        match transition {
+            Transition::Stale | Transition::Unknown => {
+                if matches!(rumor, Rumor::Removed { .. }) {
+                    // It may end a voter's seat although the member has rejoined since.
+                    self.recount(now, id);
+                }
+                self.on_stale(rumor, from);
+            }
+            Transition::Full => self.shared.stats.over_limit += 1,
+            Transition::BelowFloor(stored) => {
+                // The reaped node may be running after all.
+                if let Rumor::Alive(profile) | Rumor::Absent { profile, .. } = rumor {
+                    let (name, address) = (profile.name.clone(), profile.address);
+                    self.notify_failed(now, &Contact { name, address }, stored.standing.life);
+                }
+            }
+            Transition::Learned => {
+                self.classify_failure(now, id, self.time_in_state(now, id));
+                self.on_absent_changed(now, id);
+            }
+            Transition::Joined { was } => {
+                self.on_joined(now, id, was, before.instance);
+                return Some(true);
+            }
+            Transition::Renewed {
+                was_suspected,
+                restarted,
+                retagged,
+            } => {
+                self.on_renewed(now, id, was_suspected, restarted, retagged);
+                return Some(true);
+            }
+            Transition::Failed(Change { was_present }) => {
+                self.classify_failure(now, id, Duration::ZERO);
+                let refused = self.member(id).is_some_and(|member| member.refused);
+                let event = before
+                    .identity
+                    .map(|member| Event::MemberFailed { member, refused });
+                self.on_gone(now, id, was_present, event);
+                return Some(was_present);
+            }
+            Transition::Left(Change { was_present }) => {
+                self.on_departed(now, id, was_present, before.identity.map(Event::MemberLeft));
+                return Some(was_present);
+            }
+            Transition::Removed(member) => {
+                let was_present = member.is_some_and(|member| member.is_present());
+                self.on_departed(
+                    now,
+                    id,
+                    was_present,
+                    before.identity.map(Event::MemberRemoved),
+                );
+                return Some(was_present);
+            }
+        }
+        None
+    }
+
+    fn on_stale(&mut self, rumor: &Rumor, from: Option<NodeId>) {
+        self.dissemination.on_duplicate(rumor, from);
+        self.shared.stats.stale_rumors += 1;
+    }
+
+    /// Merges and gossips the flags of a known failure. Returns whether they were new.
+    pub(super) fn merge_failure_details(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        failed: &Failed,
+    ) -> bool {
+        let is_new =
+            self.shared
+                .roster
+                .add_failure_details(failed.id, failed.refused, failed.heard);
+        if is_new {
+            self.classify_failure(now, failed.id, self.time_in_state(now, failed.id));
+            self.shared.outbox.mark_changed(failed.id);
+            self.gossip(now, Rumor::Failed(failed.clone()), Some(from), false);
+        }
+        is_new
+    }
+
+    fn time_in_state(&self, now: Instant, id: NodeId) -> Duration {
+        self.member(id)
+            .map_or(Duration::ZERO, |member| now.since(member.since))
+    }
+
+    fn classify_failure(&mut self, now: Instant, id: NodeId, ago: Duration) {
+        let spoke = self.detector.spoke_without_refuting(id);
+        self.partitions
+            .on_member_failed(&mut self.shared.at(now), id, ago, spoke);
+    }
+
+    // ---- notifying ----
+
+    fn on_joined(
+        &mut self,
+        now: Instant,
+        id: NodeId,
+        was: Option<State>,
+        instance: Option<Instance>,
+    ) {
+        let cx = &mut self.shared.at(now);
+        let profile = &cx.roster.member(id).expect("it just joined").profile;
+        if was == Some(State::Failed) {
+            let restarted = self.partitions.on_member_returned(cx, profile, instance);
+            self.detector.on_member_returned(id, restarted, now);
+            self.dissemination.add_temporary_peer(cx, id, Cause::Gossip);
+        }
+        self.partitions.on_member_joined(profile, now);
+        cx.emit(Event::MemberJoined(Arc::clone(profile)));
+        if self.shared.local.mark_admitted() {
+            self.signal_membership();
+        }
+        self.on_view_changed(now, id);
+        // Failures and removals from while the node was alone were never gossiped.
+        let roster = &self.shared.roster;
+        if roster.present() == 2 && (roster.failed() > 0 || roster.tombstones().next().is_some()) {
+            self.sync_with(now, id);
+        }
+        self.dissemination.on_member_added(now);
+        self.lifecycle.on_member_added(&mut self.shared.at(now), id);
+    }
+
+    fn on_renewed(
+        &mut self,
+        now: Instant,
+        id: NodeId,
+        was_suspected: bool,
+        restarted: bool,
+        retagged: bool,
+    ) {
+        let cx = &mut self.shared.at(now);
+        let member = cx.roster.member(id).expect("it was just renewed");
+        let (profile, life) = (&member.profile, member.standing.life);
+        let still_suspected =
+            self.detector
+                .on_member_renewed(cx, id, life, was_suspected, restarted);
+        if restarted {
+            cx.emit(Event::MemberJoined(profile.clone()));
+        } else if was_suspected {
+            let name = profile.name.clone();
+            cx.emit(Event::MemberRefuted(MemberEvent { name, life }));
+        }
+        if retagged && !restarted {
+            cx.emit(Event::TagsChanged(profile.clone()));
+        }
+        if still_suspected {
+            self.shared.roster.set_suspected(now, id, true);
+        }
+        self.on_view_changed(now, id);
+    }
+
+    fn on_departed(&mut self, now: Instant, id: NodeId, was_present: bool, event: Option<Event>) {
+        self.partitions.on_member_gone(id);
+        self.partitions.schedule(&mut self.shared.at(now));
+        self.on_gone(now, id, was_present, event);
+    }
+
+    fn on_gone(&mut self, now: Instant, id: NodeId, was_present: bool, event: Option<Event>) {
+        let cx = &mut self.shared.at(now);
+        self.detector.on_member_gone(cx, id);
+        self.anti_entropy.on_member_gone(id);
+        if let Some(event) = event {
+            cx.emit(event);
+        }
+        match was_present {
+            true => self.on_view_changed(now, id),
+            false => self.on_absent_changed(now, id),
+        }
+        self.detector.start_queued(&mut self.shared.at(now));
+    }
+
+    /// Follows a change to a member that is not in the fingerprint.
+    fn on_absent_changed(&mut self, now: Instant, id: NodeId) {
+        self.shared.outbox.mark_changed(id);
+        self.recount(now, id);
+        self.update_quorum(now);
+    }
+
+    /// Follows a change of the fingerprint.
+    pub(super) fn on_view_changed(&mut self, now: Instant, id: NodeId) {
+        self.on_health_changed(now, id);
+        self.dissemination.on_view_changed();
+        let (mass_failure, lag) = (
+            self.dissemination.is_mass_failure(now),
+            self.dissemination.lag(now),
+        );
+        self.anti_entropy
+            .on_view_changed(&mut self.shared.at(now), mass_failure, lag);
+        self.update_quorum(now);
+    }
+
+    /// Follows a member's joining, going, or changing between healthy and suspected.
+    pub(super) fn on_health_changed(&mut self, now: Instant, id: NodeId) {
+        self.shared.outbox.mark_changed(id);
+        self.recount(now, id);
+        self.shared.rings.touch(id);
+        if self.shared.rings.is_stale() {
+            let soon = now + self.shared.config.probe_interval;
+            self.shared.timers.set_by(Timer::RingsChanged, soon);
+        }
+    }
+
+    // ---- gossiping ----
+
+    /// Replaces the local profile and gossips it.
+    pub(super) fn announce(&mut self, now: Instant, profile: Profile) {
+        let side = self.partitions.take_side(&self.shared.at(now));
+        let restated = profile.restates(self.profile());
+        self.shared.local.set_profile(Profile { side, ..profile });
+        let rumor = self.shared.local.alive_rumor();
+        self.shared.roster.apply(now, &rumor);
+        self.on_view_changed(now, rumor.id());
+        self.gossip(now, rumor.clone(), None, true);
+        if restated {
+            self.dissemination.mark_restated(&rumor);
+        }
+        self.signal_membership();
+    }
+
+    /// Queues a rumor. `covered` means that the local fingerprint reflects it.
+    pub(super) fn gossip(
+        &mut self,
+        now: Instant,
+        rumor: Rumor,
+        from: Option<NodeId>,
+        covered: bool,
+    ) {
+        if self
+            .dissemination
+            .push(&mut self.shared.at(now), rumor, from, covered)
+        {
+            self.flush(now);
+        }
+    }
+
+    pub(super) fn flush(&mut self, now: Instant) {
+        self.dissemination.flush(
+            &mut self.shared.at(now),
+            self.detector.is_lossy(),
+            self.detector.saw_loss(),
+        );
+        self.detector
+            .set_mass_failure(self.dissemination.mass_failure_until());
+    }
+}

@@ -1,0 +1,340 @@
+//! Connects partition detection, quorum and reaping to each other, and voting to the driver.
+
+use smallvec::SmallVec;
+
+use super::{Engine, Start};
+use crate::case::What;
+use crate::config::{Config, QuorumRule};
+use crate::context::{Context, Timer};
+use crate::member::Member;
+use crate::members::OBSERVERS_MAX;
+use crate::message::{Contact, Rumor};
+use crate::name::NodeId;
+use crate::output::{Event, MemberEvent};
+use crate::partition::Connectivity;
+use crate::quorum::{Evidence, Quorum};
+use crate::reconnect::{self, UnseenStep};
+use crate::time::Instant;
+use crate::voting::{Bootstrap, Election, Fleet, QuorumStatus, VotePacket, VoteRecord};
+
+impl Engine {
+    // ---- the driver's side of voting ----
+
+    /// Like [`Engine::new`], but counts quorum against an agreed voter set ([`crate::voting`]) and
+    /// not against the node's own member list. `stored` is the last stored [`Engine::vote_record`].
+    ///
+    /// After every input the driver must also send what [`Engine::poll_vote`] returns and store the
+    /// record if [`Engine::unstored_votes`] asks for it. Voting is suspended while any member's
+    /// [`Start::version`] is `0.1.0`.
+    pub fn with_voting(
+        config: Config,
+        start: Start,
+        stored: Option<VoteRecord>,
+        bootstrap: Bootstrap,
+        seed: u64,
+        now: Instant,
+    ) -> Self {
+        let was_down = start.membership.down;
+        let mut engine = Self::new(config, start, seed, now);
+        engine.enable_voting(now, stored, bootstrap);
+        if was_down {
+            let (quorum, mut cx, evidence) = engine.quorum_at(now);
+            quorum.resume_down_by_vote(&mut cx, evidence);
+        }
+        engine
+    }
+
+    pub(crate) fn enable_voting(
+        &mut self,
+        now: Instant,
+        stored: Option<VoteRecord>,
+        bootstrap: Bootstrap,
+    ) {
+        let local = &self.shared.local;
+        let bootstrap = if local.is_withdrawn() {
+            Bootstrap::Alone
+        } else {
+            bootstrap
+        };
+        let is_new = !local.is_admitted();
+        self.install(now, |fleet, seed| {
+            Election::new(fleet, stored, bootstrap, is_new, seed)
+        });
+    }
+
+    pub(super) fn install(&mut self, now: Instant, new: impl FnOnce(Fleet<'_>, u64) -> Election) {
+        let (quorum, cx, evidence) = self.quorum_at(now);
+        quorum.install(&cx, evidence, new(evidence.fleet(&cx), !cx.rng.get_seed()));
+        self.vote(now, |_, _| {});
+    }
+
+    /// Handles a voting packet. `from` is authenticated as for [`Engine::handle_packet`].
+    pub fn handle_vote(&mut self, now: Instant, from: &Contact, packet: VotePacket) {
+        let cx = self.shared.at(now);
+        if packet.cluster != cx.local.cluster().tag() {
+            cx.stats.foreign_packets += 1;
+        } else if from.id() == cx.me || cx.roster.tombstone(from.id()).is_some() {
+            cx.stats.unbelieved += 1;
+        } else {
+            self.check_for_pause(now);
+            self.vote(now, |election, fleet| {
+                election.on_vote(fleet, from, packet.vote);
+            });
+        }
+    }
+
+    /// The next voting packet to send, with its recipient.
+    pub fn poll_vote(&mut self) -> Option<(Contact, VotePacket)> {
+        self.quorum.poll_vote()
+    }
+
+    /// The voting state to store. `None` without [`Engine::with_voting`].
+    pub fn vote_record(&self) -> Option<&VoteRecord> {
+        self.quorum.election().map(Election::record)
+    }
+
+    /// The revision of [`Engine::vote_record`], if it has not been reported as stored.
+    pub fn unstored_votes(&self) -> Option<u64> {
+        self.quorum.election()?.unstored()
+    }
+
+    /// Reports that a revision of the record is durable, which releases the votes in it.
+    pub fn votes_stored(&mut self, now: Instant, revision: u64) {
+        self.vote(now, |election, _| election.on_stored(revision));
+    }
+
+    /// Replaces the bootstrap condition. No effect once the node has a voter set.
+    pub fn set_bootstrap(&mut self, now: Instant, bootstrap: Bootstrap) {
+        self.shared.outbox.mark_changed(self.shared.local.id());
+        self.vote(now, |election, fleet| {
+            election.set_bootstrap(fleet, bootstrap);
+        });
+    }
+
+    /// The voter set, and why the node has no quorum if it has none.
+    pub fn quorum_status(&self) -> QuorumStatus {
+        self.quorum
+            .status(self.shared.config.quorum, &self.shared.roster)
+    }
+
+    /// Reports that the driver may have been paused for [`Config::suspicion_min`]. The node has no
+    /// quorum until other members confirm it.
+    pub fn handle_pause(&mut self, now: Instant) {
+        self.vote(now, |election, _| election.on_pause());
+        let counts_members =
+            !self.quorum.is_voting() || matches!(self.config().quorum, QuorumRule::Static(_));
+        if counts_members && self.size() > 1 {
+            self.partitions.begin_verification(now);
+            self.update_quorum(now);
+        }
+    }
+
+    // ---- quorum ----
+
+    /// Gives up quorum if the node was paused for long enough to have been declared failed.
+    pub(super) fn check_for_pause(&mut self, now: Instant) {
+        let due = self.shared.timers.next();
+        if due.is_some_and(|due| now.since(due) >= self.config().suspicion_min) {
+            self.handle_pause(now);
+        }
+    }
+
+    /// The quorum component with the arguments for a call to it.
+    pub(super) fn quorum_at(&mut self, now: Instant) -> (&mut Quorum, Context<'_>, Evidence<'_>) {
+        let evidence = Evidence {
+            reach: self.partitions.reachability(),
+            suspects: self.detector.suspect_count(),
+            catching_up: self.lifecycle.is_catching_up(),
+        };
+        (&mut self.quorum, self.shared.at(now), evidence)
+    }
+
+    pub(super) fn update_quorum(&mut self, now: Instant) {
+        let (quorum, mut cx, evidence) = self.quorum_at(now);
+        quorum.update(&mut cx, evidence);
+    }
+
+    /// Gives the election an input, and continues a leave that waited for it.
+    pub(super) fn vote(&mut self, now: Instant, input: impl FnOnce(&mut Election, Fleet<'_>)) {
+        let (quorum, mut cx, evidence) = self.quorum_at(now);
+        if quorum.vote(&mut cx, evidence, input) && !quorum.must_hand_over(&cx) {
+            self.lifecycle
+                .on_handed_over(&mut self.shared.at(now), self.quorum.is_resigning());
+        }
+    }
+
+    pub(super) fn recount(&mut self, now: Instant, id: NodeId) {
+        self.vote(now, |election, fleet| election.on_member_changed(fleet, id));
+    }
+
+    pub(super) fn on_vote_timer(&mut self, now: Instant) {
+        let cx = &mut self.shared.at(now);
+        let query_at = self.quorum.election().and_then(Election::query_at);
+        let neighbors = match query_at.is_some_and(|at| at <= now) {
+            true => self
+                .dissemination
+                .bootstrap_peers(cx)
+                .unwrap_or_else(|| cx.rings().adjacent().to_vec()),
+            false => Vec::new(),
+        };
+        self.vote(now, |election, fleet| election.on_timer(fleet, &neighbors));
+    }
+
+    fn sweep_votes(&mut self, now: Instant) {
+        // In a cluster larger than the neighborhood, a small side is slow to reach the voters with
+        // its probes. Its own silent neighbors show sooner that it may be a minority.
+        if self.size() > OBSERVERS_MAX + 1 && self.detector.may_be_cut_off(&self.shared.at(now)) {
+            self.vote(now, Election::on_neighbours_silent);
+        }
+        // Stale rings and a joiner's rings lead to cold connections; a later sweep is soon enough.
+        let rings = &self.shared.rings;
+        let is_warm = !rings.is_stale()
+            && self
+                .dissemination
+                .bootstrap_end()
+                .is_none_or(|end| end <= now);
+        let neighbors = is_warm.then(|| SmallVec::<[NodeId; 8]>::from(rings.adjacent()));
+        self.vote(now, |election, fleet| {
+            election.on_sweep(fleet, neighbors.as_deref());
+        });
+    }
+
+    // ---- partitions ----
+
+    pub(super) fn assess_partition(&mut self, now: Instant) {
+        let cx = &mut self.shared.at(now);
+        cx.timers.stop(Timer::Partition);
+        if cx.local.is_leaving() {
+            return;
+        }
+        let connectivity = Connectivity {
+            silence: self.detector.silence(now),
+            unanswered: cx.requests.unanswered_for(now),
+            suspected: cx.requests.suspected_for(now),
+            agreed: self.anti_entropy.do_most_agree(cx),
+        };
+        let assessment = self
+            .partitions
+            .assess(cx, connectivity, self.lifecycle.is_catching_up());
+        if assessment.began_reach_check {
+            self.check_reach(now);
+        }
+        self.vote(now, |_, _| {});
+        for (id, retained) in self
+            .partitions
+            .update_retained(&self.shared.at(now), &assessment)
+        {
+            self.shared.roster.retain(id, retained);
+        }
+        self.update_quorum(now);
+        if self
+            .partitions
+            .publish(&mut self.shared.at(now), &assessment, self.quorum.is_held())
+        {
+            self.announce(
+                now,
+                self.shared.local.profile_above(self.shared.local.life()),
+            );
+        }
+        self.partitions.emit(&mut self.shared.at(now), &assessment);
+        let (quorum, mut cx, evidence) = self.quorum_at(now);
+        quorum.apply_policy(&mut cx, evidence);
+        for failed in self.partitions.isolation_failures(&self.shared.at(now)) {
+            self.merge(now, &Rumor::Failed(failed), None, false);
+        }
+        self.partitions.schedule(&mut self.shared.at(now));
+    }
+
+    fn check_reach(&mut self, now: Instant) {
+        let cx = &mut self.shared.at(now);
+        for id in self.partitions.reach_sample(cx) {
+            self.detector.ping(cx, id);
+        }
+    }
+
+    pub(super) fn sweep_sides(&mut self, now: Instant) {
+        for failed in self.partitions.take_heard(&self.shared.at(now)) {
+            self.merge_failure_details(now, failed.by, &failed);
+        }
+        self.check_reach(now);
+        if !self.partitions.reachability().stale {
+            self.assess_partition(now);
+        }
+        self.reap(now);
+        self.sweep_votes(now);
+        self.partitions.sweep(&self.shared.at(now));
+    }
+
+    /// Reaps the members whose autoclean time is over, on a side that has quorum and stays up.
+    ///
+    /// While members are counted, those lost to a partition are kept: a majority that reaped them
+    /// could split again, and both parts would have quorum. Voting needs no such exception.
+    fn reap(&mut self, now: Instant) {
+        let (quorum, cx, evidence) = self.quorum_at(now);
+        if !quorum.may_reap(&cx, evidence) {
+            return;
+        }
+        let retains =
+            !self.quorum.is_voting() && self.partitions.retains_lost(&self.shared.at(now));
+        for id in self.shared.roster.reapable(now) {
+            if retains && self.partitions.reachability().lost.contains(&id) {
+                continue;
+            }
+            let Some(member) = self.shared.roster.reap(id) else {
+                continue;
+            };
+            self.partitions.on_member_gone(id);
+            let (name, life) = (member.profile.name.clone(), member.standing.life);
+            let cx = &mut self.shared.at(now);
+            cx.mark_changed(id);
+            cx.record(id, life, What::Forgotten);
+            cx.emit(Event::MemberForgotten(MemberEvent { name, life }));
+            self.recount(now, id);
+        }
+        self.partitions.schedule(&mut self.shared.at(now));
+        self.update_quorum(now);
+    }
+
+    // ---- unseen members ----
+
+    pub(super) fn on_unseen_timer(&mut self, now: Instant) {
+        let cx = &mut self.shared.at(now);
+        match self.reconnect.on_unseen_timer(cx) {
+            None => {}
+            Some(UnseenStep::CheckPorts(ids)) => ids
+                .into_iter()
+                .for_each(|id| self.detector.check_port(cx, id)),
+            Some(UnseenStep::Fail {
+                ids,
+                since,
+                checked,
+            }) => {
+                ids.into_iter()
+                    .for_each(|id| self.fail_unseen(now, id, since, checked));
+                self.shared.roster.clear_unseen();
+                self.partitions.schedule(&mut self.shared.at(now));
+            }
+        }
+    }
+
+    fn fail_unseen(&mut self, now: Instant, id: NodeId, since: Instant, checked: Instant) {
+        let cx = &mut self.shared.at(now);
+        let (crashed, refused) = (
+            reconnect::had_crashed(cx, id),
+            self.detector.is_port_closed(id, checked),
+        );
+        let Some(record) = reconnect::failure_record(cx, id, since, refused) else {
+            return;
+        };
+        cx.record(id, record.standing().life, What::Missed { refused });
+        self.merge(now, &record, None, false);
+        if crashed {
+            self.partitions.on_member_gone(id);
+        }
+        let cx = &mut self.shared.at(now);
+        let failed = cx.roster.member(id).is_some_and(Member::is_failed);
+        if let Some(member) = cx.member_event(id).filter(|_| failed) {
+            cx.emit(Event::MemberFailed { member, refused });
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! Admission: whether a join request is granted, and under which join epoch.
+
+use std::cmp::Reverse;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use crate::codec::GRANTED_MEMBERS_MAX;
+use crate::context::Context;
+use crate::member::{Admission, Member, Profile};
+use crate::message::{Contact, Intent, JoinGranted, JoinRefused, JoinRequest, Message, Refusal};
+use crate::output::{Class, Signal};
+
+/// A node that asks to join, and its request.
+#[derive(Debug)]
+pub(crate) struct Applicant {
+    pub(super) contact: Contact,
+    pub(super) request: JoinRequest,
+}
+
+/// The local conditions that bear on one request.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Conditions {
+    /// A local join or leave has to finish first.
+    pub(super) busy: bool,
+    /// The local node is joining the applicant instead.
+    pub(super) yields: bool,
+    /// The local node is down, and the applicant is not a voter that could restore quorum.
+    pub(super) closed: bool,
+}
+
+impl Applicant {
+    /// The reason to refuse the request, if there is one.
+    pub(super) fn refusal(&self, cx: &Context<'_>, local: Conditions) -> Option<Refusal> {
+        let (id, request) = (self.contact.id(), &self.request);
+        if request.cluster_name != *cx.local.cluster_name() {
+            let (theirs, ours) = (
+                cx.local.cluster_name().clone(),
+                request.cluster_name.clone(),
+            );
+            return Some(Refusal::ClusterName { theirs, ours });
+        }
+        if local.busy {
+            return Some(Refusal::Busy);
+        }
+        let is_unknown = cx.roster.member(id).is_none();
+        if is_unknown && cx.roster.is_full() {
+            let members_max = u32::try_from(cx.config.members_max).unwrap_or(u32::MAX);
+            return Some(Refusal::Full { members_max });
+        }
+        if is_unknown && local.closed && !self.is_returning(cx) {
+            return Some(Refusal::Down);
+        }
+        if request.cluster == cx.local.cluster() {
+            // Only an explicit join readmits a removed node.
+            let automatic = request.admitted && request.intent != Intent::Explicit;
+            let removed = cx.roster.ended(id, request.profile.life.admission);
+            return removed
+                .filter(|_| automatic)
+                .map(|admission| Refusal::Removed { admission });
+        }
+        let ours = (cx.size_on_wire(), Reverse(cx.local.cluster()));
+        let is_smaller = ours < (request.size, Reverse(request.cluster));
+        match request.intent {
+            Intent::Discovered if cx.local.is_withdrawn() => Some(Refusal::Withdrawn),
+            // With discovery off the local node would not move, so it admits the applicant.
+            Intent::Discovered if is_smaller && cx.local.has_discovery() => {
+                Some(Refusal::SmallerCluster)
+            }
+            Intent::Explicit if local.yields => Some(Refusal::SmallerCluster),
+            _ => None,
+        }
+    }
+
+    /// Whether it was admitted to the local cluster before.
+    fn is_returning(&self, cx: &Context<'_>) -> bool {
+        self.request.admitted && self.request.cluster == cx.local.cluster()
+    }
+
+    /// Whether discovery is about to merge two sides that only an operator may merge.
+    pub(super) fn is_on_other_side(&self, cx: &Context<'_>) -> bool {
+        let has_side = self.is_returning(cx) && self.request.size > 1;
+        self.request.intent == Intent::Discovered
+            && has_side
+            && super::stays_apart(cx, self.contact.id())
+    }
+
+    /// The address of a live member with its name, if that is another process at another address.
+    pub(super) fn name_holder(&self, cx: &Context<'_>) -> Option<SocketAddr> {
+        let member = cx
+            .roster
+            .member(self.contact.id())
+            .filter(|member| member.is_present())?;
+        let (holder, own) = (&member.profile, &self.request.profile);
+        (holder.instance != own.instance && holder.address != own.address).then_some(holder.address)
+    }
+
+    pub(super) fn refuse(&self, cx: &mut Context<'_>, refusal: Refusal) {
+        if !refusal.is_ordinary() || self.request.intent == Intent::Explicit {
+            cx.signal(Signal::Refused {
+                peer: self.contact.clone(),
+                by_us: true,
+                refusal: refusal.clone(),
+            });
+        }
+        let seq = self.request.seq;
+        let refused = Message::JoinRefused(JoinRefused { seq, refusal });
+        cx.reply(&self.contact, Class::Reliable, [refused]);
+    }
+
+    /// Grants the request. `quorum` tells the applicant whether it may rely on the member list.
+    pub(crate) fn grant(&self, cx: &mut Context<'_>, quorum: bool) {
+        let (id, profile) = (self.contact.id(), &self.request.profile);
+        let ((highest, floor), own) = (cx.roster.highest(id), profile.life.admission);
+        let is_same =
+            |member: &Member| member.is_present() && member.profile.instance == profile.instance;
+        let admission = if cx.roster.member(id).is_some_and(is_same) {
+            highest
+        } else if self.is_returning(cx)
+            && cx.roster.tombstone(id).is_none_or(|removed| own > removed)
+        {
+            own.max(highest)
+        } else {
+            own.max(Admission(highest.0.saturating_add(1)))
+        };
+        let granted = Message::JoinGranted(Box::new(JoinGranted {
+            seq: self.request.seq,
+            cluster: cx.local.cluster(),
+            admission,
+            floor,
+            size: cx.size_on_wire(),
+            quorum,
+            members: self.sample_members(cx),
+        }));
+        cx.reply(&self.contact, Class::Reliable, [granted]);
+    }
+
+    /// The local node and a sample of healthy members, from which the applicant learns the rest.
+    fn sample_members(&self, cx: &mut Context<'_>) -> Vec<Arc<Profile>> {
+        let count_max = cx.config.join_members_max.clamp(1, GRANTED_MEMBERS_MAX);
+        let mut others: Vec<_> = cx.roster.healthy_ids().collect();
+        others.retain(|&id| id != self.contact.id() && id != cx.me);
+        if others.len() >= count_max {
+            cx.rng.shuffle(&mut others);
+            others.truncate(count_max - 1);
+        }
+        let others = others
+            .into_iter()
+            .filter_map(|id| Some(&cx.roster.member(id)?.profile));
+        std::iter::once(cx.local.profile())
+            .chain(others)
+            .cloned()
+            .collect()
+    }
+}

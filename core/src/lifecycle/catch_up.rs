@@ -1,0 +1,149 @@
+//! Fetching the member list after admission. It is read from several members, so that a join storm
+//! does not read it all from the seed.
+
+use std::time::Duration;
+
+use super::Grant;
+use crate::context::{Context, Purpose, Timer};
+use crate::member::{Fingerprint, Standing};
+use crate::message::Contact;
+use crate::name::NodeId;
+use crate::output::{Change, JoinError, Signal};
+use crate::time::Instant;
+
+/// The first delay between syncs. It doubles up to [`DELAY_MAX`].
+const DELAY_MIN: Duration = Duration::from_millis(25);
+const DELAY_MAX: Duration = Duration::from_millis(500);
+/// Number of consecutive syncs with one member. Each further member costs a handshake.
+const SYNCS_PER_SOURCE: usize = 3;
+/// Time without a new member after which the list counts as complete, even if churn keeps the
+/// fingerprints from matching.
+const STABLE: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+pub(super) struct CatchUp {
+    seed: Contact,
+    /// The seed's fingerprint and size when it granted the join.
+    goal: Fingerprint,
+    goal_size: usize,
+    /// Whether the grant listed every member.
+    has_all: bool,
+    /// The members to sync with if there are no bootstrap peers.
+    sources: Vec<NodeId>,
+    syncs: usize,
+    began: Instant,
+    learned: Instant,
+    delay: Duration,
+    /// The deadline of an explicit join.
+    deadline: Option<Instant>,
+    changed_cluster: bool,
+}
+
+impl CatchUp {
+    pub(super) fn new(
+        grant: &Grant,
+        changed_cluster: bool,
+        reply_time: Duration,
+        now: Instant,
+    ) -> Self {
+        Self {
+            seed: grant.seed.clone(),
+            goal: grant.fingerprint,
+            goal_size: grant.message.size as usize,
+            has_all: false,
+            sources: grant
+                .message
+                .members
+                .iter()
+                .map(|member| member.id())
+                .collect(),
+            syncs: 0,
+            began: now,
+            learned: now,
+            delay: DELAY_MIN.max(reply_time),
+            deadline: grant.deadline,
+            changed_cluster,
+        }
+    }
+
+    pub(super) fn seed(&self) -> &Contact {
+        &self.seed
+    }
+
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.deadline
+    }
+
+    /// Call once the members of the grant are merged. One that is failed here may need a sync.
+    pub(super) fn on_grant_merged(&mut self, cx: &Context<'_>) {
+        let all_live = self.sources.iter().all(|&id| cx.roster.is_present(id));
+        self.has_all = self.sources.len() >= self.goal_size && all_live;
+    }
+
+    pub(super) fn on_member_added(&mut self, cx: &mut Context<'_>) {
+        self.learned = cx.now;
+        if self.has_reached_goal(cx) {
+            cx.timers.set(Timer::Join, cx.now);
+        }
+    }
+
+    pub(super) fn on_stall(&mut self, stall: Duration) {
+        self.deadline = self.deadline.map(|deadline| deadline + stall);
+    }
+
+    /// `Some(true)` if the list is complete, `Some(false)` if time is up.
+    pub(super) fn outcome(&self, cx: &Context<'_>) -> Option<bool> {
+        let stable = cx.now.since(self.learned) >= STABLE && cx.now.since(self.began) >= STABLE * 2;
+        if self.has_reached_goal(cx) || (stable && cx.roster.present() >= self.goal_size) {
+            return Some(true);
+        }
+        let deadline = self.deadline.unwrap_or(self.began + cx.config.join_timeout);
+        (cx.now >= deadline).then_some(false)
+    }
+
+    /// Whether the local list equals the seed's, with or without the local node.
+    fn has_reached_goal(&self, cx: &Context<'_>) -> bool {
+        let (ours, own) = (
+            cx.roster.fingerprint(),
+            Standing::alive(cx.local.life()).digest(cx.me),
+        );
+        self.has_all || ours.without(own) == self.goal || ours == self.goal
+    }
+
+    /// Schedules the next step and returns the member to sync with now.
+    pub(super) fn next_source(
+        &mut self,
+        cx: &mut Context<'_>,
+        peers: Option<&[NodeId]>,
+        reply_time: Duration,
+    ) -> NodeId {
+        cx.timers
+            .set(Timer::Join, cx.now + self.delay.mul_f64(0.5 + cx.rng.f64()));
+        self.delay = (self.delay * 2).min(DELAY_MAX.max(reply_time * 2));
+        let sources = peers.unwrap_or(&self.sources);
+        let index = self.syncs / SYNCS_PER_SOURCE % sources.len().max(1);
+        self.syncs += 1;
+        sources.get(index).copied().unwrap_or(self.seed.id())
+    }
+
+    /// Asks for the seed's current fingerprint.
+    pub(super) fn ping_seed(&self, cx: &mut Context<'_>) {
+        cx.ping(self.seed.id(), Purpose::Contact, None);
+    }
+
+    /// Lets the application continue, if it was asked to prepare for a change of cluster.
+    pub(super) fn resume(&self, cx: &mut Context<'_>) {
+        if self.changed_cluster {
+            cx.signal(Signal::Resume(Change::Join, true));
+        }
+    }
+
+    pub(super) fn finish(&self, cx: &mut Context<'_>, complete: bool) {
+        cx.timers.stop(Timer::Join);
+        self.resume(cx);
+        if self.deadline.is_some() {
+            let incomplete = JoinError::Incomplete(cx.config.join_timeout);
+            cx.signal(Signal::JoinEnded(complete.then_some(()).ok_or(incomplete)));
+        }
+    }
+}

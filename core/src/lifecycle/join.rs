@@ -1,0 +1,145 @@
+//! An explicit join, from the first request until it is granted or fails.
+
+use std::time::Duration;
+
+use crate::context::{Context, Timer};
+use crate::message::{Contact, Intent, JoinRequest, Refusal, SeqNo};
+use crate::name::{NodeId, NodeName};
+use crate::output::{JoinError, Target};
+use crate::time::Instant;
+
+/// Number of attempts when the target refuses the connection.
+const ATTEMPTS_MAX: u32 = 2;
+/// A timed-out attempt is retried while this much time is left. A seed that hundreds join at once
+/// answers the last of them after a few seconds.
+const RETRY_TIME_MIN: Duration = Duration::from_secs(4);
+/// An attempt that fails after this long timed out and was not refused.
+const TIMED_OUT_AFTER: Duration = Duration::from_secs(1);
+/// Mean delay before asking a busy target again.
+const BUSY_DELAY: Duration = Duration::from_millis(250);
+
+#[derive(Debug)]
+pub(super) struct Joining {
+    seq: SeqNo,
+    target: Target,
+    deadline: Instant,
+    attempts: u32,
+    sent: Instant,
+    /// The target's name, if it answered that it is busy.
+    busy: Option<NodeName>,
+    /// The target, if it is joining the local cluster instead. Its arrival completes the join.
+    awaited: Option<NodeId>,
+}
+
+impl Joining {
+    pub(super) fn begin(cx: &mut Context<'_>, target: Target, deadline: Instant) -> Self {
+        cx.timers.set(Timer::Join, deadline);
+        Self {
+            seq: cx.request_join(target.clone(), Intent::Explicit),
+            target,
+            deadline,
+            attempts: 1,
+            sent: cx.now,
+            busy: None,
+            awaited: None,
+        }
+    }
+
+    pub(super) fn seq(&self) -> SeqNo {
+        self.seq
+    }
+
+    pub(super) fn deadline(&self) -> Instant {
+        self.deadline
+    }
+
+    pub(super) fn awaited(&self) -> Option<NodeId> {
+        self.awaited
+    }
+
+    /// Whether the two nodes are joining each other and the local one has to move. The cluster with
+    /// the lower id stays.
+    pub(super) fn yields_to(
+        &self,
+        cx: &Context<'_>,
+        from: &Contact,
+        request: &JoinRequest,
+    ) -> bool {
+        let mutual = match &self.target {
+            Target::Node(contact) => contact.id() == from.id(),
+            Target::Address(address) => *address == request.profile.address,
+        };
+        mutual && request.cluster < cx.local.cluster()
+    }
+
+    pub(super) fn on_timer(&mut self, cx: &mut Context<'_>) -> Result<(), JoinError> {
+        if cx.now < self.deadline {
+            self.retry(cx);
+            return Ok(());
+        }
+        Err(match self.busy.clone() {
+            Some(by) => JoinError::Refused {
+                by,
+                refusal: Refusal::Busy,
+            },
+            None => JoinError::Timeout(cx.config.join_timeout),
+        })
+    }
+
+    pub(super) fn on_unreachable(
+        &mut self,
+        cx: &mut Context<'_>,
+        to: &Target,
+        cause: &str,
+    ) -> Result<(), JoinError> {
+        if self.target != *to || self.awaited.is_some() {
+            return Ok(());
+        }
+        let timed_out = cx.now.since(self.sent) >= TIMED_OUT_AFTER;
+        let has_time = timed_out && cx.now + RETRY_TIME_MIN <= self.deadline;
+        if !has_time && self.attempts >= ATTEMPTS_MAX {
+            return Err(JoinError::Unreachable(cause.to_owned()));
+        }
+        (self.attempts, self.busy) = (self.attempts + 1, None);
+        self.retry(cx);
+        Ok(())
+    }
+
+    pub(super) fn on_refused(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: &Contact,
+        refusal: &Refusal,
+    ) -> Result<(), JoinError> {
+        match refusal {
+            Refusal::SmallerCluster => self.awaited = Some(from.id()),
+            Refusal::Busy => {
+                self.busy = Some(from.name.clone());
+                let retry = cx.now + BUSY_DELAY.mul_f64(0.5 + cx.rng.f64());
+                cx.timers.set(Timer::Join, retry.min(self.deadline));
+            }
+            _ => {
+                let (by, refusal) = (from.name.clone(), refusal.clone());
+                return Err(JoinError::Refused { by, refusal });
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn on_stall(&mut self, cx: &mut Context<'_>, stall: Duration) {
+        if cx.timers.at(Timer::Join) == Some(self.deadline) {
+            cx.timers.set(Timer::Join, self.deadline + stall);
+        }
+        self.deadline += stall;
+    }
+
+    /// Replaces the request, so that a late answer to the old one changes nothing.
+    fn retry(&mut self, cx: &mut Context<'_>) {
+        cx.requests.close(self.seq);
+        *self = Self {
+            attempts: self.attempts,
+            busy: self.busy.take(),
+            ..Self::begin(cx, self.target.clone(), self.deadline)
+        };
+    }
+}

@@ -1,0 +1,114 @@
+use super::*;
+use crate::context::fixture::{CLUSTER, Fixture, contact, id, profile};
+use crate::member::{Admission, Incarnation, Instance};
+use crate::message::ClusterId;
+
+/// A lone node that has asked node 1 to admit it, and the request's sequence number.
+fn joining() -> (Fixture, Lifecycle, SeqNo) {
+    let (mut node, mut lifecycle) = (Fixture::new(1), Lifecycle::default());
+    lifecycle
+        .join(&mut node.cx(), Target::Node(contact(1)))
+        .unwrap();
+    let [(_, Message::JoinRequest(request))] = &node.take().sent[..] else {
+        panic!("a join sends one request");
+    };
+    (node, lifecycle, request.seq)
+}
+
+fn request(n: u8) -> JoinRequest {
+    JoinRequest {
+        seq: SeqNo(1),
+        intent: Intent::Explicit,
+        cluster_name: "test".into(),
+        cluster: CLUSTER,
+        size: 1,
+        admitted: false,
+        profile: profile(n),
+    }
+}
+
+#[test]
+fn only_the_answer_to_the_pending_request_leads_to_another_cluster() {
+    let (mut node, mut lifecycle, seq) = joining();
+    for (seq, prepares) in [(SeqNo(seq.0 + 1), false), (seq, true)] {
+        let granted = JoinGranted {
+            seq,
+            cluster: ClusterId(9),
+            admission: Admission(1),
+            floor: Incarnation(0),
+            size: 1,
+            quorum: true,
+            members: vec![profile(1)],
+        };
+        assert!(
+            lifecycle
+                .on_granted(&mut node.cx(), &contact(1), Fingerprint(0), granted)
+                .is_none()
+        );
+        assert_eq!(lifecycle.is_preparing_join(), prepares);
+    }
+    assert_eq!(node.take().signals, [Signal::Prepare(Change::Join)]);
+    assert!(matches!(
+        lifecycle.on_prepared(),
+        Some(Prepared::SwitchCluster(_))
+    ));
+}
+
+#[test]
+fn a_join_blocks_other_commands_until_it_times_out() {
+    let (mut node, mut lifecycle, _) = joining();
+    assert_eq!(
+        lifecycle.prepare_leave(&mut node.cx(), true),
+        Err(LeaveError::Busy)
+    );
+    node.expire(Timer::Join);
+    assert!(!lifecycle.on_join_timer(&mut node.cx()) && lifecycle.is_idle());
+    let timeout = JoinError::Timeout(node.shared.config.join_timeout);
+    assert_eq!(node.take().signals, [Signal::JoinEnded(Err(timeout))]);
+}
+
+#[test]
+fn a_name_is_in_use_only_if_its_holder_answers() {
+    for answers in [true, false] {
+        let (mut node, mut lifecycle) = (Fixture::new(2), Lifecycle::default());
+        let mut request = request(1);
+        let namesake = std::sync::Arc::make_mut(&mut request.profile);
+        (namesake.instance, namesake.address) = (Instance::new(2, 2), contact(9).address);
+        assert!(
+            lifecycle
+                .on_join_request(&mut node.cx(), &contact(1), request, false)
+                .is_none()
+        );
+        if answers {
+            lifecycle.on_name_check_ack(&mut node.cx(), &contact(1));
+        }
+        let applicant = lifecycle.on_name_check_timer(&mut node.cx(), id(1), false);
+        assert_eq!(applicant.is_none(), answers);
+    }
+}
+
+#[test]
+fn a_node_that_is_down_admits_only_known_members() {
+    let (mut node, mut lifecycle) = (Fixture::new(2), Lifecycle::default());
+    let admits = [1, 5].map(|n| {
+        lifecycle
+            .on_join_request(&mut node.cx(), &contact(n), request(n), true)
+            .is_some()
+    });
+    assert_eq!(admits, [true, false]);
+}
+
+#[test]
+fn a_leave_waits_for_acks_and_then_for_the_vote() {
+    let (mut node, mut lifecycle) = (Fixture::new(3), Lifecycle::default());
+    lifecycle.begin_leave(&mut node.cx(), Departure::Leave, &[id(1), id(2)]);
+    for n in [1, 2] {
+        assert_eq!(lifecycle.leave_outcome(&node.cx(), false), None);
+        lifecycle.on_leave_ack(&mut node.cx(), id(n));
+    }
+    assert_eq!(lifecycle.leave_outcome(&node.cx(), true), None);
+    assert_eq!(
+        lifecycle.leave_outcome(&node.cx(), false),
+        Some(Departure::Leave)
+    );
+}

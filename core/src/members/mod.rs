@@ -1,0 +1,25 @@
+//! Members: what the local node knows about the cluster, and who its neighbors are.
+//!
+//! The [`Roster`] holds the accepted state of every node. The [`Rings`] derive from it whom the
+//! local node probes and gossips with.
+//!
+//! Invariants:
+//!
+//! 1. Merging rumors is idempotent, commutative and associative.
+//! 2. Counts, the fingerprint and the range hashes always equal the sums over the stored members.
+//! 3. A stale rumor never brings back a removed or reaped member.
+//! 4. Only the engine changes the roster. Components read it.
+
+mod address_book;
+#[cfg(test)]
+pub(crate) mod fixtures;
+mod range_index;
+mod rings;
+mod roster;
+mod table;
+mod tombstones;
+
+pub use address_book::Acquaintance;
+pub use rings::observers;
+pub(crate) use rings::{OBSERVERS_MAX, PRIMARY_OBSERVERS, Rings, distinct};
+pub(crate) use roster::{Change, Roster, Transition};

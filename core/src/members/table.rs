@@ -1,0 +1,155 @@
+//! The member table, with its counts and fingerprint kept up to date.
+
+use crate::id_map::IdMap;
+use crate::member::{Fingerprint, Member, Standing, State};
+use crate::name::NodeId;
+use crate::time::Instant;
+
+/// A full table grows by an eighth, which wastes less memory than doubling.
+const GROWTH_DIVISOR: usize = 8;
+const GROWTH_MIN: usize = 4;
+
+/// Live, failed and left members by id.
+#[derive(Clone, Debug, Default)]
+pub(super) struct MemberTable {
+    members: IdMap<Member>,
+    present: usize,
+    failed: usize,
+    fingerprint: Fingerprint,
+}
+
+impl MemberTable {
+    pub(super) fn get(&self, id: NodeId) -> Option<&Member> {
+        self.members.get(&id)
+    }
+
+    pub(super) fn get_mut(&mut self, id: NodeId) -> Option<&mut Member> {
+        self.members.get_mut(&id)
+    }
+
+    pub(super) fn contains(&self, id: NodeId) -> bool {
+        self.members.contains_key(&id)
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (NodeId, &Member)> + Clone {
+        self.members.iter().map(|(&id, member)| (id, member))
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.members.len()
+    }
+
+    pub(super) fn present(&self) -> usize {
+        self.present
+    }
+
+    pub(super) fn failed(&self) -> usize {
+        self.failed
+    }
+
+    pub(super) fn fingerprint(&self) -> Fingerprint {
+        self.fingerprint
+    }
+
+    /// A random live member that passes `accept`.
+    pub(super) fn random_present(
+        &self,
+        rng: &mut fastrand::Rng,
+        mut accept: impl FnMut(NodeId, &Member) -> bool,
+    ) -> Option<NodeId> {
+        if self.members.is_empty() {
+            return None;
+        }
+        let mut fits = |index: usize| {
+            let (&id, member) = self
+                .members
+                .get_index(index)
+                .expect("index is below the length");
+            (member.is_present() && accept(id, member)).then_some(id)
+        };
+        for _ in 0..8 {
+            if let Some(id) = fits(rng.usize(..self.members.len())) {
+                return Some(id);
+            }
+        }
+        let start = rng.usize(..self.members.len());
+        (0..self.members.len()).find_map(|i| fits((start + i) % self.members.len()))
+    }
+
+    pub(super) fn insert(&mut self, id: NodeId, member: Member) {
+        let standing = member.standing;
+        if self.members.len() == self.members.capacity() {
+            let growth = GROWTH_MIN.max(self.members.len() / GROWTH_DIVISOR);
+            self.members.reserve_exact(growth);
+        }
+        self.members.insert(id, member);
+        self.count_in(id, standing);
+    }
+
+    pub(super) fn set_standing(&mut self, now: Instant, id: NodeId, standing: Standing) {
+        let member = self
+            .members
+            .get_mut(&id)
+            .expect("member is known: looked up by the caller");
+        let (was, was_suspected) = (member.standing, member.suspected);
+        member.standing = standing;
+        member.suspected = false;
+        (member.refused, member.heard, member.held) = (false, false, false);
+        if was.state != standing.state || was_suspected {
+            member.since = now;
+        }
+        self.count_out(id, was);
+        self.count_in(id, standing);
+    }
+
+    /// Records that a new process took over a live member's name.
+    pub(super) fn mark_restarted(&mut self, now: Instant, id: NodeId) {
+        if let Some(member) = self.members.get_mut(&id) {
+            member.since = now;
+        }
+    }
+
+    /// Sets a live member's suspect flag. Returns whether it changed.
+    pub(super) fn set_suspected(&mut self, now: Instant, id: NodeId, suspected: bool) -> bool {
+        let Some(member) = self
+            .members
+            .get_mut(&id)
+            .filter(|m| m.is_present() && m.suspected != suspected)
+        else {
+            return false;
+        };
+        member.suspected = suspected;
+        member.since = now;
+        true
+    }
+
+    pub(super) fn take(&mut self, id: NodeId) -> Option<Member> {
+        let member = self.members.swap_remove(&id)?;
+        self.count_out(id, member.standing);
+        Some(member)
+    }
+
+    fn count_in(&mut self, id: NodeId, standing: Standing) {
+        if standing.is_present() {
+            self.present += 1;
+            self.fingerprint = self.fingerprint.with(standing.digest(id));
+        } else {
+            self.failed += usize::from(standing.state == State::Failed);
+        }
+    }
+
+    fn count_out(&mut self, id: NodeId, standing: Standing) {
+        if standing.is_present() {
+            self.present -= 1;
+            self.fingerprint = self.fingerprint.without(standing.digest(id));
+        } else {
+            self.failed -= usize::from(standing.state == State::Failed);
+        }
+    }
+
+    /// Corrupts the fingerprint, to test the checker.
+    #[cfg(all(test, feature = "sim"))]
+    pub(super) fn miscount(&mut self) {
+        self.fingerprint = self.fingerprint.with(1);
+    }
+}

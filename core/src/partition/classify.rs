@@ -1,0 +1,524 @@
+//! Classifies failures as a partition or as independent crashes, and tracks a partition until it ends.
+//!
+//! ```text
+//!   the local node receives nothing ............................. isolated
+//!   it receives packets, but its pings go unanswered ............ one-way
+//!   two or more members fail silently within a window
+//!       and a quarter of them are still heard ................... one-way
+//!       and fewer are ........................................... cut
+//!   a single member fails, or ports are closed .................. no partition
+//! ```
+//!
+//! A single silent member cannot be told from a crash until the same process returns and names its side.
+//! That partition is reported only when it is over.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::isolation::{Connectivity, OTHERS_MIN, ReachCheck, isolation};
+use crate::config::Config;
+use crate::name::NodeId;
+use crate::output::PartitionKind;
+use crate::time::Instant;
+
+/// A failed member that keeps sending for this long without refuting receives nothing.
+const REFUTE_WAIT: Duration = Duration::from_secs(2);
+/// The partition is one-way if one in this many lost members is heard. Not all are, because they
+/// stop sending once they declare this side failed.
+const HEARD_ONE_IN: usize = 4;
+/// Maximum number of heard members gossiped per sweep.
+const HEARD_REPORTS_MAX: usize = 64;
+
+/// The result of an assessment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Transition {
+    Same,
+    /// A partition began, grew, or changed its kind.
+    Detected,
+    /// More members are lost. The report waits until peers agree, so that all report the same.
+    Growing,
+    /// The partition ended because most lost members were removed, left or were reaped.
+    Over {
+        lasted: Duration,
+    },
+    /// The partition ended with at least half of the lost members back.
+    Healed {
+        lasted: Duration,
+        /// The number of sides, as far as the local node can tell.
+        sides: usize,
+    },
+}
+
+/// How a failed member came back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Return {
+    Restarted,
+    /// With the side that it names.
+    SameProcess(Option<NodeId>),
+}
+
+/// A partition in progress.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Active {
+    pub(crate) kind: PartitionKind,
+    /// When the first member was lost, or the local node last heard anyone.
+    pub(crate) since: Instant,
+    /// When its extent or kind last changed.
+    pub(crate) changed: Instant,
+    /// Every member lost to it. Empty if only the local node was cut off.
+    affected: BTreeSet<NodeId>,
+    /// The id of the local side.
+    pub(crate) side: Option<NodeId>,
+    /// Whether the local node has gossiped that id.
+    announced: bool,
+    /// The affected members that have returned.
+    back: BTreeSet<NodeId>,
+    /// When one last returned.
+    returned: Option<Instant>,
+    /// The sides that they named.
+    sides: BTreeSet<NodeId>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Classifier {
+    /// The members that failed silently, and when.
+    silent: BTreeMap<NodeId, Instant>,
+    by_time: BTreeSet<(Instant, NodeId)>,
+    /// Those of them that failed together with others.
+    lost: BTreeSet<NodeId>,
+    /// Those of them that some member still hears.
+    heard: BTreeSet<NodeId>,
+    /// When the first packet arrived from each of the others.
+    packets: BTreeMap<NodeId, Instant>,
+    /// When live members closed their connection because they consider the local node failed.
+    closed: BTreeMap<NodeId, Instant>,
+    /// Whether anything changed since the last assessment.
+    dirty: bool,
+    /// Since when more members are lost than was reported.
+    grown: Option<Instant>,
+    open: Option<Active>,
+    /// Set while the local node is cut off from everyone.
+    alone: Option<PartitionKind>,
+    /// Runs when it hears someone again.
+    recovering: Option<ReachCheck>,
+    /// Runs after a pause, or a join through a seed without quorum.
+    unverified: Option<ReachCheck>,
+    /// The previous partition, and when it ended.
+    last: Option<(Active, Instant)>,
+    singles: Option<ReturnedSingles>,
+    /// When the return of single members was last reported.
+    singles_reported: Option<Instant>,
+}
+
+/// Single members that returned since the last assessment and turned out to have been cut off.
+#[derive(Debug)]
+struct ReturnedSingles {
+    since: Instant,
+    sides: BTreeSet<NodeId>,
+}
+
+impl Classifier {
+    pub(crate) fn active(&self) -> Option<&Active> {
+        self.open.as_ref()
+    }
+
+    /// The members behind the partition.
+    pub(crate) fn lost(&self) -> &BTreeSet<NodeId> {
+        &self.lost
+    }
+
+    /// Whether no lost member has returned yet, or the last one did within `wait`. After that the
+    /// rest are presumed dead.
+    pub(crate) fn retains_lost(&self, wait: Duration, now: Instant) -> bool {
+        let open = self.open.as_ref().filter(|open| !open.back.is_empty());
+        let returned = open.and_then(|open| open.returned);
+        returned.is_none_or(|at| now.since(at) < wait)
+    }
+
+    /// Since when all affected members but one are back.
+    pub(crate) fn one_left_since(&self) -> Option<Instant> {
+        let open = self.open.as_ref()?;
+        (open.affected.len() == open.back.len() + 1).then_some(open.changed)
+    }
+
+    /// The side id for the local profile: that of the active partition, or once that of one that
+    /// ended within `age_max` without being announced.
+    pub(crate) fn take_side(&mut self, age_max: Duration, now: Instant) -> Option<NodeId> {
+        let active = match (&mut self.open, &mut self.last) {
+            (Some(open), _) => open,
+            (None, Some((last, ended))) if now.since(*ended) <= age_max && !last.announced => last,
+            _ => return None,
+        };
+        active.announced = true;
+        active.side
+    }
+
+    pub(crate) fn set_side(&mut self, side: Option<NodeId>) {
+        if let Some(open) = &mut self.open {
+            open.side = side;
+        }
+    }
+
+    pub(crate) fn is_isolated(&self) -> bool {
+        self.alone.is_some()
+    }
+
+    /// Whether the local node should keep pinging random members.
+    pub(crate) fn is_checking_reach(&self) -> bool {
+        self.recovering.is_some() || self.is_unverified()
+    }
+
+    pub(crate) fn begin_unverified(&mut self, now: Instant) {
+        self.unverified = Some(ReachCheck::new(now));
+    }
+
+    pub(crate) fn is_unverified(&self) -> bool {
+        self.unverified.is_some()
+    }
+
+    pub(crate) fn on_answered(&mut self, id: NodeId) {
+        for recovering in [&mut self.recovering, &mut self.unverified]
+            .into_iter()
+            .flatten()
+        {
+            recovering.on_ack(id);
+        }
+    }
+
+    /// Ends the verification if enough members answered. The arguments are as for [`Self::assess`].
+    pub(crate) fn update_unverified(
+        &mut self,
+        config: &Config,
+        awaited: usize,
+        others: usize,
+        now: Instant,
+    ) {
+        let unverified = self.unverified.take();
+        self.unverified =
+            unverified.filter(|unverified| !unverified.is_over(config, awaited, others, now));
+    }
+
+    pub(crate) fn is_dirty(&self) -> bool {
+        self.dirty
+    }
+
+    /// Records a member that failed silently, `ago` before now.
+    pub(crate) fn on_silent(&mut self, id: NodeId, config: &Config, now: Instant, ago: Duration) {
+        if self.silent.contains_key(&id) {
+            return;
+        }
+        let at = now.before(ago);
+        let earliest = (at.before(config.cut_window), NodeId(0));
+        let near = earliest..=(at + config.cut_window, NodeId(u64::MAX));
+        let before = self.by_time.range(near.clone()).next().copied();
+        let after = self.by_time.range(near).next_back().copied();
+        self.silent.insert(id, at);
+        self.by_time.insert((at, id));
+        for (_, other) in before.into_iter().chain(after) {
+            self.lose(other, now);
+            self.lose(id, now);
+        }
+        if self.is_late(config, at) || self.is_early(config, at) {
+            self.lose(id, now);
+        }
+        if self.lost.contains(&id) {
+            self.lose_early(config, at, now);
+            self.lose_late(config, at, now);
+        }
+        let closed = self.closed.remove(&id);
+        if closed.is_some_and(|then| now.since(then) <= config.suspicion_max) {
+            self.on_spoken(id, now);
+        }
+    }
+
+    /// Whether a failure at `at` belongs to a known partition. The last declarations about a side
+    /// can come a suspicion and a window after the first.
+    fn is_late(&self, config: &Config, at: Instant) -> bool {
+        let lost = self.by_time.iter().filter(|(_, id)| self.lost.contains(id));
+        let lost = lost.map(|(at, _)| *at);
+        let Some(first) = lost.clone().next() else {
+            return false;
+        };
+        // An earlier single failure may be a crash, so the partition starts with the first pair.
+        let mut pairs = lost.clone().zip(lost.skip(1));
+        let pair = pairs.find(|(one, next)| next.since(*one) <= config.cut_window);
+        let open = self.open.as_ref().map(|open| open.since);
+        let mut begun = open.into_iter().chain([pair.map_or(first, |(one, _)| one)]);
+        let late = config.suspicion_max + config.cut_window;
+        begun.any(|since| (since..=since + late).contains(&at))
+    }
+
+    /// Adds the single failures up to one suspicion before `at`. A member that has not flapped is
+    /// declared sooner than the rest of its side.
+    fn lose_early(&mut self, config: &Config, at: Instant, now: Instant) {
+        let since = (at.before(config.suspicion_max), NodeId(0));
+        let early = self.by_time.range(since..).map(|(_, id)| *id);
+        let early: Vec<_> = early.take_while(|id| !self.lost.contains(id)).collect();
+        early.into_iter().for_each(|id| self.lose(id, now));
+    }
+
+    /// Whether a failure at `at` shortly precedes a known partition. A joiner learns of failures in
+    /// any order.
+    fn is_early(&self, config: &Config, at: Instant) -> bool {
+        let following = (at, NodeId(0))..=(at + config.suspicion_max, NodeId(u64::MAX));
+        let mut following = self.by_time.range(following);
+        following.any(|(_, id)| self.lost.contains(id))
+    }
+
+    /// Adds the failures that happened after `at` but were learned before it.
+    fn lose_late(&mut self, config: &Config, at: Instant, now: Instant) {
+        let later = self.by_time.range((at + config.cut_window, NodeId(0))..);
+        let late: Vec<_> = later
+            .take_while(|(at, id)| !self.lost.contains(id) && self.is_late(config, *at))
+            .map(|&(_, id)| id)
+            .collect();
+        late.into_iter().for_each(|id| self.lose(id, now));
+    }
+
+    fn lose(&mut self, id: NodeId, now: Instant) {
+        if self.lost.insert(id) {
+            self.dirty = true;
+            self.grown.get_or_insert(now);
+            if let Some(open) = &mut self.open {
+                open.affected.insert(id);
+                open.back.remove(&id);
+            }
+        }
+    }
+
+    pub(crate) fn on_returned(&mut self, id: NodeId, how: Return, config: &Config, now: Instant) {
+        match (&mut self.open, how) {
+            (Some(open), how) if self.lost.contains(&id) => {
+                open.returned = Some(now);
+                open.back.insert(id);
+                if let Return::SameProcess(side) = how {
+                    // A side that was named early may carry the id of a member of the local side.
+                    open.sides
+                        .extend(side.filter(|side| open.affected.contains(side)));
+                }
+            }
+            (None, Return::SameProcess(Some(side))) => {
+                if let Some(&silent) = self.silent.get(&id) {
+                    self.on_single_returned(side, silent, config);
+                }
+            }
+            _ => {}
+        }
+        self.on_gone(id);
+    }
+
+    /// Records a single member that was cut off, unless it is a straggler of the last partition.
+    fn on_single_returned(&mut self, side: NodeId, silent: Instant, config: &Config) {
+        let last = self.last.as_ref().map(|(_, ended)| *ended);
+        let healed = last.max(self.singles_reported);
+        if healed.is_some_and(|at| silent <= at + config.suspicion_max) {
+            return;
+        }
+        let singles = self.singles.get_or_insert_with(|| ReturnedSingles {
+            since: silent,
+            sides: BTreeSet::new(),
+        });
+        singles.since = singles.since.min(silent);
+        singles.sides.insert(side);
+        self.dirty = true;
+    }
+
+    /// Removes a member that left, was removed or reaped, or is known to have crashed.
+    pub(crate) fn on_gone(&mut self, id: NodeId) {
+        if let Some(at) = self.silent.remove(&id) {
+            self.by_time.remove(&(at, id));
+            self.heard.remove(&id);
+            self.packets.remove(&id);
+            self.dirty |= self.lost.remove(&id);
+        }
+    }
+
+    /// Records a packet from a failed member, which is then told to refute.
+    pub(crate) fn on_packet(&mut self, id: NodeId, now: Instant) {
+        if self.silent.contains_key(&id) && !self.heard.contains(&id) {
+            self.packets.entry(id).or_insert(now);
+        }
+    }
+
+    /// Records a failed member that has already had time to refute.
+    pub(crate) fn on_spoken(&mut self, id: NodeId, now: Instant) {
+        self.on_packet(id, now.before(REFUTE_WAIT));
+    }
+
+    /// Records a member that considers the local node failed, and so is heard but does not hear.
+    pub(crate) fn on_closed(&mut self, id: NodeId, config: &Config, now: Instant) {
+        if self.silent.contains_key(&id) {
+            self.on_spoken(id, now);
+        } else {
+            let wait = config.suspicion_max;
+            self.closed.retain(|_, at| now.since(*at) <= wait);
+            self.closed.insert(id, now);
+        }
+    }
+
+    pub(crate) fn on_ack(&mut self, id: NodeId) {
+        self.closed.remove(&id);
+    }
+
+    /// Takes the heard members to gossip, until half of the lost are known to be heard. That is
+    /// twice what classification needs, because not every node gets every rumor.
+    pub(crate) fn take_heard(&mut self, now: Instant) -> Vec<NodeId> {
+        let patient = |(_, at): &(&NodeId, &Instant)| now.since(**at) >= REFUTE_WAIT;
+        let known = self.heard_of_lost() * 2 >= self.lost.len();
+        let told = if known { 0 } else { HEARD_REPORTS_MAX };
+        let heard = self.packets.iter().filter(patient).take(told);
+        let heard: Vec<_> = heard.map(|(&id, _)| id).collect();
+        for id in &heard {
+            self.packets.remove(id);
+        }
+        heard
+    }
+
+    /// Records that some member hears a failed one.
+    pub(crate) fn on_heard(&mut self, id: NodeId) {
+        if self.silent.contains_key(&id) {
+            self.packets.remove(&id);
+            self.dirty |= self.heard.insert(id);
+        }
+    }
+
+    /// Reclassifies. `others` counts the other cluster members, and `awaited` the members not known
+    /// to have failed, the local node included.
+    pub(crate) fn assess(
+        &mut self,
+        config: &Config,
+        connectivity: Connectivity,
+        awaited: usize,
+        others: usize,
+        now: Instant,
+    ) -> Transition {
+        let was = self.alone;
+        let named = was.or_else(|| self.open.as_ref().map(|open| open.kind));
+        self.alone = isolation(config, connectivity, others, named);
+        match (was, self.alone) {
+            (Some(kind), None) if others >= OTHERS_MIN => {
+                let recovering = self.recovering.get_or_insert_with(|| ReachCheck::new(now));
+                if recovering.is_over(config, awaited, others, now) {
+                    self.recovering = None;
+                } else {
+                    self.alone = Some(kind);
+                }
+            }
+            _ => self.recovering = None,
+        }
+        // The members that it declared failed while isolated may be about to return too.
+        if was.is_some() && self.alone.is_none() && !self.lost.is_empty() {
+            self.dirty = true;
+            return Transition::Same;
+        }
+        let kind = self.alone.or_else(|| self.kind_of_lost(config, now));
+        let dirty = std::mem::take(&mut self.dirty);
+        let grown = self.grown.take();
+        let singles = self.singles.take();
+        self.singles_reported = singles.as_ref().map(|_| now).or(self.singles_reported);
+        match (&mut self.open, kind) {
+            (None, None) => singles.map_or(Transition::Same, |singles| Transition::Healed {
+                lasted: now.since(singles.since),
+                sides: 1 + singles.sides.len(),
+            }),
+            (Some(_), None) => self.close(now),
+            (Some(open), Some(kind)) if open.kind == kind => {
+                if dirty {
+                    open.changed = now;
+                }
+                match grown.filter(|_| self.alone.is_none()) {
+                    None => Transition::Same,
+                    Some(since)
+                        if connectivity.agreed || now.since(since) >= config.suspicion_max =>
+                    {
+                        Transition::Detected
+                    }
+                    Some(_) => {
+                        self.grown = grown;
+                        Transition::Growing
+                    }
+                }
+            }
+            (_, Some(kind)) => {
+                self.open(kind, connectivity, now);
+                Transition::Detected
+            }
+        }
+    }
+
+    fn kind_of_lost(&self, config: &Config, now: Instant) -> Option<PartitionKind> {
+        let heard = self.heard_of_lost() * HEARD_ONE_IN >= self.lost.len();
+        let looks = match heard {
+            true => PartitionKind::OneWay,
+            false => PartitionKind::Cut,
+        };
+        let is_lost = !self.lost.is_empty();
+        is_lost.then(|| self.kind_while_healing(config, now).unwrap_or(looks))
+    }
+
+    /// Keeps the kind while members are returning: the last of a one-way partition need not be
+    /// heard.
+    fn kind_while_healing(&self, config: &Config, now: Instant) -> Option<PartitionKind> {
+        let open = self.open.as_ref()?;
+        let healing = open
+            .returned
+            .is_some_and(|at| now.since(at) < config.suspicion_max);
+        (healing && open.kind != PartitionKind::Isolated).then_some(open.kind)
+    }
+
+    fn heard_of_lost(&self) -> usize {
+        let lost = |id: &&NodeId| self.lost.contains(id);
+        self.heard.iter().filter(lost).count()
+    }
+
+    /// Starts a partition or changes its kind.
+    fn open(&mut self, kind: PartitionKind, connectivity: Connectivity, now: Instant) {
+        let first = self.lost.iter().filter_map(|id| self.silent.get(id)).min();
+        let quiet = match kind {
+            PartitionKind::Isolated => connectivity.silence,
+            PartitionKind::OneWay if self.alone.is_some() => connectivity.unanswered,
+            PartitionKind::OneWay | PartitionKind::Cut => Duration::ZERO,
+        };
+        let since = first.map_or(now, |&at| at).min(now.before(quiet));
+        let mut open = self.open.take().unwrap_or_else(|| Active {
+            kind,
+            since,
+            changed: now,
+            affected: BTreeSet::new(),
+            side: None,
+            announced: false,
+            back: BTreeSet::new(),
+            returned: None,
+            sides: BTreeSet::new(),
+        });
+        (open.kind, open.changed) = (kind, now);
+        open.affected.extend(&self.lost);
+        self.open = Some(open);
+    }
+
+    fn close(&mut self, now: Instant) -> Transition {
+        let Some(open) = self.open.take() else {
+            return Transition::Same;
+        };
+        let was_alone = open.affected.is_empty();
+        let given_up = open.affected.len() - open.back.len();
+        let transition = if was_alone || open.back.len() >= given_up {
+            let others = open.sides.len().max(1);
+            let lasted = now.since(open.since);
+            let sides = 1 + others;
+            Transition::Healed { lasted, sides }
+        } else {
+            let lasted = now.since(open.since);
+            Transition::Over { lasted }
+        };
+        self.last = Some((open, now));
+        transition
+    }
+
+    pub(crate) fn clear(&mut self) {
+        *self = Self::default();
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,288 @@
+//! Quorum: whether the local side may act for the cluster, and whether the node is down.
+//!
+//! It runs the [election](crate::voting) if the driver enabled voting, and counts members otherwise.
+//!
+//! Invariants:
+//!
+//! 1. Each change of quorum emits one event. The initial value is a state, and a leaving node's is
+//!    frozen.
+//! 2. A node goes down only after its side has been losing for `stable_after`, or if it was down
+//!    before a restart.
+//! 3. It changes no member's state, and gossip never waits for it.
+
+mod census;
+mod count;
+mod downing;
+mod split_brain;
+
+use crate::config::{QuorumRule, SplitBrain};
+use crate::context::{Context, Timer};
+use crate::members::Roster;
+use crate::message::Contact;
+use crate::name::NodeId;
+use crate::output::{Downed, Event};
+use crate::partition::Reachability;
+use crate::voting::{Election, Fleet, NoQuorum, Outcome, QuorumStatus, VotePacket};
+use census::Census;
+use downing::Downing;
+
+#[derive(Debug, Default)]
+pub(crate) struct Quorum {
+    held: bool,
+    /// `None` unless the driver enabled voting.
+    election: Option<Box<Election>>,
+    downing: Downing,
+}
+
+/// What quorum depends on beyond the roster.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Evidence<'a> {
+    pub(crate) reach: Reachability<'a>,
+    pub(crate) suspects: usize,
+    /// The roster is still filling after a join.
+    pub(crate) catching_up: bool,
+}
+
+impl Evidence<'_> {
+    /// The election's view of the cluster.
+    pub(crate) fn fleet<'a>(&self, cx: &Context<'a>) -> Fleet<'a> {
+        Fleet {
+            now: cx.now,
+            cluster: cx.local.cluster().tag(),
+            config: cx.config,
+            local: cx.local.profile(),
+            roster: cx.roster,
+            isolated: self.reach.isolated,
+            catching_up: self.catching_up,
+            restarting: cx.roster.has_unseen(),
+        }
+    }
+}
+
+impl Quorum {
+    // ---- queries ----
+
+    pub(crate) fn is_held(&self) -> bool {
+        self.held
+    }
+
+    pub(crate) fn down(&self) -> Option<&Downed> {
+        self.downing.down()
+    }
+
+    pub(crate) fn election(&self) -> Option<&Election> {
+        self.election.as_deref()
+    }
+
+    /// Whether votes decide. False while voting is suspended or not enabled.
+    pub(crate) fn is_voting(&self) -> bool {
+        self.outcome().is_some()
+    }
+
+    pub(crate) fn is_resigning(&self) -> bool {
+        self.election().is_some_and(Election::is_resigning)
+    }
+
+    /// Whether the local node is down and `id` is not a voter that could restore quorum.
+    pub(crate) fn is_closed_to(&self, id: NodeId) -> bool {
+        self.down().is_some() && !self.is_voter(id)
+    }
+
+    /// Whether the members that stay still have to vote the local node out.
+    pub(crate) fn must_hand_over(&self, cx: &Context<'_>) -> bool {
+        let others = cx.roster.present() - usize::from(cx.roster.is_present(cx.me));
+        let outcome = self
+            .outcome()
+            .filter(|outcome| others > 0 && outcome.confirmed);
+        outcome.is_some_and(|outcome| self.is_voter(cx.me) || !outcome.shared)
+    }
+
+    /// Whether this side has quorum and stays up, so that it may reap members.
+    pub(crate) fn may_reap(&self, cx: &Context<'_>, evidence: Evidence<'_>) -> bool {
+        let keeps = Census::new(cx, evidence, self.election()).keeps_by_vote();
+        self.held && self.down().is_none() && keeps != Some(false)
+    }
+
+    pub(crate) fn status(&self, rule: QuorumRule, roster: &Roster) -> QuorumStatus {
+        let status = self.election().map(|election| election.status(roster));
+        let mut status = status.unwrap_or_default();
+        let by_vote = status
+            .reason
+            .take()
+            .filter(|_| rule == QuorumRule::Majority);
+        status.reason = (!self.held).then(|| by_vote.unwrap_or(NoQuorum::TooFewMembers));
+        status
+    }
+
+    fn outcome(&self) -> Option<Outcome> {
+        self.election()?.outcome()
+    }
+
+    fn is_voter(&self, id: NodeId) -> bool {
+        self.election()
+            .is_some_and(|election| election.seated_at(id).is_some())
+    }
+
+    // ---- starting ----
+
+    /// Computes quorum without an event.
+    pub(crate) fn initialize(&mut self, cx: &Context<'_>, evidence: Evidence<'_>) {
+        self.held = Census::new(cx, evidence, self.election()).has_quorum();
+    }
+
+    pub(crate) fn install(
+        &mut self,
+        cx: &Context<'_>,
+        evidence: Evidence<'_>,
+        mut election: Election,
+    ) {
+        election.settle(evidence.fleet(cx));
+        self.election = Some(Box::new(election));
+        self.initialize(cx, evidence);
+    }
+
+    /// Keeps a node down that was down before its restart, while stored members are unseen.
+    pub(crate) fn resume_down(&mut self, cx: &mut Context<'_>) {
+        if cx.config.split_brain != SplitBrain::Off && cx.roster.has_unseen() {
+            self.downing.go_down(cx, cx.roster.present(), 0, true);
+        }
+    }
+
+    /// Keeps such a node down if its stored voter set says so.
+    pub(crate) fn resume_down_by_vote(&mut self, cx: &mut Context<'_>, evidence: Evidence<'_>) {
+        let census = Census::new(cx, evidence, self.election.as_deref());
+        if self.downing.down().is_none() && census.keeps_by_vote() == Some(false) {
+            self.downing.go_down_by_vote(cx, &census, true);
+        }
+    }
+
+    /// Brings the node up, on a change of cluster.
+    pub(crate) fn reset(&mut self, cx: &mut Context<'_>) {
+        self.downing.reset(cx);
+    }
+
+    // ---- updating ----
+
+    /// Recomputes quorum and emits an event if it changed.
+    pub(crate) fn update(&mut self, cx: &mut Context<'_>, evidence: Evidence<'_>) {
+        let before = self.held;
+        if !cx.local.is_leaving() {
+            self.initialize(cx, evidence);
+        }
+        if self.held != before {
+            cx.mark_changed(cx.me);
+            cx.emit(if self.held {
+                Event::QuorumGained
+            } else {
+                Event::QuorumLost
+            });
+        }
+    }
+
+    /// Gives the election an input. Returns whether its outcome changed.
+    pub(crate) fn vote(
+        &mut self,
+        cx: &mut Context<'_>,
+        evidence: Evidence<'_>,
+        input: impl FnOnce(&mut Election, Fleet<'_>),
+    ) -> bool {
+        let Some(election) = &mut self.election else {
+            return false;
+        };
+        let (before, fleet) = (election.outcome(), evidence.fleet(cx));
+        input(election, fleet);
+        election.settle(fleet);
+        match election.deadline(fleet) {
+            Some(at) => cx.timers.set(Timer::Vote, at.max(cx.now)),
+            None => cx.timers.stop(Timer::Vote),
+        }
+        let changed = election.outcome() != before;
+        if changed {
+            cx.mark_changed(cx.me);
+            self.update(cx, evidence);
+            self.apply_voted_policy(cx, evidence);
+        }
+        changed
+    }
+
+    pub(crate) fn poll_vote(&mut self) -> Option<(Contact, VotePacket)> {
+        self.election.as_mut()?.poll()
+    }
+
+    /// Applies the split-brain policy if votes decide.
+    pub(crate) fn apply_voted_policy(&mut self, cx: &mut Context<'_>, evidence: Evidence<'_>) {
+        let census = Census::new(cx, evidence, self.election.as_deref());
+        self.downing.apply_by_vote(cx, &census);
+    }
+
+    /// Applies the split-brain policy after a partition assessment.
+    pub(crate) fn apply_policy(&mut self, cx: &mut Context<'_>, evidence: Evidence<'_>) {
+        let census = Census::new(cx, evidence, self.election.as_deref());
+        match census.outcome() {
+            Some(_) => self.downing.apply_by_vote(cx, &census),
+            None => self.downing.apply_by_count(cx, &census),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::context::fixture::{Fixture, failed};
+    use crate::message::Rumor;
+    use crate::time::Instant;
+
+    static NOBODY: BTreeSet<NodeId> = BTreeSet::new();
+
+    /// The evidence of a partition that last `changed` then, or of none.
+    fn evidence(changed: Option<Instant>) -> Evidence<'static> {
+        let reach = Reachability {
+            isolated: false,
+            unverified: false,
+            stale: false,
+            lost: &NOBODY,
+            changed,
+            one_left_since: None,
+        };
+        Evidence {
+            reach,
+            suspects: 0,
+            catching_up: false,
+        }
+    }
+
+    /// A node that had quorum among five members, three of which have failed.
+    fn minority() -> (Fixture, Quorum) {
+        let (mut node, mut quorum) = (Fixture::new(5), Quorum::default());
+        quorum.initialize(&node.cx(), evidence(None));
+        (2..5).for_each(|n| node.apply(&Rumor::Failed(failed(n, 1))));
+        (node, quorum)
+    }
+
+    #[test]
+    fn losing_the_majority_emits_one_event_and_stops_reaping() {
+        let (mut node, mut quorum) = minority();
+        (0..2).for_each(|_| quorum.update(&mut node.cx(), evidence(None)));
+        assert_eq!(node.take().events, [Event::QuorumLost]);
+        assert!(!quorum.may_reap(&node.cx(), evidence(None)));
+    }
+
+    #[test]
+    fn a_minority_goes_down_once_the_partition_is_stable_and_up_when_it_ends() {
+        let (mut node, mut quorum) = minority();
+        node.shared.config.split_brain = SplitBrain::KeepMajority;
+        let parted = evidence(Some(node.now));
+        quorum.apply_policy(&mut node.cx(), parted);
+        assert!(quorum.down().is_none());
+        node.expire(Timer::Partition);
+        quorum.apply_policy(&mut node.cx(), parted);
+        assert!(quorum.down().is_some());
+        quorum.apply_policy(&mut node.cx(), evidence(None));
+        assert!(matches!(
+            node.take().events[..],
+            [Event::Downed(_), Event::Restored]
+        ));
+    }
+}

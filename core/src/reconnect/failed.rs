@@ -1,0 +1,92 @@
+//! Contacting failed and reaped members, so that a partition heals by itself.
+
+use std::net::SocketAddr;
+
+use crate::context::{Context, Purpose, Timer};
+use crate::member::{Instance, Standing};
+use crate::message::{Contact, Intent, Message, Ping};
+use crate::output::{Class, Target};
+
+/// Every nth attempt goes to the address book instead of a failed member.
+const ADDRESS_BOOK_EVERY: u32 = 4;
+/// Approximate attempts per lost member and `heal_interval`, by the whole cluster. More would
+/// hardly heal sooner, and each failed dial slows the next.
+const ATTEMPTS_PER_MEMBER: usize = 30;
+/// Maximum number of address changes to follow.
+const MOVES_MAX: usize = 16;
+
+#[derive(Debug, Default)]
+pub(super) struct FailedContacts {
+    attempts: u32,
+}
+
+impl FailedContacts {
+    pub(super) fn schedule(cx: &mut Context<'_>) {
+        let delay = cx.config.heal_interval.mul_f64(0.5 + cx.rng.f64());
+        cx.timers.set(Timer::Reconnect, cx.now + delay);
+    }
+
+    pub(super) fn on_timer(&mut self, cx: &mut Context<'_>) {
+        Self::schedule(cx);
+        let roster = cx.roster;
+        let lost = roster.failed() + roster.contactable_peers();
+        if !cx.config.autoheal
+            || cx.local.is_leaving()
+            || !cx.is_sampled(ATTEMPTS_PER_MEMBER * lost)
+        {
+            return;
+        }
+        self.attempts = self.attempts.wrapping_add(1);
+        let failed = roster.failed_by_number(cx.rng.usize(..roster.failed().max(1)));
+        if (failed.is_none() || self.attempts.is_multiple_of(ADDRESS_BOOK_EVERY))
+            && let Some(entry) = roster.random_acquaintance(cx.rng, |_| true)
+        {
+            return contact_stored(cx, &entry.contact(), entry.standing);
+        }
+        if let Some((id, standing)) = failed
+            && let Some((member, contact)) = roster.member(id).zip(roster.contact(id))
+        {
+            match member.profile.instance == Instance::UNKNOWN {
+                true => contact_stored(cx, &contact, standing),
+                false => ping(cx, &contact, standing),
+            }
+        }
+    }
+}
+
+/// Contacts a node known only from storage. Addresses get reassigned, so half of the attempts ask
+/// whichever node listens there now.
+fn contact_stored(cx: &mut Context<'_>, contact: &Contact, standing: Standing) {
+    let by_address = cx.rng.bool();
+    if by_address && let Some(address) = non_member_address(cx, contact.address) {
+        cx.request_join(Target::Address(address), Intent::Return);
+    } else {
+        ping(cx, contact, standing);
+    }
+}
+
+/// Follows an address that a live member has taken to that member's former address, and so on. After
+/// a restart with shuffled addresses, the lost members are at the end of such chains.
+fn non_member_address(cx: &Context<'_>, mut address: SocketAddr) -> Option<SocketAddr> {
+    for _ in 0..MOVES_MAX {
+        let Some(id) = cx.roster.present_at(address) else {
+            return Some(address);
+        };
+        address = cx
+            .roster
+            .former_address(id)
+            .filter(|&former| former != address)?;
+    }
+    None
+}
+
+/// The suspicion in the ping makes a running node refute at once.
+fn ping(cx: &mut Context<'_>, contact: &Contact, standing: Standing) {
+    let seq = cx.request(contact.id(), Purpose::Contact);
+    let suspect = (!standing.is_present()).then_some(standing.life);
+    cx.reply(
+        contact,
+        Class::Datagram,
+        [Message::Ping(Ping::new(seq, suspect))],
+    );
+}

@@ -1,0 +1,68 @@
+//! Rejoining after a restart: asking stored members for readmission, with backoff.
+
+use std::time::Duration;
+
+use crate::context::{Context, Timer};
+use crate::member::State;
+use crate::members::Acquaintance;
+use crate::message::{Contact, Intent};
+use crate::output::Target;
+
+/// Number of stored members asked per attempt.
+const CONTACTS: usize = 3;
+const BACKOFF_MIN: Duration = Duration::from_millis(500);
+const BACKOFF_MAX: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Default)]
+pub(super) struct Rejoin {
+    /// Zero before the first attempt.
+    backoff: Duration,
+}
+
+impl Rejoin {
+    pub(super) fn on_timer(&mut self, cx: &mut Context<'_>) {
+        let has_peers = cx.roster.present() > 1;
+        // Without autoheal nothing else merges the groups in which a fleet happens to restart.
+        let awaits =
+            || !cx.config.autoheal && cx.roster.unseen().any(|id| cx.roster.is_awaited(id));
+        if (has_peers && !awaits()) || cx.local.is_leaving() {
+            self.backoff = Duration::ZERO;
+            return;
+        }
+        let mut contacts = Vec::new();
+        for contact in (0..CONTACTS).map_while(|_| pick(cx, has_peers)) {
+            if !contacts.contains(&contact) {
+                contacts.push(contact);
+            }
+        }
+        if contacts.is_empty() {
+            return;
+        }
+        contacts.retain(|contact| contact.address != cx.local.profile().address);
+        for contact in contacts {
+            // Addresses get reassigned, so later attempts ask whichever node listens there.
+            let target = match self.backoff.is_zero() {
+                true => Target::Node(contact),
+                false => Target::Address(contact.address),
+            };
+            cx.request_join(target, Intent::Return);
+        }
+        self.backoff = (self.backoff * 2).clamp(BACKOFF_MIN, BACKOFF_MAX);
+        cx.timers.set(
+            Timer::Rejoin,
+            cx.now + self.backoff.mul_f64(0.5 + cx.rng.f64()),
+        );
+    }
+}
+
+/// A random stored node. Without autoheal, one from the node's own side if there is any.
+fn pick(cx: &mut Context<'_>, has_peers: bool) -> Option<Contact> {
+    let (roster, autoheal) = (cx.roster, cx.config.autoheal);
+    let fits = |entry: &Acquaintance| {
+        let was_live = entry.standing.state == State::Alive;
+        autoheal || (was_live && (!has_peers || roster.is_unseen(entry.name.id())))
+    };
+    let found = roster.random_acquaintance(cx.rng, fits);
+    let found = found.or_else(|| roster.random_acquaintance(cx.rng, |_| !has_peers));
+    found.map(Acquaintance::contact)
+}
