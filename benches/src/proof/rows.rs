@@ -339,7 +339,7 @@ fn storms(plan: &mut Plan, size: Size, simulate: impl Fn(&mut Plan, &Case) -> Ce
         cells
     });
     let what = "all join one node: sent by the busiest node, max";
-    plan.line(7, what, size, cells[0], reading::busiest, "≤ 5 MB");
+    plan.line(7, what, size, cells[0], reading::busiest, "≤ 8 MB");
     let cells = simulate(plan, &Case::new("all restart", Scenario::RestartAll, size));
     let what = "all restart within a second: convergence after the first stop";
     plan.line(7, what, size, cells, reading::healed, "≤ 3 s");

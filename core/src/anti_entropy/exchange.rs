@@ -43,12 +43,7 @@ pub(crate) fn on_compare(cx: &mut Context<'_>, from: &Contact, compare: &Compare
     }
 }
 
-pub(crate) fn on_summaries(
-    cx: &mut Context<'_>,
-    from: &Contact,
-    summaries: &Summaries,
-    rations: &mut super::Rations,
-) {
+pub(crate) fn on_summaries(cx: &mut Context<'_>, from: &Contact, summaries: &Summaries) {
     let mut answer = reconcile::answer_summaries(&cx.roster.sync_view(), summaries);
     // A peer that was away while a member was reaped would hear of it from nobody else.
     let theirs: BTreeMap<_, _> = summaries.items.iter().copied().collect();
@@ -63,7 +58,6 @@ pub(crate) fn on_summaries(
     if !answer.want.is_empty() {
         cx.reply(from, Class::Reliable, [Message::Want(answer.want)]);
     }
-    rations.apply(cx, summaries, &mut answer.send);
     send_records(cx, from, &answer.send);
 }
 

@@ -10,7 +10,6 @@
 //! 3. A sync keeps no state, so either node may change or restart in the middle of one.
 
 pub(crate) mod exchange;
-mod rations;
 mod trigger;
 
 use std::time::Duration;
@@ -19,7 +18,6 @@ use crate::context::{Context, Timer};
 use crate::member::Fingerprint;
 use crate::name::NodeId;
 use crate::time::Instant;
-use rations::Rations;
 use trigger::Trigger;
 
 /// How long a sync waits for local rumors that have not been sent yet.
@@ -29,16 +27,11 @@ const FRESH_WAIT: Duration = Duration::from_millis(50);
 #[derive(Debug, Default)]
 pub(crate) struct AntiEntropy {
     trigger: Trigger,
-    rations: Rations,
 }
 
 impl AntiEntropy {
     pub(crate) fn reset(&mut self) {
         self.trigger.clear();
-    }
-
-    pub(crate) fn rations(&mut self) -> &mut Rations {
-        &mut self.rations
     }
 
     /// Whether the peer last showed this fingerprint.
@@ -148,12 +141,7 @@ mod tests {
         let [(_, Message::Summaries(summaries))] = &behind.take().sent[..] else {
             panic!("a small range is listed");
         };
-        exchange::on_summaries(
-            &mut full.cx(),
-            &contact(1),
-            summaries,
-            &mut Rations::default(),
-        );
+        exchange::on_summaries(&mut full.cx(), &contact(1), summaries);
         let record = Message::Records(vec![Rumor::Alive(profile(19))]);
         assert!(
             full.take()

@@ -215,12 +215,7 @@ impl Engine {
             }
             Message::Summaries(summaries) => {
                 if self.prepare_sync(now, summaries.cluster) {
-                    exchange::on_summaries(
-                        &mut self.shared.at(now),
-                        from,
-                        &summaries,
-                        self.anti_entropy.rations(),
-                    );
+                    exchange::on_summaries(&mut self.shared.at(now), from, &summaries);
                 }
             }
             Message::Records(records) => self.on_records(now, from, &records),
