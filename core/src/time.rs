@@ -1,15 +1,13 @@
 //! Time as the engine sees it: a number that its caller passes in.
 //!
-//! The engine has no clock, and never reads the wall clock. A driver counts on evenly from what that
-//! showed at its start, the simulator from the start of the simulated world.
+//! The engine never reads a clock. Each driver chooses its own origin.
 
 use std::fmt;
 use std::ops::{Add, AddAssign, Sub};
 use std::time::Duration;
 
 /// A moment on the caller's monotonic clock, in microseconds since an origin that the caller
-/// chose. Nodes that count from the same one send their probes at the same moments; nothing else depends
-/// on it. Half the size of [`std::time::Instant`], and possible to make up in a test.
+/// chose. It is half the size of [`std::time::Instant`], and tests can construct one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Instant(u64);
 

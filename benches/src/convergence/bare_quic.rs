@@ -22,7 +22,7 @@ const PORT: u16 = 4370;
 const PROBE: &[u8] = &[7; 28];
 /// As a node of Convoke does.
 const PROBE_INTERVAL: Duration = Duration::from_millis(1400);
-/// They ask at moments that are so far apart, as nodes of Convoke do whose clocks agree.
+/// Pings are sent at multiples of this, the length of Convoke's probe slots.
 const PLACE: Duration = Duration::from_millis(350);
 /// No answer came by then.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);

@@ -9,9 +9,6 @@
 //! free for both, with a margin. Every member is then checked about once per probe interval.
 //!
 //! A neighbor's choice is clamped, so it cannot postpone being probed.
-//!
-//! Slots start at the same instants on nodes whose clocks agree, which spaces probes evenly and lets nodes
-//! in one process share wake-ups.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -38,14 +35,6 @@ const SLOTS: u32 = SlotMask::BITS;
 
 /// Occupied slots, the current one in bit 0. That bit is always set, since 0 requests no slot.
 pub(super) type SlotMask = u32;
-
-/// The slot boundary nearest to `at`.
-fn nearest_slot(at: Instant, interval: Duration) -> Instant {
-    let length = (interval * SLOT_PERCENT / 100).as_micros().max(1);
-    let length = u64::try_from(length).unwrap_or(u64::MAX);
-    let middle = at + Duration::from_micros(length / 2);
-    Instant::from_micros(middle.as_micros() / length * length)
-}
 
 /// The next probe with each observed member.
 #[derive(Debug, Default)]
@@ -127,7 +116,7 @@ impl Schedule {
 
     /// Takes the delay from a neighbor's ack. 0 means that it named none.
     pub(super) fn accept(&mut self, other: NodeId, units: u16, interval: Duration, now: Instant) {
-        let agreed = nearest_slot(now + DELAY_UNIT * u32::from(units), interval);
+        let agreed = now + DELAY_UNIT * u32::from(units);
         if let Some(entry) = self.0.get_mut(&other).filter(|_| units > 0) {
             *entry = Appointment {
                 at: agreed.clamp(now + interval / 2, now + interval * DELAY_INTERVALS_MAX),
@@ -217,15 +206,13 @@ mod tests {
     struct Fleet {
         ids: Vec<NodeId>,
         schedule: Vec<Schedule>,
-        /// Clock offset between consecutive members.
-        apart: Duration,
         /// The time, sender and target of each ping.
         asked: Vec<(Instant, NodeId, NodeId)>,
         dead: Option<NodeId>,
     }
 
     impl Fleet {
-        fn new(size: u64, apart: Duration) -> Self {
+        fn new(size: u64) -> Self {
             let mut rng = fastrand::Rng::with_seed(size);
             let ids: Vec<_> = (0..size).map(|_| NodeId(rng.u64(..))).collect();
             let schedule = ids.iter().map(|&id| {
@@ -237,7 +224,6 @@ mod tests {
             Self {
                 schedule: schedule.collect(),
                 ids,
-                apart,
                 asked: Vec::new(),
                 dead: None,
             }
@@ -247,34 +233,28 @@ mod tests {
             self.ids.iter().position(|&other| other == id).unwrap()
         }
 
-        fn ahead(&self, node: usize) -> Duration {
-            self.apart * u32::try_from(node).unwrap()
-        }
-
         fn run(&mut self, until: Instant) {
             loop {
                 let next = (0..self.ids.len()).filter(|&node| Some(self.ids[node]) != self.dead);
                 let next = next.map(|node| {
                     let due = self.schedule[node].next(INTERVAL).unwrap();
-                    (due.before(self.ahead(node)), node)
+                    (due, node)
                 });
                 let (now, mine) = next.min().unwrap();
                 if now > until {
                     return;
                 }
                 let me = self.ids[mine];
-                let shown = now + self.ahead(mine);
-                for other in self.schedule[mine].take_due(INTERVAL, shown) {
+                for other in self.schedule[mine].take_due(INTERVAL, now) {
                     self.asked.push((now, me, other));
                     if Some(other) == self.dead {
                         continue;
                     }
                     let theirs = self.index(other);
-                    let taken = self.schedule[mine].taken(other, INTERVAL, shown);
-                    let trusted = now + self.ahead(theirs);
-                    let entry = self.schedule[theirs].agree(me, taken, true, INTERVAL, trusted);
+                    let taken = self.schedule[mine].taken(other, INTERVAL, now);
+                    let entry = self.schedule[theirs].agree(me, taken, true, INTERVAL, now);
                     assert!(entry > 0, "neighbours observe each other");
-                    self.schedule[mine].accept(other, entry, INTERVAL, shown);
+                    self.schedule[mine].accept(other, entry, INTERVAL, now);
                 }
             }
         }
@@ -301,54 +281,22 @@ mod tests {
 
     #[test]
     fn one_ping_serves_two_and_no_member_goes_unchecked_for_long() {
-        let sizes = [2, 3, 5, 16, 128].into_iter();
-        for (size, apart) in sizes.flat_map(|size| [(size, 0), (size, 130)]) {
-            let mut fleet = Fleet::new(size, Duration::from_millis(apart));
+        for size in [2, 3, 5, 16, 128] {
+            let mut fleet = Fleet::new(size);
             fleet.run(at(120_000));
             let waits = fleet.waits(at(20_000));
             let share = |hundredths| waits[waits.len() * hundredths / 100];
             let pings = fleet.asked.len() as f64 / size as f64 / 120.0;
-            let what = format!("{size}, {apart} ms apart");
-            assert!(pings < 0.7, "{what}: {pings} a member and second");
-            assert!(share(50) < INTERVAL * 7 / 10, "{what}: {:?}", share(50));
-            assert!(share(98) < INTERVAL * 17 / 10, "{what}: {:?}", share(98));
-        }
-    }
-
-    #[test]
-    fn synchronized_clocks_give_simultaneous_probes() {
-        for size in [3, 16, 128] {
-            let mut fleet = Fleet::new(size, Duration::ZERO);
-            fleet.run(at(60_000));
-            let asked = fleet.asked.iter().map(|(when, ..)| *when);
-            let mut moments: Vec<_> = asked.filter(|when| *when > at(50_000)).collect();
-            moments.dedup();
-            let slots =
-                Duration::from_secs(10).as_millis() / (INTERVAL * SLOT_PERCENT / 100).as_millis();
-            assert!(moments.len() as u128 <= slots + 1, "{size}: {moments:?}");
-        }
-    }
-
-    #[test]
-    fn synchronized_clocks_give_even_gaps() {
-        let longest = |apart| {
-            let mut fleet = Fleet::new(12, Duration::from_millis(apart));
-            fleet.run(at(600_000));
-            fleet.waits(at(20_000)).pop().unwrap()
-        };
-        assert!(longest(0) < INTERVAL * 3 / 2, "{:?}", longest(0));
-        for apart in [17, 61, 130, 1009] {
-            assert!(
-                longest(apart) < INTERVAL * 3,
-                "{apart}: {:?}",
-                longest(apart)
-            );
+            assert!(pings < 0.7, "{size}: {pings} a member and second");
+            assert!(share(50) < INTERVAL * 7 / 10, "{size}: {:?}", share(50));
+            assert!(share(98) < INTERVAL * 17 / 10, "{size}: {:?}", share(98));
+            assert!(waits[waits.len() - 1] < INTERVAL * 3, "{size}");
         }
     }
 
     #[test]
     fn every_observer_probes_a_dead_member() {
-        let mut fleet = Fleet::new(40, Duration::ZERO);
+        let mut fleet = Fleet::new(40);
         fleet.run(at(30_000));
         let dead = fleet.ids[7];
         fleet.dead = Some(dead);
@@ -396,7 +344,7 @@ mod tests {
         }
         assert_eq!(schedule.take_due(INTERVAL, at(500) + soon), [SUBJECT]);
         schedule.accept(SUBJECT, 200, INTERVAL, at(1560));
-        assert_eq!(schedule.next(INTERVAL), Some(at(3500)), "the nearest slot");
+        assert_eq!(schedule.next(INTERVAL), Some(at(3560)));
     }
 
     #[test]
