@@ -60,9 +60,8 @@ pub struct Config {
 
     /// How many ring neighbours get news at once. Default 4 (one more above 10 % loss).
     pub fanout: usize,
-    /// To how many of them a single goodbye is passed on at first, among more than 256 members that lose no
-    /// packets. The others, unless they show that they know it, hear it after [`Config::gossip_interval`]. Default
-    /// 2, and 4 across regions, where each pass takes long.
+    /// Has no effect: a leave is gossiped with [`Config::fanout`]. Kept so that existing
+    /// configurations still load.
     pub goodbye_fanout: usize,
     /// Batching delay for updates on an idle node. Grows under load up to
     /// [`Config::gossip_interval`]. Default 3 ms.

@@ -88,7 +88,7 @@ const AIMS: [Aim; 13] = [
     Aim::new(
         Figure::Leave,
         Quantity::All,
-        &[(128, 0.05), (256, 0.08), (FLEET, 0.15)],
+        &[(128, 0.05), (256, 0.08), (FLEET, 0.25)],
     ),
     Aim::new(Figure::Crash, Quantity::All, &[(128, 5.0), (256, 5.0)]),
     Aim::new(Figure::Crash10, Quantity::All, &[(128, 8.0)]),

@@ -31,9 +31,6 @@ const LARGE: usize = 64;
 /// So many of them are told that somebody leaves. Convoke's nodes send a little more than three goodbyes: they
 /// tell those of four whom they do not know to know.
 const TOLD: usize = 3;
-/// The same in clusters of more than [`MANY`], where Convoke's nodes send a little more than two.
-const TOLD_OF_MANY: usize = 2;
-const MANY: usize = 256;
 /// A goodbye has as many bytes as Convoke's: the leaver's number, and nothing.
 const GOODBYE_BYTES: usize = 40;
 
@@ -192,11 +189,7 @@ impl Prober {
             }
         }
         let connections = dialed.iter().map(|(_, connection)| connection.clone());
-        let told = if self.nodes > MANY {
-            TOLD_OF_MANY
-        } else {
-            TOLD
-        };
+        let told = TOLD;
         let told = self.node.told.set(connections.take(told).collect());
         told.expect("it runs once");
         (0..self.nodes).for_each(|other| watcher.saw(other, Sight::Up));

@@ -138,11 +138,6 @@ impl Detector {
         self.seen.paths.is_lossy()
     }
 
-    /// Whether any packet was lost recently.
-    pub(crate) fn saw_loss(&self) -> bool {
-        self.seen.paths.saw_loss()
-    }
-
     /// Whether most recent probes failed.
     pub(crate) fn may_be_cut_off(&self, cx: &Context<'_>) -> bool {
         self.seen.may_be_cut_off(cx)
@@ -362,11 +357,6 @@ impl Detector {
     /// Returns whether the nack belongs to a probe in progress.
     pub(crate) fn on_nack(&mut self, from: NodeId, seq: SeqNo) -> bool {
         self.prober.on_nack(&mut self.seen, from, seq)
-    }
-
-    /// Records that a rumor arrived only on retransmission.
-    pub(crate) fn on_missed_rumor(&mut self) {
-        self.seen.paths.on_missed_rumor();
     }
 
     /// Handles the refusal of a port check.

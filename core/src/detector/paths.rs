@@ -15,8 +15,6 @@ const DETOURS_FAILED_MAX: usize = 2;
 const LOSS_WEIGHT: f64 = 32.0;
 /// Loss estimate above which the network counts as lossy.
 const LOSS_HIGH: f64 = 0.1;
-/// One lost ping keeps the estimate above this for about forty more.
-const LOSS_SEEN: f64 = 0.01;
 
 #[derive(Debug, Default)]
 pub(super) struct Paths {
@@ -111,15 +109,6 @@ impl Paths {
         self.loss > LOSS_HIGH
     }
 
-    /// Records that a rumor arrived only on retransmission.
-    pub(super) fn on_missed_rumor(&mut self) {
-        self.loss = self.loss.max(1.0 / LOSS_WEIGHT);
-    }
-
-    pub(super) fn saw_loss(&self) -> bool {
-        self.loss > LOSS_SEEN
-    }
-
     pub(super) fn forget(&mut self, id: NodeId) {
         self.round_trips.remove(&id);
         self.relays
@@ -174,10 +163,7 @@ mod tests {
         (0..200).for_each(|n| paths.sample_loss(n % 4 == 0));
         assert!(paths.is_lossy());
         (0..200).for_each(|_| paths.sample_loss(false));
-        assert!(!paths.is_lossy() && !paths.saw_loss());
-        paths.sample_loss(true);
-        (0..30).for_each(|_| paths.sample_loss(false));
-        assert!(!paths.is_lossy() && paths.saw_loss());
+        assert!(!paths.is_lossy());
     }
 
     #[test]

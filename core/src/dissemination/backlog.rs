@@ -18,8 +18,6 @@ use crate::time::Instant;
 
 /// Number of distinct peers with the local fingerprint that ends retransmission.
 const AGREEING_MIN: usize = 3;
-/// The same after a lazy push.
-const AGREEING_AFTER_MIN: usize = 2;
 /// Maximum rumors per flush: about twenty datagrams per recipient. The rest go with the next one.
 const FLUSH_RUMORS_MAX: usize = 256;
 /// Minimum fanout of a declaration in a mass failure.
@@ -37,8 +35,6 @@ pub(super) struct Backlog {
     pacing: Pacing,
     /// The peers that showed the current local fingerprint.
     agreeing: Vec<NodeId>,
-    /// Whether a leave went to only some adjacent members. The next round is for the others.
-    lazy_push: bool,
 }
 
 /// A rumor to send for the first time.
@@ -65,7 +61,6 @@ impl Backlog {
             queue: Queue::new(config.retransmits_max),
             pacing: Pacing::new(config, now),
             agreeing: Vec::new(),
-            lazy_push: false,
         }
     }
 
@@ -155,22 +150,6 @@ impl Backlog {
         fresh.collect()
     }
 
-    pub(super) fn begin_lazy_push(&mut self) {
-        self.lazy_push = true;
-    }
-
-    pub(super) fn is_lazy_push(&self) -> bool {
-        self.lazy_push
-    }
-
-    /// Ends a gossip round.
-    pub(super) fn end_tick(&mut self) {
-        self.queue.end_tick();
-        if std::mem::take(&mut self.lazy_push) && self.agreeing.len() >= AGREEING_AFTER_MIN {
-            self.queue.drop_covered();
-        }
-    }
-
     pub(super) fn on_view_changed(&mut self) {
         self.agreeing.clear();
     }
@@ -181,7 +160,7 @@ impl Backlog {
             return;
         }
         self.agreeing.push(peer);
-        if self.agreeing.len() >= AGREEING_MIN && !self.lazy_push {
+        if self.agreeing.len() >= AGREEING_MIN {
             self.queue.drop_covered();
         }
     }
@@ -190,7 +169,6 @@ impl Backlog {
     pub(super) fn clear(&mut self) {
         self.queue.clear();
         self.agreeing.clear();
-        self.lazy_push = false;
     }
 }
 

@@ -29,7 +29,7 @@ use crate::message::Rumor;
 use crate::name::NodeId;
 use crate::output::Class;
 use crate::time::Instant;
-use backlog::{Backlog, Fresh, Reach};
+use backlog::Backlog;
 use batch::Batch;
 use bootstrap::Bootstrap;
 use recipients::Recipient;
@@ -38,8 +38,6 @@ use temporary::TemporaryPeers;
 
 /// Number of random neighbors per gossip round.
 const GOSSIP_PEERS: usize = 2;
-/// Above this size, a leave goes to only `goodbye_fanout` members at first.
-const LAZY_PUSH_MEMBERS: usize = 256;
 
 #[derive(Debug)]
 pub(crate) struct Dissemination {
@@ -152,7 +150,7 @@ impl Dissemination {
     // ---- sending ----
 
     /// Sends the fresh rumors. A `lossy` network gets one more recipient.
-    pub(crate) fn flush(&mut self, cx: &mut Context<'_>, lossy: bool, saw_loss: bool) {
+    pub(crate) fn flush(&mut self, cx: &mut Context<'_>, lossy: bool) {
         cx.timers.stop(Timer::Flush);
         // The seed announces a joiner, so the joiner's own profile can wait.
         let hold = self.bootstrap.until().filter(|&until| until > cx.now);
@@ -160,25 +158,13 @@ impl Dissemination {
             return cx.timers.set(Timer::Flush, until);
         }
         let fanout = cx.config.fanout.saturating_add(lossy.into());
-        let may_be_lazy = cx.config.goodbye_fanout < fanout
-            && cx.roster.present() > LAZY_PUSH_MEMBERS
-            && !cx.timers.is_set(Timer::Gossip)
-            && !self.is_mass_failure(cx.now)
-            && !saw_loss;
         let only_joins = self.backlog.has_only_joins();
         let bootstrap_peers = only_joins.then(|| self.bootstrap_peers(cx)).flatten();
         let delay_max = self.bootstrap.batching_delay(cx.now);
         let fresh = self
             .backlog
             .flush(cx.config, fanout, cx.roster.len(), cx.now, delay_max);
-        let is_relayed =
-            |fresh: &Fresh| fresh.reach == Reach::Adjacent && fresh.senders.first.is_some();
-        let mut adjacent_max = fanout;
-        if may_be_lazy && fresh.iter().any(is_relayed) {
-            self.backlog.begin_lazy_push();
-            adjacent_max = cx.config.goodbye_fanout;
-        }
-        for recipient in self.recipients(cx, fanout, adjacent_max, bootstrap_peers) {
+        for recipient in self.recipients(cx, fanout, bootstrap_peers) {
             let needed = fresh.iter().filter(|fresh| recipient.needs(fresh));
             self.send_all(cx, recipient.id, needed.map(|fresh| &fresh.rumor));
         }
@@ -196,7 +182,6 @@ impl Dissemination {
         &self,
         cx: &mut Context<'_>,
         fanout: usize,
-        adjacent_max: usize,
         bootstrap_peers: Option<Vec<NodeId>>,
     ) -> Vec<Recipient> {
         let rings = cx.rings();
@@ -207,7 +192,7 @@ impl Dissemination {
             adjacent.sort_by_key(|&id| !cx.roster.is_healthy(id));
             successors.sort_by_key(|&id| !cx.roster.is_healthy(id));
         }
-        adjacent.truncate(adjacent_max);
+        adjacent.truncate(fanout);
         successors.truncate(fanout);
         if bootstrap_peers.is_some() {
             // The seed is nobody's bootstrap peer, so it relies on its ring predecessors.
@@ -229,11 +214,11 @@ impl Dissemination {
         for rumor in rumors {
             let restated = self.backlog.queue().is_restated(rumor);
             if !batch.push(rumor, restated, room) {
-                send(cx, to, Class::Datagram, std::mem::take(&mut batch));
+                send(cx, to, std::mem::take(&mut batch));
                 batch.push(rumor, restated, room);
             }
         }
-        send(cx, to, Class::Datagram, batch);
+        send(cx, to, batch);
     }
 
     /// Runs a gossip round. `agrees` tells whether a peer last showed the local fingerprint.
@@ -243,24 +228,13 @@ impl Dissemination {
             distinct(rings.successors().iter().chain(rings.subjects()).copied())
         });
         cx.rng.shuffle(&mut peers);
-        let is_lazy = self.backlog.is_lazy_push();
-        if is_lazy {
-            let told = cx.config.goodbye_fanout;
-            let others = cx.rings().adjacent().iter().skip(told);
-            peers = distinct(others.copied().chain(peers));
-        }
         for peer in peers.into_iter().take(GOSSIP_PEERS) {
             let (room, mut batch) = (room(cx), Batch::default());
             let push = |rumor: &Rumor, restated| batch.push(rumor, restated, room);
             self.backlog.queue_mut().take_due(agrees(peer), push);
-            let class = if is_lazy && !agrees(peer) {
-                Class::Reliable
-            } else {
-                Class::Datagram
-            };
-            send(cx, peer, class, batch);
+            send(cx, peer, batch);
         }
-        self.backlog.end_tick();
+        self.backlog.queue_mut().end_tick();
         if !self.backlog.is_empty() {
             cx.timers
                 .set(Timer::Gossip, cx.now + cx.config.gossip_interval);
@@ -334,9 +308,9 @@ fn room(cx: &Context<'_>) -> usize {
     cx.config.datagram_bytes_max.saturating_sub(HEADER_BYTES)
 }
 
-fn send(cx: &mut Context<'_>, to: NodeId, class: Class, batch: Batch) {
+fn send(cx: &mut Context<'_>, to: NodeId, batch: Batch) {
     if !batch.is_empty() {
-        cx.send(to, class, batch.into_messages());
+        cx.send(to, Class::Datagram, batch.into_messages());
     }
 }
 
@@ -359,7 +333,7 @@ mod tests {
     #[test]
     fn a_fresh_rumor_goes_to_the_successors_except_its_sender() {
         let (mut node, mut gossip) = with_rumor();
-        gossip.flush(&mut node.cx(), false, false);
+        gossip.flush(&mut node.cx(), false);
         let successors = node.cx().rings().successors()[1..4].to_vec();
         let expected = successors
             .iter()
@@ -377,7 +351,7 @@ mod tests {
             .find(|far| !neighbors.contains(&far.id()))
             .unwrap();
         gossip.add_temporary_peer(&mut node.cx(), far.id(), Cause::Contact);
-        gossip.flush(&mut node.cx(), false, false);
+        gossip.flush(&mut node.cx(), false);
         let far = Target::Node(far);
         assert!(node.take().sent.iter().any(|(to, _)| *to == far));
     }
@@ -385,7 +359,7 @@ mod tests {
     #[test]
     fn gossip_rounds_skip_peers_that_agree() {
         let (mut node, mut gossip) = with_rumor();
-        gossip.flush(&mut node.cx(), false, false);
+        gossip.flush(&mut node.cx(), false);
         node.take();
         for (agrees, sent) in [(true, 0), (false, GOSSIP_PEERS)] {
             gossip.retransmit(&mut node.cx(), |_| agrees);

@@ -179,15 +179,7 @@ impl Engine {
                 }
             }
             Message::Suspect(suspect) => self.on_suspect(now, from.id(), &suspect),
-            Message::Rumor(rumor) => {
-                if class == Class::Reliable
-                    && rumor.is_leave()
-                    && !self.shared.roster.is_known(&rumor)
-                {
-                    self.detector.on_missed_rumor();
-                }
-                self.on_rumor(now, from, Some(rumor));
-            }
+            Message::Rumor(rumor) => self.on_rumor(now, from, Some(rumor)),
             Message::Verdicts(batch) => {
                 for short in batch {
                     self.on_rumor(now, from, self.shared.roster.expand_failure(short));

@@ -383,11 +383,8 @@ impl Engine {
     }
 
     pub(super) fn flush(&mut self, now: Instant) {
-        self.dissemination.flush(
-            &mut self.shared.at(now),
-            self.detector.is_lossy(),
-            self.detector.saw_loss(),
-        );
+        self.dissemination
+            .flush(&mut self.shared.at(now), self.detector.is_lossy());
         self.detector
             .set_mass_failure(self.dissemination.mass_failure_until());
     }

@@ -90,21 +90,6 @@ fn three_agreeing_peers_end_retransmission() {
 }
 
 #[test]
-fn agreement_waits_for_the_lazy_push() {
-    let mut backlog = backlog();
-    backlog.push(left(1), Some(NodeId(5)), true, 100);
-    backlog.flush(&Config::lan(), 4, 1000, at(0), Duration::ZERO);
-    backlog.begin_lazy_push();
-    for peer in 1..=3 {
-        backlog.on_agreement(NodeId(peer));
-    }
-    assert!(backlog.is_lazy_push());
-    assert_eq!(repeated(&mut backlog, false, 9), [left(1)]);
-    backlog.end_tick();
-    assert!(backlog.is_empty() && !backlog.is_lazy_push());
-}
-
-#[test]
 fn agreement_drops_only_what_the_fingerprint_reflects() {
     let mut backlog = backlog();
     backlog.push(left(1), None, false, 100);
@@ -123,7 +108,7 @@ fn a_rumor_is_retransmitted_three_times_at_most() {
     for _ in 0..3 {
         assert_eq!(repeated(&mut backlog, false, 9).len(), 1);
     }
-    backlog.end_tick();
+    backlog.queue.end_tick();
     assert!(backlog.is_empty());
 }
 
@@ -148,7 +133,7 @@ fn a_rumor_that_no_peer_needs_expires() {
     backlog.flush(&config, 4, 1000, at(0), Duration::ZERO);
     for _ in 0..TICKS_MAX {
         assert!(repeated(&mut backlog, true, 9).is_empty());
-        backlog.end_tick();
+        backlog.queue.end_tick();
     }
     assert!(backlog.is_empty());
 }
@@ -424,7 +409,7 @@ fn compare(step: Step, backlog: &mut Backlog, naive: &mut Naive) {
             assert_eq!(repeated(backlog, agrees, max), naive.repeat(agrees, max));
         }
         Step::EndTick => {
-            backlog.end_tick();
+            backlog.queue.end_tick();
             naive.end_tick();
         }
         Step::Agrees(peer) => {
