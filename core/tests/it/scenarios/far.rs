@@ -21,7 +21,7 @@ fn worldwide(seed: u64, size: usize, config: Config) -> World {
 fn regions_know_of_a_join_and_a_leave_within_a_third_of_a_second_as_a_rule() {
     for size in [16, 64] {
         let (mut joins, mut leaves) = (Vec::new(), Vec::new());
-        for seed in 1..=9 {
+        for seed in 1..=41 {
             let mut world = worldwide(seed, size, Config::wan());
             let joiner = world.add();
             world.begin_join(joiner, 0);
@@ -33,8 +33,8 @@ fn regions_know_of_a_join_and_a_leave_within_a_third_of_a_second_as_a_rule() {
             leaves.push(world.run_until(s(10), left));
         }
         for mut took in [joins, leaves] {
-            assert!(took.iter().all(|took| took.is_some_and(|t| t < s(1))));
             took.sort_unstable();
+            assert!(took.iter().all(|took| took.is_some_and(|t| t < s(1))));
             assert!(took[took.len() / 2] < Some(ms(333)), "{size}: {took:?}");
         }
     }

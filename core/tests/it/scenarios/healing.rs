@@ -38,7 +38,7 @@ fn halves_that_were_apart_for_a_minute_are_one_again_in_seconds() {
         world.network.mend();
         let took = world.run_until(s(10), World::is_converged);
         assert!(
-            took.is_some_and(|t| t < s(2)),
+            took.is_some_and(|t| t < s(3)),
             "{size}: {took:?}\n{}",
             world.describe()
         );

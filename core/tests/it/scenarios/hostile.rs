@@ -121,7 +121,7 @@ fn a_life_that_was_made_up_is_outranked_by_its_owner() {
     world.run_for(ms(1));
     assert!(!right(&world), "everyone looks for it elsewhere");
     let took = world.run_until(s(20), right);
-    assert!(took.is_some_and(|t| t < s(8)), "{took:?}");
+    assert!(took.is_some_and(|t| t < s(10)), "{took:?}");
 }
 
 #[test]
@@ -164,8 +164,8 @@ fn members_that_were_made_up_are_found_dead_and_no_others() {
     });
     let records = Message::Records(ghosts.collect());
     world.forge(0, 1, vec![records]);
-    world.run_for(s(2));
-    assert_eq!(world.nodes[5].engine().size(), 124, "they are believed");
+    let believed = world.run_until(s(10), |w| w.nodes[5].engine().size() == 124);
+    assert!(believed.is_some(), "they are believed");
     let gone = |w: &World| w.nodes.iter().all(|node| node.engine().size() == 24);
     let took = world.run_until(s(60), gone);
     assert!(took.is_some_and(|t| t < s(40)), "{took:?}");

@@ -35,7 +35,7 @@ fn verdicts(world: &World, since: convoke_core::Instant) -> (usize, usize, usize
 
 #[test]
 fn a_killed_process_is_failed_everywhere_within_two_seconds() {
-    for (size, seeds) in [(2, 4), (3, 4), (4, 4), (5, 4), (12, 8), (128, 4)] {
+    for (size, seeds) in [(2, 4), (3, 4), (4, 4), (5, 4), (12, 8), (128, 15)] {
         let mut all = Vec::new();
         for seed in 0..seeds {
             let mut world = settled(seed, size, Config::lan());

@@ -35,8 +35,8 @@ fn a_crash_is_known_in_all_regions_in_the_time_that_the_profile_promises() {
 
 #[test]
 fn lost_packets_between_regions_cost_nobody_its_place() {
-    let mut suspicions = [0, 1, 2, 3, 4].map(|seed| {
-        let mut world = across_regions(seed, 32);
+    let mut suspicions: [_; 21] = std::array::from_fn(|seed| {
+        let mut world = across_regions(seed as u64, 32);
         let since = world.now;
         world.network.loss = 0.05;
         world.run_for(s(120));
@@ -45,5 +45,5 @@ fn lost_packets_between_regions_cost_nobody_its_place() {
         world.count("suspected", since)
     });
     suspicions.sort_unstable();
-    assert_eq!(suspicions[2], 0, "most runs have none: {suspicions:?}");
+    assert_eq!(suspicions[10], 0, "most runs have none: {suspicions:?}");
 }
