@@ -306,7 +306,8 @@ impl Engine {
     }
 }
 
-#[cfg(all(test, feature = "sim"))]
+#[cfg(test)]
+#[cfg(feature = "sim")]
 mod tests {
     use super::*;
     use crate::message::{Ack, Message};

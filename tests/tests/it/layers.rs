@@ -9,38 +9,48 @@ use std::path::Path;
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
 /// Each crate's layers, lowest first. A module may use only modules of lower layers.
-const CRATES: &[(&str, &[&[&str]])] = &[(
-    "transport",
-    &[
+const CRATES: &[(&str, &[&[&str]])] = &[
+    (
+        "transport",
         &[
-            "runtime", "network", "secret", "port_map", "health", "events",
+            &[
+                "runtime", "network", "secret", "port_map", "health", "events",
+            ],
+            &["address"],
+            &["faults", "identity", "peer", "stats"],
+            &["error", "options", "reachability", "view"],
+            &["storage", "why"],
+            &["command"],
+            &["quic"],
+            &["rpc", "driver", "diagnose"],
+            &["node"],
+            &["metrics"],
         ],
-        &["address"],
-        &["faults", "identity", "peer", "stats"],
-        &["error", "options", "reachability", "view"],
-        &["storage", "why"],
-        &["command"],
-        &["quic"],
-        &["rpc", "driver", "diagnose"],
-        &["node"],
-        &["metrics"],
-    ],
-), (
-    "core",
-    &[
-        &["config", "limit", "name", "stats", "time"],
-        &["id_map", "member"],
-        &["case", "message"],
-        &["output", "reconcile"],
-        &["local", "members"],
-        &["context", "voting"],
-        &["codec"],
-        &["anti_entropy", "detector", "dissemination", "lifecycle", "partition", "reconnect"],
-        &["quorum"],
-        &["engine"],
-        &["sim"],
-    ],
-)];
+    ),
+    (
+        "core",
+        &[
+            &["config", "limit", "name", "stats", "time"],
+            &["id_map", "member"],
+            &["case", "message"],
+            &["output", "reconcile"],
+            &["local", "members"],
+            &["context", "voting"],
+            &["codec"],
+            &[
+                "anti_entropy",
+                "detector",
+                "dissemination",
+                "lifecycle",
+                "partition",
+                "reconnect",
+            ],
+            &["quorum"],
+            &["engine"],
+            &["sim"],
+        ],
+    ),
+];
 
 #[test]
 fn modules_use_only_lower_layers() {
