@@ -41,6 +41,7 @@
 //! | [`message`], [`codec`] | Protocol messages and their wire encoding |
 //! | [`reconcile`] | Anti-entropy between two member lists |
 //! | [`stats`], [`case`] | Counters and the failure detector's decision log |
+//! | [`services`] | Key-value state, user events, queries and key ownership, built on the member list |
 //! | `sim` (feature `sim`) | Cluster simulator that runs in virtual time |
 
 mod anti_entropy;
@@ -67,6 +68,7 @@ mod partition;
 mod quorum;
 pub mod reconcile;
 mod reconnect;
+pub mod services;
 #[cfg(feature = "sim")]
 pub mod sim;
 pub mod stats;

@@ -1,0 +1,81 @@
+//! What every service needs: the time, the peers, randomness and a way to send.
+
+use std::collections::VecDeque;
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::config::ServicesConfig;
+use super::output::Output;
+use super::peers::Peers;
+use super::wire::{Body, Item, Message};
+use crate::name::{NodeId, NodeName};
+use crate::time::Instant;
+
+/// The current time on both of the caller's clocks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Now {
+    /// The monotonic clock, which drives every timer.
+    pub instant: Instant,
+    /// The wall clock in milliseconds since 1970. It only orders concurrent writes, and may be wrong.
+    pub wall_ms: u64,
+}
+
+/// Names one sequence of writes or events. Each process draws its own, so a sequence number is never
+/// reused, even after a data directory is copied or restored. Older runs sort first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct RunId {
+    started_s: u64,
+    #[serde(with = "postcard::fixint::le")]
+    random: u64,
+}
+
+impl RunId {
+    /// The share of a position in this run in an order-independent sum.
+    pub(super) fn digest(self, sequence: u64) -> u64 {
+        xxh3_64_with_seed(&sequence.to_le_bytes(), self.random)
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Context {
+    pub(super) config: ServicesConfig,
+    pub(super) me: NodeName,
+    pub(super) peers: Peers,
+    pub(super) now: Now,
+    pub(super) rng: fastrand::Rng,
+    pub(super) outputs: VecDeque<Output>,
+    /// Messages from this node to itself, handled before the current input returns.
+    pub(super) loopback: VecDeque<Body>,
+    /// Local writes and events that the next poll broadcasts in one batch.
+    pub(super) unsent: Vec<Item>,
+}
+
+impl Context {
+    pub(super) fn emit(&mut self, output: Output) {
+        self.outputs.push_back(output);
+    }
+
+    pub(super) fn send(&mut self, to: NodeId, body: Body) {
+        if to == self.me.id() {
+            self.loopback.push_back(body);
+        } else {
+            self.emit(Output::Send(to, Message(body)));
+        }
+    }
+
+    /// Passes items on to every peer between this node and `until` on the ring.
+    pub(super) fn broadcast(&mut self, items: &[Item], until: NodeId) {
+        for (to, until) in self.peers.branches(until) {
+            let items = items.to_vec();
+            self.send(to, Body::Broadcast { until, items });
+        }
+    }
+
+    pub(super) fn new_run(&mut self) -> RunId {
+        RunId {
+            started_s: self.now.wall_ms / 1000,
+            random: self.rng.u64(..),
+        }
+    }
+}

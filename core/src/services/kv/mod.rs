@@ -1,0 +1,61 @@
+//! Replicated key-value state: every node holds every key, and the last writer wins.
+//!
+//! Each write has a unique id, and a replica's version vector covers all writes that it has seen.
+//! That gives two things: a peer can send exactly the missing writes, and a deleted value is
+//! recognised as old however long it was away.
+//!
+//! A node is the authority for the keys that it owns. If replication changes one of them, the node
+//! writes its own value again.
+//!
+//! Source: Almeida et al., "Delta State Replicated Data Types" (causal contexts).
+
+mod clock;
+mod entry;
+mod pending;
+mod record;
+mod replica;
+mod store;
+mod sync;
+
+use std::sync::Arc;
+
+pub use clock::Stamp;
+pub use entry::{Entry, Key};
+pub use record::Record;
+pub(super) use replica::Replica;
+pub(super) use store::KvDigest;
+pub use store::KvUsage;
+pub(super) use sync::SyncMessage;
+
+/// A change to the key-value state that this node can see.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum KvChange {
+    /// A key was written, or its owner is running again.
+    Put(Arc<Entry>),
+    /// A key was deleted, or its owner is no longer running.
+    Deleted(Key),
+    /// A value lost to a write that was made without seeing it.
+    Conflict(Conflict),
+}
+
+/// Two concurrent writes to one key, for example from the two sides of a partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Conflict {
+    /// The value that was overwritten.
+    pub lost: Arc<Entry>,
+    /// The write with the later timestamp. It may be a deletion.
+    pub kept: Arc<Entry>,
+}
+
+impl KvChange {
+    /// The key that changed.
+    pub fn key(&self) -> &Key {
+        match self {
+            Self::Put(entry) => entry.key(),
+            Self::Deleted(key) => key,
+            Self::Conflict(conflict) => conflict.lost.key(),
+        }
+    }
+}

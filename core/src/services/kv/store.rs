@@ -1,0 +1,267 @@
+//! The entries of a replica, and the version vector of all writes that it has seen.
+//!
+//! Invariant: the version vector covers every entry. A write that is covered but not held was
+//! replaced or deleted, so a deletion stays effective after its tombstone is collected.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::clock::Stamp;
+use super::entry::{Dot, Entry, Key};
+use super::record::{Changes, Record};
+use crate::name::NodeName;
+use crate::services::config::ServicesConfig;
+use crate::services::context::RunId;
+
+/// What a replica knows of one run's writes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Progress {
+    /// Every write up to this one has been seen.
+    pub(super) seen: u64,
+    /// The last deletion whose tombstone was collected.
+    pub(super) collected: u64,
+}
+
+/// Order-independent sums over the version vector and over the values.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct KvDigest {
+    pub(super) seen: u64,
+    pub(super) values: u64,
+}
+
+/// The size of a replica.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct KvUsage {
+    /// Keys with a value, including the hidden keys of nodes that are not running.
+    pub keys: usize,
+    /// What they count towards [`ServicesConfig::kv_bytes_max`].
+    pub bytes: usize,
+    /// Deletions that are still remembered by key.
+    pub tombstones: usize,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Store {
+    entries: BTreeMap<Key, Arc<Entry>>,
+    /// Oldest first.
+    tombstones: BTreeMap<(Stamp, Dot), Key>,
+    runs: BTreeMap<RunId, Progress>,
+    /// The highest timestamp of a collected tombstone. New keys are stamped above it.
+    floor: Stamp,
+    values_by_run: BTreeMap<RunId, usize>,
+    values_by_owner: BTreeMap<NodeName, usize>,
+    bytes: usize,
+    digest: KvDigest,
+    changes: Changes,
+}
+
+impl Store {
+    pub(super) fn get(&self, key: &Key) -> Option<&Arc<Entry>> {
+        self.entries.get(key)
+    }
+
+    /// Values and tombstones, sorted by key.
+    pub(super) fn entries(&self) -> impl Iterator<Item = &Arc<Entry>> {
+        self.entries.values()
+    }
+
+    /// The entries with a value whose key starts with `prefix`.
+    pub(super) fn values<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Arc<Entry>> {
+        let from = self.entries.range(Key::from(prefix)..);
+        from.take_while(move |(key, _)| key.name.starts_with(prefix))
+            .map(|(_, entry)| entry)
+            .filter(|entry| !entry.is_deletion())
+    }
+
+    pub(super) fn owners(&self) -> impl Iterator<Item = &NodeName> {
+        self.values_by_owner.keys()
+    }
+
+    pub(super) fn runs(&self) -> &BTreeMap<RunId, Progress> {
+        &self.runs
+    }
+
+    pub(super) fn seen(&self, run: RunId) -> u64 {
+        self.runs.get(&run).map_or(0, |progress| progress.seen)
+    }
+
+    pub(super) fn covers(&self, dot: Dot) -> bool {
+        dot.sequence <= self.seen(dot.run)
+    }
+
+    pub(super) fn floor(&self) -> Stamp {
+        self.floor
+    }
+
+    pub(super) fn digest(&self) -> KvDigest {
+        self.digest
+    }
+
+    pub(super) fn usage(&self) -> KvUsage {
+        KvUsage {
+            keys: self.entries.len() - self.tombstones.len(),
+            bytes: self.bytes,
+            tombstones: self.tombstones.len(),
+        }
+    }
+
+    /// Replaces the key's entry, whichever ranks higher.
+    pub(super) fn insert(&mut self, entry: Arc<Entry>) {
+        self.remove(&entry.key);
+        if entry.is_deletion() {
+            self.tombstones.insert(entry.rank(), entry.key.clone());
+        } else {
+            self.bytes += entry.bytes();
+            let share = entry.dot.run.digest(entry.dot.sequence);
+            self.digest.values = self.digest.values.wrapping_add(share);
+            *self.values_by_run.entry(entry.dot.run).or_default() += 1;
+            if let Some(owner) = &entry.key.owner {
+                *self.values_by_owner.entry(owner.clone()).or_default() += 1;
+            }
+        }
+        self.entries.insert(entry.key.clone(), entry);
+    }
+
+    pub(super) fn remove(&mut self, key: &Key) {
+        self.changes.note_key(key, self.entries.len());
+        let Some(entry) = self.entries.remove(key) else {
+            return;
+        };
+        if entry.is_deletion() {
+            self.tombstones.remove(&entry.rank());
+            return;
+        }
+        self.bytes -= entry.bytes();
+        let share = entry.dot.run.digest(entry.dot.sequence);
+        self.digest.values = self.digest.values.wrapping_sub(share);
+        count_down(&mut self.values_by_run, &entry.dot.run);
+        if let Some(owner) = &key.owner {
+            count_down(&mut self.values_by_owner, owner);
+        }
+    }
+
+    pub(super) fn cover(&mut self, dot: Dot) {
+        let (seen, collected) = (dot.sequence, 0);
+        self.advance(dot.run, Progress { seen, collected });
+    }
+
+    pub(super) fn advance(&mut self, run: RunId, to: Progress) {
+        let from = self.runs.get(&run).copied().unwrap_or_default();
+        let merged = Progress {
+            seen: from.seen.max(to.seen),
+            collected: from.collected.max(to.collected),
+        };
+        if merged != from {
+            self.set_progress(run, merged);
+        }
+    }
+
+    pub(super) fn raise_floor(&mut self, stamp: Stamp) {
+        self.floor = self.floor.max(stamp);
+    }
+
+    /// Drops the oldest tombstones, and the oldest runs without a value, beyond their limits.
+    pub(super) fn collect(&mut self, config: &ServicesConfig) {
+        while self.tombstones.len() > config.tombstones_max
+            && let Some(((stamp, dot), key)) = self.tombstones.pop_first()
+        {
+            self.remove(&key);
+            self.raise_floor(stamp);
+            let (seen, collected) = (dot.sequence, dot.sequence);
+            self.advance(dot.run, Progress { seen, collected });
+        }
+        let idle = self.runs.len().saturating_sub(self.values_by_run.len());
+        if idle > config.writers_max {
+            self.forget_runs(idle - config.writers_max);
+        }
+    }
+
+    fn forget_runs(&mut self, count: usize) {
+        let idle = self.runs.keys().copied();
+        let idle = idle.filter(|run| !self.values_by_run.contains_key(run));
+        let forgotten: BTreeSet<_> = idle.take(count).collect();
+        let tombstones = self.tombstones.iter();
+        let dropped: Vec<_> = tombstones
+            .filter(|((_, dot), _)| forgotten.contains(&dot.run))
+            .map(|((stamp, _), key)| (*stamp, key.clone()))
+            .collect();
+        for (stamp, key) in dropped {
+            self.remove(&key);
+            self.raise_floor(stamp);
+        }
+        for run in forgotten {
+            self.set_progress(run, Progress::default());
+        }
+    }
+
+    /// A run of which nothing was seen is not stored.
+    fn set_progress(&mut self, run: RunId, progress: Progress) {
+        self.changes.note_run(run, self.runs.len());
+        if let Some(before) = self.runs.remove(&run) {
+            self.digest.seen = self.digest.seen.wrapping_sub(run.digest(before.seen));
+        }
+        if progress.seen > 0 {
+            self.digest.seen = self.digest.seen.wrapping_add(run.digest(progress.seen));
+            self.runs.insert(run, progress);
+        }
+    }
+
+    pub(super) fn snapshot(&self) -> Record {
+        Record {
+            is_complete: true,
+            entries: self.entries().cloned().collect(),
+            removed: Vec::new(),
+            runs: self.runs.iter().map(|(run, at)| (*run, *at)).collect(),
+            floor: self.floor,
+        }
+    }
+
+    pub(super) fn request_snapshot(&mut self) {
+        self.changes = Changes::All;
+    }
+
+    pub(super) fn take_record(&mut self) -> Option<Record> {
+        let Changes::Listed { keys, runs } = self.changes.take()? else {
+            return Some(self.snapshot());
+        };
+        let held = |key| self.entries.get(key).cloned();
+        let progress = |run| (run, self.runs.get(&run).copied().unwrap_or_default());
+        let removed = keys.iter().filter(|key| !self.entries.contains_key(key));
+        Some(Record {
+            is_complete: false,
+            entries: keys.iter().filter_map(held).collect(),
+            removed: removed.cloned().collect(),
+            runs: runs.into_iter().map(progress).collect(),
+            floor: self.floor,
+        })
+    }
+
+    pub(super) fn restore(records: impl IntoIterator<Item = Record>) -> Self {
+        let mut store = Self::default();
+        for record in records {
+            if record.is_complete {
+                store = Self::default();
+            }
+            record.removed.iter().for_each(|key| store.remove(key));
+            for entry in record.entries {
+                store.insert(entry);
+            }
+            for (run, progress) in record.runs {
+                store.set_progress(run, progress);
+            }
+            store.floor = record.floor;
+        }
+        store.changes = Changes::default();
+        store
+    }
+}
+
+fn count_down<K: Ord>(counts: &mut BTreeMap<K, usize>, key: &K) {
+    match counts.get_mut(key) {
+        Some(count) if *count > 1 => *count -= 1,
+        _ => drop(counts.remove(key)),
+    }
+}

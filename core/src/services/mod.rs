@@ -1,0 +1,35 @@
+//! Services built on the member list: key-value state, user events, queries and key ownership.
+//!
+//! [`Services`] is a deterministic state machine that runs beside the [`Engine`](crate::Engine). It
+//! reads the member list and never changes it. It has its own messages, timers and byte budgets, and
+//! it sends nothing until an application uses it.
+//!
+//! A write or an event is broadcast once along a spanning tree. Nodes that hold data also exchange
+//! a digest with one neighbour per [`ServicesConfig::sync_interval`], and fetch what they missed.
+//! Messages may be lost, duplicated or reordered.
+
+mod config;
+mod context;
+mod kv;
+mod machine;
+mod output;
+mod ownership;
+mod payload;
+mod peers;
+mod query;
+mod user_event;
+mod wire;
+
+pub use config::{ServicesConfig, ServicesConfigError};
+pub use context::Now;
+pub use kv::{Conflict, Entry, Key, KvChange, KvUsage, Record, Stamp};
+pub use machine::Services;
+pub use output::{Output, Rejected};
+pub use ownership::{ZONE_TAG, owners};
+pub use payload::{
+    KEY_BYTES_MAX, NAME_BYTES_MAX, PAYLOAD_BYTES_MAX, Payload, VALUE_BYTES_MAX, check_name,
+};
+pub use peers::is_supported_by;
+pub use query::{QUERY_TIMEOUT_MAX, Query, QueryId, QueryReply, QuerySummary, QueryUpdate};
+pub use user_event::{Gap, UserEvent};
+pub use wire::{MESSAGE_BYTES_MAX, Malformed, Message};

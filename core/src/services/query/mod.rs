@@ -1,0 +1,213 @@
+//! Queries: a request to many members, whose acknowledgements and answers stream back.
+//!
+//! ```text
+//! Request ──▶                  repeated until acknowledged; the target runs it once
+//!         ◀── Acknowledge
+//! Poll    ──▶                  repeated until the reply arrives
+//!         ◀── Reply
+//! ```
+//!
+//! Each target is contacted directly, so an unresponsive member never hides another one.
+
+mod asking;
+mod serving;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use self::asking::Asking;
+use self::serving::Serving;
+use super::context::Context;
+use super::output::Rejected;
+use super::payload::{PAYLOAD_BYTES_MAX, Payload, check_name};
+use super::wire::Body;
+use crate::name::{NodeId, NodeName};
+use crate::time::Instant;
+
+/// Longest timeout of a query.
+pub const QUERY_TIMEOUT_MAX: Duration = Duration::from_secs(600);
+/// Longer reasons for a failure are cut.
+const REASON_BYTES_MAX: usize = 1024;
+
+/// Identifies a query among those of its sender.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct QueryId(#[serde(with = "postcard::fixint::le")] u64);
+
+/// A query that this node was asked.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Query {
+    /// The node that asked.
+    pub from: NodeName,
+    /// Its name.
+    pub name: Arc<str>,
+    /// Its payload.
+    pub payload: Payload,
+    /// The time that was left for a reply when it arrived.
+    pub timeout: Duration,
+    id: QueryId,
+}
+
+/// A member's reply to a query.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum QueryReply {
+    /// The member has no handler for it, or the handler had nothing to say.
+    None,
+    /// An answer of at most [`PAYLOAD_BYTES_MAX`] bytes.
+    Answer(Payload),
+    /// The handler failed, for this reason.
+    Failed(String),
+}
+
+/// Progress of a query that this node sent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum QueryUpdate {
+    /// A member received the query.
+    Acknowledged(NodeName),
+    /// A member answered.
+    Answered(NodeName, Payload),
+    /// A member's handler failed, for this reason.
+    Failed(NodeName, String),
+    /// Every member has replied, or the timeout has passed. Always the last update.
+    Finished(QuerySummary),
+}
+
+/// How a query ended. Each list is sorted.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QuerySummary {
+    /// Members that were asked, not counting `unsupported`.
+    pub asked: usize,
+    /// Members that answered.
+    pub answered: usize,
+    /// Members whose handler failed.
+    pub failed: usize,
+    /// Members that did not acknowledge the query.
+    pub missing: Vec<NodeName>,
+    /// Members that acknowledged it, but had not replied by the timeout.
+    pub unfinished: Vec<NodeName>,
+    /// Members that were not asked, because their release has no queries.
+    pub unsupported: Vec<NodeName>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct QueryMessage {
+    id: QueryId,
+    step: Step,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+enum Step {
+    Request {
+        name: Arc<str>,
+        payload: Payload,
+        timeout: Duration,
+    },
+    Poll,
+    Acknowledge,
+    Reply(QueryReply),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Queries {
+    asking: Asking,
+    serving: Serving,
+}
+
+impl Queries {
+    pub(super) fn ask(
+        &mut self,
+        cx: &mut Context,
+        name: &str,
+        payload: Payload,
+        targets: Vec<NodeName>,
+        timeout: Duration,
+    ) -> Result<QueryId, Rejected> {
+        check_request(name, &payload, timeout)?;
+        self.asking.start(cx, name, payload, targets, timeout)
+    }
+
+    pub(super) fn cancel(&mut self, id: QueryId) {
+        self.asking.cancel(id);
+    }
+
+    pub(super) fn reply(&mut self, cx: &mut Context, query: &Query, reply: QueryReply) {
+        let reply = match reply {
+            QueryReply::Answer(answer) => match answer.check("answer", PAYLOAD_BYTES_MAX) {
+                Ok(()) => QueryReply::Answer(answer),
+                Err(error) => QueryReply::Failed(error.to_string()),
+            },
+            QueryReply::Failed(mut reason) => {
+                reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));
+                QueryReply::Failed(reason)
+            }
+            QueryReply::None => QueryReply::None,
+        };
+        self.serving.reply(cx, query.from.id(), query.id, reply);
+    }
+
+    pub(super) fn on_message(&mut self, cx: &mut Context, from: &NodeName, message: QueryMessage) {
+        let id = message.id;
+        match message.step {
+            Step::Request {
+                name,
+                payload,
+                timeout,
+            } => {
+                let query = Query {
+                    from: from.clone(),
+                    name,
+                    payload,
+                    timeout,
+                    id,
+                };
+                self.serving.on_request(cx, query);
+            }
+            Step::Poll => self.serving.repeat(cx, from.id(), id),
+            Step::Acknowledge => self.asking.on_response(cx, from, id, None),
+            Step::Reply(reply) => self.asking.on_response(cx, from, id, Some(reply)),
+        }
+    }
+
+    pub(super) fn on_timeout(&mut self, cx: &mut Context) {
+        self.asking.on_timeout(cx);
+        self.serving.expire(cx.now.instant);
+    }
+
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        let timers = [self.asking.deadline(), self.serving.deadline()];
+        timers.into_iter().flatten().min()
+    }
+}
+
+impl QueryMessage {
+    pub(super) fn is_valid(&self) -> bool {
+        match &self.step {
+            Step::Request {
+                name,
+                payload,
+                timeout,
+            } => check_request(name, payload, *timeout).is_ok(),
+            Step::Reply(QueryReply::Answer(answer)) => answer.len() <= PAYLOAD_BYTES_MAX,
+            Step::Reply(QueryReply::Failed(reason)) => reason.len() <= REASON_BYTES_MAX,
+            Step::Reply(QueryReply::None) | Step::Poll | Step::Acknowledge => true,
+        }
+    }
+}
+
+fn check_request(name: &str, payload: &Payload, timeout: Duration) -> Result<(), Rejected> {
+    check_name("query name", name)?;
+    payload.check("query payload", PAYLOAD_BYTES_MAX)?;
+    if timeout.is_zero() || timeout > QUERY_TIMEOUT_MAX {
+        let limit = QUERY_TIMEOUT_MAX;
+        return Err(Rejected::InvalidTimeout { limit });
+    }
+    Ok(())
+}
+
+fn send(cx: &mut Context, to: NodeId, id: QueryId, step: Step) {
+    cx.send(to, Body::Query(QueryMessage { id, step }));
+}

@@ -1,0 +1,280 @@
+//! A seeded simulator for the services. Every message and stored record passes through its codec.
+//!
+//! Membership is modelled, not run: each node notices a fault after its own random delay, so views
+//! disagree for a while, as they do with the real failure detector.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use convoke_core::services::{
+    Conflict, Gap, Key, KvChange, Message, Now, Output, Payload, Query, QueryReply, QueryUpdate,
+    Record, Services, ServicesConfig, UserEvent,
+};
+use convoke_core::{Instant, NodeName};
+
+const START: Instant = Instant::from_micros(1_800_000_000_000_000);
+const DETECTION_MS_MAX: u64 = 3000;
+
+pub(crate) type Map = BTreeMap<Key, Vec<u8>>;
+
+pub(crate) fn secs(seconds: u64) -> Duration {
+    Duration::from_secs(seconds)
+}
+
+pub(crate) struct Node {
+    pub(crate) name: NodeName,
+    pub(crate) services: Option<Services>,
+    /// Nodes reach each other only within one side.
+    side: u8,
+    pub(crate) skew_ms: i64,
+    pub(crate) disk: Vec<Vec<u8>>,
+    /// The state as a watcher that applies every change sees it.
+    watched: Map,
+    pub(crate) conflicts: Vec<Conflict>,
+    /// Kept across restarts.
+    pub(crate) events: Vec<Arc<UserEvent>>,
+    pub(crate) gaps: Vec<Gap>,
+    pub(crate) asked: Vec<Query>,
+    pub(crate) updates: Vec<QueryUpdate>,
+    /// What the node replies to a query. `None` never replies.
+    pub(crate) reply: Option<QueryReply>,
+}
+
+enum Due {
+    Message { from: usize, bytes: Vec<u8> },
+    Detection,
+}
+
+pub(crate) struct Cluster {
+    pub(crate) nodes: Vec<Node>,
+    pub(crate) rng: fastrand::Rng,
+    /// The share of messages that is lost. A tenth as many are duplicated.
+    pub(crate) loss: f64,
+    /// Nodes that stay members but receive nothing.
+    pub(crate) paused: BTreeSet<usize>,
+    pub(crate) bytes_sent: usize,
+    config: ServicesConfig,
+    now: Instant,
+    queue: BTreeMap<(Instant, u64), (usize, Due)>,
+    scheduled: u64,
+}
+
+impl Cluster {
+    pub(crate) fn new(size: usize, seed: u64, tune: impl FnOnce(&mut ServicesConfig)) -> Self {
+        let mut config = ServicesConfig::default();
+        tune(&mut config);
+        config.validate().unwrap();
+        let node = |index| Node {
+            name: format!("n{index}@10.0.0.1").parse().unwrap(),
+            services: None,
+            side: 0,
+            skew_ms: 0,
+            disk: Vec::new(),
+            watched: Map::new(),
+            conflicts: Vec::new(),
+            events: Vec::new(),
+            gaps: Vec::new(),
+            asked: Vec::new(),
+            updates: Vec::new(),
+            reply: Some(QueryReply::None),
+        };
+        let mut cluster = Self {
+            nodes: (0..size).map(node).collect(),
+            rng: fastrand::Rng::with_seed(seed),
+            loss: 0.0,
+            paused: BTreeSet::new(),
+            bytes_sent: 0,
+            config,
+            now: START,
+            queue: BTreeMap::new(),
+            scheduled: 0,
+        };
+        (0..size).for_each(|node| cluster.start(node));
+        cluster.run(secs(4));
+        cluster
+    }
+
+    pub(crate) fn is_running(&self, node: usize) -> bool {
+        self.nodes[node].services.is_some()
+    }
+
+    /// Starts a node from what is on its disk.
+    pub(crate) fn start(&mut self, index: usize) {
+        let (now, seed) = (self.now(index), self.rng.u64(..));
+        let node = &mut self.nodes[index];
+        let stored = node.disk.iter().map(|bytes| Record::decode(bytes).unwrap());
+        let services = Services::new(self.config.clone(), node.name.clone(), stored, seed, now);
+        node.watched = visible(&services);
+        node.services = Some(services);
+        self.act(index, |_, _| ());
+        self.detect();
+    }
+
+    pub(crate) fn kill(&mut self, node: usize) {
+        self.nodes[node].services = None;
+        self.detect();
+    }
+
+    /// Cuts these nodes off from the others. An empty list heals the cluster.
+    pub(crate) fn cut(&mut self, minority: &[usize]) {
+        for (index, node) in self.nodes.iter_mut().enumerate() {
+            node.side = minority.contains(&index).into();
+        }
+        self.detect();
+    }
+
+    pub(crate) fn put(&mut self, node: usize, key: impl Into<Key>, value: impl Into<Payload>) {
+        let written = self.act(node, |it, now| {
+            it.write(now, key.into(), Some(value.into()))
+        });
+        written.unwrap();
+    }
+
+    pub(crate) fn delete(&mut self, node: usize, key: impl Into<Key>) {
+        self.act(node, |it, now| it.write(now, key.into(), None))
+            .unwrap();
+    }
+
+    pub(crate) fn send_event(&mut self, node: usize, payload: impl Into<Payload>) {
+        self.act(node, |it, now| it.send_event(now, "test", payload.into()))
+            .unwrap();
+    }
+
+    pub(crate) fn services(&self, node: usize) -> &Services {
+        self.nodes[node].services.as_ref().unwrap()
+    }
+
+    /// Checks that all running nodes and their watchers hold the same map, and returns it.
+    #[track_caller]
+    pub(crate) fn converged(&self) -> Map {
+        let mut running = (0..self.nodes.len()).filter(|node| self.is_running(*node));
+        let expected = visible(self.services(running.clone().next().unwrap()));
+        let differs = |node: &usize| {
+            visible(self.services(*node)) != expected || self.nodes[*node].watched != expected
+        };
+        assert_eq!(running.find(differs), None, "this node's map differs");
+        expected
+    }
+
+    /// Gives a node an input, and executes its outputs.
+    pub(crate) fn act<T>(&mut self, node: usize, input: impl FnOnce(&mut Services, Now) -> T) -> T {
+        let now = self.now(node);
+        let mut services = self.nodes[node].services.take().unwrap();
+        let result = input(&mut services, now);
+        while let Some(output) = services.poll_output() {
+            if let (Output::Query(query), Some(reply)) = (&output, &self.nodes[node].reply) {
+                services.reply(now, query, reply.clone());
+            }
+            self.execute(node, output);
+        }
+        if let Some(record) = services.take_record() {
+            if record.is_complete() {
+                self.nodes[node].disk.clear();
+            }
+            self.nodes[node].disk.push(record.encode());
+        }
+        self.nodes[node].services = Some(services);
+        result
+    }
+
+    pub(crate) fn run(&mut self, duration: Duration) {
+        let end = self.now + duration;
+        loop {
+            let timers = self.nodes.iter().enumerate();
+            let timer = timers
+                .filter_map(|(index, node)| Some((node.services.as_ref()?.deadline()?, index)))
+                .min();
+            let queued = self.queue.keys().next().map_or(end, |(at, _)| end.min(*at));
+            if let Some((at, node)) = timer.filter(|(at, _)| *at < queued) {
+                self.now = self.now.max(at);
+                self.act(node, Services::handle_timeout);
+                continue;
+            }
+            self.now = queued;
+            if queued == end {
+                return;
+            }
+            let (_, (node, due)) = self.queue.pop_first().unwrap();
+            if self.is_running(node) {
+                self.deliver(node, due);
+            }
+        }
+    }
+
+    fn deliver(&mut self, node: usize, due: Due) {
+        let side = self.nodes[node].side;
+        match due {
+            Due::Detection => {
+                let reachable = |peer: &&Node| peer.services.is_some() && peer.side == side;
+                let members = self.nodes.iter().filter(reachable);
+                let members: Vec<_> = members.map(|peer| (peer.name.id(), false)).collect();
+                self.act(node, |it, now| it.set_members(now, members));
+            }
+            Due::Message { from, bytes } => {
+                if self.nodes[from].side == side && !self.paused.contains(&node) {
+                    let (from, message) = (self.nodes[from].name.clone(), Message::decode(&bytes));
+                    self.act(node, |it, now| {
+                        it.handle_message(now, &from, message.unwrap());
+                    });
+                }
+            }
+        }
+    }
+
+    fn execute(&mut self, from: usize, output: Output) {
+        let node = &mut self.nodes[from];
+        match output {
+            Output::Send(to, message) => {
+                let to = self.nodes.iter().position(|node| node.name.id() == to);
+                let (to, bytes) = (to.unwrap(), message.encode(Vec::new()));
+                self.bytes_sent += bytes.len();
+                let copies = usize::from(self.rng.f64() >= self.loss)
+                    + usize::from(self.rng.f64() < self.loss / 10.0);
+                for bytes in vec![bytes; copies] {
+                    self.schedule(20, to, Due::Message { from, bytes });
+                }
+            }
+            Output::Kv(KvChange::Put(entry)) => {
+                node.watched
+                    .insert(entry.key().clone(), entry.value().into());
+            }
+            Output::Kv(KvChange::Deleted(key)) => {
+                assert!(node.watched.remove(&key).is_some(), "{key} had no value");
+            }
+            Output::Kv(KvChange::Conflict(conflict)) => node.conflicts.push(conflict),
+            Output::Event(event) => node.events.push(event),
+            Output::Gap(gap) => node.gaps.push(gap),
+            Output::Query(query) => node.asked.push(query),
+            Output::Progress(_, update) => node.updates.push(update),
+            _ => {}
+        }
+    }
+
+    fn detect(&mut self) {
+        for node in 0..self.nodes.len() {
+            self.schedule(DETECTION_MS_MAX, node, Due::Detection);
+        }
+    }
+
+    fn schedule(&mut self, delay_ms_max: u64, node: usize, due: Due) {
+        let at = self.now + Duration::from_micros(self.rng.u64(1..=delay_ms_max * 1000));
+        self.scheduled += 1;
+        self.queue.insert((at, self.scheduled), (node, due));
+    }
+
+    fn now(&self, node: usize) -> Now {
+        let wall_ms = self.now.as_micros() / 1000;
+        Now {
+            instant: self.now,
+            wall_ms: wall_ms.saturating_add_signed(self.nodes[node].skew_ms),
+        }
+    }
+}
+
+fn visible(services: &Services) -> Map {
+    let entries = services.list("");
+    entries
+        .map(|entry| (entry.key().clone(), entry.value().into()))
+        .collect()
+}

@@ -1,0 +1,11 @@
+//! The services in a simulated cluster, with virtual time, a faulty network and checkers.
+
+#![allow(clippy::unwrap_used)]
+
+mod chaos;
+mod cluster;
+mod events;
+mod format;
+mod kv;
+mod ownership;
+mod queries;
