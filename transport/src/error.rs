@@ -8,6 +8,7 @@ use std::time::Duration;
 use convoke_core::codec::CLUSTER_NAME_BYTES_MAX;
 use convoke_core::config::ConfigError;
 use convoke_core::name::OffsetError;
+use convoke_core::services::ServicesConfigError;
 use convoke_core::{NodeName, output};
 use thiserror::Error;
 
@@ -94,6 +95,9 @@ pub enum StartError {
     /// The engine cannot run with [`Options::engine`](crate::Options::engine).
     #[error("invalid engine configuration: {0}")]
     Config(ConfigError),
+    /// [`Options::services`](crate::Options::services) is out of range.
+    #[error("invalid services configuration: {0}")]
+    Services(ServicesConfigError),
     /// The cluster name does not fit in a join request.
     #[error("the cluster name is too long: the limit is {CLUSTER_NAME_BYTES_MAX} bytes")]
     ClusterName,

@@ -4,11 +4,14 @@
 //! writes and never waits: a subscriber that falls behind by more than the queue may hold is told how
 //! many it missed, and goes on with the oldest one that is still there.
 
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::SystemTime;
 
 use async_broadcast::{InactiveReceiver, Receiver, RecvError, Sender, broadcast};
 use convoke_core::Event;
+use futures_util::{Stream, StreamExt};
 
 /// How many notices a slow subscriber may lie behind before it misses some.
 pub const NOTICES_MAX: usize = 2048;
@@ -80,11 +83,19 @@ impl Subscription {
     ///
     /// Cancel safe: a notice is lost only when it is returned.
     pub async fn next(&mut self) -> Option<Received> {
-        match self.0.recv_direct().await {
+        StreamExt::next(self).await
+    }
+}
+
+impl Stream for Subscription {
+    type Item = Received;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Received>> {
+        Pin::new(&mut self.0).poll_recv(cx).map(|next| match next? {
             Ok(notice) => Some(Received::Notice(notice)),
             Err(RecvError::Overflowed(missed)) => Some(Received::Missed(missed)),
             Err(RecvError::Closed) => None,
-        }
+        })
     }
 }
 

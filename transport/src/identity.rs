@@ -35,6 +35,8 @@ use verify::{AuthorityVerifier, IgnoreExpiry};
 pub const GOSSIP_ALPN: &[u8] = b"convoke/1";
 /// The protocol of the RPC port.
 pub const RPC_ALPN: &[u8] = b"convoke-rpc/1";
+/// The protocol of the services, which the RPC port also accepts.
+pub(crate) const SERVICES_ALPN: &[u8] = b"convoke-services/1";
 /// The protocol of hello requests, which the gossip port also accepts.
 pub(crate) const HELLO_ALPN: &[u8] = b"convoke-hello/1";
 
@@ -114,6 +116,8 @@ impl Identity {
         tls.alpn_protocols = vec![alpn.to_vec()];
         if alpn == GOSSIP_ALPN {
             tls.alpn_protocols.push(HELLO_ALPN.to_vec());
+        } else if alpn == RPC_ALPN {
+            tls.alpn_protocols.push(SERVICES_ALPN.to_vec());
         }
         tls.session_storage = rustls::server::ServerSessionMemoryCache::new(SERVER_SESSIONS_MAX);
         tls.send_tls13_tickets = TICKETS;

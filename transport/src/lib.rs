@@ -27,6 +27,8 @@
 //! |---|---|
 //! | [`node`], [`options`] | Starting, configuring and controlling a node |
 //! | [`view`], [`events`] | Membership snapshots and events |
+//! | [`services`] | Key-value state, user events, queries and calls |
+//! | [`discovery`] | Strategies that find other nodes |
 //! | [`stats`], [`metrics`] | Counters, and their Prometheus form |
 //! | [`secret`], [`identity`] | The cluster secret and TLS certificates |
 //! | [`peer`], [`port_map`] | Resolving node names to addresses and ports |
@@ -38,6 +40,7 @@ mod command;
 #[cfg(test)]
 mod compatibility;
 pub mod diagnose;
+pub mod discovery;
 mod driver;
 pub mod error;
 pub mod events;
@@ -55,10 +58,15 @@ mod reachability;
 mod rpc;
 mod runtime;
 pub mod secret;
+pub mod services;
 pub mod stats;
 mod storage;
 pub mod view;
 pub mod why;
+
+/// The protocol engine, for the few of its types that are not re-exported here.
+pub use convoke_core as engine;
+pub use futures_util::{Stream, StreamExt};
 
 pub use convoke_core::case::{Way, What};
 pub use convoke_core::config::{ConfigError, SplitBrain};
@@ -82,6 +90,9 @@ pub use options::{Callbacks, Options};
 pub use peer::{Peer, ResolveError};
 pub use port_map::{PortError, PortMap, PortRule};
 pub use secret::{Secret, SecretError};
+pub use services::{
+    Call, CallError, Key, KvChange, Payload, QueryOptions, QueryUpdate, ServiceError, UserEvent,
+};
 pub use stats::NodeStats;
 #[doc(hidden)]
 pub use view::lone_publisher::LonePublisher;

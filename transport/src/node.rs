@@ -3,15 +3,19 @@
 //! Reads use published snapshots and never wait. Changes are queued for the protocol task.
 
 mod bind;
+pub(crate) mod discovery;
+mod messaging;
 mod monitor;
 mod services;
 mod start;
+mod tags;
+mod unresolved;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, SystemTime};
 
 use convoke_core::voting::Bootstrap;
@@ -38,6 +42,8 @@ use crate::why::{self, Witness};
 
 /// How long a shutdown waits for the engine beyond its own deadline.
 const LEAVE_MARGIN: Duration = Duration::from_secs(1);
+/// How long a shutdown waits for discovery to withdraw its registrations.
+const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a shutdown waits for its last streams, and how often it checks them.
 const SENDING_TIMEOUT: Duration = Duration::from_millis(200);
 const SENDING_POLL: Duration = Duration::from_millis(2);
@@ -54,7 +60,7 @@ const CLOSING_TIMEOUT: Duration = Duration::from_millis(500);
 pub struct Node(Arc<Inner>);
 
 /// A handle that does not keep the node running.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct WeakNode(Weak<Inner>);
 
 impl WeakNode {
@@ -66,6 +72,8 @@ impl WeakNode {
 struct Inner {
     started: Started,
     rpc: RpcClient,
+    /// The attached discovery strategies.
+    watches: Mutex<Vec<Weak<convoke_discovery::Watch>>>,
 }
 
 impl Node {
@@ -91,7 +99,15 @@ impl Node {
     pub async fn start_subscribed(options: Options) -> Result<(Self, Subscription), StartError> {
         let (started, notices) = start(options).await?;
         let rpc = RpcClient::new(started.shared.clone());
-        Ok((Self(Arc::new(Inner { started, rpc })), notices))
+        let watches = Mutex::default();
+        Ok((
+            Self(Arc::new(Inner {
+                started,
+                rpc,
+                watches,
+            })),
+            notices,
+        ))
     }
 
     /// The node's name.
@@ -127,6 +143,23 @@ impl Node {
         view
     }
 
+    /// Waits until the view satisfies a condition, and returns that view; `None` if the node stops
+    /// first. A view that is replaced at once may be skipped. Cancel safe.
+    ///
+    /// ```no_run
+    /// # async fn example(node: &convoke::Node) {
+    /// node.wait_for(|view| view.size() >= 3 && view.quorum()).await;
+    /// # }
+    /// ```
+    pub async fn wait_for(&self, mut condition: impl FnMut(&View) -> bool) -> Option<Arc<View>> {
+        let find = |_: &View| Some(self.view()).filter(|view| condition(view));
+        tokio::select! {
+            biased;
+            view = self.0.started.published.wait(find) => Some(view),
+            () = self.closed() => None,
+        }
+    }
+
     /// Whether the node's protocol task is making progress. Computed on the calling thread, so it
     /// also answers while that task is stuck.
     pub fn health(&self) -> Health {
@@ -142,6 +175,10 @@ impl Node {
     /// Leaves the present cluster, if any, and joins the one of `peer`. Returns when this node
     /// holds every member that the peer held, or after the join timeout (10 s by default).
     ///
+    /// The cluster's [key-value state](Node::kv) replaces this node's, except for the keys that this
+    /// node owns. The join waits up to 3 s more for it, and a backup of the former state goes to the
+    /// data directory.
+    ///
     /// Dropping the future does not stop the join.
     ///
     /// # Errors
@@ -149,13 +186,16 @@ impl Node {
     /// [`convoke_core::output::JoinError::Incomplete`] the node is still in the cluster it was in.
     pub async fn join(&self, peer: &Peer) -> Result<(), JoinError> {
         let target = self.resolve(peer).await?;
-        let joined = self.command(|reply| Command::Join(target, reply)).await;
-        joined
-            .ok_or(JoinError::Stopped)?
-            .map_err(JoinError::Cluster)
+        let joined = self.command(|reply| Command::Join(target.clone(), reply));
+        joined.await.ok_or(JoinError::Stopped)??;
+        let services = &self.0.started.services;
+        services.fetch_state(&target).await;
+        services.flush().await;
+        Ok(())
     }
 
-    /// Leaves the cluster and goes on alone, under a new cluster id, with discovery off.
+    /// Leaves the cluster and goes on alone, under a new cluster id, with discovery off. It keeps its
+    /// copy of the cluster-wide keys.
     ///
     /// Dropping the future does not stop the leave.
     ///
@@ -165,8 +205,9 @@ impl Node {
         let left = self
             .command(|reply| Command::Leave(Departure::Leave, reply))
             .await;
-        left.ok_or(LeaveError::Stopped)?
-            .map_err(LeaveError::Cluster)
+        left.ok_or(LeaveError::Stopped)??;
+        self.0.started.services.flush().await;
+        Ok(())
     }
 
     /// Removes a member from the cluster, running or not. It stays out until it joins anew. Returns
@@ -185,7 +226,7 @@ impl Node {
             .map_err(ForceLeaveError::Cluster)
     }
 
-    /// Replaces this node's tags, for all to see.
+    /// Replaces this node's tags, for all to see, until it restarts. [`Node::update_tags`] stores them.
     ///
     /// # Errors
     /// When they take more than [`convoke_core::member::TAGS_BYTES_MAX`] bytes.
@@ -314,13 +355,15 @@ impl Node {
     pub fn stats(&self) -> NodeStats {
         let started = &self.0.started;
         let shared = &started.shared;
+        let services = started.services.stats();
         shared.counters.complete(NodeStats {
             connections: shared.pool.len() as u64,
             bytes_sent: started.traffic.sent(),
             bytes_received: started.traffic.received(),
             inputs_queued: (shared.inputs.max_capacity() - shared.inputs.capacity()) as u64,
             stream_buffer_bytes: shared.stream_buffer_bytes() as u64,
-            storage_failing: started.writer.is_failing(),
+            storage_failing: started.writer.is_failing() || services.storage_failing,
+            services,
             ..NodeStats::clone(&started.published.stats.load())
         })
     }
@@ -336,10 +379,14 @@ impl Node {
     ///
     /// Not cancel safe: a shutdown that is dropped leaves the node somewhere on the way.
     pub async fn shutdown(&self) {
+        self.0.started.services.finish_sending().await;
         let leave = self.command(|reply| Command::Leave(Departure::Shutdown, reply));
         let linger = self.0.started.leave_linger.saturating_mul(2);
         let limit = linger.saturating_add(LEAVE_MARGIN);
-        let _ = timeout(limit, leave).await;
+        let _ = tokio::join!(
+            timeout(limit, leave),
+            timeout(WITHDRAW_TIMEOUT, self.end_discovery())
+        );
         // Closing discards unsent streams, and the last ones announce the new voter set.
         let sent = async {
             while self.0.started.shared.stream_buffer_bytes() > 0 {
@@ -373,7 +420,8 @@ impl Node {
     ///
     /// Not cancel safe: what is dropped leaves the node running, or ends as [`Node::abort`] does.
     pub async fn halt(&self) {
-        let _ = self.flush_within(LAST_WRITE_TIMEOUT).await;
+        let services = timeout(LAST_WRITE_TIMEOUT, self.0.started.services.flush());
+        let _ = tokio::join!(self.flush_within(LAST_WRITE_TIMEOUT), services);
         self.abort();
         self.closed().await;
     }

@@ -10,6 +10,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use convoke_core::output::Change;
+use convoke_core::services::ServicesConfig;
 use convoke_core::voting::Bootstrap;
 use convoke_core::{Config, NodeName};
 
@@ -52,6 +53,8 @@ pub struct Options {
     pub data_dir: Option<PathBuf>,
     /// The engine's numbers. Default: [`Config::lan`].
     pub engine: Config,
+    /// Limits of the key-value state and of user events.
+    pub services: ServicesConfig,
     /// Labels that others see, 512 bytes at the most in all. Default none.
     pub tags: BTreeMap<String, String>,
     /// Whether a discovery strategy other than manual is configured: then a node without a past
@@ -85,6 +88,7 @@ impl Options {
             rpc_advertise_port: None,
             data_dir: None,
             engine: Config::lan(),
+            services: ServicesConfig::default(),
             tags: BTreeMap::new(),
             discovery: false,
             bootstrap: Bootstrap::Alone,

@@ -6,7 +6,7 @@ mod client;
 mod server;
 mod wire;
 
-pub(crate) use client::RpcClient;
+pub(crate) use client::{RpcClient, address, connect};
 pub(crate) use server::serve;
 
 #[cfg(test)]

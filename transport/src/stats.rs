@@ -50,6 +50,44 @@ pub struct NodeStats {
     pub stream_buffer_bytes: u64,
     /// Whether the last write to the data directory failed.
     pub storage_failing: bool,
+    /// The key-value state, user events, queries and calls.
+    pub services: ServiceStats,
+}
+
+/// Counts of the [services](crate::services) since the node started, and some current values.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ServiceStats {
+    /// Keys that this node stores now.
+    pub kv_keys: u64,
+    /// What they count towards the size limit.
+    pub kv_bytes: u64,
+    /// Values that a concurrent write overwrote.
+    pub kv_conflicts: u64,
+    /// Replicated updates that were refused at the hard size limit.
+    pub kv_refused: u64,
+    /// Whether the last write to the key-value log failed.
+    pub storage_failing: bool,
+    /// User events delivered.
+    pub user_events: u64,
+    /// User events that were missed and could not be repaired.
+    pub user_events_missed: u64,
+    /// Queries received, other than `ping`.
+    pub queries: u64,
+    /// Calls accepted from other members.
+    pub calls: u64,
+    /// Calls refused because the node was busy or the caller was not a member.
+    pub calls_refused: u64,
+    /// Connections that are open or being opened now.
+    pub connections: u64,
+    /// Failed attempts to connect to a member's RPC port.
+    pub dials_failed: u64,
+    /// Bytes of the messages queued for peers, not counting calls.
+    pub bytes_sent: u64,
+    /// Messages dropped because a queue was full or the peer was gone.
+    pub messages_dropped: u64,
+    /// Messages that could not be decoded.
+    pub messages_malformed: u64,
 }
 
 /// The number of [`Event`]s of each kind.

@@ -7,4 +7,8 @@
 pub(crate) mod checkpoint;
 mod data_dir;
 pub(crate) mod file;
+pub(crate) mod kv_backup;
+pub(crate) mod kv_log;
+pub(crate) mod tags;
+mod whole_file;
 pub(crate) mod writer;

@@ -5,6 +5,7 @@
 
 pub(crate) mod lone_publisher;
 mod members;
+mod owners;
 pub(crate) mod publish;
 
 use std::collections::BTreeMap;
@@ -33,6 +34,8 @@ pub struct View {
     pub(crate) down: Option<Down>,
     pub(crate) size: usize,
     pub(crate) members: Members,
+    /// How often a manual join has moved this process to another cluster.
+    pub(crate) manual_joins: u32,
 }
 
 /// A member in a view.
@@ -163,6 +166,16 @@ impl View {
         self.members.get(name)
     }
 
+    pub(crate) fn running_member(&self, name: &NodeName) -> Option<&MemberView> {
+        self.member(name).filter(|member| member.state.is_running())
+    }
+
+    /// The running members that support the services, in no particular order.
+    pub(crate) fn serving(&self) -> impl Iterator<Item = &MemberView> {
+        let members = self.members.unordered();
+        members.filter(|member| member.state.is_running() && member.supports_services())
+    }
+
     /// The names of those that run (alive or suspect), sorted.
     pub fn running(&self) -> impl Iterator<Item = &NodeName> {
         self.members()
@@ -199,6 +212,11 @@ impl MemberView {
             version: profile.version.clone(),
             profile: profile.clone(),
         })
+    }
+
+    /// Whether its release has the [services](crate::services). Release 0.1.0 does not.
+    pub fn supports_services(&self) -> bool {
+        convoke_core::services::is_supported_by(&self.version)
     }
 
     /// Its labels.

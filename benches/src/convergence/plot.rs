@@ -68,7 +68,7 @@ pub(super) fn known(entries: &[&Entry], title: &str) -> Result<String, Error> {
             .configure_mesh()
             .label_style(("sans-serif", LETTERS))
             .x_desc(format!("{title}, s"))
-            .y_label_formatter(&|share| format!("{:.0} %", share * 100.0))
+            .y_label_formatter(&|share: &f64| format!("{:.0} %", share * 100.0))
             .draw()?;
         for (n, (name, curve)) in curves.into_iter().enumerate() {
             let colour = COLOURS[n % COLOURS.len()];

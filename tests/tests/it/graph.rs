@@ -9,7 +9,11 @@ use serde_json::Value;
 /// Who may use whom. What is not here may not be.
 const MAY_USE: [(&str, &str, &[&str]); 6] = [
     ("core", "convoke-core", &[]),
-    ("transport", "convoke", &["convoke-core"]),
+    (
+        "transport",
+        "convoke",
+        &["convoke-core", "convoke-discovery"],
+    ),
     ("discovery", "convoke-discovery", &["convoke-core"]),
     (
         "cli",

@@ -23,15 +23,16 @@ const CRATES: &[(&str, &[&[&str]])] = &[
             &["command"],
             &["quic"],
             &["rpc", "driver", "diagnose"],
+            &["services"],
             &["node"],
-            &["metrics"],
+            &["discovery", "metrics"],
         ],
     ),
     (
         "core",
         &[
             &["config", "limit", "name", "stats", "time"],
-            &["id_map", "member"],
+            &["id_map", "member", "services"],
             &["case", "message"],
             &["output", "reconcile"],
             &["local", "members"],

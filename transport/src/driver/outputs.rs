@@ -143,6 +143,9 @@ impl Driver {
             }
             Signal::Membership(membership) => {
                 self.checkpointer.on_membership(&self.engine, &membership);
+                if self.replies.is_joining() {
+                    self.publisher.on_joining(&membership);
+                }
                 self.publisher.on_whole_changed();
             }
             Signal::Removed => {

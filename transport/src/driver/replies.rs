@@ -36,6 +36,10 @@ impl Replies {
         self.joining = Some(reply);
     }
 
+    pub(crate) fn is_joining(&self) -> bool {
+        self.joining.is_some()
+    }
+
     pub(crate) fn await_leave(
         &mut self,
         departure: Departure,

@@ -7,7 +7,7 @@ use convoke_core::output::PartitionKind;
 use super::writer::Writer;
 use crate::health::Health;
 use crate::node::Node;
-use crate::stats::NodeStats;
+use crate::stats::{NodeStats, ServiceStats};
 use crate::view::{MemberState, View};
 
 /// `node` is `None` after its last handle was dropped.
@@ -35,6 +35,7 @@ pub(super) fn all(node: Option<&Node>, out: &mut Writer<'_>) -> fmt::Result {
     quorum(&view, out)?;
     protocol(&stats, out)?;
     transport(&stats, out)?;
+    services(&stats.services, out)?;
     overload(&stats, out)
 }
 
@@ -173,6 +174,48 @@ fn transport(stats: &NodeStats, out: &mut Writer<'_>) -> fmt::Result {
     Ok(())
 }
 
+fn services(stats: &ServiceStats, out: &mut Writer<'_>) -> fmt::Result {
+    out.gauge("kv_keys", "Keys stored on this node", stats.kv_keys)?;
+    out.gauge("kv_bytes", "Size of the key-value state", stats.kv_bytes)?;
+    out.gauge(
+        "service_connections",
+        "Open connections of the services",
+        stats.connections,
+    )?;
+    for (name, help, value) in [
+        (
+            "kv_conflicts",
+            "Values overwritten by a concurrent write",
+            stats.kv_conflicts,
+        ),
+        ("user_events", "User events delivered", stats.user_events),
+        (
+            "user_events_missed",
+            "User events missed beyond repair",
+            stats.user_events_missed,
+        ),
+        (
+            "queries",
+            "Queries received, other than ping",
+            stats.queries,
+        ),
+        ("calls", "Calls accepted from other members", stats.calls),
+        (
+            "service_sent_bytes",
+            "Replication and query messages sent",
+            stats.bytes_sent,
+        ),
+        (
+            "service_dial_failures",
+            "Failed connections to a member's RPC port",
+            stats.dials_failed,
+        ),
+    ] {
+        out.counter(name, help, value)?;
+    }
+    Ok(())
+}
+
 fn overload(stats: &NodeStats, out: &mut Writer<'_>) -> fmt::Result {
     let engine = &stats.engine;
     let queues = [
@@ -191,10 +234,16 @@ fn overload(stats: &NodeStats, out: &mut Writer<'_>) -> fmt::Result {
         ("gossip_queue", engine.rumors_dropped),
         ("port_check_limit", stats.knocks_dropped),
         ("engine_limit", engine.over_limit),
+        ("service_queue", stats.services.messages_dropped),
+        ("kv_limit", stats.services.kv_refused),
+        ("call", stats.services.calls_refused),
     ];
     out.counters("dropped", "Work dropped at a limit", "reason", &dropped)?;
     let rejected = [
-        ("malformed", stats.malformed),
+        (
+            "malformed",
+            stats.malformed + stats.services.messages_malformed,
+        ),
         ("other_cluster", engine.foreign_packets),
         ("untrusted_sender", engine.unbelieved),
     ];

@@ -4,13 +4,14 @@
 
 use std::num::NonZeroU16;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use convoke_core::codec::CLUSTER_NAME_BYTES_MAX;
 use convoke_core::member::tags_fit;
 use convoke_core::{ClusterId, Engine, Incarnation, Instance, Membership, Start, output};
 use futures_util::{StreamExt, stream};
-use tokio::sync::mpsc;
+use tokio::sync::{Mutex, mpsc};
 
 use crate::driver::Driver;
 use crate::driver::seeds::name_seeds;
@@ -28,8 +29,11 @@ use crate::quic::shared::{Endpoints, Shared};
 use crate::rpc;
 use crate::runtime::random;
 use crate::runtime::tasks::Tasks;
+use crate::services;
 use crate::storage::checkpoint::Checkpointer;
 use crate::storage::file::{Store, StoredState};
+use crate::storage::kv_log::{KvLog, Opened};
+use crate::storage::tags::StoredTags;
 use crate::storage::writer::StateWriter;
 use crate::view::publish::{Published, Publisher};
 
@@ -48,12 +52,17 @@ pub(crate) struct Started {
     pub(crate) port_map: Arc<dyn PortMap>,
     pub(crate) leave_linger: Duration,
     pub(crate) writer: StateWriter,
+    pub(crate) services: services::Handle,
+    pub(crate) tags: Mutex<StoredTags>,
+    /// Whether attaching a strategy turns discovery on: it is off only because none was announced.
+    pub(crate) may_enable_discovery: AtomicBool,
 }
 
 /// Starts a node, with a subscription from before its first word. Nothing is left running when it
 /// fails.
 pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription), StartError> {
     options.engine.validate().map_err(StartError::Config)?;
+    options.services.validate().map_err(StartError::Services)?;
     if options.cluster_name.len() > CLUSTER_NAME_BYTES_MAX {
         return Err(StartError::ClusterName);
     }
@@ -63,6 +72,8 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     let identity = Identity::new(&options.name, &options.secret)
         .map_err(|error| StartError::Identity(error.to_string()))?;
     let (store, remembered) = open_store(&options).await?;
+    let (tags, kv, mut warnings) = open_service_files(&options).await?;
+    options.tags = tags.tags();
     let traffic = Arc::<Traffic>::default();
     options.network = Arc::new(Metered {
         inner: options.network,
@@ -88,6 +99,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
         .as_ref()
         .is_some_and(|remembered| remembered.discovery_stopped);
     let mut engine = engine(&options, &shared, &ports, remembered, stopped);
+    let may_enable_discovery = !(options.discovery || stopped || engine.membership().withdrawn);
     let mut checkpointer = Checkpointer::new(&options, stopped);
     if let Some(store) = store {
         let store = first_write(store, checkpointer.compose(&engine)).await?;
@@ -109,22 +121,29 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     shared
         .tasks
         .spawn(accept::accept(shared.clone(), published.clone()));
-    shared
-        .tasks
-        .spawn(rpc::serve(shared.clone(), published.clone()));
+    let services = services::Handle::start(&shared, &published, options.services.clone(), kv);
+    shared.tasks.spawn(rpc::serve(
+        shared.clone(),
+        published.clone(),
+        services.acceptor(),
+    ));
     let writer = checkpointer.writer();
     let driver = Driver::new(shared.clone(), engine, publisher, checkpointer, &options);
     Monitor::spawn(&shared, options.network, &ports);
     shared.tasks.spawn(Box::new(driver).run(inputs));
     unwind.0 = None;
+    warnings.extend(ports.warnings);
     let started = Started {
         shared,
         published,
         traffic,
-        warnings: ports.warnings,
+        warnings,
         port_map,
         leave_linger: options.engine.leave_linger,
         writer,
+        services,
+        tags: Mutex::new(tags),
+        may_enable_discovery: may_enable_discovery.into(),
     };
     Ok((started, notices))
 }
@@ -164,6 +183,28 @@ async fn open_store(options: &Options) -> Result<(Option<Store>, Option<StoredSt
     let opening = tokio::task::spawn_blocking(move || Store::open(&dir, &name, &cluster_name));
     let (store, remembered) = opening.await.expect("opening a store does not panic")?;
     Ok((Some(store), remembered))
+}
+
+/// Reads the stored tags and the key-value log, and returns warnings about them.
+async fn open_service_files(
+    options: &Options,
+) -> Result<(StoredTags, Option<Opened>, Vec<String>), StartError> {
+    let (dir, configured) = (options.data_dir.clone(), options.tags.clone());
+    let open = move || {
+        let mut tags = StoredTags::open(dir.as_deref(), configured)?;
+        let mut kv = dir.as_deref().map(KvLog::open).transpose()?;
+        let mut warnings = Vec::from_iter(kv.as_mut().and_then(|kv| kv.warning.take()));
+        if !tags_fit(&tags.tags()) {
+            warnings.push(tags.discard_as_too_large());
+        }
+        Ok((tags, kv, warnings))
+    };
+    match options.data_dir {
+        Some(_) => tokio::task::spawn_blocking(open)
+            .await
+            .expect("reading does not panic"),
+        None => open(),
+    }
 }
 
 /// What is to be remembered is on the disk before the node says a word: an incarnation that was

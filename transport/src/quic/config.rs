@@ -12,7 +12,7 @@ use quinn::{
 use quinn_proto::HashedConnectionIdGenerator;
 use rustls::client::Resumption;
 
-use crate::identity::{GOSSIP_ALPN, Identity, RPC_ALPN};
+use crate::identity::{GOSSIP_ALPN, Identity, RPC_ALPN, SERVICES_ALPN};
 
 /// Peers whose TLS session a client caches for resumption.
 const SESSIONS_MAX: usize = 256;
@@ -97,7 +97,7 @@ fn no_tokens() -> ValidationTokenConfig {
 
 /// Gossip travels in datagrams and one-way streams, calls in streams both ways.
 fn transport(alpn: &[u8]) -> TransportConfig {
-    let calls = alpn == RPC_ALPN;
+    let calls = alpn == RPC_ALPN || alpn == SERVICES_ALPN;
     let (uni_streams, bidi_streams) = if calls {
         (0, BIDI_STREAMS_MAX)
     } else {

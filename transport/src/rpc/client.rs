@@ -134,7 +134,7 @@ impl RpcClient {
         request: &Request,
         limit: Duration,
     ) -> Result<Response, RpcError> {
-        let address = self.address(member);
+        let address = address(&self.shared, member);
         let response = timeout(limit, self.call(&member.name, address, request)).await;
         let response = response.map_err(|_| RpcError::Timeout {
             address,
@@ -144,15 +144,6 @@ impl RpcClient {
             Some(cluster) if cluster != view.cluster_id() => Err(RpcError::OtherCluster),
             _ => Ok(response),
         }
-    }
-
-    /// The member's RPC port at the IP address where gossip reaches it.
-    fn address(&self, member: &MemberView) -> SocketAddr {
-        let (pool, mut address) = (&self.shared.pool, member.rpc_address);
-        if let Some(link) = pool.best(member.name.id(), member.address, self.shared.now()) {
-            address.set_ip(link.contact().address.ip());
-        }
-        address
     }
 
     /// Forgets the connections that are kept.
@@ -175,41 +166,51 @@ impl RpcClient {
         {
             return Ok(response);
         }
-        let connection = self.connect(name, address).await?;
+        let connection = connect(&self.shared, &self.config, name, address).await?;
         if self.kept.len() >= KEPT_MAX {
             self.kept.clear();
         }
         self.kept.insert(name.id(), connection.clone());
         exchange(&connection, address, request).await
     }
+}
 
-    async fn connect(&self, name: &NodeName, address: SocketAddr) -> Result<Connection, RpcError> {
-        let unreachable = |cause: String| RpcError::Unreachable { address, cause };
-        let endpoint = self
-            .shared
-            .endpoints()
-            .ok_or(RpcError::Stopped)?
-            .rpc
-            .clone();
-        let local = endpoint
-            .local_addr()
-            .map_err(|error| unreachable(error.to_string()))?;
-        let to = as_family_of(local, address);
-        let connecting = endpoint.connect_with(self.config.clone(), to, &server_name(name.id()));
-        let connecting = connecting.map_err(|error| unreachable(error.to_string()))?;
-        let connection = connecting
-            .await
-            .map_err(|error| unreachable(errors::describe(&error)))?;
-        match identity::peer_name(&connection) {
-            Ok(found) if found == *name => Ok(connection),
-            Ok(found) => {
-                connection.close(VarInt::from_u32(0), b"another node was dialed");
-                Err(unreachable(format!(
-                    "it is another node ({found}), not {name}"
-                )))
-            }
-            Err(unnamed) => Err(unreachable(unnamed.to_string())),
+/// The member's RPC port at the IP address where gossip reaches it.
+pub(crate) fn address(shared: &Shared, member: &MemberView) -> SocketAddr {
+    let (pool, mut address) = (&shared.pool, member.rpc_address);
+    if let Some(link) = pool.best(member.name.id(), member.address, shared.now()) {
+        address.set_ip(link.contact().address.ip());
+    }
+    address
+}
+
+/// Connects to the RPC port of the named node.
+pub(crate) async fn connect(
+    shared: &Shared,
+    config: &ClientConfig,
+    name: &NodeName,
+    address: SocketAddr,
+) -> Result<Connection, RpcError> {
+    let unreachable = |cause: String| RpcError::Unreachable { address, cause };
+    let endpoint = shared.endpoints().ok_or(RpcError::Stopped)?.rpc.clone();
+    let local = endpoint
+        .local_addr()
+        .map_err(|error| unreachable(error.to_string()))?;
+    let to = as_family_of(local, address);
+    let connecting = endpoint.connect_with(config.clone(), to, &server_name(name.id()));
+    let connecting = connecting.map_err(|error| unreachable(error.to_string()))?;
+    let connection = connecting
+        .await
+        .map_err(|error| unreachable(errors::describe(&error)))?;
+    match identity::peer_name(&connection) {
+        Ok(found) if found == *name => Ok(connection),
+        Ok(found) => {
+            connection.close(VarInt::from_u32(0), b"another node was dialed");
+            Err(unreachable(format!(
+                "it is another node ({found}), not {name}"
+            )))
         }
+        Err(unnamed) => Err(unreachable(unnamed.to_string())),
     }
 }
 

@@ -5,13 +5,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quinn::{Incoming, RecvStream, SendStream};
+use convoke_core::NodeName;
+use quinn::{Connection, Incoming, RecvStream, SendStream};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::wire::{MESSAGE_BYTES_MAX, Request, Response};
 use crate::quic::shared::Shared;
-use crate::quic::{canonical, errors};
+use crate::quic::{canonical, errors, hello};
 use crate::view::publish::Published;
 use crate::{identity, why};
 
@@ -24,8 +25,12 @@ const CALLERS_MAX: usize = 128;
 /// A caller that has asked nothing for this long gives its place to others.
 const CALLER_IDLE_MAX: Duration = Duration::from_secs(5);
 
-/// Answers calls until the endpoint closes.
-pub(crate) async fn serve(shared: Arc<Shared>, published: Arc<Published>) {
+/// Answers calls until the endpoint closes. Connections for the services are passed to `services`.
+pub(crate) async fn serve(
+    shared: Arc<Shared>,
+    published: Arc<Published>,
+    services: impl Fn(Connection, NodeName) + Clone + Send + Sync + 'static,
+) {
     let callers = Arc::new(Semaphore::new(CALLERS_MAX));
     let calls = Arc::new(Semaphore::new(CALLS_MAX));
     let Some(endpoints) = shared.endpoints() else {
@@ -43,8 +48,9 @@ pub(crate) async fn serve(shared: Arc<Shared>, published: Arc<Published>) {
             continue;
         }
         let (task_shared, published, calls) = (shared.clone(), published.clone(), calls.clone());
+        let services = services.clone();
         shared.tasks.spawn(async move {
-            attend(&task_shared, incoming, &published, &calls).await;
+            attend(&task_shared, incoming, &published, &calls, services).await;
             drop(permit);
         });
     }
@@ -55,15 +61,22 @@ async fn attend(
     incoming: Incoming,
     published: &Arc<Published>,
     calls: &Arc<Semaphore>,
+    services: impl Fn(Connection, NodeName),
 ) {
     let address = canonical(incoming.remote_address());
     let connection = match timeout(REQUEST_TIMEOUT, async { incoming.await }).await {
-        Ok(Ok(connection)) if identity::peer_name(&connection).is_ok() => connection,
+        Ok(Ok(connection)) => connection,
         Ok(Err(error)) if errors::is_refusal(&error) => {
             return shared.log_limited(address, || errors::describe(&error));
         }
         _ => return,
     };
+    let Ok(peer) = identity::peer_name(&connection) else {
+        return;
+    };
+    if hello::protocol(&connection).is_some_and(|protocol| protocol == identity::SERVICES_ALPN) {
+        return services(connection, peer);
+    }
     while let Ok(Ok((send, receive))) = timeout(CALLER_IDLE_MAX, connection.accept_bi()).await {
         let permit = calls
             .clone()

@@ -3,9 +3,8 @@
 //! The file is replaced atomically (write, fsync, rename, fsync the directory) and carries a
 //! checksum. The directory stays locked for as long as the [`Store`] exists.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs::File;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use convoke_core::voting::VoteRecord;
@@ -16,10 +15,10 @@ use serde_json::value::RawValue;
 
 use crate::error::{StoreError, failed};
 use crate::storage::data_dir::{lock, make_private};
+use crate::storage::whole_file;
 
 const FORMAT: u32 = 1;
 const FILE: &str = "state.json";
-const FILE_BESIDE: &str = "state.json.new";
 /// The limit for reading and writing alike. A member takes less than 700 bytes.
 const FILE_BYTES_MAX: u64 = 1 << 30;
 
@@ -93,39 +92,20 @@ impl Store {
 
     /// Replaces what is remembered. On the disk when it returns. Blocks.
     pub(crate) fn write(&self, remembered: &StoredState) -> Result<(), StoreError> {
-        let (file, beside) = (self.file(), self.dir.join(FILE_BESIDE));
         let text = to_text(remembered);
         if text.len() as u64 > FILE_BYTES_MAX {
-            return Err(failed("write", &file)(io::ErrorKind::FileTooLarge.into()));
+            return Err(failed("write", &self.file())(
+                io::ErrorKind::FileTooLarge.into(),
+            ));
         }
-        let write = || {
-            let mut options = OpenOptions::new();
-            options.write(true).create(true).truncate(true).mode(0o600);
-            let mut file = options.open(&beside)?;
-            file.write_all(text.as_bytes())?;
-            file.sync_all()
-        };
-        if let Err(cause) = write() {
-            // What was begun takes room on a disk that may be full.
-            let _ = fs::remove_file(&beside);
-            return Err(failed("write", &beside)(cause));
-        }
-        fs::rename(&beside, &file).map_err(failed("replace", &file))?;
-        let synced = File::open(&self.dir).and_then(|dir| dir.sync_all());
-        synced.map_err(failed("write", &self.dir))
+        whole_file::replace(&self.dir, FILE, &[text.as_bytes()]).map(drop)
     }
 
     fn read(dir: &Path) -> Result<Option<StoredState>, StoreError> {
         let file = dir.join(FILE);
-        let opened = match File::open(&file) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            opened => opened.map_err(failed("read", &file))?,
+        let Some(bytes) = whole_file::read(&file, FILE_BYTES_MAX)? else {
+            return Ok(None);
         };
-        let mut bytes = Vec::new();
-        opened
-            .take(FILE_BYTES_MAX)
-            .read_to_end(&mut bytes)
-            .map_err(failed("read", &file))?;
         from_bytes(&bytes)
             .map(Some)
             .map_err(|unreadable| match unreadable {
@@ -268,6 +248,7 @@ fn checksum(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
     use std::os::unix::fs::PermissionsExt;
 
     use convoke_core::Life;
@@ -341,7 +322,7 @@ mod tests {
             fs::metadata(dir.join(FILE)).unwrap().permissions().mode() & 0o777,
             0o600
         );
-        assert!(!dir.join(FILE_BESIDE).exists());
+        assert!(!dir.join("state.json.new").exists());
     }
 
     #[test]

@@ -42,6 +42,14 @@ impl Members {
         self.by_id.get(&name.id())
     }
 
+    pub(crate) fn by_id(&self, id: NodeId) -> Option<&MemberView> {
+        self.by_id.get(&id)
+    }
+
+    pub(crate) fn unordered(&self) -> impl Iterator<Item = &MemberView> {
+        self.by_id.values()
+    }
+
     /// All of them, sorted by name.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &MemberView> {
         let order = self.order.get().unwrap_or_else(|| {

@@ -9,8 +9,9 @@ use std::time::SystemTime;
 
 use arc_swap::ArcSwap;
 use convoke_core::case::Finding;
-use convoke_core::{Engine, Event, Instant, NodeId, NodeName};
+use convoke_core::{Engine, Event, Instant, Membership, NodeId, NodeName};
 use dashmap::DashMap;
+use tokio::sync::Notify;
 
 use crate::events::{Notice, Notices, Subscriptions};
 use crate::runtime::clock::Clock;
@@ -27,6 +28,8 @@ const EVENTS_ROOM: usize = 16;
 #[derive(Debug)]
 pub(crate) struct Published {
     pub(crate) view: ArcSwap<View>,
+    /// Notified after each new view.
+    pub(crate) changed: Notify,
     /// The engine's part of the statistics.
     pub(crate) stats: ArcSwap<NodeStats>,
     /// What the engine found about members of late, the oldest first.
@@ -35,6 +38,19 @@ pub(crate) struct Published {
     pub(crate) discovery: AtomicBool,
     /// Addresses by service name. Unlike the rest, the application writes these.
     pub(crate) services: DashMap<String, SocketAddr>,
+}
+
+impl Published {
+    /// Waits for a view in which `find` finds something. Cancel safe.
+    pub(crate) async fn wait<T>(&self, mut find: impl FnMut(&View) -> Option<T>) -> T {
+        loop {
+            let changed = self.changed.notified();
+            if let Some(found) = find(&self.view.load()) {
+                return found;
+            }
+            changed.await;
+        }
+    }
 }
 
 /// The driver's side of it.
@@ -49,6 +65,7 @@ pub(crate) struct Publisher {
     /// It may name half of the members: views share it until it changes.
     partition: Option<Arc<Partition>>,
     changed: bool,
+    manual_joins: u32,
     events: Vec<Event>,
     counts: EventCounts,
     seq: u64,
@@ -76,10 +93,12 @@ impl Publisher {
             down: None,
             size: engine.size(),
             members: Members::new(),
+            manual_joins: 0,
         };
         let (notices, subscriptions) = Notices::new();
         let published = Arc::new(Published {
             view: ArcSwap::from_pointee(view),
+            changed: Notify::new(),
             stats: ArcSwap::default(),
             findings: ArcSwap::default(),
             subscriptions,
@@ -95,6 +114,7 @@ impl Publisher {
             members: Members::new(),
             partition: None,
             changed: true,
+            manual_joins: 0,
             events: Vec::new(),
             counts: EventCounts::default(),
             seq: 0,
@@ -142,6 +162,12 @@ impl Publisher {
         self.changed = true;
     }
 
+    /// The membership changed while a manual join was in progress.
+    pub(crate) fn on_joining(&mut self, membership: &Membership) {
+        let has_moved = membership.cluster != self.published.view.load().cluster_id;
+        self.manual_joins += u32::from(has_moved && membership.admitted);
+    }
+
     /// An event, to be told once the view shows it.
     pub(crate) fn on_event(&mut self, event: Event) {
         self.changed = true;
@@ -162,6 +188,7 @@ impl Publisher {
             self.published
                 .discovery
                 .store(engine.membership().discovery, Ordering::Relaxed);
+            self.published.changed.notify_waiters();
         }
         if engine.findings_made() != self.found {
             self.found = engine.findings_made();
@@ -214,6 +241,7 @@ impl Publisher {
             down: self.down(engine),
             size: engine.size(),
             members: self.members.clone(),
+            manual_joins: self.manual_joins,
         }
     }
 }

@@ -11,6 +11,7 @@ mod metrics;
 mod port_map;
 mod refusal;
 mod restart;
+mod services;
 mod stall;
 mod start;
 mod voting;

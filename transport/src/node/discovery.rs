@@ -1,0 +1,218 @@
+//! Attaches a discovery strategy to a node.
+//!
+//! The engine decides whether discovery is on: a leave turns it off, even across restarts. The watch
+//! loop follows that switch and the node's address.
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use convoke_core::Host;
+use convoke_discovery::{Me, Seed, Strategy, Watch, WatchOptions, watch};
+
+use super::unresolved::Unresolved;
+use super::{Node, WeakNode};
+use crate::peer::{Peer, ResolveError};
+use crate::services::lock;
+use crate::view::View;
+
+/// A strategy that runs on a node until the node stops. Dropping this handle does not stop it.
+#[derive(Clone)]
+pub struct Discovery {
+    node: WeakNode,
+    strategy: Arc<dyn Strategy>,
+    watch: Arc<Watch>,
+    unresolved: Arc<Unresolved>,
+}
+
+impl Node {
+    /// Runs a discovery strategy until this node stops, and joins the nodes that it finds.
+    ///
+    /// ```no_run
+    /// # fn example(node: &convoke::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// node.discover(convoke::discovery::Static::new(vec!["app1@10.0.0.1".parse()?]));
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// After a leave or a removal it waits for [`Node::set_discovery`]. Also set
+    /// [`Options::discovery`](crate::Options::discovery) if many nodes start together: they then
+    /// begin with the same cluster id, and need not merge cluster by cluster.
+    ///
+    /// # Panics
+    /// Outside a Tokio runtime.
+    pub fn discover(&self, strategy: impl Strategy) -> Discovery {
+        self.discover_with(Arc::new(strategy), WatchOptions::default())
+    }
+
+    /// Like [`Node::discover`], with a shared strategy and chosen intervals. If `options.enabled` is
+    /// false, it leaves the node's [switch](Node::set_discovery) as it is.
+    ///
+    /// # Panics
+    /// Outside a Tokio runtime.
+    pub fn discover_with(
+        &self,
+        strategy: Arc<dyn Strategy>,
+        mut options: WatchOptions,
+    ) -> Discovery {
+        let started = &self.0.started;
+        let turn_on =
+            options.enabled && started.may_enable_discovery.swap(false, Ordering::Relaxed);
+        options.enabled = self.discovery_enabled();
+        let address = self.discovery_identity().address;
+        strategy.set_local_address(address);
+        let unresolved = Arc::<Unresolved>::default();
+        let proposer = (self.downgrade(), strategy.clone(), unresolved.clone());
+        let watch = Arc::new(watch(strategy.clone(), options, move |seed| {
+            let (node, strategy, unresolved) = proposer.clone();
+            Box::pin(async move {
+                if let Some(node) = node.upgrade() {
+                    unresolved.take(&seed, node.propose_seed(&*strategy, &seed).await);
+                }
+            })
+        }));
+        lock(&self.0.watches).push(Arc::downgrade(&watch));
+        let discovery = Discovery {
+            node: self.downgrade(),
+            strategy,
+            watch,
+            unresolved,
+        };
+        started
+            .shared
+            .tasks
+            .spawn(discovery.clone().follow(address, turn_on));
+        discovery
+    }
+
+    /// This node as the strategies that register it need it.
+    pub fn discovery_identity(&self) -> Me {
+        let view = self.view();
+        Me {
+            name: self.name().clone(),
+            address: own_address(&view).unwrap_or(self.gossip_address()),
+            cluster: view.cluster_name().to_owned(),
+        }
+    }
+
+    /// Stops every strategy and withdraws its registration.
+    pub(super) async fn end_discovery(&self) {
+        let watches = std::mem::take(&mut *lock(&self.0.watches));
+        for watch in watches.iter().filter_map(std::sync::Weak::upgrade) {
+            watch.shutdown().await;
+        }
+    }
+
+    async fn propose_seed(&self, strategy: &dyn Strategy, seed: &Seed) -> Result<(), ResolveError> {
+        for peer in self.locate(strategy, seed).await? {
+            self.propose(&peer).await?;
+        }
+        Ok(())
+    }
+
+    async fn locate(
+        &self,
+        strategy: &dyn Strategy,
+        seed: &Seed,
+    ) -> Result<Vec<Peer>, ResolveError> {
+        let name = match seed {
+            Seed::Address(address) => return Ok(vec![Peer::Address(*address)]),
+            Seed::Name(name) => name,
+        };
+        let listed = strategy.addresses_of(name);
+        if listed.is_empty() || matches!(name.host(), Host::Ip(_)) {
+            return Ok(vec![Peer::Name(name.clone())]);
+        }
+        // A running member may advertise another address than the listed one.
+        if self.view().running_member(name).is_some() {
+            return Ok(Vec::new());
+        }
+        let (mut peers, mut failure) = (Vec::new(), None);
+        for ip in listed {
+            match self.0.started.port_map.look_up(name, ip).await {
+                Ok(port) => peers.push(Peer::Address(SocketAddr::new(ip, port))),
+                Err(error) => failure = Some(error),
+            }
+        }
+        match failure {
+            Some(error) if peers.is_empty() => Err(error.into()),
+            _ => Ok(peers),
+        }
+    }
+}
+
+impl Discovery {
+    /// The loop that runs the strategy, for its status and counters, and to run it now. Switch it with
+    /// [`Node::set_discovery`].
+    pub fn watch(&self) -> &Watch {
+        &self.watch
+    }
+
+    /// The seeds that could not be resolved, each with the reason.
+    pub fn unresolved(&self) -> Vec<(Seed, String)> {
+        if let Some(Ok(found)) = self.watch.status().last.map(|pass| pass.outcome) {
+            self.unresolved.keep(&found.seeds);
+        }
+        self.unresolved.all()
+    }
+
+    /// The peers that a seed stands for. Addresses that the source lists take precedence over DNS.
+    /// Cancel safe.
+    ///
+    /// # Errors
+    /// If no listed address has a port.
+    pub async fn peers(&self, seed: &Seed) -> Result<Vec<Peer>, ResolveError> {
+        match self.node.upgrade() {
+            Some(node) => node.locate(&*self.strategy, seed).await,
+            None => Ok(Vec::new()),
+        }
+    }
+
+    async fn follow(self, mut registered: SocketAddr, turn_on: bool) {
+        let Some(node) = self.node.upgrade() else {
+            return;
+        };
+        if turn_on {
+            node.set_discovery(true).await;
+        }
+        let published = node.0.started.published.clone();
+        drop(node);
+        let _stop = StopOnDrop(&self.watch);
+        loop {
+            let changed = published.changed.notified();
+            let address = own_address(&published.view.load()).unwrap_or(registered);
+            if std::mem::replace(&mut registered, address) != address {
+                self.watch.set_local_address(address).await;
+            }
+            let wanted = published.discovery.load(Ordering::Relaxed);
+            match (wanted, self.watch.status().enabled) {
+                (true, false) => self.watch.enable(),
+                (false, true) => self.watch.disable(),
+                _ => {}
+            }
+            changed.await;
+        }
+    }
+}
+
+/// Disables the loop when the node stops, even if the application still holds its handle.
+struct StopOnDrop<'a>(&'a Watch);
+
+impl Drop for StopOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.disable();
+    }
+}
+
+impl fmt::Debug for Discovery {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Discovery")
+            .field("strategy", &self.strategy.name())
+            .finish_non_exhaustive()
+    }
+}
+
+fn own_address(view: &View) -> Option<SocketAddr> {
+    view.member(view.local()).map(|member| member.address)
+}

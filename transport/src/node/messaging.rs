@@ -1,0 +1,124 @@
+//! The node's entry points to the [services](crate::services).
+
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Duration;
+
+use convoke_core::NodeName;
+
+use super::Node;
+use crate::services::{
+    Call, CallError, IncomingQuery, Kv, Listener, Payload, QueryOptions, QueryResponses, Rejected,
+    ServiceError, UserEvent,
+};
+
+impl Node {
+    /// The replicated key-value state.
+    pub fn kv(&self) -> Kv<'_> {
+        Kv(&self.0.started.services)
+    }
+
+    /// Sends an event of up to 64 KiB to every member, including this node, and returns its sequence
+    /// number. It does not wait for delivery, but does wait while this node sends more than 1 MB/s.
+    /// Dropping the future may or may not send the event.
+    ///
+    /// # Errors
+    /// If the name or the payload is invalid, or the node has stopped.
+    pub async fn send_event(
+        &self,
+        name: &str,
+        payload: impl Into<Payload>,
+    ) -> Result<u64, ServiceError> {
+        self.0
+            .started
+            .services
+            .send_event(name, payload.into())
+            .await
+    }
+
+    /// The user events that arrive from now on: each once, and in its sender's order.
+    pub fn user_events(&self) -> Listener<Arc<UserEvent>> {
+        self.0.started.services.user_events()
+    }
+
+    /// Asks the running members, including this node. Every member answers the query `ping` by
+    /// itself. Cancel safe.
+    ///
+    /// # Errors
+    /// If the name, the payload or the timeout is invalid, 128 queries are in progress, or the node
+    /// has stopped.
+    pub async fn query(
+        &self,
+        name: &str,
+        payload: impl Into<Payload>,
+        options: QueryOptions,
+    ) -> Result<QueryResponses, ServiceError> {
+        let services = &self.0.started.services;
+        services.query(name, payload.into(), options).await
+    }
+
+    /// The queries that this node is asked from now on. Drop those that you do not answer.
+    pub fn queries(&self) -> Listener<IncomingQuery> {
+        self.0.started.services.queries()
+    }
+
+    /// Calls a handler on a running member, which may be this node, with up to 1 MiB each way. The
+    /// handler runs at most once. Dropping the future cancels it.
+    ///
+    /// # Errors
+    /// See [`CallError`], which also says whether the handler may have run.
+    pub async fn call(
+        &self,
+        member: &NodeName,
+        handler: &str,
+        payload: impl Into<Payload>,
+        timeout: Duration,
+    ) -> Result<Payload, CallError> {
+        let services = &self.0.started.services;
+        services
+            .call(member, handler, payload.into(), timeout)
+            .await
+    }
+
+    /// Serves calls of this name, replacing any earlier handler. Without one, `ping` answers `pong`.
+    ///
+    /// The handler runs on the current runtime, for up to 64 calls at a time. It is dropped at the
+    /// call's deadline or when the caller gives up. If it holds a clone of this node, the node runs
+    /// until it is stopped explicitly.
+    ///
+    /// # Errors
+    /// If the name is invalid.
+    ///
+    /// # Panics
+    /// Outside a Tokio runtime.
+    pub fn handle_calls<F, R, E>(
+        &self,
+        name: &str,
+        handler: impl Fn(Call) -> F + Send + Sync + 'static,
+    ) -> Result<(), Rejected>
+    where
+        F: Future<Output = Result<R, E>> + Send + 'static,
+        R: Into<Payload>,
+        E: Display,
+    {
+        let handlers = self.0.started.services.handlers();
+        handlers.insert(
+            name,
+            Box::new(move |call| {
+                let running = handler(call);
+                Box::pin(async {
+                    running
+                        .await
+                        .map(R::into)
+                        .map_err(|error| error.to_string())
+                })
+            }),
+        )
+    }
+
+    /// Stops serving calls of this name, and returns whether there was a handler. Calls in progress
+    /// continue.
+    pub fn remove_call_handler(&self, name: &str) -> bool {
+        self.0.started.services.handlers().remove(name)
+    }
+}

@@ -1,0 +1,75 @@
+//! Changes to single tags that survive a restart.
+
+use std::collections::BTreeMap;
+
+use convoke_core::member::TAGS_BYTES_MAX;
+use convoke_core::services::Rejected;
+use tokio::sync::oneshot;
+
+use super::{Node, answer_or_end};
+use crate::services::ServiceError;
+use crate::storage::tags::{Changes, apply};
+
+type Tags = BTreeMap<String, String>;
+
+impl Node {
+    /// This node's tags.
+    pub fn tags(&self) -> BTreeMap<String, String> {
+        let view = self.view();
+        let own = view.member(self.name());
+        own.map(|member| member.tags().clone()).unwrap_or_default()
+    }
+
+    /// Sets the tags that come with a value, deletes those that come with `None`, and returns all
+    /// tags. The changes are stored in the data directory, and override [`Options::tags`] after a
+    /// restart. Dropping the future does not undo them.
+    ///
+    /// # Errors
+    /// If a key is empty or contains `=`, the tags would exceed 512 bytes, or the disk fails.
+    ///
+    /// [`Options::tags`]: crate::Options::tags
+    pub async fn update_tags<K: Into<String>, V: Into<String>>(
+        &self,
+        changes: impl IntoIterator<Item = (K, Option<V>)>,
+    ) -> Result<BTreeMap<String, String>, ServiceError> {
+        let changes = changes.into_iter();
+        let changes = changes.map(|(key, value)| (key.into(), value.map(Into::into)));
+        let (node, changes) = (self.clone(), changes.collect());
+        let (reply, outcome) = oneshot::channel();
+        // In a task, so that the file and the engine agree even if the caller gives up.
+        self.0.started.shared.tasks.spawn(async move {
+            let _ = reply.send(node.store_and_set_tags(&changes).await);
+        });
+        let outcome = answer_or_end(outcome, self.closed()).await;
+        outcome.unwrap_or(Err(ServiceError::Stopped))
+    }
+
+    async fn store_and_set_tags(&self, changes: &Changes) -> Result<Tags, ServiceError> {
+        let is_invalid = |key: &String| key.is_empty() || key.contains('=');
+        if (changes.iter()).any(|(key, value)| value.is_some() && is_invalid(key)) {
+            return Err(ServiceError::InvalidTag);
+        }
+        let mut stored = self.0.started.tags.lock().await;
+        let (tags, next) = (apply(self.tags(), changes), stored.with(changes));
+        check_size(&tags)?;
+        check_size(&next.tags())?;
+        let tasks = &self.0.started.shared.tasks;
+        let written = tasks.spawn_blocking(move || next.write().map(|()| next));
+        let written = written.await.or(Err(ServiceError::Stopped))?;
+        *stored = written.map_err(|error| ServiceError::Storage(error.to_string()))?;
+        if tags != self.tags() {
+            let set = self.set_tags(tags.clone()).await;
+            set.or(Err(ServiceError::Stopped))?;
+        }
+        Ok(tags)
+    }
+}
+
+fn check_size(tags: &Tags) -> Result<(), Rejected> {
+    let bytes = tags.iter().map(|(key, value)| key.len() + value.len() + 2);
+    let (what, bytes, limit) = ("set of tags", bytes.sum(), TAGS_BYTES_MAX);
+    if bytes > limit {
+        return Err(Rejected::TooLarge { what, bytes, limit });
+    }
+    Ok(())
+}

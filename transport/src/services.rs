@@ -1,0 +1,42 @@
+//! Services built on membership: key-value state, user events, queries and calls.
+//!
+//! | Service | Start with |
+//! |---|---|
+//! | Replicated key-value state | [`Node::kv`](crate::Node::kv) |
+//! | User events | [`Node::send_event`](crate::Node::send_event), [`Node::user_events`](crate::Node::user_events) |
+//! | Queries | [`Node::query`](crate::Node::query), [`Node::queries`](crate::Node::queries) |
+//! | Calls | [`Node::call`](crate::Node::call), [`Node::handle_calls`](crate::Node::handle_calls) |
+//!
+//! The services run in their own task and use the RPC port, so they share no queue, socket or
+//! congestion window with membership traffic. They open connections only when they are used.
+
+mod call;
+mod conflicts;
+mod disk;
+mod error;
+mod handle;
+mod kv;
+mod link;
+mod links;
+mod listener;
+mod query;
+mod task;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+pub use call::{CALL_BYTES_MAX, CALL_TIMEOUT_MAX, Call, CallError};
+pub use convoke_core::services::{
+    Conflict, Entry, Gap, KEY_BYTES_MAX, Key, KvChange, KvUsage, NAME_BYTES_MAX, PAYLOAD_BYTES_MAX,
+    Payload, QUERY_TIMEOUT_MAX, QuerySummary, QueryUpdate, Rejected, ServicesConfig,
+    ServicesConfigError, Stamp, UserEvent, VALUE_BYTES_MAX, ZONE_TAG,
+};
+pub use error::ServiceError;
+pub(crate) use handle::Handle;
+pub use kv::Kv;
+pub use listener::{Listener, Missed};
+pub use query::{IncomingQuery, QueryOptions, QueryResponses};
+
+/// Every critical section here leaves its value consistent, so poisoning is ignored.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

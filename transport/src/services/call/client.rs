@@ -1,0 +1,120 @@
+//! Makes a call.
+
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Duration;
+
+use convoke_core::NodeName;
+use convoke_core::services::{Payload, Rejected, check_name};
+use quinn::{Connection, ConnectionError};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::{CALL_BYTES_MAX, CALL_TIMEOUT_MAX, CallError, ENCODED_BYTES_MAX, Request, Response};
+use crate::services::link::{CALL_STREAM, NOT_A_MEMBER};
+use crate::services::links::Links;
+use crate::view::{MemberView, View};
+
+/// Time between two datagrams that keep the connection open during a long call.
+const KEEP_ALIVE: Duration = Duration::from_secs(10);
+
+pub(in crate::services) async fn call(
+    links: &Arc<Links>,
+    name: &NodeName,
+    handler: &str,
+    payload: Payload,
+    timeout: Duration,
+) -> Result<Payload, CallError> {
+    check_name("handler name", handler)?;
+    payload.check("call payload", CALL_BYTES_MAX)?;
+    if timeout.is_zero() || timeout > CALL_TIMEOUT_MAX {
+        let limit = CALL_TIMEOUT_MAX;
+        return Err(Rejected::InvalidTimeout { limit }.into());
+    }
+    let view = links.view();
+    let member = view.running_member(name);
+    let member = member.ok_or_else(|| CallError::NotRunning(name.clone()))?;
+    if !member.supports_services() {
+        return Err(CallError::Unsupported(name.clone()));
+    }
+    let request = Request {
+        cluster: view.cluster_id(),
+        handler: handler.to_owned(),
+        timeout,
+        payload,
+    };
+    let deadline = Instant::now() + timeout;
+    let respond = async {
+        match name == view.local() {
+            true => Ok(links.handlers.dispatch(name.clone(), request).await),
+            false => call_remote(links, member, request, deadline).await,
+        }
+    };
+    let is_gone = |view: &View| view.running_member(name).is_none().then_some(());
+    let response = tokio::select! {
+        biased;
+        () = links.inputs.closed() => return Err(CallError::Stopped),
+        response = respond => response?,
+        () = sleep_until(deadline) => Response::Timeout,
+        () = links.published.wait(is_gone) => {
+            return Err(CallError::Disconnected(format!("{name} is no longer running")));
+        }
+    };
+    match response {
+        Response::Done(payload) => Ok(payload),
+        Response::Failed(reason) => Err(CallError::Failed(reason)),
+        Response::NoHandler => Err(CallError::NoHandler(handler.to_owned())),
+        Response::Busy => Err(CallError::Busy),
+        Response::Refused => Err(CallError::Refused),
+        Response::Timeout => Err(CallError::Timeout(timeout)),
+    }
+}
+
+async fn call_remote(
+    links: &Arc<Links>,
+    member: &MemberView,
+    request: Request,
+    deadline: Instant,
+) -> Result<Response, CallError> {
+    let connection = links.connection(member).await;
+    let connection = connection.map_err(CallError::Unreachable)?;
+    let keep_alive = async {
+        loop {
+            sleep(KEEP_ALIVE).await;
+            // A lost connection also fails the exchange.
+            let _ = connection.send_datagram(vec![0].into());
+        }
+    };
+    tokio::select! {
+        response = exchange(&connection, request, deadline) => response,
+        never = keep_alive => never,
+    }
+}
+
+async fn exchange(
+    connection: &Connection,
+    mut request: Request,
+    deadline: Instant,
+) -> Result<Response, CallError> {
+    let lost = |error: &dyn Display| {
+        CallError::Disconnected(match connection.close_reason() {
+            Some(ConnectionError::ApplicationClosed(close)) if close.error_code == NOT_A_MEMBER => {
+                "the member does not have this node in its cluster".into()
+            }
+            Some(ConnectionError::LocallyClosed) => "the member is no longer running".into(),
+            Some(reason) => reason.to_string(),
+            None => error.to_string(),
+        })
+    };
+    let (mut send, mut receive) = connection.open_bi().await.map_err(|error| lost(&error))?;
+    request.timeout = deadline.saturating_duration_since(Instant::now());
+    let header = vec![CALL_STREAM, 0, 0, 0, 0];
+    let mut bytes = postcard::to_extend(&request, header).expect("a request is plain data");
+    let length = u32::try_from(bytes.len() - 5).expect("the payload was checked");
+    bytes[1..5].copy_from_slice(&length.to_le_bytes());
+    // A busy member responds without reading the request, so only the response counts.
+    let _ = send.write_all(&bytes).await;
+    drop((send, bytes));
+    let response = receive.read_to_end(ENCODED_BYTES_MAX).await;
+    let response = response.map_err(|error| lost(&error))?;
+    postcard::from_bytes(&response).map_err(|_| lost(&"the response is malformed"))
+}

@@ -1,0 +1,155 @@
+//! Runs the handlers of calls.
+//!
+//! Three limits give back-pressure: QUIC's stream credit for each peer, a concurrency limit for each
+//! handler, and a memory budget for all calls, beyond which the node responds that it is busy.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use convoke_core::NodeName;
+use convoke_core::services::{Payload, Rejected, check_name};
+use futures_util::future::BoxFuture;
+use quinn::{RecvStream, SendStream};
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::{Instant, timeout, timeout_at};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{CALL_BYTES_MAX, CALL_TIMEOUT_MAX, Call, ENCODED_BYTES_MAX, Request, Response};
+use crate::services::link::read_length;
+use crate::services::links::Links;
+use crate::services::lock;
+
+/// Calls that one handler runs at a time. Further ones wait until their deadline.
+const RUNNING_MAX: usize = 64;
+/// Bytes of the calls that are running or waiting.
+const ADMITTED_BYTES_MAX: usize = 64 << 20;
+/// What a call counts for besides its request, which allows at most 4,096 calls.
+const CALL_OVERHEAD_BYTES: usize = 16 << 10;
+/// Longer reasons for a failure are cut.
+const REASON_BYTES_MAX: usize = 1024;
+
+type Run = dyn Fn(Call) -> BoxFuture<'static, Result<Payload, String>> + Send + Sync;
+
+struct Handler {
+    run: Box<Run>,
+    runtime: Handle,
+    running: Semaphore,
+}
+
+/// The handlers of a node, by name.
+pub(crate) struct Handlers {
+    /// `None` once the node has stopped.
+    by_name: Mutex<Option<BTreeMap<String, Arc<Handler>>>>,
+    room: Semaphore,
+}
+
+impl Handlers {
+    pub(in crate::services) fn new() -> Self {
+        Self {
+            by_name: Mutex::new(Some(BTreeMap::new())),
+            room: Semaphore::new(ADMITTED_BYTES_MAX),
+        }
+    }
+
+    pub(crate) fn insert(&self, name: &str, run: Box<Run>) -> Result<(), Rejected> {
+        check_name("handler name", name)?;
+        let handler = Arc::new(Handler {
+            run,
+            runtime: Handle::current(),
+            running: Semaphore::new(RUNNING_MAX),
+        });
+        // Dropped after the lock is released, because a handler may hold the node.
+        let _replaced = (lock(&self.by_name).as_mut()).map(|all| all.insert(name.into(), handler));
+        Ok(())
+    }
+
+    pub(crate) fn remove(&self, name: &str) -> bool {
+        let removed = lock(&self.by_name)
+            .as_mut()
+            .and_then(|all| all.remove(name));
+        removed.is_some()
+    }
+
+    pub(in crate::services) fn close(&self) {
+        let _all = lock(&self.by_name).take();
+    }
+
+    /// Dropping the future cancels the handler.
+    pub(super) async fn dispatch(&self, from: NodeName, request: Request) -> Response {
+        let handler =
+            (lock(&self.by_name).as_ref()).and_then(|all| all.get(&request.handler).cloned());
+        let handler = match handler {
+            Some(handler) => handler,
+            None if request.handler == "ping" => return Response::Done("pong".into()),
+            None => return Response::NoHandler,
+        };
+        let deadline = Instant::now() + request.timeout.min(CALL_TIMEOUT_MAX);
+        let call = Call {
+            from,
+            payload: request.payload,
+            deadline,
+        };
+        let task = handler.runtime.clone().spawn(async move {
+            let _turn = handler.running.acquire().await;
+            (handler.run)(call).await
+        });
+        match timeout_at(deadline, AbortOnDropHandle::new(task)).await {
+            Ok(Ok(Ok(response))) => match response.check("response", CALL_BYTES_MAX) {
+                Ok(()) => Response::Done(response),
+                Err(error) => Response::Failed(error.to_string()),
+            },
+            Ok(Ok(Err(mut reason))) => {
+                reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));
+                Response::Failed(reason)
+            }
+            Ok(Err(error)) if error.is_panic() => Response::Failed("it panicked".into()),
+            Ok(Err(_)) => Response::Failed("its runtime has shut down".into()),
+            Err(_) => Response::Timeout,
+        }
+    }
+
+    fn admit(&self, request_bytes: usize) -> Option<SemaphorePermit<'_>> {
+        let bytes = u32::try_from(request_bytes + CALL_OVERHEAD_BYTES).ok()?;
+        self.room.try_acquire_many(bytes).ok()
+    }
+}
+
+/// Serves one call, whose stream kind has been read.
+pub(in crate::services) async fn serve(
+    links: &Links,
+    peer: NodeName,
+    mut send: SendStream,
+    receive: RecvStream,
+) {
+    let response = tokio::select! {
+        response = timeout(CALL_TIMEOUT_MAX, respond(links, peer, receive)) => response,
+        _ = send.stopped() => return,
+    };
+    if let Ok(Some(response)) = response {
+        let bytes = postcard::to_stdvec(&response).expect("a response is plain data");
+        // An error means that the caller has given up.
+        let _ = timeout(CALL_TIMEOUT_MAX, send.write_all(&bytes)).await;
+    }
+}
+
+/// `None` if the request is incomplete or malformed.
+async fn respond(links: &Links, peer: NodeName, mut receive: RecvStream) -> Option<Response> {
+    let length = read_length(&mut receive, ENCODED_BYTES_MAX).await?;
+    let Some(_room) = links.handlers.admit(length) else {
+        lock(&links.stats).calls_refused += 1;
+        return Some(Response::Busy);
+    };
+    let mut bytes = vec![0; length];
+    receive.read_exact(&mut bytes).await.ok()?;
+    let request: Request = postcard::from_bytes(&bytes).ok()?;
+    drop(bytes);
+    let view = links.view();
+    if request.cluster != view.cluster_id() || view.running_member(&peer).is_none() {
+        lock(&links.stats).calls_refused += 1;
+        return Some(Response::Refused);
+    }
+    drop(view);
+    lock(&links.stats).calls += 1;
+    Some(links.handlers.dispatch(peer, request).await)
+}

@@ -1,0 +1,166 @@
+//! Schedules writes to the key-value log, one at a time and off the runtime's threads.
+//!
+//! Local writes that arrive during an fsync share the next one. Replicated writes have no caller
+//! waiting for them, and are stored in larger batches.
+
+use std::future::pending;
+use std::time::Duration;
+
+use convoke_core::services::{Record, Services};
+use convoke_core::{ClusterId, Instant};
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+
+use super::error::ServiceError;
+use crate::error::StoreError;
+use crate::quic::shared::Shared;
+use crate::storage::kv_backup::BACKUPS_MAX;
+use crate::storage::kv_log::KvLog;
+
+/// Time between two writes that nobody waits for.
+const BATCH_INTERVAL: Duration = Duration::from_millis(200);
+/// Time between two attempts while the disk fails.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a caller waits for the disk.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Debug, Default)]
+struct Outcome {
+    /// Counts finished rounds.
+    round: u64,
+    failure: Option<String>,
+}
+
+#[derive(Debug)]
+enum State {
+    /// The node has no data directory.
+    Absent,
+    Idle(KvLog),
+    Writing(JoinHandle<(KvLog, Result<(), StoreError>)>),
+}
+
+#[derive(Debug)]
+pub(super) struct Disk {
+    state: State,
+    /// Former states that must be stored before the log is overwritten.
+    backups: Vec<Record>,
+    is_awaited: bool,
+    /// Whether the machine may have changed since the last round began.
+    is_stale: bool,
+    not_before: Instant,
+    started: u64,
+    outcome: watch::Sender<Outcome>,
+}
+
+/// Waits for everything that was written before [`Disk::flush`].
+pub(super) struct Flush(Option<(u64, watch::Receiver<Outcome>)>);
+
+impl Disk {
+    pub(super) fn new(log: Option<KvLog>) -> Self {
+        Self {
+            state: log.map_or(State::Absent, State::Idle),
+            backups: Vec::new(),
+            is_awaited: false,
+            is_stale: false,
+            not_before: Instant::ORIGIN,
+            started: 0,
+            outcome: watch::Sender::default(),
+        }
+    }
+
+    pub(super) fn is_failing(&self) -> bool {
+        self.outcome.borrow().failure.is_some()
+    }
+
+    pub(super) fn back_up(&mut self, former: Record) {
+        if !matches!(self.state, State::Absent) && self.backups.len() < BACKUPS_MAX {
+            self.backups.push(former);
+        }
+    }
+
+    pub(super) fn flush(&mut self) -> Flush {
+        self.is_awaited = !matches!(self.state, State::Absent);
+        let round = (self.started + 1, self.outcome.subscribe());
+        Flush(self.is_awaited.then_some(round))
+    }
+
+    /// When to call [`Disk::drive`] again if nothing else happens.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        (self.is_stale && matches!(self.state, State::Idle(_))).then_some(self.not_before)
+    }
+
+    /// Starts a round if one is due.
+    pub(super) fn drive(&mut self, shared: &Shared, machine: &mut Services, cluster: ClusterId) {
+        let now = shared.now();
+        self.is_stale = true;
+        if now < self.not_before && !self.is_awaited {
+            return;
+        }
+        let mut log = match std::mem::replace(&mut self.state, State::Absent) {
+            State::Idle(log) => log,
+            other => return self.state = other,
+        };
+        (self.is_stale, self.is_awaited) = (false, false);
+        self.started += 1;
+        if log.needs_snapshot(cluster) {
+            machine.request_snapshot();
+        }
+        let Some(record) = machine.take_record() else {
+            self.state = State::Idle(log);
+            return self.finish(None);
+        };
+        self.not_before = now + BATCH_INTERVAL;
+        let backups = std::mem::take(&mut self.backups);
+        self.state = State::Writing(shared.tasks.spawn_blocking(move || {
+            let result = log.write(cluster, backups, &record);
+            (log, result)
+        }));
+    }
+
+    /// Completes when the running round has ended. Cancel safe.
+    pub(super) async fn written(&mut self, shared: &Shared) {
+        let State::Writing(writing) = &mut self.state else {
+            return pending().await;
+        };
+        let Ok((log, result)) = writing.await else {
+            // The runtime is shutting down. Every later flush times out.
+            self.state = State::Writing(tokio::spawn(pending()));
+            return;
+        };
+        self.state = State::Idle(log);
+        let node = shared.name();
+        match (&result, self.is_failing()) {
+            (Err(error), false) => {
+                tracing::error!(%node, "cannot store the key-value state: {error}");
+            }
+            (Ok(()), true) => tracing::info!(%node, "the key-value state is stored again"),
+            _ => {}
+        }
+        if result.is_err() {
+            self.not_before = shared.now() + RETRY_INTERVAL;
+        }
+        self.finish(result.err().map(|error| error.to_string()));
+    }
+
+    fn finish(&mut self, failure: Option<String>) {
+        let round = self.started;
+        self.outcome.send_replace(Outcome { round, failure });
+    }
+}
+
+impl Flush {
+    pub(super) async fn done(self) -> Result<(), ServiceError> {
+        let Some((round, mut outcome)) = self.0 else {
+            return Ok(());
+        };
+        let ended = outcome.wait_for(|outcome| outcome.round >= round);
+        let failure = match tokio::time::timeout(FLUSH_TIMEOUT, ended).await {
+            Ok(Ok(outcome)) => outcome.failure.clone(),
+            Ok(Err(_)) => return Err(ServiceError::Stopped),
+            Err(_) => Some(format!(
+                "the disk did not respond within {FLUSH_TIMEOUT:?}: check the disk that holds node.data_dir"
+            )),
+        };
+        failure.map_or(Ok(()), |reason| Err(ServiceError::NotDurable(reason)))
+    }
+}

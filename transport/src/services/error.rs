@@ -1,0 +1,26 @@
+//! Why a request to the services failed.
+
+use convoke_core::services::Rejected;
+use thiserror::Error;
+
+/// Why a write, an event, a query or a change of tags failed.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum ServiceError {
+    /// The request is invalid or exceeds a limit. Nothing has changed.
+    #[error(transparent)]
+    Rejected(#[from] Rejected),
+    /// The write took effect and is being replicated, but is not on this node's disk. The node keeps
+    /// trying to store it.
+    #[error("the write took effect, but may not survive a restart: {0}")]
+    NotDurable(String),
+    /// A tag's key is empty or contains `=`. Nothing has changed.
+    #[error("invalid tag: the key must not be empty or contain '='")]
+    InvalidTag,
+    /// The data directory cannot be written. Nothing has changed.
+    #[error("{0}")]
+    Storage(String),
+    /// The node has stopped.
+    #[error("the node has stopped")]
+    Stopped,
+}

@@ -1,0 +1,206 @@
+//! Starts the services, and carries a node's requests to their task.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use convoke_core::services::{Payload, Rejected, Services, ServicesConfig, UserEvent};
+use convoke_core::{NodeName, Target};
+use quinn::Connection;
+use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::time::{sleep, timeout};
+
+use super::call::{self, CallError, Handlers};
+use super::disk::Disk;
+use super::error::ServiceError;
+use super::links::Links;
+use super::listener::{Feed, Listener};
+use super::lock;
+use super::query::{IncomingQuery, QueryOptions, QueryResponses};
+use super::task::{self, Feeds, Input, Task};
+use crate::quic::shared::Shared;
+use crate::runtime::random;
+use crate::stats::ServiceStats;
+use crate::storage::kv_log::Opened;
+use crate::view::MemberView;
+use crate::view::publish::Published;
+
+/// Inputs that wait for the task. Further senders wait for room.
+const INPUTS_MAX: usize = 256;
+/// How long a join waits for the cluster's key-value state, and how often it asks for it.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(3);
+const SYNC_RETRY: Duration = Duration::from_millis(250);
+/// How long a shutdown waits for queued messages, and how often it checks them.
+const SENDING_TIMEOUT: Duration = Duration::from_millis(500);
+const SENDING_POLL: Duration = Duration::from_millis(2);
+
+pub(crate) struct Handle {
+    links: Arc<Links>,
+    feeds: Arc<Feeds>,
+}
+
+impl Handle {
+    /// `stored` is `None` without a data directory.
+    pub(crate) fn start(
+        shared: &Arc<Shared>,
+        published: &Arc<Published>,
+        config: ServicesConfig,
+        stored: Option<Opened>,
+    ) -> Self {
+        let (sender, inputs) = mpsc::channel(INPUTS_MAX);
+        let links = Arc::new(Links::new(shared.clone(), published.clone(), sender));
+        let feeds = Arc::new(Feeds {
+            kv: Feed::new(),
+            events: Feed::new(),
+            queries: Feed::new(),
+            synced: Notify::new(),
+        });
+        let (log, records) = stored.map(|stored| (stored.log, stored.records)).unzip();
+        let stored_cluster = log.as_ref().and_then(|log| log.cluster());
+        let (seed, now) = (u64::from_le_bytes(random()), task::now(shared.now()));
+        let records = records.into_iter().flatten();
+        let machine = Services::new(config, shared.name().clone(), records, seed, now);
+        let mut task = Task::new(machine, Disk::new(log), feeds.clone(), links.clone());
+        // The node changed cluster just before a crash, or while it ran release 0.1.0.
+        if stored_cluster.is_some_and(|cluster| cluster != links.view().cluster_id()) {
+            task.clear_kv();
+        }
+        shared.tasks.spawn(Box::new(task).run(inputs));
+        Self { links, feeds }
+    }
+
+    /// Takes over the connections that peers open for the services.
+    pub(crate) fn acceptor(&self) -> impl Fn(Connection, NodeName) + Clone + Send + Sync + use<> {
+        let links = self.links.clone();
+        move |connection, peer| links.accept(connection, peer)
+    }
+
+    pub(crate) fn handlers(&self) -> &Handlers {
+        &self.links.handlers
+    }
+
+    pub(crate) fn stats(&self) -> ServiceStats {
+        let mut stats = lock(&self.links.stats).clone();
+        stats.connections = self.links.open() as u64;
+        stats
+    }
+
+    pub(crate) fn user_events(&self) -> Listener<Arc<UserEvent>> {
+        self.feeds.events.subscribe("", [])
+    }
+
+    pub(crate) fn queries(&self) -> Listener<IncomingQuery> {
+        self.feeds.queries.subscribe("", [])
+    }
+
+    pub(crate) async fn send_event(
+        &self,
+        name: &str,
+        payload: Payload,
+    ) -> Result<u64, ServiceError> {
+        loop {
+            let (name, payload) = (name.to_owned(), payload.clone());
+            let sent = self.run(move |task| task.machine.send_event(task.now(), &name, payload));
+            match sent.await? {
+                Err(Rejected::Busy { retry_after }) => sleep(retry_after).await,
+                sent => return Ok(sent?),
+            }
+        }
+    }
+
+    pub(crate) async fn query(
+        &self,
+        name: &str,
+        payload: Payload,
+        options: QueryOptions,
+    ) -> Result<QueryResponses, ServiceError> {
+        let name = name.to_owned();
+        Ok(self
+            .run(move |task| task.query(&name, payload, &options))
+            .await??)
+    }
+
+    pub(crate) async fn call(
+        &self,
+        member: &NodeName,
+        handler: &str,
+        payload: Payload,
+        limit: Duration,
+    ) -> Result<Payload, CallError> {
+        call::call(&self.links, member, handler, payload, limit).await
+    }
+
+    /// Fetches the key-value state after a join, from the node that was joined if it can serve it.
+    pub(crate) async fn fetch_state(&self, joined: &Target) {
+        let view = self.links.view();
+        let is_joined = |member: &&MemberView| match joined {
+            Target::Node(contact) => contact.name == member.name,
+            Target::Address(address) => *address == member.address,
+        };
+        let peers = view.serving().filter(|member| member.name != *view.local());
+        let Some(source) = peers
+            .max_by_key(is_joined)
+            .map(|member| member.name.clone())
+        else {
+            return;
+        };
+        let synced = self.feeds.synced.notified();
+        let asking = async {
+            let source = source.id();
+            while (self
+                .run(move |task| task.machine.sync_with(task.now(), source))
+                .await)
+                .is_ok()
+            {
+                sleep(SYNC_RETRY).await;
+            }
+        };
+        tokio::select! {
+            () = synced => {}
+            () = asking => {}
+            () = sleep(SYNC_TIMEOUT) => {
+                tracing::warn!(node = %view.local(), "joined, but the key-value state has not arrived from {source} yet: check that its RPC port is reachable");
+            }
+        }
+    }
+
+    /// Stores the key-value state. A failure is logged by the task.
+    pub(crate) async fn flush(&self) {
+        if let Ok(flush) = self.run(|task| task.disk.flush()).await {
+            let _ = flush.done().await;
+        }
+    }
+
+    /// Gives recent writes and events a moment to leave this node.
+    pub(crate) async fn finish_sending(&self) {
+        let sent = async {
+            while self.run(Task::drain).await.is_ok() && self.links.is_sending() {
+                sleep(SENDING_POLL).await;
+            }
+        };
+        let _ = timeout(SENDING_TIMEOUT, sent).await;
+    }
+
+    /// Runs a closure in the task, after the task has caught up with the view.
+    pub(super) async fn run<T: Send + 'static>(
+        &self,
+        request: impl FnOnce(&mut Task) -> T + Send + 'static,
+    ) -> Result<T, ServiceError> {
+        let (reply, outcome) = oneshot::channel();
+        let input = Input::Run(Box::new(|task| drop(reply.send(request(task)))));
+        let inputs = &self.links.inputs;
+        inputs.send(input).await.or(Err(ServiceError::Stopped))?;
+        tokio::select! {
+            biased;
+            outcome = outcome => outcome.or(Err(ServiceError::Stopped)),
+            // An input that was queued while the task ended is never dropped.
+            () = inputs.closed() => Err(ServiceError::Stopped),
+        }
+    }
+}
+
+impl fmt::Debug for Handle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Handle").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,88 @@
+//! The application's handle to the replicated key-value state.
+
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use convoke_core::services::{Conflict, Entry, Key, KvChange, Payload};
+
+use super::error::ServiceError;
+use super::handle::Handle;
+use super::listener::Listener;
+
+/// The key-value state, as returned by [`Node::kv`](crate::Node::kv).
+///
+/// Every node holds every key, and reads are local. This is not consensus: a read may be stale, both
+/// sides of a partition accept writes, and of two concurrent writes the later timestamp wins.
+///
+/// A `&str` is a cluster-wide key. [`Key::owned`] makes a key that belongs to one node. Every method
+/// fails with [`ServiceError::Stopped`] after the node has stopped.
+#[derive(Clone, Copy, Debug)]
+pub struct Kv<'a>(pub(crate) &'a Handle);
+
+impl Kv<'_> {
+    /// Sets a key. Returns when the write is on this node's disk, if the node has a data directory.
+    /// It does not wait for other nodes. Dropping the future does not undo the write.
+    ///
+    /// # Errors
+    /// If the key is invalid or another node's, a size limit would be exceeded, or the disk fails.
+    pub async fn put(
+        self,
+        key: impl Into<Key>,
+        value: impl Into<Payload>,
+    ) -> Result<(), ServiceError> {
+        self.write(key.into(), Some(value.into())).await.map(drop)
+    }
+
+    /// Deletes a key, as durably as [`Kv::put`] sets one. Returns whether it had a value on this node.
+    ///
+    /// # Errors
+    /// If the key is invalid or another node's, or the disk fails.
+    pub async fn delete(self, key: impl Into<Key>) -> Result<bool, ServiceError> {
+        self.write(key.into(), None).await
+    }
+
+    /// The entry of a key, if it has a value. Cancel safe.
+    pub async fn get(self, key: impl Into<Key>) -> Result<Option<Arc<Entry>>, ServiceError> {
+        let key = key.into();
+        self.0
+            .run(move |task| task.machine.get(&key).cloned())
+            .await
+    }
+
+    /// The cluster-wide and node-owned entries whose key starts with `prefix`, sorted by key and then
+    /// by owner. Cancel safe.
+    pub async fn list(self, prefix: &str) -> Result<Vec<Arc<Entry>>, ServiceError> {
+        let prefix = prefix.to_owned();
+        let list = self
+            .0
+            .run(move |task| task.machine.list(&prefix).cloned().collect());
+        list.await
+    }
+
+    /// Yields a [`KvChange::Put`] for every present key that starts with `prefix`, then every change
+    /// to such keys. After [`Missed`](super::Missed), start a new watch. Cancel safe.
+    pub async fn watch(self, prefix: &str) -> Result<Listener<KvChange>, ServiceError> {
+        let prefix = prefix.to_owned();
+        let watch = self.0.run(move |task| {
+            let present = task.machine.list(&prefix).cloned().map(KvChange::Put);
+            task.feeds.kv.subscribe(&prefix, present)
+        });
+        watch.await
+    }
+
+    /// The latest values that this node saw overwritten by a concurrent write, oldest first, each with
+    /// the time it was noticed. Up to 1,024 or 16 MiB are kept, until the node stops. Cancel safe.
+    pub async fn conflicts(self) -> Result<Vec<(SystemTime, Conflict)>, ServiceError> {
+        self.0.run(|task| task.conflicts.to_vec()).await
+    }
+
+    async fn write(self, key: Key, value: Option<Payload>) -> Result<bool, ServiceError> {
+        let write = self.0.run(move |task| {
+            let written = task.machine.write(task.now(), key, value);
+            written.map(|existed| (existed, task.disk.flush()))
+        });
+        let (existed, flush) = write.await??;
+        flush.done().await?;
+        Ok(existed)
+    }
+}

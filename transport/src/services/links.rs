@@ -1,0 +1,242 @@
+//! The connections of the services: one for each peer in use, opened on demand by either side.
+//!
+//! Sending never waits. A message that exceeds a queue's budget is dropped, and the state machine
+//! repairs the loss. QUIC closes a connection that has been idle for 30 s.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use convoke_core::services::Message;
+use convoke_core::{ClusterId, Instance, Instant, NodeId, NodeName};
+use quinn::{ClientConfig, Connection};
+use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::time::{sleep, timeout};
+
+use super::call::Handlers;
+use super::link::{self, Connected, Frame, NOT_A_MEMBER, Outgoing};
+use super::lock;
+use super::task::Input;
+use crate::error::RpcError;
+use crate::identity::SERVICES_ALPN;
+use crate::quic::shared::Shared;
+use crate::rpc;
+use crate::runtime::timeout::within;
+use crate::stats::ServiceStats;
+use crate::view::publish::Published;
+use crate::view::{MemberView, View};
+
+/// Connections in both directions. It also bounds the members that one query can reach.
+const CONNECTIONS_MAX: usize = 4096;
+/// Handshakes that this node starts at a time.
+const DIALS_MAX: usize = 64;
+const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a failed dial is remembered before the next one.
+const REDIAL_DELAY: Duration = Duration::from_millis(250);
+/// Bytes that may be queued for one peer, and for all of them.
+const PEER_BYTES_MAX: usize = 8 << 20;
+const QUEUED_BYTES_MAX: usize = 64 << 20;
+/// A connection that this node has not used for this long may be about to time out, and is replaced.
+const UNUSED_MAX: Duration = Duration::from_secs(25);
+/// How long a peer that has just joined may take to appear in the view.
+const ADMISSION_WAIT: Duration = Duration::from_secs(1);
+
+#[derive(Clone)]
+struct Link {
+    frames: mpsc::UnboundedSender<Frame>,
+    room: Arc<Semaphore>,
+    connected: watch::Receiver<Connected>,
+    /// The peer's process when the link was made.
+    instance: Instance,
+    used: Instant,
+}
+
+pub(super) struct Links {
+    pub(super) shared: Arc<Shared>,
+    pub(super) published: Arc<Published>,
+    pub(super) inputs: mpsc::Sender<Input>,
+    pub(super) handlers: Handlers,
+    pub(super) stats: Mutex<ServiceStats>,
+    table: Mutex<BTreeMap<NodeId, Link>>,
+    room: Arc<Semaphore>,
+    connections: Arc<Semaphore>,
+    dials: Semaphore,
+    client: OnceLock<ClientConfig>,
+}
+
+impl Links {
+    pub(super) fn new(
+        shared: Arc<Shared>,
+        published: Arc<Published>,
+        inputs: mpsc::Sender<Input>,
+    ) -> Self {
+        Self {
+            shared,
+            published,
+            inputs,
+            handlers: Handlers::new(),
+            stats: Mutex::default(),
+            table: Mutex::default(),
+            room: Arc::new(Semaphore::new(QUEUED_BYTES_MAX)),
+            connections: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
+            dials: Semaphore::new(DIALS_MAX),
+            client: OnceLock::new(),
+        }
+    }
+
+    pub(super) fn view(&self) -> Arc<View> {
+        self.published.view.load_full()
+    }
+
+    pub(super) fn open(&self) -> usize {
+        CONNECTIONS_MAX - self.connections.available_permits()
+    }
+
+    pub(super) fn is_sending(&self) -> bool {
+        self.room.available_permits() < QUEUED_BYTES_MAX
+    }
+
+    pub(super) fn send(self: &Arc<Self>, to: NodeId, cluster: ClusterId, message: &Message) {
+        let bytes = link::encode(cluster, message);
+        let size = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
+        let queue = || {
+            let link = self.link(self.view().members.by_id(to)?)?;
+            let reserve = |room: Arc<Semaphore>| room.try_acquire_many_owned(size).ok();
+            let room = [reserve(link.room)?, reserve(self.room.clone())?];
+            link.frames.send(Frame { bytes, _room: room }).ok()
+        };
+        let is_queued = queue().is_some();
+        let mut stats = lock(&self.stats);
+        match is_queued {
+            true => stats.bytes_sent += u64::from(size),
+            false => stats.messages_dropped += 1,
+        }
+    }
+
+    /// The connection to a member, for a call.
+    pub(super) async fn connection(
+        self: &Arc<Self>,
+        member: &MemberView,
+    ) -> Result<Connection, String> {
+        let link = self.link(member);
+        let mut link = link.ok_or("this node has too many open connections")?;
+        let connected = link.connected.wait_for(Option::is_some).await;
+        let connected = connected.ok().and_then(|connected| connected.clone());
+        connected.unwrap_or_else(|| Err("the connection was closed".into()))
+    }
+
+    /// Serves a connection that a peer opened, if that peer is or soon becomes a member.
+    pub(super) fn accept(self: &Arc<Self>, connection: Connection, peer: NodeName) {
+        let Ok(slot) = self.connections.clone().try_acquire_owned() else {
+            return connection.close(0_u32.into(), b"too many connections");
+        };
+        let links = self.clone();
+        self.shared.tasks.spawn(async move {
+            let _slot = slot;
+            let running = |view: &View| view.running_member(&peer).cloned();
+            let Ok(member) = timeout(ADMISSION_WAIT, links.published.wait(running)).await else {
+                return connection.close(NOT_A_MEMBER, b"not a member");
+            };
+            let (link, outgoing) = links.new_link(&member);
+            links.insert(peer.id(), link);
+            link::serve(&links, connection, &peer, outgoing).await;
+            links.forget_closed();
+        });
+    }
+
+    /// Stops using the connections to processes that are no longer running members.
+    pub(super) fn retire(&self, view: &View) {
+        lock(&self.table).retain(|id, link| {
+            let member = view.members.by_id(*id);
+            let member = member.filter(|member| member.state.is_running());
+            if let (None, Some(Ok(connection))) = (member, &*link.connected.borrow()) {
+                connection.close(NOT_A_MEMBER, b"not a member");
+            }
+            member.is_some_and(|member| member.profile().instance == link.instance)
+        });
+    }
+
+    /// Releases the socket, and the handlers, which may hold the node.
+    pub(super) fn clear(&self) {
+        self.connections.close();
+        lock(&self.table).clear();
+        self.handlers.close();
+    }
+
+    fn link(self: &Arc<Self>, member: &MemberView) -> Option<Link> {
+        let (now, mut table) = (self.shared.now(), lock(&self.table));
+        if let Some(link) = table.get_mut(&member.name.id())
+            && link.is_usable(member, now)
+        {
+            link.used = now;
+            return Some(link.clone());
+        }
+        let slot = self.connections.clone().try_acquire_owned().ok()?;
+        let (link, outgoing) = self.new_link(member);
+        table.insert(member.name.id(), link.clone());
+        drop(table);
+        let (links, member) = (self.clone(), member.clone());
+        self.shared.tasks.spawn(async move {
+            let _slot = slot;
+            match links.dial(&member).await {
+                Ok(connection) => link::serve(&links, connection, &member.name, outgoing).await,
+                Err(cause) => {
+                    tracing::debug!(node = %links.shared.name(), member = %member.name, "{cause}");
+                    lock(&links.stats).dials_failed += 1;
+                    outgoing.connected.send_replace(Some(Err(cause)));
+                    sleep(REDIAL_DELAY).await;
+                    drop(outgoing);
+                }
+            }
+            links.forget_closed();
+        });
+        Some(link)
+    }
+
+    async fn dial(&self, member: &MemberView) -> Result<Connection, String> {
+        let _turn = self.dials.acquire().await;
+        let identity = &self.shared.identity;
+        let config = self
+            .client
+            .get_or_init(|| identity.client_config(SERVICES_ALPN));
+        let address = rpc::address(&self.shared, member);
+        let connecting = rpc::connect(&self.shared, config, &member.name, address);
+        let after = DIAL_TIMEOUT;
+        let connected = within(after, connecting).await;
+        let connected = connected.unwrap_or(Err(RpcError::Timeout { address, after }));
+        connected.map_err(|error| error.to_string())
+    }
+
+    fn new_link(&self, member: &MemberView) -> (Link, Outgoing) {
+        let (sender, frames) = mpsc::unbounded_channel();
+        let connected = watch::Sender::new(None);
+        let link = Link {
+            frames: sender,
+            room: Arc::new(Semaphore::new(PEER_BYTES_MAX)),
+            connected: connected.subscribe(),
+            instance: member.profile().instance,
+            used: self.shared.now(),
+        };
+        (link, Outgoing { frames, connected })
+    }
+
+    fn insert(&self, peer: NodeId, link: Link) {
+        let mut table = lock(&self.table);
+        // A link that outlived `clear` would keep the socket open.
+        if !self.connections.is_closed() {
+            table.insert(peer, link);
+        }
+    }
+
+    fn forget_closed(&self) {
+        lock(&self.table).retain(|_, link| !link.frames.is_closed());
+    }
+}
+
+impl Link {
+    fn is_usable(&self, member: &MemberView, now: Instant) -> bool {
+        !self.frames.is_closed()
+            && self.instance == member.profile().instance
+            && now - self.used < UNUSED_MAX
+    }
+}

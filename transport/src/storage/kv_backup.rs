@@ -1,0 +1,53 @@
+//! Writes `kv-backup-<n>.json`: the key-value state that a join replaced.
+//!
+//! The file is a JSON array of entries, in the form of the HTTP API.
+
+use std::fs;
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use convoke_core::services::{Entry, Record};
+use serde_json::{Value, json};
+
+use super::whole_file;
+use crate::error::{StoreError, failed};
+
+/// Backups that are kept. The oldest is deleted first.
+pub(crate) const BACKUPS_MAX: usize = 8;
+
+/// Blocks.
+pub(super) fn write(dir: &Path, state: &Record) -> Result<(), StoreError> {
+    let files = fs::read_dir(dir).map_err(failed("read", dir))?;
+    let mut numbers: Vec<u64> = files
+        .filter_map(|file| {
+            let name = file.ok()?.file_name().into_string().ok()?;
+            let number = name.strip_prefix("kv-backup-")?.strip_suffix(".json")?;
+            number.parse().ok()
+        })
+        .collect();
+    numbers.sort_unstable();
+    let name = |number: u64| format!("kv-backup-{number}.json");
+    let new = name(numbers.last().map_or(1, |last| last.saturating_add(1)));
+    let lines: Vec<_> = state
+        .values()
+        .map(|entry| describe(entry).to_string())
+        .collect();
+    whole_file::replace(dir, &new, &[b"[\n", lines.join(",\n").as_bytes(), b"\n]\n"])?;
+    tracing::warn!(keys = lines.len(), backup = %dir.join(new).display(), "the key-value state was replaced by that of another cluster");
+    for old in numbers.iter().rev().skip(BACKUPS_MAX - 1) {
+        // One that cannot be deleted is tried again after the next backup.
+        let _ = fs::remove_file(dir.join(name(*old)));
+    }
+    Ok(())
+}
+
+fn describe(entry: &Entry) -> Value {
+    let key = entry.key();
+    let mut object = json!({ "key": key.name, "owner": key.owner, "writer": entry.writer() });
+    match str::from_utf8(entry.value()) {
+        Ok(text) => object["value"] = text.into(),
+        Err(_) => object["value_base64"] = BASE64_STANDARD.encode(entry.value()).into(),
+    }
+    object
+}

@@ -1,0 +1,85 @@
+//! Reads and writes `tags.json`: the tags that were set or deleted at run time.
+//!
+//! Only the differences from the configured tags are stored, so a later change to the configuration
+//! still applies to the other tags.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use super::whole_file;
+use crate::error::StoreError;
+
+const FILE: &str = "tags.json";
+const FILE_BYTES_MAX: u64 = 1 << 20;
+
+type Tags = BTreeMap<String, String>;
+/// A new value for each key, or `None` to delete it.
+pub(crate) type Changes = BTreeMap<String, Option<String>>;
+
+#[derive(Clone, Debug)]
+pub(crate) struct StoredTags {
+    dir: Option<PathBuf>,
+    configured: Tags,
+    changes: Changes,
+}
+
+impl StoredTags {
+    /// Blocks.
+    pub(crate) fn open(dir: Option<&Path>, configured: Tags) -> Result<Self, StoreError> {
+        let mut changes = Changes::new();
+        if let Some(file) = dir.map(|dir| dir.join(FILE))
+            && let Some(bytes) = whole_file::read(&file, FILE_BYTES_MAX)?
+        {
+            changes = serde_json::from_slice(&bytes).map_err(|error| StoreError::Corrupt {
+                file,
+                cause: error.to_string(),
+            })?;
+        }
+        Ok(Self {
+            dir: dir.map(Path::to_owned),
+            configured,
+            changes,
+        })
+    }
+
+    /// The tags that the node has after a start.
+    pub(crate) fn tags(&self) -> Tags {
+        apply(self.configured.clone(), &self.changes)
+    }
+
+    /// Ignores the stored changes, and returns a warning that says why.
+    pub(crate) fn discard_as_too_large(&mut self) -> String {
+        self.changes.clear();
+        format!(
+            "the tags in {FILE} are ignored, because together with the configured tags they exceed the size limit: set them again"
+        )
+    }
+
+    #[must_use]
+    pub(crate) fn with(&self, changes: &Changes) -> Self {
+        let mut next = self.clone();
+        next.changes.extend(changes.clone());
+        next.changes
+            .retain(|key, value| self.configured.get(key) != value.as_ref());
+        next
+    }
+
+    /// Blocks.
+    pub(crate) fn write(&self) -> Result<(), StoreError> {
+        let Some(dir) = &self.dir else {
+            return Ok(());
+        };
+        let text = serde_json::to_vec_pretty(&self.changes).expect("tags are plain data");
+        whole_file::replace(dir, FILE, &[&text, b"\n"]).map(drop)
+    }
+}
+
+pub(crate) fn apply(mut tags: Tags, changes: &Changes) -> Tags {
+    for (key, value) in changes {
+        match value {
+            Some(value) => tags.insert(key.clone(), value.clone()),
+            None => tags.remove(key),
+        };
+    }
+    tags
+}

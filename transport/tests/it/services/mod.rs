@@ -1,0 +1,14 @@
+//! The services of the library, over real sockets.
+#![allow(clippy::unwrap_used)] // A failing test is to panic.
+
+mod calls;
+mod embedding;
+mod kv;
+mod messages;
+
+use crate::common::PATIENCE;
+
+async fn in_time<T>(work: impl Future<Output = T>) -> T {
+    let done = tokio::time::timeout(PATIENCE, work).await;
+    done.expect("it happens before the deadline")
+}
