@@ -12,6 +12,7 @@ use convoke::{Health, Node, Secret, View};
 use convoke_core::NodeName;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
+use tokio_util::task::AbortOnDropHandle;
 use tracing::{error, info, warn};
 
 use crate::api::health::PANICKED;
@@ -22,6 +23,7 @@ use crate::config::{self, Effective, Environment, OnDown, Parse as _, Settings, 
 use crate::discovery::Discovery;
 use crate::epmd::Epmd;
 use crate::exit::{Code, Exit};
+use crate::handlers;
 use crate::logging::{self, LevelHandle};
 use crate::paths::Places;
 use crate::registry::{Entry, Registry};
@@ -98,6 +100,7 @@ struct Agent {
     secret_is_new: bool,
     api: Api,
     journal: JoinHandle<()>,
+    _handlers: Option<AbortOnDropHandle<()>>,
 }
 
 impl Agent {
@@ -125,6 +128,8 @@ impl Agent {
         let discovery = Arc::new(Discovery::start(&node, settings, &secret));
         let details = Arc::new(details(&node, &data_dir, &discovery, epmd.as_deref()));
         let (log, journal) = Journal::keep(notices);
+        let handlers =
+            handlers::configured::start(&node, &log, &settings.handlers.0, settings.handler_limits);
         let service = Service::new(node.clone(), log, discovery.clone(), epmd.clone(), details);
         let api = match Api::start(service, &settings.http, &places) {
             Ok(api) => api,
@@ -142,6 +147,7 @@ impl Agent {
             secret_is_new,
             api,
             journal,
+            _handlers: handlers,
         })
     }
 
@@ -153,11 +159,9 @@ impl Agent {
         level: &LevelHandle,
         signals: &mut Signals,
     ) -> Ended {
-        let follow = self.discovery.follow();
         let downed = self.downed();
-        tokio::pin!(follow, downed);
+        tokio::pin!(downed);
         let exits = running.settings.cluster.on_down == OnDown::Exit;
-        let mut following = self.discovery.is_configured();
         loop {
             tokio::select! {
                 heard = signals.next() => match heard {
@@ -174,7 +178,6 @@ impl Agent {
                 }
                 () = self.node.closed() => return Ended::ByItself,
                 () = &mut downed, if exits => return Ended::Downed,
-                () = &mut follow, if following => following = false,
             }
         }
     }
@@ -182,12 +185,9 @@ impl Agent {
     /// Returns when this node goes down. One that was down before it was started waits for the end of
     /// the partition: it would only be started once more.
     async fn downed(&self) {
-        let mut events = self.node.subscribe();
         let goes_down = |view: &View| view.down().is_some_and(|down| !down.resumed);
-        while !goes_down(&self.node.view()) {
-            if events.next().await.is_none() {
-                return std::future::pending().await;
-            }
+        if self.node.wait_for(goes_down).await.is_none() {
+            std::future::pending::<()>().await;
         }
     }
 

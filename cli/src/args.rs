@@ -3,6 +3,7 @@
 mod demo;
 mod hints;
 mod operate;
+mod services;
 mod simulate;
 
 use std::path::PathBuf;
@@ -12,11 +13,14 @@ use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 use convoke_core::NodeName;
 
 use crate::api::filter::NamePattern;
-use crate::config::{Flag, Tag, cli_duration, cli_name};
+use crate::config::{Flag, Parse as _, Tag, cli_duration, cli_name};
 use crate::target::Target;
 pub(crate) use demo::DemoArgs;
 pub(crate) use hints::suggest_group;
 pub(crate) use operate::{HealthArgs, RemoteArgs, StopArgs};
+pub(crate) use services::{
+    CallArgs, EventArgs, KvCommand, MonitorArgs, OwnerArgs, QueryArgs, TagsCommand,
+};
 pub(crate) use simulate::{NetArg, ProtocolArg, ScenarioArg, SimulateArgs, share, word};
 
 /// Leaderless cluster membership and failure detection: SWIM gossip over QUIC
@@ -61,12 +65,24 @@ pub(crate) enum Command {
     Cluster(ClusterCommand),
     /// List cluster members
     Members(MembersArgs),
-    /// Stream membership, partition and quorum events, one per line
-    Monitor {
-        /// Print one JSON object per line
-        #[arg(long)]
-        json: bool,
-    },
+    /// Stream membership events, user events and queries, or run a command for each
+    Monitor(MonitorArgs),
+    /// Change or list the node's tags; changes survive a restart
+    #[command(subcommand)]
+    Tags(TagsCommand),
+    /// Read and write the replicated key-value state (last writer wins; not consensus)
+    #[command(subcommand)]
+    Kv(KvCommand),
+    /// Send a user event to every member
+    Event(EventArgs),
+    /// Ask every member, stream the answers and name the members that are missing
+    ///
+    /// Exits 0 if every member that was asked replied in time and no handler failed, and 1 otherwise.
+    Query(QueryArgs),
+    /// Call a handler on one member and print its response
+    Call(CallArgs),
+    /// Print the members that own a key, by consistent hashing
+    Owner(OwnerArgs),
     /// Show members and events live in the terminal
     Top,
     /// Explain the state of NODE: who suspected it, which probes failed, and when
@@ -297,6 +313,9 @@ pub(crate) struct StartArgs {
     /// Tag to advertise to all members (repeatable)
     #[arg(long = "tag", value_name = "K=V")]
     pub(crate) tags: Vec<String>,
+    /// Program to run on events, queries or calls, such as user:deploy=./deploy.sh (repeatable)
+    #[arg(long = "handler", value_name = "FILTER=COMMAND")]
+    pub(crate) handlers: Vec<String>,
     /// Set any configuration key (repeatable; separate list items with commas)
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = assignment)]
     pub(crate) set: Vec<(String, String)>,
@@ -323,6 +342,7 @@ impl StartArgs {
         let list = |items: &[String]| (!items.is_empty()).then(|| items.join(","));
         let implied =
             (self.discovery.is_none() && !self.seeds.is_empty()).then(|| "static".to_owned());
+        let handlers = (!self.handlers.is_empty()).then(|| self.handlers.print());
         let named = [
             ("node.name", &self.node_name, "--node-name"),
             ("cluster.discovery", &self.discovery, "--discovery"),
@@ -339,6 +359,7 @@ impl StartArgs {
             ("log.level", &self.log_level, "--log-level"),
             ("log.format", &self.log_format, "--log-format"),
             ("node.tags", &list(&self.tags), "--tag"),
+            ("handlers.run", &handlers, "--handler"),
         ]
         .map(|(key, value, flag)| Some(self::flag(key, value.as_ref()?, flag)));
         let set = self

@@ -3,16 +3,20 @@
 mod channel;
 mod local;
 mod remote;
+mod url;
+
+use std::time::Duration;
 
 use convoke_core::NodeName;
 use http_body_util::Full;
-use hyper::body::Incoming;
-use hyper::{Request, header};
+use hyper::body::{Bytes, Incoming};
+use hyper::{Method, Request, header};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub(crate) use self::channel::Channel;
 use self::remote::Remote;
+pub(crate) use self::url::Url;
 use crate::api::model::Details;
 use crate::args::RemoteArgs;
 use crate::config::Environment;
@@ -80,6 +84,40 @@ impl Client {
         self.channel.json(request).await
     }
 
+    /// Sends bytes, and parses the response as JSON.
+    pub(crate) async fn json<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        url: &Url,
+        body: Vec<u8>,
+    ) -> anyhow::Result<T> {
+        let mut request = binary(method, url, body)?;
+        let json = header::HeaderValue::from_static("application/json");
+        request.headers_mut().insert(header::ACCEPT, json);
+        self.channel.json(request).await
+    }
+
+    /// Sends and receives bytes. The node may take `extra` on top of the usual time limit.
+    pub(crate) async fn post_bytes(
+        &self,
+        url: &Url,
+        body: Vec<u8>,
+        extra: Duration,
+    ) -> anyhow::Result<Bytes> {
+        let request = binary(Method::POST, url, body)?;
+        self.channel.fetch(request, extra).await
+    }
+
+    /// Sends bytes, and opens the stream that answers them.
+    pub(crate) async fn stream(
+        &self,
+        method: Method,
+        url: &Url,
+        body: Vec<u8>,
+    ) -> anyhow::Result<Incoming> {
+        self.channel.stream(binary(method, url, body)?).await
+    }
+
     /// Opens the event stream after the event numbered `last`, or else at the present.
     pub(crate) async fn events_after(&self, last: Option<u64>) -> anyhow::Result<Incoming> {
         let mut request = channel::get("/v1/events")?;
@@ -88,4 +126,10 @@ impl Client {
         }
         self.channel.stream(request).await
     }
+}
+
+fn binary(method: Method, url: &Url, body: Vec<u8>) -> anyhow::Result<channel::Request> {
+    let request = Request::builder().method(method).uri(url.as_str());
+    let request = request.header(header::CONTENT_TYPE, "application/octet-stream");
+    Ok(request.body(Full::from(body))?)
 }

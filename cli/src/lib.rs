@@ -19,6 +19,7 @@ mod discovery;
 mod epmd;
 mod escape;
 mod exit;
+mod handlers;
 mod logging;
 mod metrics;
 mod paths;

@@ -39,6 +39,7 @@ pub(crate) fn options(
         rpc_advertise_port: node.rpc_advertise_port.and_then(NonZeroU16::new),
         data_dir,
         engine: settings.engine(),
+        services: settings.services.clone(),
         bootstrap: settings.bootstrap(),
         tags: node
             .tags

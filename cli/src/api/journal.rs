@@ -124,6 +124,11 @@ impl Log {
 }
 
 impl Reader {
+    /// The number of the last event that was read.
+    pub(crate) fn position(&self) -> u64 {
+        self.last
+    }
+
     /// The next event, or how many were missed; `None` when the node has ended.
     ///
     /// Cancel safe.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use axum::body::{Body, HttpBody as _};
 use axum::extract::Request;
 use axum::http::StatusCode;
+use convoke::services::{CALL_BYTES_MAX, VALUE_BYTES_MAX};
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
@@ -18,15 +19,21 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Middleware that reads the whole body, within the size and time limits, before the handler runs.
 pub(super) async fn buffer_body(request: Request) -> Result<Request, Problem> {
+    let path = request.uri().path();
+    let limit = match path {
+        _ if path.starts_with("/v1/kv/") => VALUE_BYTES_MAX,
+        _ if path.starts_with("/v1/calls/") => CALL_BYTES_MAX,
+        _ => BODY_BYTES_MAX,
+    };
     let too_large = || {
-        let detail = format!("the request body exceeds the limit of {BODY_BYTES_MAX} bytes");
+        let detail = format!("the request body exceeds the limit of {limit} bytes");
         Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "too-large", detail)
     };
     let (head, body) = request.into_parts();
-    if body.size_hint().lower() > BODY_BYTES_MAX as u64 {
+    if body.size_hint().lower() > limit as u64 {
         return Err(too_large());
     }
-    match timeout(BODY_TIMEOUT, Limited::new(body, BODY_BYTES_MAX).collect()).await {
+    match timeout(BODY_TIMEOUT, Limited::new(body, limit).collect()).await {
         Ok(Ok(body)) => Ok(Request::from_parts(head, Body::from(body.to_bytes()))),
         Ok(Err(error)) if error.is::<LengthLimitError>() => Err(too_large()),
         Ok(Err(error)) => Err(Problem::malformed(format!(

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::health::Health;
+use super::services::PayloadFields;
 use super::voting::{SeedFailure, Voting};
 
 /// `GET /v1/status`: the cluster as the local node sees it.
@@ -290,6 +291,20 @@ pub(crate) struct Detail {
     pub(crate) all: Option<usize>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) count: Option<u64>,
+    /// Of a user event or a query.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) name: Option<String>,
+    /// The position of a user event, or of the first missed one, among those of its sender's process.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) sequence: Option<u64>,
+    #[serde(flatten)]
+    pub(crate) payload: PayloadFields,
+    /// The time left to reply to a query.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) timeout_ms: Option<u64>,
+    /// Identifies a query in `POST /v1/replies/{id}`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) id: Option<u64>,
 }
 
 impl Status {

@@ -6,7 +6,7 @@ use utoipa::openapi::path::Operation;
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 use utoipa::openapi::{Content, Ref, RefOr, Response};
 
-use super::handlers::{cluster, events, members, monitoring, node, probes};
+use super::handlers::{cluster, events, kv, members, messaging, monitoring, node, probes, tags};
 use super::problem::{self, Problem};
 
 /// Errors that middleware can return on every route that needs authorisation.
@@ -35,9 +35,19 @@ const COMMON_ERRORS: [(&str, &str); 5] = [
         cluster::join,
         cluster::leave,
         events::events,
+        kv::delete_key,
+        kv::get_key,
+        kv::list_conflicts,
+        kv::list_keys,
+        kv::put_key,
+        kv::watch_keys,
         members::member,
         members::members,
         members::why,
+        messaging::call,
+        messaging::reply,
+        messaging::send_event,
+        messaging::send_query,
         monitoring::metrics,
         monitoring::targets,
         node::node,
@@ -45,6 +55,9 @@ const COMMON_ERRORS: [(&str, &str); 5] = [
         node::stop,
         probes::live,
         probes::ready,
+        tags::list_tags,
+        tags::owners,
+        tags::update_tags,
         openapi,
     ),
     components(schemas(Problem)),
@@ -67,6 +80,8 @@ pub(super) async fn openapi() -> Json<utoipa::openapi::OpenApi> {
         path.get
             .iter_mut()
             .chain(&mut path.post)
+            .chain(&mut path.put)
+            .chain(&mut path.delete)
             .for_each(describe_errors);
     }
     Json(document)

@@ -9,7 +9,7 @@ use axum::response::Response;
 use axum::routing::{get, post};
 
 use super::access::{Policy, authorize};
-use super::handlers::{cluster, events, members, monitoring, node, probes};
+use super::handlers::{cluster, events, kv, members, messaging, monitoring, node, probes, tags};
 use super::problem::Problem;
 use super::service::Service;
 use super::{limits, openapi};
@@ -49,6 +49,19 @@ fn guarded_routes(service: Service, extra: Router) -> Router {
         .route("/v1/members/{name}", get(members::member))
         .route("/v1/members/{name}/why", get(members::why))
         .route("/v1/events", get(events::events))
+        .route("/v1/tags", get(tags::list_tags).post(tags::update_tags))
+        .route("/v1/owners/{*key}", get(tags::owners))
+        .route("/v1/kv", get(kv::list_keys))
+        .route(
+            "/v1/kv/{*key}",
+            get(kv::get_key).put(kv::put_key).delete(kv::delete_key),
+        )
+        .route("/v1/kv-watch", get(kv::watch_keys))
+        .route("/v1/kv-conflicts", get(kv::list_conflicts))
+        .route("/v1/user-events/{name}", post(messaging::send_event))
+        .route("/v1/queries/{name}", post(messaging::send_query))
+        .route("/v1/replies/{id}", post(messaging::reply))
+        .route("/v1/calls/{name}/{handler}", post(messaging::call))
         .route("/v1/diagnose", post(cluster::diagnose))
         .route("/v1/cluster/fingerprints", get(cluster::fingerprints))
         .route("/v1/cluster/join", post(cluster::join))

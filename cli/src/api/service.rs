@@ -7,6 +7,7 @@ use convoke::Node;
 use tokio::sync::Notify;
 
 use super::directory::Directory;
+use super::feed::HeldQueries;
 use super::journal::Journal;
 use super::limits::StreamLimits;
 use super::model::Details;
@@ -24,6 +25,7 @@ pub(crate) struct Service {
     pub(super) details: Arc<Details>,
     pub(super) directory: Arc<Directory>,
     pub(super) streams: StreamLimits,
+    pub(super) held_queries: Arc<HeldQueries>,
     stop: Arc<Notify>,
     changes: Arc<AtomicUsize>,
 }
@@ -44,6 +46,7 @@ impl Service {
             details,
             directory: Arc::default(),
             streams: StreamLimits::default(),
+            held_queries: Arc::default(),
             stop: Arc::default(),
             changes: Arc::default(),
         }

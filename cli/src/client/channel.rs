@@ -24,8 +24,8 @@ use crate::exit::{Code, Exit};
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time limit for a `POST`. A join takes up to 10 s, after up to 8 s of preparation.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(25);
-/// The largest response, enough for 100,000 members.
-const BODY_BYTES_MAX: usize = 64 << 20;
+/// The largest response, enough for 100,000 members or a full key-value state.
+const BODY_BYTES_MAX: usize = 512 << 20;
 
 pub(super) type Request = hyper::Request<Full<Bytes>>;
 
@@ -39,7 +39,7 @@ pub(crate) enum Channel {
 impl Channel {
     /// The body of a successful `GET`.
     pub(crate) async fn text(&self, path: &str) -> anyhow::Result<String> {
-        let body = self.fetch(get(path)?).await?;
+        let body = self.fetch(get(path)?, Duration::ZERO).await?;
         Ok(String::from_utf8_lossy(&body).into_owned())
     }
 
@@ -61,7 +61,7 @@ impl Channel {
     }
 
     pub(super) async fn json<T: DeserializeOwned>(&self, request: Request) -> anyhow::Result<T> {
-        serde_json::from_slice(&self.fetch(request).await?).with_context(|| {
+        serde_json::from_slice(&self.fetch(request, Duration::ZERO).await?).with_context(|| {
             format!(
                 "cannot parse the response from {self}: use the same convoke version as the node"
             )
@@ -72,10 +72,10 @@ impl Channel {
         self.within(READ_TIMEOUT, self.open(request)).await?
     }
 
-    async fn fetch(&self, request: Request) -> anyhow::Result<Bytes> {
+    pub(super) async fn fetch(&self, request: Request, extra: Duration) -> anyhow::Result<Bytes> {
         let limit = match request.method().is_safe() {
             true => READ_TIMEOUT,
-            false => CHANGE_TIMEOUT,
+            false => CHANGE_TIMEOUT.saturating_add(extra),
         };
         self.within(limit, async { self.read(self.open(request).await?).await })
             .await?

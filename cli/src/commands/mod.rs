@@ -5,15 +5,20 @@ mod config;
 mod demo;
 mod diagnose;
 mod documents;
+mod exec;
 mod health;
 mod join;
+mod kv;
 mod members;
+mod messaging;
 mod monitor;
+mod payload;
 mod secret;
 mod simulate;
 mod start;
 mod status;
 mod stop;
+mod tags;
 mod top;
 mod why;
 
@@ -67,7 +72,13 @@ pub(crate) fn run(cli: Cli) -> anyhow::Result<()> {
         Command::Top => one_thread()?.block_on(top::run(&wanted)),
         Command::Cluster(command) => one_thread()?.block_on(cluster::run(&command, &wanted, out)),
         Command::Members(args) => one_thread()?.block_on(members::run(&args, &wanted, out)),
-        Command::Monitor { json } => one_thread()?.block_on(monitor::run(json, &wanted, out)),
+        Command::Monitor(args) => one_thread()?.block_on(monitor::run(&args, &wanted, out)),
+        Command::Tags(command) => one_thread()?.block_on(tags::run(command, &wanted, out)),
+        Command::Kv(command) => one_thread()?.block_on(kv::run(command, &wanted, out)),
+        Command::Event(args) => one_thread()?.block_on(messaging::event(&args, &wanted, out)),
+        Command::Query(args) => one_thread()?.block_on(messaging::query(&args, &wanted, out)),
+        Command::Call(args) => one_thread()?.block_on(messaging::call(&args, &wanted, out)),
+        Command::Owner(args) => one_thread()?.block_on(tags::owner(&args, &wanted, out)),
         Command::Diagnose(args) => one_thread()?.block_on(diagnose::run(&args, &wanted, out)),
         Command::Why(args) => one_thread()?.block_on(why::run(&args, &wanted, out)),
         Command::Secret(command) => secret::run(&command, out),

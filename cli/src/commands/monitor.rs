@@ -2,41 +2,78 @@
 
 use std::io::Write;
 
-use anyhow::{Context as _, anyhow, bail};
+use anyhow::{Context as _, anyhow};
 use http_body_util::BodyExt;
+use hyper::Method;
 use hyper::body::Incoming;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use super::Wanted;
+use super::exec::Exec;
+use super::{Wanted, payload};
 use crate::api::model::{Detail, EventObject};
+use crate::api::services::USER_EVENTS_MISSED;
+use crate::args::MonitorArgs;
+use crate::client::{Client, Url};
 use crate::escape;
 
 /// The longest line of a stream that is kept, in bytes.
 const LINE_BYTES_MAX: usize = 16 << 20;
 
-pub(super) async fn run(json: bool, wanted: &Wanted, out: &mut dyn Write) -> anyhow::Result<()> {
+pub(super) async fn run(
+    args: &MonitorArgs,
+    wanted: &Wanted,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
     let client = wanted.client().await?;
-    let mut interrupt =
-        signal(SignalKind::interrupt()).context("cannot install signal handlers")?;
-    let mut terminate =
-        signal(SignalKind::terminate()).context("cannot install signal handlers")?;
-    let mut events = Events::new(client.events_after(None).await?);
-    loop {
-        let event = tokio::select! {
-            event = events.next() => event?,
-            _ = interrupt.recv() => return Ok(()),
-            _ = terminate.recv() => return Ok(()),
-        };
-        let Some(event) = event else {
-            bail!("{} has stopped", client.name())
-        };
-        let line = if json {
-            escape::json(&event)
-        } else {
-            escape::line(&human(&serde_json::from_str(&event)?)).into_owned()
-        };
-        writeln!(out, "{line}")?;
+    let mut interrupt = Interrupt::listen()?;
+    let exec = args
+        .exec
+        .as_ref()
+        .map(|program| Exec::new(&client, program, args));
+    let url = Url::new("/v1/events", &[]).with("filter", [&args.filter]);
+    let url = url.with(
+        "reply",
+        (exec.is_some() && args.filter.has_queries()).then_some(true),
+    );
+    let mut events = Events::new(client.stream(Method::GET, &url, Vec::new()).await?);
+    while let Some(json) = interrupt
+        .or(events.expect_next(&client))
+        .await
+        .transpose()?
+    {
+        let event = serde_json::from_str(&json)?;
+        match &exec {
+            // Release 0.1.0 ignores the filter.
+            _ if !args.filter.matches(&event) => {}
+            Some(exec) => exec.handle(event),
+            None if args.json => writeln!(out, "{}", escape::json(&json))?,
+            None => writeln!(out, "{}", escape::line(&human(&event)))?,
+        }
         out.flush()?;
+    }
+    Ok(())
+}
+
+/// SIGINT and SIGTERM, which end a streaming command cleanly.
+pub(super) struct Interrupt([Signal; 2]);
+
+impl Interrupt {
+    pub(super) fn listen() -> anyhow::Result<Self> {
+        let listen = |kind| signal(kind).context("cannot install signal handlers");
+        Ok(Self([
+            listen(SignalKind::interrupt())?,
+            listen(SignalKind::terminate())?,
+        ]))
+    }
+
+    /// The result of `work`, or `None` if a signal comes first.
+    pub(super) async fn or<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
+        let [interrupt, terminate] = &mut self.0;
+        tokio::select! {
+            done = work => Some(done),
+            _ = interrupt.recv() => None,
+            _ = terminate.recv() => None,
+        }
     }
 }
 
@@ -52,6 +89,12 @@ impl Events {
             body,
             lines: Lines::default(),
         }
+    }
+
+    /// The next event of a stream that ends only when the node stops.
+    pub(super) async fn expect_next(&mut self, client: &Client) -> anyhow::Result<String> {
+        let event = self.next().await?;
+        event.ok_or_else(|| anyhow!("{} has stopped", client.name()))
     }
 
     /// The next event; `None` when the stream has ended.
@@ -133,7 +176,23 @@ pub(super) fn human(event: &EventObject) -> String {
         Some(false) => line += "  no response",
         None => {}
     }
-    line += &of_partition(&event.detail);
+    match &event.detail {
+        Detail {
+            name: Some(name),
+            payload,
+            ..
+        } => {
+            line += &format!("  {name}  {}", payload::line(&payload.to_vec()));
+        }
+        Detail {
+            count: Some(count),
+            sequence: Some(first),
+            ..
+        } if event.event == USER_EVENTS_MISSED => {
+            line += &format!("  {count} from number {first}: past the repair window");
+        }
+        detail => line += &of_partition(detail),
+    }
     line.trim_end().to_owned()
 }
 

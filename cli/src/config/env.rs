@@ -13,8 +13,16 @@ use super::{Assignment, Effective, emqx, service_links};
 const PREFIX: &str = "CONVOKE_";
 /// The variable that names the configuration file.
 pub(super) const CONFIG: &str = "CONVOKE_CONFIG";
-/// Variables of the commands that connect to a node. They are not configuration keys.
-const CLIENT: [&str; 2] = ["CONVOKE_URL", "CONVOKE_TOKEN"];
+/// Variables of the commands that connect to a node, and those that event handlers inherit. They are
+/// not configuration keys.
+const CLIENT: [&str; 6] = [
+    "CONVOKE_URL",
+    "CONVOKE_TOKEN",
+    "CONVOKE_EVENT",
+    "CONVOKE_EVENT_NAME",
+    "CONVOKE_EVENT_NODE",
+    "CONVOKE_EVENT_SEQUENCE",
+];
 /// Turns epmd mode on.
 const EPMD: &str = "WITH_EPMD";
 

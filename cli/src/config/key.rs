@@ -77,6 +77,7 @@ pub(crate) fn all() -> &'static [Key] {
             strategies(),
             security(),
             super::http::keys(),
+            super::services::keys(),
             log(),
             super::detector::keys(),
         ];

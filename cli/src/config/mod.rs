@@ -18,6 +18,7 @@ mod kinds;
 mod origin;
 mod path;
 mod service_links;
+mod services;
 pub(crate) mod settings;
 mod syntax;
 mod template;

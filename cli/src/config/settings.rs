@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use convoke::services::ServicesConfig;
 use convoke::{Bootstrap, Interface};
 use convoke_core::config::Tuning;
 use convoke_core::{Config as EngineConfig, NodeName};
@@ -18,6 +19,8 @@ use super::choice::{
 };
 use super::http::Http;
 use super::kinds::{ApiServer, Autoclean, ClusterName, Hidden, LogLevel, Suffix, Tag};
+use super::services::HandlerList;
+use crate::handlers::Limits;
 use crate::target::Target;
 
 /// Everything that can be configured. [`super::key::all`] names the fields and says what they
@@ -34,6 +37,9 @@ pub(crate) struct Settings {
     /// The engine's numbers. `cluster.*` keys set some of them too.
     pub(crate) engine: EngineConfig,
     pub(crate) http: Http,
+    pub(crate) services: ServicesConfig,
+    pub(crate) handlers: HandlerList,
+    pub(crate) handler_limits: Limits,
     pub(crate) log: Log,
 }
 
@@ -136,6 +142,9 @@ impl Default for Settings {
             tuning: Tuning::default(),
             engine: EngineConfig::lan(),
             http: Http::default(),
+            services: ServicesConfig::default(),
+            handlers: HandlerList::default(),
+            handler_limits: Limits::default(),
             log: Log {
                 level: LogLevel("info".into()),
                 format: LogFormat::Text,

@@ -1,32 +1,19 @@
 //! The discovery of a node at run time: the strategy that the configuration chose, and whether it
 //! is asked.
-//!
-//! The engine holds the truth about whether discovery is on (a leave turns it off, and that
-//! outlives a restart); the watch loop follows it.
 
-mod locator;
 mod seeds;
 mod standing;
 mod strategy;
-mod unresolved;
 
-use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use convoke::{Node, Secret};
-use convoke_discovery::{Seed, Strategy, Watch, WatchOptions, watch};
+use convoke_discovery::{Seed, Strategy, WatchOptions};
 
-use self::locator::Locator;
 use self::seeds::Seeds;
-use self::unresolved::Unresolved;
 use crate::api::model::{DiscoveryState, SeedState, Trouble};
 use crate::api::voting::SeedFailure;
 use crate::config::{self, Settings};
-
-/// How often the loop's switch is compared with the engine's: a removal by another node turns
-/// discovery off without a command here.
-const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The running discovery of a node.
 pub(crate) struct Discovery {
@@ -35,49 +22,33 @@ pub(crate) struct Discovery {
     asked: Arc<dyn Strategy>,
     /// What the static strategy reads.
     list: Option<Arc<Seeds>>,
-    unresolved: Arc<Unresolved>,
-    locator: Locator,
-    /// The gossip address that the strategy started with.
-    first_address: SocketAddr,
-    watch: Watch,
+    attached: convoke::discovery::Discovery,
 }
 
 impl Discovery {
     /// Starts to ask the configured strategy, unless the node left its cluster earlier.
     pub(crate) fn start(node: &Node, settings: &Settings, secret: &Secret) -> Self {
         let chosen = strategy::choose(node, settings, secret);
-        let enabled =
-            settings.cluster.discovery != config::Discovery::Manual && node.discovery_enabled();
+        let enabled = settings.cluster.discovery != config::Discovery::Manual;
         let interval = settings.cluster.discovery_interval;
         let options = WatchOptions {
             interval,
             enabled,
             ..WatchOptions::default()
         };
-        let unresolved = Arc::new(Unresolved::default());
-        let first_address = strategy::me(node).address;
-        chosen.strategy.set_local_address(first_address);
-        let locator = Locator::new(node, chosen.strategy.clone(), settings);
-        let (proposer, notes) = (locator.clone(), unresolved.clone());
-        let watch = watch(chosen.strategy.clone(), options, move |seed| {
-            let (locator, notes) = (proposer.clone(), notes.clone());
-            Box::pin(async move { notes.take(&seed, locator.propose(&seed).await) })
-        });
+        let attached = node.discover_with(chosen.strategy.clone(), options);
         Self {
             node: node.clone(),
             strategy: settings.cluster.discovery,
             asked: chosen.strategy,
             list: chosen.list,
-            unresolved,
-            locator,
-            first_address,
-            watch,
+            attached,
         }
     }
 
     /// What it is, whether it asks, and how that goes.
     pub(crate) fn state(&self) -> DiscoveryState {
-        let status = self.watch.status();
+        let status = self.attached.watch().status();
         let enabled = self.is_configured() && self.node.discovery_enabled();
         let last = status.last.filter(|_| self.is_configured());
         let found = last.as_ref().and_then(|pass| pass.outcome.as_ref().ok());
@@ -106,16 +77,17 @@ impl Discovery {
             return Vec::new();
         }
         let failed = self.node.seed_failures().into_iter();
+        let unresolved = self.attached.unresolved().into_iter();
         failed
             .map(|(address, reason)| (address.to_string(), reason))
-            .chain(self.unresolved.all())
+            .chain(unresolved.map(|(seed, reason)| (seed.to_string(), reason)))
             .map(|(seed, reason)| SeedFailure { seed, reason })
             .collect()
     }
 
     /// Totals for monitoring.
     pub(crate) fn counters(&self) -> convoke_discovery::Counters {
-        self.watch.counters()
+        self.attached.watch().counters()
     }
 
     /// Whether there is a strategy other than manual.
@@ -130,7 +102,7 @@ impl Discovery {
     pub(crate) async fn enable(&self) -> Result<String, String> {
         self.configured()?;
         self.node.set_discovery(true).await;
-        self.watch.enable();
+        self.attached.watch().enable();
         Ok(format!("Discovery ({}) is enabled.", self.strategy))
     }
 
@@ -141,7 +113,7 @@ impl Discovery {
     pub(crate) async fn disable(&self) -> Result<String, String> {
         self.configured()?;
         self.node.set_discovery(false).await;
-        self.watch.disable();
+        self.attached.watch().disable();
         Ok(format!("Discovery ({}) is disabled.", self.strategy))
     }
 
@@ -162,7 +134,8 @@ impl Discovery {
             );
         }
         let found = self
-            .watch
+            .attached
+            .watch()
             .run_once()
             .await
             .map_err(|error| format!("discovery failed: {error}"))?;
@@ -174,13 +147,13 @@ impl Discovery {
         ];
         Ok((
             notes,
-            standing::of(&self.node, &self.locator, &self.unresolved, &found.seeds).await,
+            standing::of(&self.node, &self.attached, &found.seeds).await,
         ))
     }
 
     /// A leave turned discovery off: stops the loop, and says so where there is one.
     pub(crate) fn stopped_by_leave(&self) -> Option<String> {
-        self.watch.disable();
+        self.attached.watch().disable();
         let strategy = self.strategy;
         self.is_configured().then(|| {
             format!(
@@ -199,37 +172,7 @@ impl Discovery {
 
     /// Asks no more, and has the source forget this node.
     pub(crate) async fn end(&self) {
-        self.watch.shutdown().await;
-    }
-
-    /// Keeps the loop's switch and address the same as the node's, for as long as it is polled.
-    pub(crate) async fn follow(&self) {
-        let mut ticks = tokio::time::interval(FOLLOW_INTERVAL);
-        let mut registered = self.first_address;
-        while self.is_configured() {
-            ticks.tick().await;
-            let address = strategy::me(&self.node).address;
-            if std::mem::replace(&mut registered, address) != address {
-                self.watch.set_local_address(address).await;
-            }
-            self.forget_unresolved();
-            let (wanted, is) = (self.node.discovery_enabled(), self.watch.status().enabled);
-            match (wanted, is) {
-                (true, false) => self.watch.enable(),
-                (false, true) => self.watch.disable(),
-                _ => {}
-            }
-        }
-    }
-
-    /// Forgets what is known of seeds that the source does not list any more.
-    fn forget_unresolved(&self) {
-        if self.unresolved.is_empty() {
-            return;
-        }
-        if let Some(Ok(found)) = self.watch.status().last.map(|pass| pass.outcome) {
-            self.unresolved.keep(&found.seeds);
-        }
+        self.attached.watch().shutdown().await;
     }
 
     fn configured(&self) -> Result<(), String> {

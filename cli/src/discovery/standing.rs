@@ -1,15 +1,15 @@
 //! What the seeds of a run of discovery are to this node: members, or why they are none.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use convoke::diagnose::{Check, Diagnosis, Outcome};
+use convoke::discovery::Discovery;
 use convoke::{Node, View};
 use convoke_discovery::Seed;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::locator::Locator;
-use super::unresolved::Unresolved;
 use crate::api::model::{SeedStanding, SeedState};
 
 /// How long the seeds are given to become members: a round trip or a few.
@@ -22,18 +22,13 @@ const DIAGNOSED_MAX: usize = 32;
 const DIAGNOSIS_LIMIT: Duration = Duration::from_secs(6);
 
 /// What the seeds are, once those that can be members are, or have had their time.
-pub(super) async fn of(
-    node: &Node,
-    locator: &Locator,
-    unresolved: &Unresolved,
-    seeds: &[Seed],
-) -> Vec<SeedState> {
+pub(super) async fn of(node: &Node, discovery: &Discovery, seeds: &[Seed]) -> Vec<SeedState> {
     let deadline = Instant::now() + SETTLE_WAIT;
     let mut states = loop {
-        let view = node.view();
+        let (view, unresolved) = (node.view(), discovery.unresolved().into_iter().collect());
         let states: Vec<SeedState> = seeds
             .iter()
-            .map(|seed| state(&view, unresolved, seed))
+            .map(|seed| state(&view, &unresolved, seed))
             .collect();
         let waiting = states.iter().any(is_open);
         if !waiting || Instant::now() >= deadline {
@@ -45,9 +40,9 @@ pub(super) async fn of(
     let open: Vec<usize> = open.map(|(at, _)| at).take(DIAGNOSED_MAX).collect();
     let mut looking = JoinSet::new();
     for at in open {
-        let (node, locator, seed) = (node.clone(), locator.clone(), seeds[at].clone());
+        let (node, discovery, seed) = (node.clone(), discovery.clone(), seeds[at].clone());
         let diagnose = async move {
-            let peer = locator.peers(&seed).await.ok()?.pop()?;
+            let peer = discovery.peers(&seed).await.ok()?.pop()?;
             Some(node.diagnose(&peer).await)
         };
         looking.spawn(async move { (at, timeout(DIAGNOSIS_LIMIT, diagnose).await) });
@@ -64,7 +59,7 @@ fn is_open(of: &SeedState) -> bool {
     of.state == SeedStanding::NotAMember
 }
 
-fn state(view: &View, unresolved: &Unresolved, seed: &Seed) -> SeedState {
+fn state(view: &View, unresolved: &BTreeMap<Seed, String>, seed: &Seed) -> SeedState {
     let is_member = match seed {
         Seed::Name(name) => view.running().any(|running| running == name),
         Seed::Address(address) => view
@@ -72,7 +67,7 @@ fn state(view: &View, unresolved: &Unresolved, seed: &Seed) -> SeedState {
             .filter_map(|name| view.member(name))
             .any(|member| member.address == *address),
     };
-    let reason = unresolved.reason(seed).filter(|_| !is_member);
+    let reason = unresolved.get(seed).cloned().filter(|_| !is_member);
     let state = match (is_member, &reason) {
         (true, _) => SeedStanding::Member,
         (false, Some(_)) => SeedStanding::Unresolvable,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use convoke::{Node, Secret};
 use convoke_discovery::etcd::{ClientFiles, Credentials, Etcd, EtcdOptions, TlsFiles};
 use convoke_discovery::k8s::K8s;
-use convoke_discovery::{BeaconKey, Dns, Manual, Mcast, Me, Strategy};
+use convoke_discovery::{Dns, Manual, Mcast, Me, Strategy};
 
 use super::seeds::Seeds;
 use crate::config::{self, Hidden, Settings, settings};
@@ -18,7 +18,7 @@ pub(super) struct Chosen {
 
 /// Builds the configured strategy. Nothing is asked yet.
 pub(super) fn choose(node: &Node, settings: &Settings, secret: &Secret) -> Chosen {
-    let me = &me(node);
+    let me = &node.discovery_identity();
     let strategy: Arc<dyn Strategy> = match settings.cluster.discovery {
         config::Discovery::Static => {
             let list = Arc::new(Seeds::new(node, settings));
@@ -42,7 +42,7 @@ pub(super) fn choose(node: &Node, settings: &Settings, secret: &Secret) -> Chose
 /// Beacons are proven by what follows from the cluster's secret. (Nodes that prove themselves by
 /// certificates alone have none in common: they would need a key beside, to be given here.)
 fn mcast(settings: &Settings, me: &Me, secret: &Secret) -> Mcast {
-    let key = BeaconKey::new(&secret.derive_key("mcast discovery"));
+    let key = convoke::discovery::beacon_key(secret);
     Mcast::new(me.clone(), settings.cluster.mcast.options(), &key)
 }
 
@@ -67,15 +67,4 @@ fn etcd(settings: &settings::Etcd, me: &Me) -> Etcd {
         credentials: credentials.map(|(user, Hidden(password))| Credentials { user, password }),
     };
     Etcd::new(me, options)
-}
-
-/// The own node, as others are told of it.
-pub(super) fn me(node: &Node) -> Me {
-    let view = node.view();
-    let own = view.member(node.name());
-    Me {
-        name: node.name().clone(),
-        address: own.map_or(node.gossip_address(), |member| member.address),
-        cluster: view.cluster_name().to_string(),
-    }
 }

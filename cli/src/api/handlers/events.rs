@@ -4,22 +4,31 @@ use std::time::Duration;
 
 use axum::Extension;
 use axum::extract::State;
-use axum::http::HeaderMap;
-use axum::response::IntoResponse;
+use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::sse::{Event, KeepAlive, Sse};
-use futures_util::stream;
+use axum::response::{IntoResponse, Response};
+use futures_util::{Stream, StreamExt as _};
+use serde::Serialize;
+use tokio::sync::OwnedSemaphorePermit;
 
-use crate::api::access::Caller;
+use super::parameters::Parameters;
+use crate::api::access::{Caller, Role};
+use crate::api::feed::{self, Item};
 use crate::api::model::EventObject;
 use crate::api::problem::Problem;
 use crate::api::service::Service;
+use crate::handlers::EventFilter;
 
 /// Interval between comments on a stream without events.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
-/// Stream membership, partition and quorum events
+/// Stream membership events, user events and queries
 #[utoipa::path(get, path = "/v1/events",
-    params(("Last-Event-ID" = Option<u64>, Header, description = "Resume after this `seq`; 0 replays all retained events")),
+    params(
+        ("Last-Event-ID" = Option<u64>, Header, description = "Resume membership events after this `seq`; 0 replays all that are retained"),
+        ("filter" = Option<String>, Query, description = "Comma-separated: `*`, `membership` (the default), an event kind, `user[:NAME]` or `query[:NAME]`"),
+        ("reply" = Option<bool>, Query, description = "Give each query an `id`, and make its sender wait for `POST /v1/replies/{id}`. Needs the operator token"),
+    ),
     responses(
         (status = 200, description = "Server-sent events; the schema describes each `data` field",
             body = EventObject, content_type = "text/event-stream"),
@@ -30,18 +39,46 @@ pub(in crate::api) async fn events(
     State(service): State<Service>,
     Extension(caller): Extension<Caller>,
     headers: HeaderMap,
-) -> Result<impl IntoResponse, Problem> {
+    uri: Uri,
+) -> Result<Response, Problem> {
+    // Release 0.1.0 ignores other parameters.
+    let parameters = Parameters::parse(&uri)?;
+    let filter = parameters.one("filter", EventFilter::for_stream)?;
+    let replies = parameters
+        .one("reply", str::parse::<bool>)?
+        .unwrap_or(false);
+    if replies && matches!(caller.role, Role::Anonymous | Role::Reader) {
+        let detail = "replying to queries needs the token in http.token_file";
+        return Err(Problem::new(
+            StatusCode::FORBIDDEN,
+            "read-only-token",
+            detail,
+        ));
+    }
     let permit = service.streams.acquire(caller.role)?;
     let last = headers
         .get("last-event-id")
         .and_then(|id| id.to_str().ok()?.parse().ok());
-    let reader = service.journal.read_after(last);
-    let stream = stream::unfold((reader, permit), |(mut reader, permit)| async move {
-        let event = reader.next().await?;
-        let frame = Event::default()
-            .id(event.seq.to_string())
-            .event(&event.event);
-        Some((frame.json_data(&*event), (reader, permit)))
+    let holder = replies.then(|| service.held_queries.holder());
+    let filter = filter.unwrap_or_else(EventFilter::membership);
+    let items = feed::merged(&service.node, service.journal.read_after(last), filter);
+    let frames = items.map(move |Item { mut event, query }| {
+        event.detail.id = query.and_then(|query| holder.as_ref()?.hold(query));
+        let frame = Event::default().id(event.seq.to_string());
+        (frame.event(&event.event), event)
     });
-    Ok(Sse::new(stream).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)))
+    Ok(respond(frames, permit))
+}
+
+/// Streams one JSON object in each frame, and holds the permit until the stream ends.
+pub(super) fn respond<T: Serialize>(
+    frames: impl Stream<Item = (Event, T)> + Send + 'static,
+    permit: OwnedSemaphorePermit,
+) -> Response {
+    let frames = frames.map(move |(frame, data)| {
+        let _permit = &permit;
+        frame.json_data(data)
+    });
+    let keep_alive = KeepAlive::new().interval(KEEP_ALIVE);
+    Sse::new(frames).keep_alive(keep_alive).into_response()
 }

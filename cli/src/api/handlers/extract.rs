@@ -23,6 +23,20 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for Body<T> {
     }
 }
 
+/// The decoded variable segments of a path.
+pub(in crate::api) struct Segments<T>(pub(super) T);
+
+impl<S: Send + Sync, T: DeserializeOwned + Send> FromRequestParts<S> for Segments<T> {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
+        let segments = Path::from_request_parts(parts, state).await;
+        segments
+            .map(|Path(values)| Self(values))
+            .map_err(Problem::malformed)
+    }
+}
+
 /// The `{name}` segment of a path.
 pub(in crate::api) struct Name(pub(super) NodeName);
 
@@ -30,8 +44,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Name {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
-        let segment = Path::<String>::from_request_parts(parts, state).await;
-        let Path(name) = segment.map_err(Problem::malformed)?;
+        let Segments::<String>(name) = Segments::from_request_parts(parts, state).await?;
         local_name(&name).map(Self).map_err(Problem::malformed)
     }
 }

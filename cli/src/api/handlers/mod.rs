@@ -3,11 +3,15 @@
 pub(super) mod cluster;
 pub(super) mod events;
 mod extract;
+pub(super) mod kv;
 pub(super) mod members;
+pub(super) mod messaging;
 pub(super) mod monitoring;
 pub(super) mod node;
+mod parameters;
 pub(super) mod probes;
 mod query;
+pub(super) mod tags;
 
 use std::time::Duration;
 

@@ -2,17 +2,14 @@
 
 use std::num::NonZeroUsize;
 
-use axum::extract::Query;
 use axum::http::{HeaderMap, Uri, header};
 use convoke::MemberState::{self, Alive, Failed, Left, Suspect};
 use convoke_core::NodeName;
 
+use super::parameters::Parameters;
 use crate::api::filter::Filter;
 use crate::api::problem::Problem;
 use crate::config::local_name;
-
-/// Bounds the work of matching, which is members times filters.
-const PARAMETERS_MAX: usize = 32;
 
 #[derive(Default)]
 pub(super) struct MembersQuery {
@@ -24,13 +21,7 @@ pub(super) struct MembersQuery {
 
 impl MembersQuery {
     pub(super) fn parse(uri: &Uri) -> Result<Self, Problem> {
-        let Query(pairs) =
-            Query::<Vec<(String, String)>>::try_from_uri(uri).map_err(Problem::malformed)?;
-        if pairs.len() > PARAMETERS_MAX {
-            return Err(Problem::malformed(format!(
-                "at most {PARAMETERS_MAX} query parameters are allowed"
-            )));
-        }
+        let Parameters(pairs) = Parameters::parse(uri)?;
         let mut query = Self::default();
         for (key, value) in pairs {
             query

@@ -1,0 +1,193 @@
+//! Merges membership events, user events and queries into one stream, for clients and handlers.
+
+use std::collections::BTreeMap;
+use std::future::ready;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime};
+
+use convoke::services::{IncomingQuery, Missed};
+use convoke::{Call, Node, UserEvent};
+use futures_util::stream::{self, BoxStream, StreamExt as _};
+
+use super::journal::Reader;
+use super::model::{Detail, EventObject, rfc3339};
+use super::services::{CALL, PayloadFields, QUERY, USER_EVENT, USER_EVENTS_MISSED};
+use crate::handlers::EventFilter;
+
+/// Queries that wait for one client's reply. Further ones are streamed without an id.
+const HELD_MAX: usize = 256;
+
+pub(crate) struct Item {
+    pub(crate) event: EventObject,
+    /// The sender waits for a reply until this is dropped.
+    pub(crate) query: Option<IncomingQuery>,
+}
+
+/// The events that match, until the node stops. Only membership events are numbered and can be
+/// resumed; the others repeat the `seq` of the membership event before them.
+pub(crate) fn merged(
+    node: &Node,
+    journal: Reader,
+    filter: EventFilter,
+) -> BoxStream<'static, Item> {
+    let mut seq = journal.position();
+    let membership = stream::unfold(journal, |mut journal| async {
+        let event = EventObject::clone(&*journal.next().await?);
+        Some((Item { event, query: None }, journal))
+    });
+    let mut streams = vec![membership.boxed()];
+    if filter.has_user_events() {
+        let events = node.user_events().map(|received| Item {
+            event: received.map_or_else(of_missed, |event| of_user_event(&event)),
+            query: None,
+        });
+        streams.push(events.boxed());
+    }
+    if filter.has_queries() {
+        let queries = node.queries().map(|received| Item {
+            event: received
+                .clone()
+                .map_or_else(of_missed, |query| of_query(&query)),
+            query: received.ok(),
+        });
+        streams.push(queries.boxed());
+    }
+    let matching = stream::select_all(streams).filter_map(move |mut item| {
+        if item.event.seq == 0 {
+            item.event.seq = seq;
+        }
+        seq = item.event.seq;
+        ready(filter.matches(&item.event).then_some(item))
+    });
+    matching.boxed()
+}
+
+/// Replies with a handler's output. Empty output is not an answer.
+pub(crate) fn reply(query: IncomingQuery, outcome: Result<Vec<u8>, String>) {
+    match outcome {
+        Ok(output) if output.is_empty() => {}
+        Ok(output) => query.answer(output),
+        Err(reason) => query.fail(reason),
+    }
+}
+
+/// The queries that wait for a reply from an HTTP client, by stream and id.
+#[derive(Default)]
+pub(super) struct HeldQueries {
+    by_stream: Mutex<BTreeMap<u64, BTreeMap<u64, IncomingQuery>>>,
+    last_id: AtomicU64,
+}
+
+/// One stream's share of [`HeldQueries`]. Dropping it releases the queries.
+pub(super) struct Holder(Arc<HeldQueries>, u64);
+
+impl HeldQueries {
+    pub(super) fn holder(self: &Arc<Self>) -> Holder {
+        Holder(self.clone(), self.next_id())
+    }
+
+    pub(super) fn take(&self, id: u64) -> Option<IncomingQuery> {
+        let query = self.lock().values_mut().find_map(|held| held.remove(&id));
+        query.filter(|query| !query.remaining().is_zero())
+    }
+
+    fn next_id(&self) -> u64 {
+        self.last_id.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, BTreeMap<u64, IncomingQuery>>> {
+        self.by_stream
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Holder {
+    pub(super) fn hold(&self, query: IncomingQuery) -> Option<u64> {
+        let mut streams = self.0.lock();
+        let held = streams.entry(self.1).or_default();
+        held.retain(|_, query| !query.remaining().is_zero());
+        if held.len() >= HELD_MAX {
+            query.fail(format!(
+                "{HELD_MAX} queries are already waiting for a client"
+            ));
+            return None;
+        }
+        let id = self.0.next_id();
+        held.insert(id, query);
+        Some(id)
+    }
+}
+
+impl Drop for Holder {
+    fn drop(&mut self) {
+        self.0.lock().remove(&self.1);
+    }
+}
+
+impl EventObject {
+    pub(crate) fn of_call(name: String, call: &Call) -> Self {
+        let remaining = call
+            .deadline
+            .saturating_duration_since(tokio::time::Instant::now());
+        let detail = Detail {
+            node: Some(call.from.clone()),
+            name: Some(name),
+            ..of_request(&call.payload, remaining)
+        };
+        unnumbered(CALL, detail)
+    }
+}
+
+fn of_user_event(event: &UserEvent) -> EventObject {
+    let detail = Detail {
+        node: Some(event.sender.clone()),
+        name: Some(event.name.to_string()),
+        sequence: Some(event.sequence),
+        payload: PayloadFields::new(&event.payload),
+        ..Detail::default()
+    };
+    unnumbered(USER_EVENT, detail)
+}
+
+fn of_query(query: &IncomingQuery) -> EventObject {
+    let detail = Detail {
+        node: Some(query.from().clone()),
+        name: Some(query.name().to_owned()),
+        ..of_request(query.payload(), query.remaining())
+    };
+    unnumbered(QUERY, detail)
+}
+
+fn of_request(payload: &[u8], remaining: Duration) -> Detail {
+    Detail {
+        payload: PayloadFields::new(payload),
+        // Rounded up, so that a handler is not killed before the sender has stopped waiting.
+        timeout_ms: u64::try_from(remaining.as_millis() + 1).ok(),
+        ..Detail::default()
+    }
+}
+
+fn of_missed(missed: Missed) -> EventObject {
+    let mut detail = Detail::default();
+    match missed {
+        Missed::Gap(gap) => {
+            detail.count = Some(gap.last - gap.first + 1);
+            (detail.node, detail.sequence) = (Some(gap.sender), Some(gap.first));
+            return unnumbered(USER_EVENTS_MISSED, detail);
+        }
+        Missed::Lagged(count) => detail.count = Some(count),
+        _ => {}
+    }
+    unnumbered("missed", detail)
+}
+
+fn unnumbered(kind: &str, detail: Detail) -> EventObject {
+    EventObject {
+        at: rfc3339(SystemTime::now()),
+        seq: 0,
+        event: kind.to_owned(),
+        detail,
+    }
+}

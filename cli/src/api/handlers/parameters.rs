@@ -1,0 +1,73 @@
+//! Typed access to a query string.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
+use axum::extract::Query;
+use axum::http::Uri;
+
+use crate::api::problem::Problem;
+use crate::config::Tag;
+
+const PARAMETERS_MAX: usize = 32;
+
+pub(super) struct Parameters(pub(super) Vec<(String, String)>);
+
+impl Parameters {
+    pub(super) fn parse(uri: &Uri) -> Result<Self, Problem> {
+        let Query(pairs) = Query::<Vec<_>>::try_from_uri(uri).map_err(Problem::malformed)?;
+        if pairs.len() > PARAMETERS_MAX {
+            return Err(Problem::malformed(format!(
+                "at most {PARAMETERS_MAX} query parameters are allowed"
+            )));
+        }
+        Ok(Self(pairs))
+    }
+
+    /// Refuses other names, so that a misspelt filter cannot widen a request.
+    pub(super) fn only(uri: &Uri, names: &[&str]) -> Result<Self, Problem> {
+        let parameters = Self::parse(uri)?;
+        match (parameters.0.iter()).find(|(name, _)| !names.contains(&name.as_str())) {
+            Some((name, _)) => Err(Problem::malformed(format!(
+                "unknown query parameter {name:?}: this route takes [{}]",
+                names.join(", ")
+            ))),
+            None => Ok(parameters),
+        }
+    }
+
+    /// The last value of a parameter.
+    pub(super) fn one<T, E: Display>(
+        &self,
+        name: &str,
+        parse: impl Fn(&str) -> Result<T, E>,
+    ) -> Result<Option<T>, Problem> {
+        Ok(self.all(name, parse)?.pop())
+    }
+
+    /// Every `tag=key=value`.
+    pub(super) fn tags(&self) -> Result<BTreeMap<String, String>, Problem> {
+        let mut tags = BTreeMap::new();
+        for Tag { key, value } in self.all("tag", str::parse)? {
+            if tags.get(&key).is_some_and(|other| *other != value) {
+                let detail =
+                    format!("the tag {key:?} is given two values, and no member can have both");
+                return Err(Problem::malformed(detail));
+            }
+            tags.insert(key, value);
+        }
+        Ok(tags)
+    }
+
+    fn all<T, E: Display>(
+        &self,
+        name: &str,
+        parse: impl Fn(&str) -> Result<T, E>,
+    ) -> Result<Vec<T>, Problem> {
+        let values = self.0.iter().filter(|(found, _)| found == name);
+        let malformed = |value, reason| Problem::malformed(format!("{name}={value:?}: {reason}"));
+        values
+            .map(|(_, value)| parse(value).map_err(|reason| malformed(value, reason)))
+            .collect()
+    }
+}

@@ -1,0 +1,68 @@
+//! The node's tags, and the key ownership that tags steer.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::Uri;
+use convoke::services::ZONE_TAG;
+
+use super::Answer;
+use super::extract::{Body, Segments};
+use super::parameters::Parameters;
+use crate::api::service::Service;
+use crate::api::services::{Owner, TagsRequest};
+
+/// Get this node's tags
+#[utoipa::path(get, path = "/v1/tags", responses(
+    (status = 200, description = "The tags", body = BTreeMap<String, String>),
+))]
+pub(in crate::api) async fn list_tags(
+    State(service): State<Service>,
+) -> Json<BTreeMap<String, String>> {
+    Json(service.node.tags())
+}
+
+/// Set and delete tags of this node; the changes survive a restart
+#[utoipa::path(post, path = "/v1/tags", request_body = TagsRequest, responses(
+    (status = 200, description = "All tags after the change", body = BTreeMap<String, String>),
+    (status = 507, description = "The data directory cannot be written; nothing has changed"),
+))]
+pub(in crate::api) async fn update_tags(
+    State(service): State<Service>,
+    Body(request): Body<TagsRequest>,
+) -> Answer<BTreeMap<String, String>> {
+    let delete = request.delete.into_iter().map(|key| (key, None));
+    let set = (request.set.into_iter()).map(|(key, value)| (key, Some(value)));
+    let changes: Vec<_> = delete.chain(set).collect();
+    Ok(Json(service.node.update_tags(changes).await?))
+}
+
+/// Get the members that own a key, primary first
+#[utoipa::path(get, path = "/v1/owners/{key}",
+    params(
+        ("key" = String, Path, description = "May contain slashes"),
+        ("count" = Option<usize>, Query, minimum = 1, description = "Number of owners; default 1"),
+        ("tag" = Option<Vec<String>>, Query, description = "`key=value`; only members with all of them are eligible"),
+    ),
+    responses((status = 200, description = "Fewer than `count` if too few members are eligible", body = Vec<Owner>)),
+)]
+pub(in crate::api) async fn owners(
+    State(service): State<Service>,
+    Segments(key): Segments<String>,
+    uri: Uri,
+) -> Answer<Vec<Owner>> {
+    let parameters = Parameters::only(&uri, &["count", "tag"])?;
+    let count = parameters
+        .one("count", str::parse)?
+        .map_or(1, NonZeroUsize::get);
+    let view = service.node.view();
+    let owners = view.owners_tagged(key, count, &parameters.tags()?);
+    let owners = owners.into_iter().map(|member| Owner {
+        name: member.name.clone(),
+        address: member.address,
+        zone: member.tags().get(ZONE_TAG).cloned(),
+    });
+    Ok(Json(owners.collect()))
+}

@@ -1,0 +1,238 @@
+//! The JSON types of tags, keys, user events, queries and key ownership.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::{Duration, SystemTime};
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use convoke::services::{self, KvChange, QueryUpdate};
+use convoke_core::NodeName;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::model::rfc3339;
+
+/// Values of `EventObject::event` besides the membership events.
+pub(crate) const USER_EVENT: &str = "user_event";
+pub(crate) const USER_EVENTS_MISSED: &str = "user_events_missed";
+pub(crate) const QUERY: &str = "query";
+pub(crate) const CALL: &str = "call";
+
+/// The last millisecond that RFC 3339 can express in every time zone.
+const STAMP_MS_MAX: u64 = 253_402_207_200_000;
+
+/// Bytes: in `payload` if they are valid UTF-8, and otherwise in `payload_base64`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct PayloadFields {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    payload: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    payload_base64: Option<String>,
+}
+
+impl PayloadFields {
+    pub(crate) fn new(bytes: &[u8]) -> Self {
+        let (payload, payload_base64) = encode(bytes);
+        Self {
+            payload,
+            payload_base64,
+        }
+    }
+
+    pub(crate) fn to_vec(&self) -> Vec<u8> {
+        decode(self.payload.as_deref(), self.payload_base64.as_deref()).unwrap_or_default()
+    }
+}
+
+fn encode(bytes: &[u8]) -> (Option<String>, Option<String>) {
+    match str::from_utf8(bytes) {
+        Ok(text) => (Some(text.to_owned()), None),
+        Err(_) => (None, Some(BASE64_STANDARD.encode(bytes))),
+    }
+}
+
+fn decode(text: Option<&str>, base64: Option<&str>) -> Option<Vec<u8>> {
+    let text = text.map(|text| text.as_bytes().to_vec());
+    text.or_else(|| BASE64_STANDARD.decode(base64?).ok())
+}
+
+/// A key and its last write. The value is in `value` if it is valid UTF-8, and otherwise in
+/// `value_base64`. A deletion has neither.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct KvEntry {
+    pub(crate) key: String,
+    /// Null for a cluster-wide key.
+    #[schema(value_type = Option<String>)]
+    pub(crate) owner: Option<NodeName>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_base64: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub(crate) writer: Option<NodeName>,
+    /// The wall-clock part of the write's hybrid logical timestamp.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) written_at: Option<String>,
+}
+
+impl KvEntry {
+    pub(crate) fn of(entry: &services::Entry) -> Self {
+        let value = (!entry.is_deletion()).then(|| encode(entry.value()));
+        let (value, value_base64) = value.unwrap_or_default();
+        let millis = Duration::from_millis(entry.stamp().millis().min(STAMP_MS_MAX));
+        Self {
+            value,
+            value_base64,
+            writer: Some(entry.writer().clone()),
+            written_at: Some(rfc3339(SystemTime::UNIX_EPOCH + millis)),
+            ..Self::without_value(entry.key())
+        }
+    }
+
+    fn without_value(key: &services::Key) -> Self {
+        Self {
+            key: key.name.to_string(),
+            owner: key.owner.clone(),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn value(&self) -> Option<Vec<u8>> {
+        decode(self.value.as_deref(), self.value_base64.as_deref())
+    }
+}
+
+/// A value that was overwritten by a write made without seeing it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct KvConflict {
+    /// When this node noticed.
+    pub(crate) at: String,
+    pub(crate) lost: KvEntry,
+    pub(crate) kept: KvEntry,
+}
+
+impl KvConflict {
+    pub(crate) fn of(at: SystemTime, conflict: &services::Conflict) -> Self {
+        Self {
+            at: rfc3339(at),
+            lost: KvEntry::of(&conflict.lost),
+            kept: KvEntry::of(&conflict.kept),
+        }
+    }
+}
+
+/// One item of a watch. After `missed`, the stream ends.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(tag = "event", rename_all = "snake_case")]
+pub(crate) enum KvEvent {
+    Put(KvEntry),
+    Delete(KvEntry),
+    Conflict(Box<KvConflict>),
+    Missed,
+}
+
+impl KvEvent {
+    pub(crate) fn of(change: &KvChange) -> Option<Self> {
+        match change {
+            KvChange::Put(entry) => Some(Self::Put(KvEntry::of(entry))),
+            KvChange::Deleted(key) => Some(Self::Delete(KvEntry::without_value(key))),
+            KvChange::Conflict(conflict) => Some(Self::Conflict(
+                KvConflict::of(SystemTime::now(), conflict).into(),
+            )),
+            _ => None,
+        }
+    }
+}
+
+/// An accepted write or user event.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct Accepted {
+    /// Of a user event: its position among those of this node's process.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) sequence: Option<u64>,
+    /// Of a deletion: whether the key had a value on this node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) existed: Option<bool>,
+    /// Running members that will not receive it, because their release is too old.
+    #[schema(value_type = Vec<String>)]
+    pub(crate) unsupported: Vec<NodeName>,
+}
+
+/// Changes to the node's tags.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct TagsRequest {
+    pub(crate) set: BTreeMap<String, String>,
+    /// Applied before `set`.
+    pub(crate) delete: Vec<String>,
+}
+
+/// The progress of a query. `finished` comes last.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(tag = "event", rename_all = "snake_case")]
+pub(crate) enum QueryEvent {
+    Ack {
+        node: String,
+    },
+    Answer {
+        node: String,
+        #[serde(flatten)]
+        payload: PayloadFields,
+    },
+    Failed {
+        node: String,
+        reason: String,
+    },
+    Finished {
+        asked: usize,
+        answered: usize,
+        failed: usize,
+        /// Members that did not acknowledge the query.
+        missing: Vec<String>,
+        /// Members that acknowledged it, but had not replied by the timeout.
+        unfinished: Vec<String>,
+        /// Members that were not asked, because their release is too old.
+        unsupported: Vec<String>,
+    },
+}
+
+impl QueryEvent {
+    pub(crate) fn of(update: QueryUpdate) -> Option<Self> {
+        let names = |names: &[NodeName]| names.iter().map(NodeName::to_string).collect();
+        Some(match update {
+            QueryUpdate::Acknowledged(node) => Self::Ack {
+                node: node.to_string(),
+            },
+            QueryUpdate::Answered(node, answer) => Self::Answer {
+                node: node.to_string(),
+                payload: PayloadFields::new(&answer),
+            },
+            QueryUpdate::Failed(node, reason) => Self::Failed {
+                node: node.to_string(),
+                reason,
+            },
+            QueryUpdate::Finished(summary) => Self::Finished {
+                asked: summary.asked,
+                answered: summary.answered,
+                failed: summary.failed,
+                missing: names(&summary.missing),
+                unfinished: names(&summary.unfinished),
+                unsupported: names(&summary.unsupported),
+            },
+            _ => return None,
+        })
+    }
+}
+
+/// A member that owns a key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct Owner {
+    #[schema(value_type = String)]
+    pub(crate) name: NodeName,
+    #[schema(value_type = String)]
+    pub(crate) address: SocketAddr,
+    /// The value of its tag `zone`.
+    pub(crate) zone: Option<String>,
+}

@@ -1,0 +1,190 @@
+//! `convoke kv`: the replicated key-value state.
+
+use std::fs::File;
+use std::io::{BufReader, Read as _, Write};
+use std::path::Path;
+
+use anyhow::{Context as _, bail};
+use convoke::services::VALUE_BYTES_MAX;
+use hyper::Method;
+
+use super::monitor::{Events, Interrupt};
+use super::{Wanted, payload, print_json};
+use crate::api::services::{Accepted, KvConflict, KvEntry, KvEvent};
+use crate::args::KvCommand;
+use crate::client::{Client, Url};
+use crate::escape;
+
+/// Characters of a value that a list shows.
+const PREVIEW_CHARS_MAX: usize = 120;
+/// Twice the largest state that can be configured.
+const IMPORT_BYTES_MAX: u64 = 512 << 20;
+
+pub(super) async fn run(
+    command: KvCommand,
+    wanted: &Wanted,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
+    let client = wanted.client().await?;
+    match command {
+        KvCommand::Put { key, value, owned } => {
+            let value = payload::read(Some(&value), "value", VALUE_BYTES_MAX)
+                .context("cannot store the key (kv.value_bytes_max is 65536 by default)")?;
+            let accepted = write(&client, &key, owned, Some(value)).await?;
+            payload::warn_unsupported(&accepted, "the key-value state");
+            writeln!(out, "Stored {}.", escape::line(&key))?;
+        }
+        KvCommand::Delete { key, owned } => {
+            let existed = write(&client, &key, owned, None).await?.existed;
+            match (existed, escape::line(&key)) {
+                (Some(false), key) => writeln!(out, "{key} had no value.")?,
+                (_, key) => writeln!(out, "Deleted {key}.")?,
+            }
+        }
+        KvCommand::Get { key, owner, json } => {
+            let url = Url::new("/v1/kv", &[&key]).with("owner", owner);
+            let entry: KvEntry = client.json(Method::GET, &url, Vec::new()).await?;
+            if json {
+                return print_json(out, &entry);
+            }
+            payload::print(out, &entry.value().unwrap_or_default())?;
+        }
+        KvCommand::List {
+            prefix,
+            owner,
+            json,
+        } => {
+            let url = Url::new("/v1/kv", &[])
+                .with("prefix", [prefix])
+                .with("owner", owner);
+            let entries: Vec<KvEntry> = client.get(url.as_str()).await?;
+            if json {
+                return print_json(out, &entries);
+            }
+            for entry in &entries {
+                writeln!(out, "{} = {}", name(entry), preview(entry))?;
+            }
+        }
+        KvCommand::Conflicts { json } => {
+            let conflicts: Vec<KvConflict> = client.get("/v1/kv-conflicts").await?;
+            if json {
+                return print_json(out, &conflicts);
+            }
+            for conflict in &conflicts {
+                writeln!(
+                    out,
+                    "{}  {}",
+                    escape::line(&conflict.at),
+                    overwritten(conflict)
+                )?;
+            }
+        }
+        KvCommand::Watch { prefix, json } => watch(&client, &prefix, json, out).await?,
+        KvCommand::Import { file } => import(&client, &file, out).await?,
+    }
+    Ok(())
+}
+
+async fn write(
+    client: &Client,
+    key: &str,
+    owned: bool,
+    value: Option<Vec<u8>>,
+) -> anyhow::Result<Accepted> {
+    let url = Url::new("/v1/kv", &[key]).with("owned", owned.then_some(true));
+    match value {
+        Some(value) => client.json(Method::PUT, &url, value).await,
+        None => client.json(Method::DELETE, &url, Vec::new()).await,
+    }
+}
+
+async fn watch(
+    client: &Client,
+    prefix: &str,
+    json: bool,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
+    let mut interrupt = Interrupt::listen()?;
+    let url = Url::new("/v1/kv-watch", &[]).with("prefix", [prefix]);
+    let mut events = Events::new(client.stream(Method::GET, &url, Vec::new()).await?);
+    while let Some(event) = interrupt.or(events.expect_next(client)).await.transpose()? {
+        let line = match serde_json::from_str(&event)? {
+            KvEvent::Missed => bail!(
+                "the watch has ended, because {} stopped or this client fell more than 32 MiB behind: start a new one",
+                client.name()
+            ),
+            _ if json => escape::json(&event),
+            KvEvent::Put(entry) => format!("put {} = {}", name(&entry), value(&entry)),
+            KvEvent::Delete(entry) => format!("delete {}", name(&entry)),
+            KvEvent::Conflict(conflict) => format!("conflict {}", overwritten(&conflict)),
+        };
+        writeln!(out, "{line}")?;
+        out.flush()?;
+    }
+    Ok(())
+}
+
+async fn import(client: &Client, path: &Path, out: &mut dyn Write) -> anyhow::Result<()> {
+    let shown = path.display();
+    let file = File::open(path).with_context(|| format!("cannot open {shown}"))?;
+    let entries: Vec<KvEntry> = serde_json::from_reader(BufReader::new(
+        file.take(IMPORT_BYTES_MAX),
+    ))
+    .with_context(|| format!("{shown} is not a backup or the output of `kv list --json`"))?;
+    let mut writes = Vec::new();
+    for entry in entries.iter().filter(|entry| entry.owner.is_none()) {
+        let value = entry.value().filter(|_| !entry.key.is_empty());
+        let invalid = || {
+            format!(
+                "{shown}: the entry {:?} needs a key and a valid value",
+                entry.key
+            )
+        };
+        writes.push((&entry.key, value.with_context(invalid)?));
+    }
+    let (total, skipped) = (writes.len(), entries.len() - writes.len());
+    for (done, (key, value)) in writes.into_iter().enumerate() {
+        let written = write(client, key, false, Some(value)).await;
+        written.with_context(|| format!("stopped at {key:?}, after {done} of {total} keys"))?;
+    }
+    Ok(writeln!(
+        out,
+        "Imported {total} cluster-wide keys, and skipped {skipped} node-owned ones."
+    )?)
+}
+
+fn name(entry: &KvEntry) -> String {
+    match &entry.owner {
+        Some(owner) => format!("{} ({owner})", escape::line(&entry.key)),
+        None => escape::line(&entry.key).into_owned(),
+    }
+}
+
+fn value(entry: &KvEntry) -> String {
+    payload::line(&entry.value().unwrap_or_default())
+}
+
+fn preview(entry: &KvEntry) -> String {
+    let bytes = entry.value().unwrap_or_default();
+    let text = payload::line(&bytes);
+    match text.char_indices().nth(PREVIEW_CHARS_MAX) {
+        Some((end, _)) => format!("{}... ({} bytes)", &text[..end], bytes.len()),
+        None => text,
+    }
+}
+
+fn overwritten(KvConflict { lost, kept, .. }: &KvConflict) -> String {
+    let write = |entry: &KvEntry| {
+        let writer = entry.writer.as_ref().map_or("?", |writer| writer.as_str());
+        match entry.value() {
+            Some(_) => format!("\"{}\" from {writer}", preview(entry)),
+            None => format!("a deletion from {writer}"),
+        }
+    };
+    format!(
+        "{}: {} was overwritten by {}",
+        name(lost),
+        write(lost),
+        write(kept)
+    )
+}

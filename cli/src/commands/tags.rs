@@ -1,0 +1,60 @@
+//! `convoke tags` and `convoke owner`.
+
+use std::collections::BTreeMap;
+use std::io::Write;
+
+use anyhow::ensure;
+
+use super::{Wanted, print_json};
+use crate::api::services::{Owner, TagsRequest};
+use crate::args::{OwnerArgs, TagsCommand};
+use crate::client::Url;
+use crate::escape;
+
+pub(super) async fn run(
+    command: TagsCommand,
+    wanted: &Wanted,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
+    let client = wanted.client().await?;
+    let mut request = TagsRequest::default();
+    let tags: BTreeMap<String, String> = match command {
+        TagsCommand::Set { tags } => {
+            request.set = tags.into_iter().map(|tag| (tag.key, tag.value)).collect();
+            client.post("/v1/tags", &request).await?
+        }
+        TagsCommand::Delete { keys } => {
+            request.delete = keys;
+            client.post("/v1/tags", &request).await?
+        }
+        TagsCommand::List { json } => match client.get("/v1/tags").await? {
+            tags if json => return print_json(out, &tags),
+            tags => tags,
+        },
+    };
+    for (key, value) in tags {
+        writeln!(out, "{}={}", escape::line(&key), escape::line(&value))?;
+    }
+    Ok(())
+}
+
+pub(super) async fn owner(
+    args: &OwnerArgs,
+    wanted: &Wanted,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
+    let url = Url::new("/v1/owners", &[&args.key]);
+    let url = url.with("count", [args.count]).with_tags(&args.tags);
+    let owners: Vec<Owner> = wanted.client().await?.get(url.as_str()).await?;
+    ensure!(
+        !owners.is_empty(),
+        "no running member has all of these tags: see `convoke members`"
+    );
+    if args.json {
+        return print_json(out, &owners);
+    }
+    for owner in owners {
+        writeln!(out, "{}", owner.name)?;
+    }
+    Ok(())
+}

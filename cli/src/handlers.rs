@@ -1,0 +1,94 @@
+//! Event handlers: programs that run on membership events, user events, queries and calls.
+//!
+//! The agent runs the configured ones, and `monitor --exec` runs one in the client. A program is
+//! started without a shell, and gets the event only through its environment and standard input.
+
+pub(crate) mod configured;
+mod dispatch;
+mod filter;
+mod program;
+
+use std::fmt;
+use std::str::FromStr;
+use std::time::Duration;
+
+pub(crate) use dispatch::{Dispatcher, Report};
+pub(crate) use filter::EventFilter;
+pub(crate) use program::Program;
+
+/// `[FILTER=]COMMAND`.
+#[derive(Clone, Debug)]
+pub(crate) struct Handler {
+    pub(crate) filter: EventFilter,
+    pub(crate) program: Program,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Limits {
+    /// How long one run may take.
+    pub(crate) timeout: Duration,
+    /// Programs that run at a time.
+    pub(crate) concurrency: usize,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self {
+            timeout: Duration::from_secs(30),
+            concurrency: 8,
+        }
+    }
+}
+
+impl FromStr for Handler {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        // In `/bin/notify --to=ops`, what precedes the `=` is not a filter.
+        let is_filter = |prefix: &str| {
+            !prefix.starts_with(['/', '.', '"', '\''])
+                && !prefix.split(',').any(|term| term.trim().contains(' '))
+        };
+        let split = text.split_once('=').filter(|(prefix, _)| is_filter(prefix));
+        let (filter, command) = split.unwrap_or(("*", text));
+        Ok(Self {
+            filter: filter.parse()?,
+            program: command.parse()?,
+        })
+    }
+}
+
+impl fmt::Display for Handler {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}={}", self.filter, self.program)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_filter_is_optional_and_mistakes_are_named() {
+        let read = |text: &str| text.parse::<Handler>().map(|handler| handler.to_string());
+        for (text, expected) in [
+            ("/bin/notify --to=ops", "*=/bin/notify --to=ops"),
+            ("notify --to=ops", "*=notify --to=ops"),
+            (
+                "user:a/b, member-failed = x 'y z'",
+                "user:a/b,member_failed=x 'y z'",
+            ),
+        ] {
+            assert_eq!(read(text).as_deref(), Ok(expected));
+        }
+        for (text, expected) in [
+            ("member_faild=x", "member_failed"),
+            ("user=", "empty"),
+            ("user=x 'y", "quote"),
+            ("call=x", "call:NAME"),
+            ("user:=x", "name"),
+        ] {
+            assert!(read(text).unwrap_err().contains(expected), "{text}");
+        }
+    }
+}
