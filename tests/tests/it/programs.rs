@@ -75,3 +75,15 @@ fn the_embedding_example_runs_to_its_end() {
     let source = std::fs::read_to_string(source).expect("the example");
     assert!(source.lines().count() < 40, "under 40 lines");
 }
+
+#[test]
+fn the_sharded_cache_example_loses_no_key_in_two_crashes() {
+    let example = run(&mut Command::new(artifact("examples/sharded_cache")));
+    example.expect_code(0).expect_complaint(&[]);
+    for line in [
+        "3 nodes serve 100 of 100 keys",
+        "2 nodes serve 100 of 100 keys",
+    ] {
+        assert!(example.stdout.contains(line), "{example:#?}");
+    }
+}

@@ -73,17 +73,19 @@ impl Api {
 
     fn check(&self, request: &Request, response: &Response) -> Result<(), String> {
         let path = request.path.split('?').next().unwrap_or_default();
-        let mut segments: Vec<_> = path.split('/').collect();
-        if let ["", "v1", "members", name, ..] = segments.as_mut_slice() {
-            *name = "{name}";
-        }
-        let path = segments.join("/");
+        let mut templates = entries(&self.document["paths"]).map(|(template, _)| template);
+        let template = templates.find(|template| fits(template, path));
+        let path = template.map_or(path.to_owned(), String::clone);
         let operation = &self.document["paths"][&path][request.method.to_lowercase()];
         if operation.is_null() {
             return self.validate(
                 &self.document["components"]["schemas"]["Problem"],
                 &response.json(),
             );
+        }
+        if response.status == 204 && operation["responses"].get("204").is_some() {
+            self.covered.borrow_mut().insert(path);
+            return Ok(());
         }
         let media = response
             .header("content-type")
@@ -164,6 +166,16 @@ impl Api {
             .collect();
         json!({"type": "object", "required": required, "properties": properties})
     }
+}
+
+/// Whether a path is an instance of a template. Only `{key}` may contain slashes.
+fn fits(template: &str, path: &str) -> bool {
+    if let Some(prefix) = template.strip_suffix("{key}") {
+        return path.starts_with(prefix);
+    }
+    let mut pairs = template.split('/').zip(path.split('/'));
+    template.split('/').count() == path.split('/').count()
+        && pairs.all(|(wanted, found)| wanted == found || wanted.starts_with('{'))
 }
 
 fn entries(value: &Value) -> impl Iterator<Item = (&String, &Value)> {

@@ -22,8 +22,11 @@ fn oversize_requests_are_refused_with_the_limit() {
     let post = |path: &str, bytes| Request::post(path, " ".repeat(bytes)).token(&token);
     api.expect(409, &post("/v1/cluster/leave", BODY_BYTES_MAX));
     for path in api.paths("post") {
-        let refusal = api.expect_problem(413, "too-large", &post(&path, BODY_BYTES_MAX + 1));
-        assert!(refusal.body.contains("65536 bytes"), "{refusal:?}");
+        let is_call = path.starts_with("/v1/calls/");
+        let limit = if is_call { 1 << 20 } else { BODY_BYTES_MAX };
+        let refusal = api.expect_problem(413, "too-large", &post(&path, limit + 1));
+        let names_limit = refusal.body.contains(&format!("{limit} bytes"));
+        assert!(names_limit, "{refusal:?}");
     }
     let head = format!("POST /v1/stop HTTP/1.1\r\nAuthorization: Bearer {token}\r\n");
     let filler = "x".repeat(0x10001);

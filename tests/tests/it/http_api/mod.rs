@@ -7,6 +7,7 @@ mod limits;
 mod listening;
 mod remote;
 mod routes;
+mod services;
 
 use std::fmt::Debug;
 use std::time::Duration;

@@ -26,9 +26,10 @@ fn every_documented_operation_succeeds_and_matches_its_schema() {
     api.expect(200, &post("/v1/cluster/join", &target));
     api.expect(409, &post("/v1/cluster/join", &target));
     api.expect(200, &post("/v1/diagnose", &target));
+    super::services::exercise(&api, &node);
     for path in api.paths("get") {
-        let request =
-            Request::get(&path.replace("{name}", &other.name)).header("Last-Event-ID", "0");
+        let path = path.replace("{name}", &other.name).replace("{key}", "key");
+        let request = Request::get(&path).header("Last-Event-ID", "0");
         wait_for(&200, || api.send(&request).status);
     }
     api.expect(200, &post("/v1/cluster/leave", &Value::Null));

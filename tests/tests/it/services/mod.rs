@@ -1,0 +1,103 @@
+//! Tags, handlers, user events, queries, calls, keys and key ownership, through real processes.
+
+mod handlers;
+mod kv;
+mod messaging;
+mod tags;
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Stdio};
+use std::time::Duration;
+
+use convoke_tests::{Fleet, Launch, Node, eventually};
+use serde_json::Value;
+
+const DEADLINE: Duration = Duration::from_secs(40);
+
+fn quick(launch: Launch) -> Launch {
+    launch.args(&["--set", "detector.profile=local"])
+}
+
+/// Starts `size` nodes and joins them.
+fn cluster(fleet: &Fleet, size: u8, change: impl Fn(u8, Launch) -> Launch) -> Vec<Node> {
+    let nodes = Node::start_all((1..=size).map(|n| change(n, fleet.launch(n))));
+    for node in &nodes[1..] {
+        node.join(&nodes[0].name);
+    }
+    Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
+    nodes
+}
+
+/// The output of a command that must succeed.
+#[track_caller]
+fn output(node: &Node, args: &[&str]) -> String {
+    node.convoke(args).expect_code(0).stdout.clone()
+}
+
+#[track_caller]
+fn json(node: &Node, args: &[&str]) -> Value {
+    serde_json::from_str(&output(node, args)).expect("it prints JSON")
+}
+
+/// Waits until a command prints exactly this.
+#[track_caller]
+fn wait_for_output(node: &Node, args: &[&str], expected: &str) {
+    eventually(&format!("{args:?} prints {expected:?}"), DEADLINE, || {
+        let run = node.convoke(args);
+        (run.stdout == expected)
+            .then_some(())
+            .ok_or(format!("{run:?}"))
+    });
+}
+
+/// Waits until a file contains a text, and returns the whole file.
+#[track_caller]
+fn wait_for_text(path: &Path, expected: &str) -> String {
+    eventually(
+        &format!("{} has {expected:?}", path.display()),
+        DEADLINE,
+        || {
+            let text = fs::read_to_string(path).unwrap_or_default();
+            if text.contains(expected) {
+                Ok(text)
+            } else {
+                Err(text)
+            }
+        },
+    )
+}
+
+/// A streaming command, killed when dropped.
+struct Background {
+    child: Child,
+    output: PathBuf,
+}
+
+impl Background {
+    fn start(fleet: &Fleet, node: &Node, args: &[&str]) -> Self {
+        let output = fleet
+            .folder()
+            .join(format!("{}-{}.out", node.name, args[0]));
+        let file = File::create(&output).expect("the folder is writable");
+        let mut command = fleet.command(&["--node", &node.name]);
+        let child = command.args(args).stdin(Stdio::null()).stdout(file).spawn();
+        let child = child.expect("convoke runs");
+        Self { child, output }
+    }
+
+    /// Sends the event `ready` until the command has printed that word.
+    fn wait_until_subscribed(&self, sender: &Node) {
+        eventually("the stream is open", DEADLINE, || {
+            output(sender, &["event", "ready", "ready"]);
+            let text = fs::read_to_string(&self.output).unwrap_or_default();
+            text.contains("ready").then_some(()).ok_or(text)
+        });
+    }
+}
+
+impl Drop for Background {
+    fn drop(&mut self) {
+        let _ = self.child.kill().and_then(|()| self.child.wait());
+    }
+}
