@@ -2,6 +2,9 @@
 //! a [`comparison`], a [`pair`] of endpoints; the [`instructions`] of the hot paths; the [`proof`]; and [`convergence`], of
 //! real nodes, and the [`fleet`] benchmark of one process per node.
 
+pub mod agent;
+#[cfg(feature = "chitchat")]
+pub mod chitchat_config;
 pub mod comparison;
 pub mod convergence;
 pub mod crowd;

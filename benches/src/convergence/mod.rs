@@ -50,6 +50,8 @@ mod table;
 mod views;
 mod words;
 
+pub use process::Process;
+
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{self, Path, PathBuf};

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// A running process, which ends with the last handle to it.
 #[derive(Clone, Debug)]
-pub(super) struct Process(Arc<Guard>);
+pub struct Process(Arc<Guard>);
 
 /// The lock lets any handle end it; it is taken a few times in a process's life.
 #[derive(Debug)]
@@ -18,7 +18,7 @@ impl Process {
     ///
     /// # Errors
     /// When the program is not there or can't be run.
-    pub(super) fn start(command: &mut Command) -> io::Result<(Self, ChildStdout)> {
+    pub fn start(command: &mut Command) -> io::Result<(Self, ChildStdout)> {
         let mut child = command
             .stdin(Stdio::null())
             .stdout(Stdio::piped())

@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{interval, sleep};
 
-use crate::agent::get;
+use convoke_benches::agent::get;
 
 const STALLED_CLIENTS: u32 = 1000;
 /// Clients connect over this period, and wait as long to reconnect after an eviction.

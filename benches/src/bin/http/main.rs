@@ -1,6 +1,5 @@
 //! Measures what the HTTP listener costs a node. `benches/docs/http.md` describes the method.
 
-mod agent;
 mod load;
 
 use std::io::{self, Error, Write as _};
@@ -12,7 +11,7 @@ use clap::Parser;
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::time::{sleep, timeout};
 
-use agent::{Agent, FREE_PORT, cluster};
+use convoke_benches::agent::{Agent, FREE_PORT, cluster};
 
 const DEADLINE: Duration = Duration::from_secs(115);
 const IDLE_NODES: usize = 6;

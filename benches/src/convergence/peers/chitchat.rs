@@ -3,22 +3,15 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use chitchat::transport::UdpTransport;
-use chitchat::{
-    ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig, ProtocolVersion,
-    spawn_chitchat,
-};
+use chitchat::{ChitchatHandle, ChitchatId, spawn_chitchat};
 
 use super::super::ground::Ground;
 use super::super::subject::Subject;
 use super::super::views::{Sight, Watcher};
 
 const PORT: u16 = 7946;
-const GOSSIP_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a deleted key is remembered. There are none.
-const DELETED_KEPT: Duration = Duration::from_secs(3600);
 
 /// chitchat.
 #[derive(Debug)]
@@ -66,19 +59,7 @@ impl Subject for Chitchat {
 impl Node {
     async fn run(&self, seed_nodes: Vec<String>) -> Result<(), String> {
         let number = self.watcher.observer();
-        let config = ChitchatConfig {
-            chitchat_id: ChitchatId::new(format!("n{number}"), 0, address(number)),
-            cluster_id: "convergence".to_owned(),
-            gossip_interval: GOSSIP_INTERVAL,
-            listen_addr: address(number),
-            seed_nodes,
-            failure_detector_config: FailureDetectorConfig::default(),
-            marked_for_deletion_grace_period: DELETED_KEPT,
-            catchup_callback: None,
-            extra_liveness_predicate: None,
-            // The latest, which compresses digests.
-            protocol_version: ProtocolVersion::V1,
-        };
+        let config = crate::chitchat_config::new(number, address(number), seed_nodes);
         let handle = spawn_chitchat(config, Vec::new(), &UdpTransport).await;
         let handle = handle.map_err(|error| error.to_string())?;
         tokio::spawn(watch(handle.chitchat(), self.watcher.clone()));

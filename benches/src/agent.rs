@@ -14,23 +14,25 @@ use tokio::net::UnixStream;
 use tokio::time::sleep;
 
 /// Any free loopback port.
-pub(crate) const FREE_PORT: &str = "127.0.0.1:0";
+pub const FREE_PORT: &str = "127.0.0.1:0";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A running node. Dropping it kills the process.
-pub(crate) struct Agent {
+pub struct Agent {
     child: Child,
     socket: PathBuf,
 }
 
+/// Where a node listens.
 #[derive(Deserialize)]
-pub(crate) struct Addresses {
+pub struct Addresses {
     gossip: SocketAddr,
-    pub(crate) http: Option<SocketAddr>,
+    /// `None` if HTTP is off.
+    pub http: Option<SocketAddr>,
 }
 
 /// Starts `size` nodes with their files under `home`, and waits until they are one cluster.
-pub(crate) async fn cluster(
+pub async fn cluster(
     program: &Path,
     home: &Path,
     size: usize,
@@ -74,18 +76,19 @@ pub(crate) async fn cluster(
 }
 
 impl Agent {
-    pub(crate) async fn addresses(&self) -> io::Result<Addresses> {
+    /// Asks the node where it listens.
+    pub async fn addresses(&self) -> io::Result<Addresses> {
         Ok(serde_json::from_str(&self.get("/v1/node").await?)?)
     }
 
     /// CPU time of all threads since the process started.
-    pub(crate) fn cpu(&self) -> io::Result<Duration> {
+    pub fn cpu(&self) -> io::Result<Duration> {
         let pid = Pid::from_raw(self.child.id().cast_signed());
         Ok(clock_getcpuclockid(pid)?.now()?.into())
     }
 
     /// The values of metrics without labels, from one scrape of the control socket.
-    pub(crate) async fn metrics<const N: usize>(&self, names: [&str; N]) -> io::Result<[f64; N]> {
+    pub async fn metrics<const N: usize>(&self, names: [&str; N]) -> io::Result<[f64; N]> {
         let (text, mut values) = (self.get("/metrics").await?, [0.0; N]);
         for (name, value) in names.iter().zip(&mut values) {
             let found = text
@@ -96,8 +99,30 @@ impl Agent {
         Ok(values)
     }
 
+    /// A field of `/proc/PID/status`, such as `VmRSS`.
+    pub fn memory_kib(&self, field: &str) -> io::Result<f64> {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id()))?;
+        let line = status.lines().find(|line| line.starts_with(field));
+        let value = line.and_then(|line| line.split_whitespace().nth(1)?.parse().ok());
+        value.ok_or_else(|| Error::other(format!("no field {field}")))
+    }
+
+    /// Sends a request to the control socket, and returns the body of a response with status 200.
+    pub async fn send(&self, method: &str, path: &str, body: &str) -> io::Result<String> {
+        exchange(UnixStream::connect(&self.socket).await?, method, path, body).await
+    }
+
+    /// Sends a `GET` to the control socket, and returns the stream of its response.
+    pub async fn open(&self, path: &str) -> io::Result<UnixStream> {
+        let mut stream = UnixStream::connect(&self.socket).await?;
+        stream
+            .write_all(request("GET", path, "").as_bytes())
+            .await?;
+        Ok(stream)
+    }
+
     async fn get(&self, path: &str) -> io::Result<String> {
-        get(UnixStream::connect(&self.socket).await?, path).await
+        self.send("GET", path, "").await
     }
 }
 
@@ -109,16 +134,30 @@ impl Drop for Agent {
 }
 
 /// The body of a response with status 200.
-pub(crate) async fn get(
+pub async fn get(stream: impl AsyncRead + AsyncWrite + Unpin, path: &str) -> io::Result<String> {
+    exchange(stream, "GET", path, "").await
+}
+
+fn request(method: &str, path: &str, body: &str) -> String {
+    let length = body.len();
+    format!("{method} {path} HTTP/1.0\r\nHost: localhost\r\nContent-Length: {length}\r\n\r\n{body}")
+}
+
+async fn exchange(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    method: &str,
     path: &str,
+    body: &str,
 ) -> io::Result<String> {
-    let request = format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n");
-    stream.write_all(request.as_bytes()).await?;
+    stream
+        .write_all(request(method, path, body).as_bytes())
+        .await?;
     let mut response = String::new();
     stream.read_to_string(&mut response).await?;
     match response.split_once("\r\n\r\n") {
         Some((head, body)) if head.starts_with("HTTP/1.0 200") => Ok(body.to_owned()),
-        _ => Err(Error::other(format!("GET {path} failed: {response:?}"))),
+        _ => Err(Error::other(format!(
+            "{method} {path} failed: {response:?}"
+        ))),
     }
 }
