@@ -4,6 +4,7 @@
 //! before the next input, so their effects happen in a fixed order. Nothing here blocks or reads a
 //! clock; results are queued for [`Engine::poll_output`].
 
+mod ceiling;
 mod cluster;
 mod detection;
 mod dispatch;
@@ -77,6 +78,7 @@ pub struct Engine {
     reconnect: Reconnect,
     partitions: Partitions,
     quorum: Quorum,
+    ceiling: ceiling::Ceiling,
 }
 
 impl Engine {
@@ -84,7 +86,8 @@ impl Engine {
     ///
     /// It counts quorum against its own member list, so two sides of a partition can both have it.
     /// [`Engine::with_voting`] prevents that.
-    pub fn new(config: Config, start: Start, seed: u64, now: Instant) -> Self {
+    pub fn new(config: Config, mut start: Start, seed: u64, now: Instant) -> Self {
+        let ceiling = ceiling::Ceiling::restore(&mut start);
         let membership = start.membership;
         let profile = Profile {
             name: start.name,
@@ -109,6 +112,7 @@ impl Engine {
             reconnect: Reconnect::new(now),
             partitions: Partitions::default(),
             quorum: Quorum::default(),
+            ceiling,
             shared,
         };
         engine.restore(now, start.tombstones, start.contacts);

@@ -20,8 +20,15 @@ impl Engine {
 
     /// Handles a packet. The transport vouches for `from`: the name in the peer's certificate, and
     /// its UDP source address.
-    pub fn handle_packet(&mut self, now: Instant, from: &Contact, class: Class, packet: Packet) {
+    pub fn handle_packet(
+        &mut self,
+        now: Instant,
+        from: &Contact,
+        class: Class,
+        mut packet: Packet,
+    ) {
         let id = from.id();
+        self.shared.stats.unbelieved += self.ceiling.screen(now, &mut packet);
         if id == self.shared.local.id() {
             // Two processes with one name learn of the conflict from other members.
             self.shared.stats.unbelieved += 1;

@@ -70,10 +70,14 @@ impl Engine {
 
     /// Handles a voting packet. `from` is authenticated as for [`Engine::handle_packet`].
     pub fn handle_vote(&mut self, now: Instant, from: &Contact, packet: VotePacket) {
+        let is_absurd = packet
+            .vote
+            .lives()
+            .any(|life| !self.ceiling.admits(now, life));
         let cx = self.shared.at(now);
         if packet.cluster != cx.local.cluster().tag() {
             cx.stats.foreign_packets += 1;
-        } else if from.id() == cx.me || cx.roster.tombstone(from.id()).is_some() {
+        } else if is_absurd || from.id() == cx.me || cx.roster.tombstone(from.id()).is_some() {
             cx.stats.unbelieved += 1;
         } else {
             self.check_for_pause(now);

@@ -290,7 +290,7 @@ mod tests {
     fn a_life_that_its_owner_never_had_is_noticed() {
         let mut world = cluster(3);
         let mut invented = (*profile(&world, 3)).clone();
-        invented.life = invented.life.above(Incarnation(u64::MAX / 2));
+        invented.life = invented.life.above(Incarnation(1 << 50));
         world.forge(0, 1, vec![Message::Rumor(Rumor::Alive(invented.into()))]);
         world.run_for(s(1));
         assert!(broken(&world).contains(&Invariant::LivesAreTheirOwners));

@@ -55,6 +55,16 @@ pub(super) enum Body {
 }
 
 impl Vote {
+    /// The versions of the voters that the message lists.
+    pub(crate) fn lives(&self) -> impl Iterator<Item = crate::member::Life> {
+        let voters = match &self.body {
+            Body::Chosen(set) => &set.voters[..],
+            Body::Accept(proposal) | Body::Promise(_, Some(proposal)) => &proposal.set.voters[..],
+            _ => &[],
+        };
+        voters.iter().map(|voter| voter.life)
+    }
+
     /// Whether the versions in the message are consistent.
     pub(super) fn is_consistent(&self) -> bool {
         let version = self.sender.version;

@@ -2,7 +2,7 @@
 
 use convoke_core::message::{Failed, Message, Rumor, Suspect};
 use convoke_core::sim::Health;
-use convoke_core::{Admission, ClusterId, Config, Incarnation};
+use convoke_core::{Admission, Config, Incarnation};
 use proptest::prelude::*;
 
 use super::World;
@@ -125,31 +125,51 @@ fn a_life_that_was_made_up_is_outranked_by_its_owner() {
 }
 
 #[test]
-fn a_life_beyond_which_there_is_none_shuts_a_name_out() {
-    // What a member of the cluster can do to another one: as much as an operator, who can remove it.
-    let mut world = settled(6, 16, Config::lan());
-    let (id, mut life) = (world.nodes[9].id(), world.nodes[9].engine().profile().life);
-    life.incarnation = Incarnation(u64::MAX);
-    tell_all(&mut world, 0, &Message::Rumor(Rumor::Left { id, life }));
-    world.run_for(s(60));
-    assert!(!world.is_converged(), "it cannot say more");
-    world.forget(9, ClusterId(77));
-    world.crash(9);
-    world.forget(9, ClusterId(77));
-    world.start(9);
-    assert_eq!(world.join(9, 1), Ok(()), "a new admission outranks it");
-    let back = world.run_until(s(5), World::is_converged);
-    assert!(back.is_some(), "{}", world.describe());
-    let admission = Admission(u32::MAX);
-    tell_all(
-        &mut world,
-        0,
-        &Message::Rumor(Rumor::Removed { id, admission }),
-    );
-    world.run_for(s(5));
-    let _ = world.join(9, 1);
-    world.run_for(s(20));
-    assert!(!world.is_converged(), "there is no later one");
+fn no_incarnation_shuts_a_name_out() {
+    // The ceiling starts at 2^52, and rises in steps of 2^24.
+    let near = [0, 1, 1 << 24, 2 << 24].map(|above| (1 << 52) + above);
+    for incarnation in near.into_iter().chain([1 << 63, u64::MAX - 1, u64::MAX]) {
+        let mut world = settled(6, 16, Config::lan());
+        let (id, mut life) = (world.nodes[9].id(), world.nodes[9].engine().profile().life);
+        life.incarnation = Incarnation(incarnation);
+        let refused = false;
+        tell_all(&mut world, 0, &Message::Rumor(Rumor::Left { id, life }));
+        tell_all(
+            &mut world,
+            0,
+            &Message::Suspect(Suspect { id, life, refused }),
+        );
+        world.run_for(s(5));
+        let back = world.run_until(s(60), World::is_converged);
+        assert!(back.is_some(), "{incarnation}: {}", world.describe());
+        assert!(world.nodes[9].engine().profile().life.incarnation.0 < 1 << 53);
+    }
+}
+
+#[test]
+fn no_admission_shuts_a_name_out() {
+    // The ceiling starts at 2^20, and rises in steps of 4.
+    for (admission, is_believed) in [
+        (1 << 20, true),
+        ((1 << 20) + 4, true),
+        (1 << 31, false),
+        (u32::MAX, false),
+    ] {
+        let mut world = settled(6, 16, Config::lan());
+        let (id, admission) = (world.nodes[9].id(), Admission(admission));
+        tell_all(
+            &mut world,
+            0,
+            &Message::Rumor(Rumor::Removed { id, admission }),
+        );
+        world.run_for(s(5));
+        assert_eq!(world.is_converged(), !is_believed, "{admission:?}");
+        if is_believed {
+            assert_eq!(world.join(9, 1), Ok(()));
+            let back = world.run_until(s(60), World::is_converged);
+            assert!(back.is_some(), "{admission:?}: {}", world.describe());
+        }
+    }
 }
 
 #[test]

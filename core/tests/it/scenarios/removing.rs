@@ -177,7 +177,7 @@ fn nothing_that_was_said_of_an_ended_stay_brings_it_back() {
     force_leave(&mut world, 2, 5).expect("it is removed");
     world.run_for(s(5));
     let mut later = (*profile).clone();
-    later.life = later.life.above(convoke_core::Incarnation(u64::MAX / 2));
+    later.life = later.life.above(convoke_core::Incarnation(1 << 50));
     for rumor in [Rumor::Alive(profile), Rumor::Alive(later.into())] {
         world.forge(
             3,
