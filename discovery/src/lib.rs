@@ -75,6 +75,9 @@ mod watch;
 pub use dns::{Dns, DnsError, DnsOptions, DnsOptionsError, DnsRecord};
 pub use manual::Manual;
 #[cfg(feature = "mcast")]
+#[doc(hidden)]
+pub use mcast::fuzz_beacon;
+#[cfg(feature = "mcast")]
 pub use mcast::{
     BeaconKey, Iface, IfaceError, Mcast, McastError, McastOptions, McastOptionsError, PORTS_MAX,
 };

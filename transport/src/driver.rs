@@ -13,6 +13,7 @@
 mod callbacks;
 mod commands;
 mod outputs;
+mod removals;
 mod replies;
 mod routing;
 pub(crate) mod seeds;
@@ -69,6 +70,7 @@ pub(crate) struct Driver {
     swept: Instant,
     replies: Replies,
     lease: Lease,
+    asked: removals::Asked,
 }
 
 impl Driver {
@@ -99,6 +101,7 @@ impl Driver {
             checkpointer,
             deadline: None,
             lease,
+            asked: removals::Asked::default(),
         }
     }
 
@@ -216,8 +219,9 @@ impl Driver {
             Input::Packet {
                 from,
                 class,
-                packet,
+                mut packet,
             } => {
+                self.screen_removals(now, &from, &mut packet);
                 self.engine.handle_packet(now, &from, class, packet);
             }
             Input::Vote(from, packet) => self.engine.handle_vote(now, &from, *packet),

@@ -15,6 +15,7 @@ use thiserror::Error;
 use crate::address::AddressError;
 use crate::peer::ResolveError;
 use crate::port_map::PortError;
+use crate::security::CredentialError;
 
 /// Why a node did not start. Whichever it is, no port is taken and no data directory is locked.
 #[derive(Debug, Error)]
@@ -92,6 +93,9 @@ pub enum StartError {
     /// The node's certificate could not be made.
     #[error("cannot generate the node certificate: {0}")]
     Identity(String),
+    /// The credentials of [`Options::security`](crate::Options::security) are unusable.
+    #[error(transparent)]
+    Credentials(CredentialError),
     /// The engine cannot run with [`Options::engine`](crate::Options::engine).
     #[error("invalid engine configuration: {0}")]
     Config(ConfigError),
@@ -322,6 +326,9 @@ pub enum RpcError {
     /// It is in another cluster by now.
     #[error("the peer is in another cluster")]
     OtherCluster,
+    /// The peer does not know the request.
+    #[error("the peer runs a version that is too old for this request")]
+    Unsupported,
     /// This node has ended.
     #[error("the node has stopped")]
     Stopped,

@@ -1,6 +1,6 @@
-//! Node certificates and mutual TLS, derived from the cluster secret.
+//! Node certificates and mutual TLS, from the cluster secret or a CA.
 //!
-//! Every node derives the same certificate authority from the secret and signs its own certificate,
+//! In secret mode, every node derives the same certificate authority from the secret and signs its own certificate,
 //! so no certificate is distributed. A peer without the secret cannot complete a handshake.
 //!
 //! ```text
@@ -8,28 +8,35 @@
 //!        ── HKDF, node name ──▶ stateless reset and connection id keys, stable across restarts
 //! ```
 //!
-//! A certificate names exactly one node, twice: as the URI `convoke://name@host`, and as the DNS
+//! A derived certificate names exactly one node, twice: as the URI `convoke://name@host`, and as the DNS
 //! name `n<id>.convoke.internal`, which keeps the TLS sessions of different nodes apart.
-//! Certificates do not expire, so a wrong clock cannot lock a node out.
+//! It does not expire, so a wrong clock cannot lock a node out. A certificate from a CA needs only
+//! the URI: see [`crate::security`].
 
+pub(crate) mod authorities;
+pub(crate) mod credentials;
+pub(crate) mod following;
+pub(crate) mod pem;
+pub(crate) mod pki;
+pub(crate) mod rejection;
+pub(crate) mod reset_keys;
 mod shared_secret;
+mod tls;
 mod verify;
 
 use std::fmt;
 use std::sync::Arc;
 
+use arc_swap::ArcSwap;
 use convoke_core::{NodeId, NodeName};
-use rustls::client::Resumption;
+use rustls::CipherSuite;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
-use rustls::server::WebPkiClientVerifier;
-use rustls::{CipherSuite, RootCertStore};
 use thiserror::Error;
-use zeroize::Zeroizing;
 
 use crate::secret::{DerivedKeys, Secret};
-use shared_secret::{authority, certificate};
-use verify::{AuthorityVerifier, IgnoreExpiry};
+use crate::security::Mode;
+use credentials::Credentials;
 
 /// The protocol of the gossip port. A peer that speaks another is refused in the handshake.
 pub const GOSSIP_ALPN: &[u8] = b"convoke/1";
@@ -40,20 +47,14 @@ pub(crate) const SERVICES_ALPN: &[u8] = b"convoke-services/1";
 /// The protocol of hello requests, which the gossip port also accepts.
 pub(crate) const HELLO_ALPN: &[u8] = b"convoke-hello/1";
 
-/// TLS sessions that a server caches for resumption. Allocated up front.
-const SERVER_SESSIONS_MAX: usize = 32;
-/// Session tickets per handshake. Each resumption issues a new one.
-const TICKETS: usize = 1;
-
 /// What a process proves itself with, and how it examines others.
 #[derive(Clone)]
 pub struct Identity {
     name: NodeName,
-    provider: Arc<CryptoProvider>,
-    authority: Arc<RootCertStore>,
-    certificate: CertificateDer<'static>,
-    key: Arc<Zeroizing<Vec<u8>>>,
-    derived: Arc<DerivedKeys>,
+    /// The credentials at the start, which the public accessors borrow from.
+    initial: Arc<Credentials>,
+    /// Shared by all clones, and by the QUIC settings made from them.
+    current: Arc<ArcSwap<Credentials>>,
 }
 
 /// Why no identity could be made.
@@ -72,20 +73,19 @@ impl Identity {
     /// # Errors
     /// When the certificate library refuses; no name or secret is known that makes it do so.
     pub fn new(name: &NodeName, secret: &Secret) -> Result<Self, IdentityError> {
-        let wrong = |error: &dyn fmt::Display| IdentityError(error.to_string());
-        let derived = DerivedKeys::from(secret);
-        let (issuer, root) = authority(&derived).map_err(|error| wrong(&error))?;
-        let mut authority = RootCertStore::empty();
-        authority.add(root).map_err(|error| wrong(&error))?;
-        let (certificate, key) = certificate(name, &issuer).map_err(|error| wrong(&error))?;
-        Ok(Self {
+        let credentials =
+            Credentials::new(name, Mode::Secret, std::slice::from_ref(secret), None, None);
+        let credentials = credentials.map_err(|error| IdentityError(error.to_string()))?;
+        Ok(Self::with(name, credentials))
+    }
+
+    pub(crate) fn with(name: &NodeName, credentials: Credentials) -> Self {
+        let initial = Arc::new(credentials);
+        Self {
             name: name.clone(),
-            provider: Arc::new(provider()),
-            authority: Arc::new(authority),
-            certificate,
-            key: Arc::new(Zeroizing::new(key.serialize_der())),
-            derived: Arc::new(derived),
-        })
+            current: Arc::new(ArcSwap::new(initial.clone())),
+            initial,
+        }
     }
 
     /// The name that this identity proves.
@@ -93,77 +93,48 @@ impl Identity {
         &self.name
     }
 
-    /// The keys derived from the cluster secret.
-    pub(crate) fn keys(&self) -> &DerivedKeys {
-        &self.derived
+    pub(crate) fn credentials(&self) -> Arc<Credentials> {
+        self.current.load_full()
     }
 
-    /// TLS settings that require a client certificate of this cluster.
-    pub(crate) fn tls_server(&self, alpn: &[u8]) -> rustls::ServerConfig {
-        let verifier = WebPkiClientVerifier::builder_with_provider(
-            self.authority.clone(),
-            self.provider.clone(),
-        );
-        let verifier = verifier
-            .build()
-            .expect("there is an authority: added when this was made");
-        let mut tls = rustls::ServerConfig::builder_with_provider(self.provider.clone())
-            .with_protocol_versions(&[&rustls::version::TLS13])
-            .expect("the provider has suites of TLS 1.3")
-            .with_client_cert_verifier(Arc::new(IgnoreExpiry(verifier)))
-            .with_single_cert(vec![self.certificate.clone()], self.private_key().into())
-            .expect("certificate and key belong together: made together");
-        tls.alpn_protocols = vec![alpn.to_vec()];
+    pub(crate) fn initial(&self) -> Arc<Credentials> {
+        self.initial.clone()
+    }
+
+    /// Applies to every handshake that starts from now on.
+    pub(crate) fn replace(&self, credentials: Credentials) {
+        self.current.store(Arc::new(credentials));
+    }
+
+    /// TLS settings for the port of `alpn`, with the other protocols that it serves.
+    pub(crate) fn tls_server(&self, alpn: &[u8]) -> Arc<dyn quinn::crypto::ServerConfig> {
+        let mut protocols = vec![alpn.to_vec()];
         if alpn == GOSSIP_ALPN {
-            tls.alpn_protocols.push(HELLO_ALPN.to_vec());
+            protocols.push(HELLO_ALPN.to_vec());
         } else if alpn == RPC_ALPN {
-            tls.alpn_protocols.push(SERVICES_ALPN.to_vec());
+            protocols.push(SERVICES_ALPN.to_vec());
         }
-        tls.session_storage = rustls::server::ServerSessionMemoryCache::new(SERVER_SESSIONS_MAX);
-        tls.send_tls13_tickets = TICKETS;
-        tls
+        self.tls_server_for(protocols)
     }
 
     /// Whether the other end of a connection is this very process.
     pub(crate) fn is_own(&self, connection: &quinn::Connection) -> bool {
-        peer_certificate(connection).is_ok_and(|certificate| certificate == self.certificate)
-    }
-
-    /// TLS settings that offer `protocols` and accept any server of this cluster.
-    pub(crate) fn tls_client(
-        &self,
-        protocols: &[Vec<u8>],
-        resumption: Resumption,
-    ) -> rustls::ClientConfig {
-        let verifier = AuthorityVerifier {
-            authority: self.authority.clone(),
-            provider: self.provider.clone(),
-        };
-        let mut tls = rustls::ClientConfig::builder_with_provider(self.provider.clone())
-            .with_protocol_versions(&[&rustls::version::TLS13])
-            .expect("the provider has suites of TLS 1.3")
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(verifier))
-            .with_client_auth_cert(vec![self.certificate.clone()], self.private_key().into())
-            .expect("certificate and key belong together: made together");
-        tls.alpn_protocols = protocols.to_vec();
-        tls.resumption = resumption;
-        tls
+        peer_chain(connection) == self.credentials().own.cert
     }
 
     /// Tells apart the secrets of two clusters, and nothing of them: it may be shown to anybody.
     pub fn fingerprint(&self) -> String {
-        self.derived.fingerprint()
+        self.credentials().fingerprint()
     }
 
     /// This process's certificate.
     pub fn certificate(&self) -> &CertificateDer<'static> {
-        &self.certificate
+        &self.initial.own.cert[0]
     }
 
     /// The key of that certificate.
     pub fn private_key(&self) -> PrivatePkcs8KeyDer<'static> {
-        PrivatePkcs8KeyDer::from(self.key.to_vec())
+        PrivatePkcs8KeyDer::from(self.initial.derived_key.to_vec())
     }
 }
 
@@ -191,31 +162,31 @@ pub fn server_name(id: NodeId) -> String {
 /// # Errors
 /// When the certificate does not name exactly one node.
 pub fn peer_name(connection: &quinn::Connection) -> Result<NodeName, Unnamed> {
-    certified_name(&peer_certificate(connection)?)
+    certified_name(peer_chain(connection).first().ok_or(Unnamed)?)
 }
 
-fn peer_certificate(connection: &quinn::Connection) -> Result<CertificateDer<'static>, Unnamed> {
-    let identity = connection.peer_identity().ok_or(Unnamed)?;
-    let chain = identity
-        .downcast::<Vec<CertificateDer<'static>>>()
-        .map_err(|_| Unnamed)?;
-    chain.into_iter().next().ok_or(Unnamed)
+/// The certificates that the peer presented, its own first.
+pub(crate) fn peer_chain(connection: &quinn::Connection) -> Vec<CertificateDer<'static>> {
+    let chain = connection
+        .peer_identity()
+        .and_then(|chain| chain.downcast().ok());
+    chain.map_or_else(Vec::new, |chain| *chain)
 }
 
-fn certified_name(certificate: &CertificateDer<'_>) -> Result<NodeName, Unnamed> {
+pub(crate) fn certified_name(certificate: &CertificateDer<'_>) -> Result<NodeName, Unnamed> {
     let certificate = webpki::EndEntityCert::try_from(certificate).map_err(|_| Unnamed)?;
-    let mut uris = certificate.valid_uri_names();
-    let (Some(uri), None) = (uris.next(), uris.next()) else {
+    let uris = certificate.valid_uri_names();
+    let mut names = uris.filter_map(|uri| uri.strip_prefix("convoke://"));
+    let (Some(name), None) = (names.next(), names.next()) else {
         return Err(Unnamed);
     };
-    let name: NodeName = uri
-        .strip_prefix("convoke://")
-        .and_then(|name| name.parse().ok())
-        .ok_or(Unnamed)?;
-    let matches = certificate
-        .valid_dns_names()
-        .eq([server_name(name.id()).as_str()]);
-    if matches { Ok(name) } else { Err(Unnamed) }
+    let name: NodeName = name.parse().map_err(|_| Unnamed)?;
+    // A CA may add further names for other uses.
+    let is_consistent = !shared_secret::is_issuer_of(&certificate)
+        || certificate
+            .valid_dns_names()
+            .eq([server_name(name.id()).as_str()]);
+    is_consistent.then_some(name).ok_or(Unnamed)
 }
 
 /// The cheapest suite first: its hash has instructions of its own on most processors, and 128 bits
@@ -233,32 +204,23 @@ mod compatibility;
 
 #[cfg(test)]
 mod tests {
-    use std::time::SystemTime;
-
+    use quinn::crypto::HmacKey;
+    use quinn_proto::ConnectionIdGenerator;
     use rcgen::{CertificateParams, KeyPair, SanType};
-    use ring::hmac;
-    use rustls::client::danger::ServerCertVerifier;
-    use rustls::pki_types::{ServerName, UnixTime};
 
+    use super::rejection::Rejection;
+    use super::reset_keys::ResetKeys;
+    use super::shared_secret::authority;
     use super::*;
 
     fn name(text: &str) -> NodeName {
         text.parse().unwrap()
     }
 
-    fn verify(
-        examiner: &Identity,
-        shown: &CertificateDer<'_>,
-        at: SystemTime,
-    ) -> Result<(), String> {
-        let now = UnixTime::since_unix_epoch(at.duration_since(SystemTime::UNIX_EPOCH).unwrap());
-        let verifier = AuthorityVerifier {
-            authority: examiner.authority.clone(),
-            provider: examiner.provider.clone(),
-        };
-        let any = ServerName::try_from("any.convoke.internal").unwrap();
-        let verified = verifier.verify_server_cert(shown, &[], &any, &[], now);
-        verified.map(|_| ()).map_err(|error| error.to_string())
+    fn verify(examiner: &Identity, shown: &Identity) -> Result<Option<u64>, Rejection> {
+        examiner
+            .credentials()
+            .verify(&[shown.certificate().clone()])
     }
 
     #[test]
@@ -267,10 +229,9 @@ mod tests {
         let a = Identity::new(&name("a@10.0.0.1"), &secret).unwrap();
         let b = Identity::new(&name("b@10.0.0.2"), &secret).unwrap();
         let stranger = Identity::new(&name("b@10.0.0.2"), &Secret::generate()).unwrap();
-        let now = SystemTime::now();
-        assert_eq!(verify(&a, &b.certificate, now), Ok(()));
-        assert!(verify(&a, &stranger.certificate, now).is_err());
-        assert!(verify(&stranger, &a.certificate, now).is_err());
+        assert_eq!(verify(&a, &b), Ok(None));
+        assert_eq!(verify(&a, &stranger), Err(Rejection::OtherSecret));
+        assert_eq!(verify(&stranger, &a), Err(Rejection::OtherSecret));
     }
 
     #[test]
@@ -283,7 +244,7 @@ mod tests {
         );
         for text in ["a@10.0.0.1", "a_b-9@::1", "convoke1@n1.example.org", &long] {
             let identity = Identity::new(&name(text), &secret).unwrap();
-            assert_eq!(certified_name(&identity.certificate), Ok(name(text)));
+            assert_eq!(certified_name(identity.certificate()), Ok(name(text)));
         }
     }
 
@@ -333,18 +294,54 @@ mod tests {
             identity("a@10.0.0.1"),
             identity("b@10.0.0.1"),
         );
-        let reset = |identity: &Identity| {
-            let key = identity.derived.reset_key(&identity.name);
-            hmac::sign(&key, b"").as_ref().to_vec()
+        let id = ResetKeys::new(&a, false).generate_cid();
+        let reset = |identity, is_rpc| {
+            let (keys, mut token) = (ResetKeys::new(identity, is_rpc), [0; 32]);
+            keys.sign(&id, &mut token);
+            (keys.validate(&id).is_ok(), token)
         };
-        let id = |identity: &Identity| identity.derived.connection_id_key(&identity.name);
-        assert_eq!(reset(&a), reset(&again));
-        assert_ne!(reset(&a), reset(&b));
-        assert_eq!(id(&a), id(&again));
-        assert_ne!(id(&a), id(&b));
+        assert_eq!(reset(&again, false), (true, reset(&a, false).1));
+        assert!(!reset(&b, false).0);
+        assert_ne!(reset(&a, false).1, reset(&b, false).1);
         assert_ne!(
-            a.certificate, again.certificate,
+            reset(&a, false).1,
+            reset(&a, true).1,
+            "each port has its own"
+        );
+        assert_ne!(
+            a.certificate(),
+            again.certificate(),
             "the certificate's key is fresh"
         );
+    }
+
+    #[test]
+    fn probes_and_certificates_of_every_accepted_secret_work_until_it_is_retired() {
+        let (own, peer) = (name("a@10.0.0.1"), name("b@10.0.0.2"));
+        let secrets = [Secret::generate(), Secret::generate()];
+        let node = Identity::new(&own, &secrets[1]).unwrap();
+        let keys = ResetKeys::new(&node, false);
+        let accept = |secrets| {
+            let next =
+                Credentials::new(&own, Mode::Secret, secrets, None, Some(&node.credentials()));
+            node.replace(next.unwrap());
+        };
+        let peers = secrets
+            .each_ref()
+            .map(|secret| Identity::new(&peer, secret).unwrap());
+        let is_answered = |peer: &Identity| {
+            let ((id, expected), mut token) = (peer.credentials().probe(&own), [0; 32]);
+            keys.sign(&id, &mut token);
+            keys.validate(&id).is_ok() && token == expected.unwrap().as_ref()
+        };
+        accept(&secrets);
+        assert!(
+            peers
+                .iter()
+                .all(|peer| is_answered(peer) && verify(&node, peer).is_ok())
+        );
+        accept(&secrets[..1]);
+        assert_eq!(peers.each_ref().map(is_answered), [true, false]);
+        assert_eq!(verify(&node, &peers[1]), Err(Rejection::RetiredSecret));
     }
 }

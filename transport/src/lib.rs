@@ -2,7 +2,7 @@
 //!
 //! A [`Node`] maintains the cluster's member list without a leader. It runs the [`convoke_core`]
 //! protocol engine on Tokio and authenticates peers with mutual TLS, using certificates derived
-//! from a shared [`Secret`]. Read the membership from a [`View`], an immutable local snapshot, and
+//! from a shared [`Secret`] or issued by a CA. Read the membership from a [`View`], an immutable local snapshot, and
 //! follow changes through a [`Subscription`]:
 //!
 //! ```no_run
@@ -31,11 +31,13 @@
 //! | [`discovery`] | Strategies that find other nodes |
 //! | [`stats`], [`metrics`] | Counters, and their Prometheus form |
 //! | [`secret`], [`identity`] | The cluster secret and TLS certificates |
+//! | [`security`], [`ca`] | Secret rotation, certificates from a CA, and connection limits |
 //! | [`peer`], [`port_map`] | Resolving node names to addresses and ports |
 //! | [`diagnose`], [`why`] | Connectivity checks and the failure detector's decision log |
 //! | [`network`], [`faults`] | Custom sockets and fault injection for tests |
 
 mod address;
+pub mod ca;
 mod command;
 #[cfg(test)]
 mod compatibility;
@@ -45,8 +47,11 @@ mod driver;
 pub mod error;
 pub mod events;
 pub mod faults;
+#[doc(hidden)]
+pub mod fuzzing;
 mod health;
 pub mod identity;
+mod keeper;
 pub mod metrics;
 pub mod network;
 pub mod node;
@@ -58,6 +63,7 @@ mod reachability;
 mod rpc;
 mod runtime;
 pub mod secret;
+pub mod security;
 pub mod services;
 pub mod stats;
 mod storage;

@@ -4,6 +4,7 @@
 //! task. No label names a peer, so its cost does not depend on the cluster's size.
 
 mod collect;
+mod security;
 mod writer;
 
 use std::fmt;

@@ -3,9 +3,11 @@
 //! Reads use published snapshots and never wait. Changes are queued for the protocol task.
 
 mod bind;
+mod credentials;
 pub(crate) mod discovery;
 mod messaging;
 mod monitor;
+mod rotation;
 mod services;
 mod start;
 mod tags;
@@ -35,6 +37,7 @@ use crate::options::Options;
 use crate::peer::{Peer, ResolveError};
 use crate::quic::input::Input;
 use crate::quic::link::Close;
+use crate::quic::peers::Port;
 use crate::rpc::RpcClient;
 use crate::stats::NodeStats;
 use crate::view::View;
@@ -216,8 +219,13 @@ impl Node {
     /// ([`View::size`] is 1), it is told to them once they are met, unless this node leaves first.
     ///
     /// # Errors
-    /// When nobody of that name is known, or it is this node.
+    /// When nobody of that name is known, or it is this node. A node that is not permitted to remove
+    /// members reports every name as unknown: [`Node::check_force_leave`] tells the cases apart.
     pub async fn force_leave(&self, name: &NodeName) -> Result<(), ForceLeaveError> {
+        if let Err(error) = self.check_force_leave() {
+            tracing::warn!("{error}");
+            return Err(convoke_core::output::ForceLeaveError::NotInCluster.into());
+        }
         let removed = self
             .command(|reply| Command::ForceLeave(name.clone(), reply))
             .await;
@@ -358,6 +366,9 @@ impl Node {
         let services = started.services.stats();
         shared.counters.complete(NodeStats {
             connections: shared.pool.len() as u64,
+            gossip_limits: shared.peers.gate(Port::Gossip).stats(),
+            rpc_limits: shared.peers.gate(Port::Rpc).stats(),
+            connections_revoked: shared.peers.rejected.value(),
             bytes_sent: started.traffic.sent(),
             bytes_received: started.traffic.received(),
             inputs_queued: (shared.inputs.max_capacity() - shared.inputs.capacity()) as u64,

@@ -18,6 +18,7 @@ use crate::address::{Interface, Policy};
 use crate::network::{Network, Udp};
 use crate::port_map::{PortMap, PortRule};
 use crate::secret::Secret;
+use crate::security::{Limits, Security};
 
 /// Everything that can be said about a node before it starts. [`Options::new`] gives the defaults;
 /// change single fields: `Options { data_dir: Some(dir), ..Options::new(name, secret) }`.
@@ -28,7 +29,12 @@ pub struct Options {
     /// Nodes of another cluster name are refused. Default `convoke`.
     pub cluster_name: String,
     /// What all nodes of the cluster share: who lacks it gets no further than the handshake.
+    /// Unused if [`Options::security`] selects other credentials.
     pub secret: Secret,
+    /// Several secrets, a secret file, or certificates from a CA. Default: [`Options::secret`] alone.
+    pub security: Security,
+    /// Limits on handshakes, connections and messages from others.
+    pub limits: Limits,
     /// Where gossip is received. Default: the host of the name, and the port that
     /// [`Options::port_map`] gives it: 4370 plus the number that ends the name. A port that is
     /// taken is an error. Port 0 takes a free one.
@@ -80,6 +86,8 @@ impl Options {
             name,
             cluster_name: "convoke".to_owned(),
             secret,
+            security: Security::default(),
+            limits: Limits::default(),
             listen: None,
             listen_ip: None,
             interface: None,

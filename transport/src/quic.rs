@@ -11,10 +11,12 @@ mod config;
 pub(crate) mod datagrams;
 pub(crate) mod dial;
 pub(crate) mod errors;
+pub(crate) mod gate;
 pub(crate) mod hello;
 pub(crate) mod input;
 pub(crate) mod link;
 mod liveness;
+pub(crate) mod peers;
 mod pool;
 pub(crate) mod shared;
 

@@ -1,13 +1,16 @@
 //! Requests between nodes, on a separate port: one request and one response per stream.
 //!
-//! Requests are answered from published snapshots, so they never delay the driver.
+//! Requests are answered from published snapshots and the credential files, so they never delay the driver.
 
 mod client;
+mod credentials;
 mod server;
 mod wire;
 
 pub(crate) use client::{RpcClient, address, connect};
+pub(crate) use credentials::running_digest;
 pub(crate) use server::serve;
+pub(crate) use wire::{fuzz, fuzz_seeds};
 
 #[cfg(test)]
 mod compatibility;

@@ -1,10 +1,11 @@
 //! The cluster's secret: 256 bits that every node of a cluster holds, and nobody else.
 //!
-//! Everything that proves membership is derived from it (see [`crate::identity`]); it never
-//! crosses the network itself. On disk it is hexadecimal or base64 text, in a file that other
-//! users cannot read.
+//! Everything that proves membership is derived from it (see [`crate::identity`]). It crosses the
+//! network only in a rotation, inside TLS. On disk it is hexadecimal or base64 text, in a file that
+//! other users cannot read. During a rotation that file holds a [`Keyring`] of several secrets.
 
-mod file;
+pub(crate) mod file;
+mod keyring;
 mod keys;
 
 use std::fmt;
@@ -20,6 +21,7 @@ use ring::rand::{SecureRandom, SystemRandom};
 use thiserror::Error;
 use zeroize::Zeroizing;
 
+pub use keyring::{Keyring, KeyringError, SECRETS_MAX};
 pub(crate) use keys::DerivedKeys;
 
 /// How long a secret is.
@@ -86,14 +88,15 @@ impl Secret {
         Self(bytes)
     }
 
-    /// The secret in a file.
+    /// The secret in a file, or the active one of several.
     ///
     /// # Errors
     /// When there is none, when it is malformed or weak, or when the file is exposed: anyone but
     /// its owner may write it, or all users may read it. The latter is accepted on a read-only
     /// mount and under `/run/secrets`, where container runtimes choose the mode.
     pub fn load(path: &Path) -> Result<Self, SecretError> {
-        file::read(path)
+        let keyring = Keyring::load(path).map_err(|error| error.into_secret_error(path))?;
+        Ok(keyring.active().clone())
     }
 
     /// The secret in a file, which is made with a new random one if it is missing (mode 0600, its
@@ -133,7 +136,7 @@ impl Secret {
     /// each other: the same on all of them, and of no use for anything else. `purpose` says what it
     /// is for; each has a key of its own, from which neither the secret nor another key follows.
     pub fn derive_key(&self, purpose: &str) -> Zeroizing<[u8; 32]> {
-        Zeroizing::new(DerivedKeys::from(self).key(&[b"purpose ", purpose.as_bytes()]))
+        DerivedKeys::from(self).for_purpose(purpose)
     }
 
     pub(crate) fn as_bytes(&self) -> &[u8; SECRET_BYTES] {

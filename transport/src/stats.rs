@@ -32,6 +32,14 @@ pub struct NodeStats {
     pub knocks_dropped: u64,
     /// Packets of which the bytes were malformed.
     pub malformed: u64,
+    /// The limits of the gossip port.
+    pub gossip_limits: LimitStats,
+    /// The limits of the RPC port.
+    pub rpc_limits: LimitStats,
+    /// Connections closed because the peer's certificate was revoked, expired or retired.
+    pub connections_revoked: u64,
+    /// Packets with a removal from a node that is not permitted to remove members.
+    pub removals_unconfirmed: u64,
     /// Handshakes begun by others.
     pub handshakes_received: u64,
     /// UDP payload sent from both ports.
@@ -139,6 +147,24 @@ impl EventCounts {
     }
 }
 
+/// How often the [`Limits`](crate::security::Limits) of one port applied.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LimitStats {
+    /// Inbound handshakes in progress now.
+    pub handshakes_open: u64,
+    /// Clients that had to prove their address with a QUIC Retry.
+    pub retries: u64,
+    /// Handshakes that waited because the port had too many.
+    pub handshakes_delayed: u64,
+    /// Handshake attempts ignored because their source had too many.
+    pub handshakes_ignored: u64,
+    /// Connections closed because their source had too many.
+    pub connections_refused: u64,
+    /// Messages dropped or delayed because their sender exceeded its rate.
+    pub messages_limited: u64,
+}
+
 /// The transport's share, counted by whichever task meets the case.
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
@@ -152,6 +178,7 @@ pub(crate) struct Counters {
     pub(crate) knocks_dropped: Counter,
     pub(crate) malformed: Counter,
     pub(crate) handshakes_received: Counter,
+    pub(crate) removals_unconfirmed: Counter,
     pub(crate) dials_queued: Gauge,
 }
 
@@ -194,6 +221,7 @@ impl Counters {
             malformed: self.malformed.value(),
             handshakes_received: self.handshakes_received.value(),
             dials_queued: self.dials_queued.0.load(Ordering::Relaxed),
+            removals_unconfirmed: self.removals_unconfirmed.value(),
             ..published
         }
     }

@@ -97,15 +97,38 @@ pub(super) enum Stranger {
     Unproven,
 }
 
+/// The current keys: the first seals, and any opens.
+type Keys = dyn Fn() -> Vec<BeaconKey> + Send + Sync;
+
 /// Seals and opens the messages of one cluster.
-#[derive(Debug)]
-pub(super) struct Sealer(hmac::Key);
+pub(super) struct Sealer {
+    keys: Box<Keys>,
+    /// What binds a key to the cluster's name.
+    label: Vec<u8>,
+}
+
+impl fmt::Debug for Sealer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Sealer(..)")
+    }
+}
 
 impl Sealer {
     /// For the cluster of this key and this name.
     pub(super) fn new(key: &BeaconKey, cluster: &str) -> Self {
-        let bound = hmac::sign(&key.0, &[b"cluster ", cluster.as_bytes()].concat());
-        Self(hmac::Key::new(hmac::HMAC_SHA256, bound.as_ref()))
+        let key = key.clone();
+        Self::with_keys(Box::new(move || vec![key.clone()]), cluster)
+    }
+
+    pub(super) fn with_keys(keys: Box<Keys>, cluster: &str) -> Self {
+        let label = [b"cluster ", cluster.as_bytes()].concat();
+        Self { keys, label }
+    }
+
+    fn bound_keys(&self) -> impl Iterator<Item = hmac::Key> {
+        let bind = |key: BeaconKey| hmac::sign(&key.0, &self.label);
+        let bound = (self.keys)().into_iter().map(bind);
+        bound.map(|bound| hmac::Key::new(hmac::HMAC_SHA256, bound.as_ref()))
     }
 
     pub(super) fn seal(&self, beacon: &Beacon) -> Vec<u8> {
@@ -118,8 +141,9 @@ impl Sealer {
         let head = [&MAGIC[..], &[VERSION]].concat();
         let mut packet =
             postcard::to_extend(&body, head).expect("numbers and a text can be written");
-        let proof = hmac::sign(&self.0, &packet);
-        packet.extend_from_slice(proof.as_ref());
+        if let Some(key) = self.bound_keys().next() {
+            packet.extend_from_slice(hmac::sign(&key, &packet).as_ref());
+        }
         debug_assert!(packet.len() <= BEACON_BYTES_MAX);
         packet
     }
@@ -136,7 +160,12 @@ impl Sealer {
             return Err(Stranger::Noise);
         }
         let (said, proof) = packet.split_at(packet.len() - PROOF_BYTES);
-        hmac::verify(&self.0, said, proof).map_err(|_| Stranger::Unproven)?;
+        if !self
+            .bound_keys()
+            .any(|key| hmac::verify(&key, said, proof).is_ok())
+        {
+            return Err(Stranger::Unproven);
+        }
         parse(&said[HEAD_BYTES..]).ok_or(Stranger::Noise)
     }
 }
@@ -154,6 +183,17 @@ fn parse(said: &[u8]) -> Option<Beacon> {
         name,
         address,
     })
+}
+
+/// The fuzz target of `tests/fuzz`: takes any bytes as a datagram, and as the body of an
+/// authenticated one. Not part of the API.
+pub fn fuzz_beacon(input: &[u8]) {
+    let sealer = Sealer::new(&BeaconKey::new(&[7; 32]), "fuzz");
+    let headed = [&MAGIC[..], &[VERSION], input].concat();
+    assert!(sealer.open(input).is_err() && sealer.open(&headed).is_err());
+    if let Some(beacon) = parse(input) {
+        assert_eq!(sealer.open(&sealer.seal(&beacon)), Ok(beacon));
+    }
 }
 
 #[cfg(test)]
@@ -204,6 +244,24 @@ pub(super) mod tests {
         let mut newer = packet;
         newer[3] = 2;
         assert_eq!(sealer(1, "convoke").open(&newer), Err(Stranger::Version(2)));
+    }
+
+    #[test]
+    fn the_first_key_seals_and_any_key_opens() {
+        let keys = || [2, 1].map(|secret| BeaconKey::new(&[secret; 32])).into();
+        let rotating = Sealer::with_keys(Box::new(keys), "convoke");
+        let said = beacon(Kind::Tell, "a@10.0.0.7", "10.0.0.7:4370");
+        let peers = [1, 2, 3].map(|secret| sealer(secret, "convoke"));
+        let heard = peers
+            .each_ref()
+            .map(|peer| rotating.open(&peer.seal(&said)).is_ok());
+        let hearing = peers
+            .each_ref()
+            .map(|peer| peer.open(&rotating.seal(&said)).is_ok());
+        assert_eq!(
+            (heard, hearing),
+            ([true, true, false], [false, true, false])
+        );
     }
 
     #[test]

@@ -43,8 +43,8 @@ use crate::me::Me;
 use crate::seed::Seed;
 use crate::strategy::{BoxFuture, DiscoverError, Strategy};
 use answering::Answering;
-pub use beacon::BeaconKey;
 use beacon::Sealer;
+pub use beacon::{BeaconKey, fuzz_beacon};
 pub use error::McastError;
 pub use iface::{Iface, IfaceError};
 pub use options::{McastOptions, McastOptionsError, PORTS_MAX};
@@ -71,8 +71,22 @@ impl Mcast {
     /// derives it from that; nodes that have nothing in common but an authority that signed each
     /// of them need a key beside.
     pub fn new(me: Me, options: McastOptions, key: &BeaconKey) -> Self {
+        Self::with_sealer(Sealer::new(key, &me.cluster), me, options)
+    }
+
+    /// Like [`Mcast::new`], with keys that may change. `keys` is called for every message: the first
+    /// key signs, and a message signed with any of them is accepted.
+    pub fn with_keys(
+        me: Me,
+        options: McastOptions,
+        keys: impl Fn() -> Vec<BeaconKey> + Send + Sync + 'static,
+    ) -> Self {
+        Self::with_sealer(Sealer::with_keys(Box::new(keys), &me.cluster), me, options)
+    }
+
+    fn with_sealer(sealer: Sealer, me: Me, options: McastOptions) -> Self {
         Self {
-            sealer: Arc::new(Sealer::new(key, &me.cluster)),
+            sealer: Arc::new(sealer),
             strangers: Arc::default(),
             share: AtomicU8::new(asking::SHARE_FIRST),
             answering: Mutex::default(),

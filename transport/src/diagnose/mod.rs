@@ -22,7 +22,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use convoke_core::NodeName;
 
-use crate::identity::Identity;
+use crate::keeper::Keeper;
 use crate::options::Options;
 use crate::peer::Peer;
 use crate::port_map::PortMap;
@@ -42,7 +42,7 @@ pub enum Check {
     Udp,
     /// Whether who answers speaks QUIC, and a protocol of ours.
     Tls,
-    /// Whether both hold the same secret.
+    /// Whether each accepts the other's secret or certificate.
     Secret,
     /// Whether it is the node that is meant.
     Identity,
@@ -143,8 +143,15 @@ impl Diagnosis {
 /// # Errors
 /// When no socket can be had, or no certificate be made: in words.
 pub async fn diagnose(options: &Options, peer: &Peer) -> Result<Diagnosis, String> {
-    let identity = Identity::new(&options.name, &options.secret);
-    let identity = identity.map_err(|error| error.to_string())?;
+    let keeper = Keeper::open(
+        &options.name,
+        options.secret.clone(),
+        options.security.clone(),
+    );
+    let identity = keeper
+        .map_err(|error| error.to_string())?
+        .identity()
+        .clone();
     let bind = |ip: IpAddr| quinn::Endpoint::client(SocketAddr::new(ip, 0));
     let choice = options.address_policy().choose().await;
     let own = choice.ok().map(|choice| choice.listen);

@@ -18,6 +18,7 @@ use crate::port_map::PortMap;
 use crate::quic::errors::{self, Refused};
 use crate::quic::hello;
 use crate::reachability::route::RouteProblem;
+use crate::security::Mode;
 
 /// How long a handshake may go unanswered.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(2500);
@@ -151,10 +152,13 @@ impl Walk<'_> {
     ) {
         match shaken {
             Shaken::Hands(connection) => {
-                findings.good(Check::Tls, "mutual TLS 1.3 over QUIC");
-                let fingerprint = self.identity.fingerprint();
-                findings.good(Check::Secret, format!("the same on both sides (fingerprint {fingerprint})"));
                 let heard = hello::receive(&connection).await;
+                // The peer checks this node's certificate after the handshake has ended here.
+                if let Some(error) = connection.close_reason().filter(errors::is_refusal) {
+                    return self.refused(to, errors::kind(&error), &error, findings);
+                }
+                findings.good(Check::Tls, "mutual TLS 1.3 over QUIC");
+                findings.good(Check::Secret, self.agreement());
                 let name = identity::peer_name(&connection).ok();
                 let is_own = self.identity.is_own(&connection);
                 connection.close(VarInt::from_u32(0), b"thank you");
@@ -181,6 +185,19 @@ impl Walk<'_> {
         }
     }
 
+    fn agreement(&self) -> String {
+        let (fingerprint, credentials) = (self.identity.fingerprint(), self.identity.credentials());
+        match credentials.mode {
+            Mode::Pki => {
+                format!("each side accepts the other's certificate (local CA {fingerprint})")
+            }
+            _ if credentials.accepts_others() => format!(
+                "each side accepts the other's credentials (local fingerprint {fingerprint})"
+            ),
+            _ => format!("the same on both sides (fingerprint {fingerprint})"),
+        }
+    }
+
     fn refused(
         &self,
         to: SocketAddr,
@@ -198,6 +215,11 @@ impl Walk<'_> {
                     format!("the peer uses a different secret (local fingerprint {fingerprint}): {words}"),
                     "compare `convoke secret fingerprint` on both hosts, copy the correct secret file to the other host (mode 0600), and restart that node",
                 );
+            }
+            Refused::Certificate(rejection) => {
+                findings.good(Check::Tls, "the peer is a Convoke node and responds over QUIC");
+                let found = words.strip_suffix(rejection.fix()).unwrap_or(&words);
+                findings.bad(Check::Secret, found.trim_end_matches([':', ' ']), rejection.fix());
             }
             Refused::Clock => findings.bad(Check::Tls, words, "the peer runs an older release whose certificate depends on its clock: correct that clock and restart the peer, or upgrade it"),
             Refused::Busy => findings.bad(Check::Tls, words, "try again; if the problem persists, check the load on the peer's host"),

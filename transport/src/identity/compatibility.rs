@@ -4,8 +4,11 @@ use std::time::Duration;
 
 use quinn_proto::{ConnectionIdGenerator, HashedConnectionIdGenerator};
 use ring::hmac;
+use rustls::RootCertStore;
+use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::pki_types::{ServerName, UnixTime};
+use rustls::server::WebPkiClientVerifier;
 
 use super::*;
 use crate::compatibility::golden::{assert_golden, golden};
@@ -26,10 +29,8 @@ fn verify(certificate: &CertificateDer<'_>, authority: Arc<RootCertStore>, at: U
     let of_clients = of_clients.build().unwrap();
     of_clients.verify_client_cert(certificate, &[], at).unwrap();
     let server = ServerName::try_from(server_name(name().id())).unwrap();
-    let of_servers = AuthorityVerifier {
-        authority,
-        provider,
-    };
+    let of_servers = WebPkiServerVerifier::builder_with_provider(authority, provider);
+    let of_servers = of_servers.build().unwrap();
     of_servers
         .verify_server_cert(certificate, &[], &server, &[], at)
         .unwrap();
@@ -59,8 +60,12 @@ fn a_released_connection_id_is_valid() {
 fn a_released_certificate_is_accepted() {
     let released = CertificateDer::from(golden("certificate.node"));
     let identity = Identity::new(&name(), &secret()).unwrap();
-    let in_2030 = UnixTime::since_unix_epoch(Duration::from_secs(1_900_000_000));
-    verify(&released, identity.authority, in_2030);
+    assert_eq!(
+        identity
+            .credentials()
+            .verify(std::slice::from_ref(&released)),
+        Ok(None)
+    );
     assert_eq!(certified_name(&released), Ok(name()));
 }
 

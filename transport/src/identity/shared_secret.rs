@@ -16,6 +16,14 @@ use crate::secret::DerivedKeys;
 
 type Authority = (Issuer<'static, KeyPair>, CertificateDer<'static>);
 
+/// The subject of every derived authority: the common name `convoke cluster`, in DER.
+const SUBJECT: &[u8] = b"\x31\x18\x30\x16\x06\x03\x55\x04\x03\x0c\x0fconvoke cluster";
+
+/// Whether a certificate claims to derive from a secret.
+pub(super) fn is_issuer_of(certificate: &webpki::Cert<'_>) -> bool {
+    certificate.issuer() == SUBJECT
+}
+
 /// The authority that all nodes of the cluster derive alike.
 pub(super) fn authority(derived: &DerivedKeys) -> Result<Authority, rcgen::Error> {
     let seed = Zeroizing::new(derived.key::<32>(&[b"authority"]));

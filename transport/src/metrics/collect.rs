@@ -31,6 +31,7 @@ pub(super) fn all(node: Option<&Node>, out: &mut Writer<'_>) -> fmt::Result {
         "1 if the last write to the data directory failed",
         stats.storage_failing.into(),
     )?;
+    super::security::all(&node.credentials(), &stats, out)?;
     membership(&view, &stats, out)?;
     quorum(&view, out)?;
     protocol(&stats, out)?;

@@ -17,9 +17,10 @@ use crate::driver::Driver;
 use crate::driver::seeds::name_seeds;
 use crate::error::{StartError, TagsError};
 use crate::events::Subscription;
-use crate::identity::{GOSSIP_ALPN, Identity, RPC_ALPN};
+use crate::identity::{GOSSIP_ALPN, RPC_ALPN};
 use crate::network::metered::{Metered, Traffic};
 use crate::node::bind::{Ports, Sockets};
+use crate::node::credentials;
 use crate::node::monitor::{Monitor, is_taken};
 use crate::options::Options;
 use crate::port_map::PortMap;
@@ -69,8 +70,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     if !tags_fit(&options.tags) {
         return Err(TagsError::from(output::TagsError).into());
     }
-    let identity = Identity::new(&options.name, &options.secret)
-        .map_err(|error| StartError::Identity(error.to_string()))?;
+    let keeper = credentials::open(&options).await?;
     let (store, remembered) = open_store(&options).await?;
     let (tags, kv, mut warnings) = open_service_files(&options).await?;
     options.tags = tags.tags();
@@ -79,7 +79,8 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
         inner: options.network,
         traffic: traffic.clone(),
     });
-    let ports = Ports::bind(&options).await?;
+    let mut ports = Ports::bind(&options).await?;
+    ports.warnings.extend(keeper.own_defect());
     let port_map = options.port_map.clone();
     let announced = port_map.announce(&options.name, ports.advertised.port());
     announced.await.map_err(StartError::PortMap)?;
@@ -90,7 +91,13 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     let mut unwind = Unwind(Some(Tasks::new()));
     let tasks = unwind.0.clone().expect("set above");
     let (sender, inputs) = mpsc::channel(INPUTS_MAX);
-    let shared = Arc::new(Shared::new(identity, ports.sockets.bound, sender, tasks));
+    let shared = Arc::new(Shared::new(
+        keeper,
+        options.limits,
+        ports.sockets.bound,
+        sender,
+        tasks,
+    ));
     shared.open(endpoints(&shared, &ports.sockets)?);
     if is_taken(&shared, ports.advertised).await {
         return Err(StartError::NameConflict(ports.advertised));
@@ -129,6 +136,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     ));
     let writer = checkpointer.writer();
     let driver = Driver::new(shared.clone(), engine, publisher, checkpointer, &options);
+    shared.tasks.spawn(credentials::maintain(shared.clone()));
     Monitor::spawn(&shared, options.network, &ports);
     shared.tasks.spawn(Box::new(driver).run(inputs));
     unwind.0 = None;
@@ -217,7 +225,7 @@ async fn first_write(store: Store, remembered: StoredState) -> Result<Store, Sta
 fn endpoints(shared: &Shared, sockets: &Sockets) -> Result<Endpoints, StartError> {
     let endpoint = |socket: &Arc<dyn quinn::AsyncUdpSocket>, alpn| {
         quinn::Endpoint::new_with_abstract_socket(
-            shared.identity.endpoint_config(),
+            shared.identity.endpoint_config_for(alpn),
             Some(shared.identity.server_config(alpn)),
             socket.clone(),
             shared.tasks.runtime(),

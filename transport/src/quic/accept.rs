@@ -1,97 +1,79 @@
 //! Accepts gossip connections, and serves every established connection until it closes.
 //!
-//! Concurrent handshakes are limited; under load a client must first validate its address. Only a
-//! connection with a certified node name enters the pool.
+//! Only a connection that passes the port's limits and has a certified node name enters the pool.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use convoke_core::{Contact, Target};
-use quinn::{Connection, ConnectionError, Incoming, VarInt};
-use tokio::sync::Semaphore;
+use quinn::ConnectionError;
 
-use crate::identity;
-use crate::quic::canonical;
 use crate::quic::errors;
+use crate::quic::gate::Arrival;
 use crate::quic::hello;
 use crate::quic::input::Input;
 use crate::quic::link::{Close, Link};
+use crate::quic::peers::{Admitted, Port};
 use crate::quic::shared::Shared;
-use crate::runtime::timeout::within;
 use crate::view::publish::Published;
-
-/// How long a handshake may take.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
-/// Handshakes of others at a time. More wait, and beyond QUIC's own limit they are refused.
-const HANDSHAKES_MAX: usize = 256;
-/// With so many going on, a stranger must prove its address before it costs any more.
-const HANDSHAKES_UNPROVEN: usize = 64;
 
 /// Takes connections until the endpoint closes.
 pub(crate) async fn accept(shared: Arc<Shared>, published: Arc<Published>) {
-    let handshakes = Arc::new(Semaphore::new(HANDSHAKES_MAX));
     let Some(endpoints) = shared.endpoints() else {
         return;
     };
-    while let Some(incoming) = endpoints.gossip.accept().await {
-        let permit = handshakes.clone().acquire_owned().await;
-        let permit = permit.expect("the semaphore is never closed");
-        let busy = HANDSHAKES_MAX - handshakes.available_permits() > HANDSHAKES_UNPROVEN;
-        if busy && incoming.may_retry() && !incoming.remote_address_validated() {
-            // Fails only where a retry is not possible: checked above.
-            let _ = incoming.retry();
-            continue;
-        }
-        let (task_shared, published) = (shared.clone(), published.clone());
-        shared.tasks.spawn(async move {
-            take(&task_shared, incoming, &published).await;
-            drop(permit);
-        });
+    while let Some(arrival) = shared
+        .peers
+        .gate(Port::Gossip)
+        .next(&endpoints.gossip)
+        .await
+    {
+        shared
+            .tasks
+            .spawn(take(shared.clone(), arrival, published.clone()));
     }
 }
 
-async fn take(shared: &Arc<Shared>, incoming: Incoming, published: &Arc<Published>) {
-    let address = canonical(incoming.remote_address());
+async fn take(shared: Arc<Shared>, arrival: Arrival, published: Arc<Published>) {
+    let address = arrival.address;
     shared.counters.handshakes_received.add();
-    let connection = match within(HANDSHAKE_TIMEOUT, async { incoming.await }).await {
-        Some(Ok(connection)) => connection,
-        Some(Err(error)) => return refused(shared, address, &error),
-        None => return shared.counters.handshakes_refused.add(),
+    let refused = || shared.counters.handshakes_refused.add();
+    let Some(connection) = authenticate(&shared, arrival, Port::Gossip, refused).await else {
+        return;
     };
     if hello::is_asked(&connection) {
-        return hello::send(shared, &connection, published).await;
+        return hello::send(&shared, &connection, &published).await;
     }
-    match identity::peer_name(&connection) {
-        Ok(name) => drop(establish(
-            shared,
-            connection,
-            Contact { name, address },
-            None,
-        )),
-        Err(unnamed) => {
-            shared.counters.handshakes_refused.add();
-            connection.close(
-                VarInt::from_u32(Close::Unnamed as u32),
-                unnamed.to_string().as_bytes(),
-            );
-            shared.log_limited(address, || format!("was refused: {unnamed}"));
-        }
-    }
+    let name = connection.peer().clone();
+    establish(&shared, connection, Contact { name, address }, None);
 }
 
-fn refused(shared: &Shared, address: SocketAddr, error: &ConnectionError) {
-    shared.counters.handshakes_refused.add();
-    if errors::is_refusal(error) {
-        shared.log_limited(address, || errors::describe(error));
-    }
+/// Completes an inbound handshake on either port. A refusal is logged.
+pub(crate) async fn authenticate(
+    shared: &Shared,
+    arrival: Arrival,
+    port: Port,
+    on_failure: impl Fn(),
+) -> Option<Admitted> {
+    let address = arrival.address;
+    let handshake = arrival.handshake(|error| {
+        on_failure();
+        if let Some(error) = error.filter(errors::is_refusal) {
+            shared.log_limited(address, || errors::describe(&error));
+        }
+    });
+    let admitted = shared.peers.admit(handshake.await?, port);
+    let refused = |words| {
+        on_failure();
+        shared.log_limited(address, || words);
+    };
+    admitted.map_err(refused).ok()
 }
 
 /// Enters a connection into the pool and reads it until it ends. `dialed` is whom this node
 /// dialed, if it did.
 pub(crate) fn establish(
     shared: &Arc<Shared>,
-    connection: Connection,
+    connection: Admitted,
     contact: Contact,
     dialed: Option<Target>,
 ) -> Arc<Link> {

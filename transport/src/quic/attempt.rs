@@ -15,9 +15,10 @@ use quinn::{ClientConfig, Connecting, Connection, ConnectionError, VarInt};
 use thiserror::Error;
 
 use crate::address::Candidates;
-use crate::identity::{self, server_name};
+use crate::identity::server_name;
 use crate::quic::checker::PeerChecker;
 use crate::quic::link::{Close, Link};
+use crate::quic::peers::{Admitted, Port};
 use crate::quic::shared::Shared;
 use crate::quic::{accept, address_of, as_family_of, canonical, errors};
 use crate::reachability::reset_probe::ProbePolicy;
@@ -107,11 +108,11 @@ impl Attempt {
         Ok(self.establish(found))
     }
 
-    fn establish(&self, (connection, contact): (Connection, Contact)) -> Arc<Link> {
+    fn establish(&self, (connection, contact): (Admitted, Contact)) -> Arc<Link> {
         accept::establish(&self.shared, connection, contact, Some(self.target.clone()))
     }
 
-    async fn at_target(&self) -> Result<(Connection, Contact), DialError> {
+    async fn at_target(&self) -> Result<(Admitted, Contact), DialError> {
         let (shared, address) = (&self.shared, address_of(&self.target));
         let begin = || {
             connect(shared, self.config.clone(), &self.target, address)
@@ -132,6 +133,8 @@ impl Attempt {
                 let cause = errors::describe(&error);
                 if errors::is_refusal(&error) {
                     shared.log_limited(address, || cause.clone());
+                    // A peer with other credentials answers no probe, and its reason is worth hearing.
+                    self.probe_policy.on_try(true);
                 }
                 Err(DialError::Failed(format!("{address} {cause}")))
             }
@@ -142,7 +145,7 @@ impl Attempt {
         }
     }
 
-    async fn at_other_addresses(&self) -> Option<(Connection, Contact)> {
+    async fn at_other_addresses(&self) -> Option<(Admitted, Contact)> {
         let Target::Node(peer) = &self.target else {
             return None;
         };
@@ -211,17 +214,20 @@ impl Attempt {
     }
 
     /// Checks that the node that answered is the target, and closes the connection otherwise.
-    fn identify(&self, connection: Connection) -> Result<(Connection, Contact), DialError> {
+    fn identify(&self, connection: Connection) -> Result<(Admitted, Contact), DialError> {
         let address = canonical(connection.remote_address());
+        let connection = self
+            .shared
+            .peers
+            .admit(connection, Port::Gossip)
+            .map_err(|refusal| {
+                self.shared.log_limited(address, || refusal.clone());
+                DialError::Failed(format!("{address} {refusal}"))
+            })?;
+        let name = connection.peer().clone();
         let close = |why: Close, reason: &str| {
             connection.close(VarInt::from_u32(why as u32), reason.as_bytes());
         };
-        let name = identity::peer_name(&connection).map_err(|unnamed| {
-            close(Close::Unnamed, &unnamed.to_string());
-            let refusal = format!("was refused: {unnamed}");
-            self.shared.log_limited(address, || refusal.clone());
-            DialError::Failed(format!("{address} {refusal}"))
-        })?;
         if let Target::Node(Contact { name: meant, .. }) = &self.target
             && *meant != name
         {

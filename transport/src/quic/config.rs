@@ -5,13 +5,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use quinn::{
     AckFrequencyConfig, EndpointConfig, IdleTimeout, TransportConfig, ValidationTokenConfig, VarInt,
 };
-use quinn_proto::HashedConnectionIdGenerator;
-use rustls::client::Resumption;
 
+use crate::identity::reset_keys::ResetKeys;
 use crate::identity::{GOSSIP_ALPN, Identity, RPC_ALPN, SERVICES_ALPN};
 
 /// Peers whose TLS session a client caches for resumption.
@@ -36,23 +34,17 @@ impl Identity {
     /// [`server_name`](crate::identity::server_name), which keys the session cache, and check
     /// [`peer_name`](crate::identity::peer_name) after the handshake.
     pub fn client_config(&self, alpn: &[u8]) -> quinn::ClientConfig {
-        self.client(
-            &[alpn.to_vec()],
-            Resumption::in_memory_sessions(SESSIONS_MAX),
-            transport(alpn),
-        )
+        self.client(&[alpn.to_vec()], SESSIONS_MAX, transport(alpn))
     }
 
     /// Client settings for a gossip port whose node name is unknown, so no session is cached.
     pub(crate) fn unnamed_client_config(&self, protocols: &[Vec<u8>]) -> quinn::ClientConfig {
-        self.client(protocols, Resumption::disabled(), transport(GOSSIP_ALPN))
+        self.client(protocols, 0, transport(GOSSIP_ALPN))
     }
 
     /// Server settings. A gossip server also accepts hello requests.
     pub fn server_config(&self, alpn: &[u8]) -> quinn::ServerConfig {
-        let tls = self.tls_server(alpn);
-        let tls = QuicServerConfig::try_from(tls).expect("the provider has QUIC's initial suite");
-        let mut config = quinn::ServerConfig::with_crypto(Arc::new(tls));
+        let mut config = quinn::ServerConfig::with_crypto(self.tls_server(alpn));
         config
             .transport_config(Arc::new(server_transport(alpn)))
             .migration(false)
@@ -66,9 +58,13 @@ impl Identity {
     /// Endpoint settings. Their keys survive a restart, so a new process resets the old one's
     /// connections.
     pub fn endpoint_config(&self) -> EndpointConfig {
-        let mut config = EndpointConfig::new(Arc::new(self.keys().reset_key(self.name())));
-        let key = self.keys().connection_id_key(self.name());
-        config.cid_generator(move || Box::new(HashedConnectionIdGenerator::from_key(key)));
+        self.endpoint_config_for(GOSSIP_ALPN)
+    }
+
+    pub(crate) fn endpoint_config_for(&self, alpn: &[u8]) -> EndpointConfig {
+        let keys = ResetKeys::new(self, alpn == RPC_ALPN);
+        let mut config = EndpointConfig::new(Arc::new(keys.clone()));
+        config.cid_generator(move || Box::new(keys.clone()));
         // No rate limit: many peers may probe at once, and a reset is smaller than its trigger.
         config.min_reset_interval(Duration::ZERO);
         config
@@ -77,12 +73,10 @@ impl Identity {
     fn client(
         &self,
         protocols: &[Vec<u8>],
-        resumption: Resumption,
+        sessions: usize,
         transport: TransportConfig,
     ) -> quinn::ClientConfig {
-        let tls = self.tls_client(protocols, resumption);
-        let tls = QuicClientConfig::try_from(tls).expect("the provider has QUIC's initial suite");
-        let mut config = quinn::ClientConfig::new(Arc::new(tls));
+        let mut config = quinn::ClientConfig::new(self.tls_client(protocols, sessions));
         config.transport_config(Arc::new(transport));
         config
     }

@@ -9,6 +9,8 @@ use convoke_core::Instant;
 use dashmap::DashMap;
 use quinn::{ConnectionError, TransportErrorCode};
 
+use crate::identity::rejection::Rejection;
+
 /// Time between two log lines about one address.
 const INTERVAL: Duration = Duration::from_secs(10);
 /// Characters of a peer's reason that are shown.
@@ -27,6 +29,10 @@ const NO_APPLICATION_PROTOCOL: u64 = 120;
 
 /// The end of a connection, as a clause that follows the peer's address.
 pub(crate) fn describe(error: &ConnectionError) -> String {
+    if let Some(rejection) = rejection(error) {
+        let by_us = matches!(error, ConnectionError::TransportError(_));
+        return describe_rejection(rejection, by_us);
+    }
     match error {
         ConnectionError::TransportError(ours) => judged_by_us(ours.code, &ours.reason),
         ConnectionError::ConnectionClosed(theirs) => {
@@ -44,11 +50,31 @@ pub(crate) fn describe(error: &ConnectionError) -> String {
     }
 }
 
+/// The rejection of a certificate, as a clause that follows the peer's address.
+pub(crate) fn describe_rejection(rejection: Rejection, by_us: bool) -> String {
+    let subject = match by_us {
+        true => "was refused: its certificate",
+        false => "refused this node's certificate, which",
+    };
+    format!("{subject} {}: {}", rejection.defect(), rejection.fix())
+}
+
+fn rejection(error: &ConnectionError) -> Option<Rejection> {
+    Rejection::from_reason(match error {
+        ConnectionError::TransportError(ours) => ours.reason.as_bytes(),
+        ConnectionError::ConnectionClosed(theirs) => &theirs.reason,
+        ConnectionError::ApplicationClosed(theirs) => &theirs.reason,
+        _ => return None,
+    })
+}
+
 /// Why a connection was refused, by either side.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Refused {
     /// The certificate is not by this secret.
     Secret,
+    /// The certificate was rejected for a stated reason.
+    Certificate(Rejection),
     /// The certificate is not valid now.
     Clock,
     /// There is no protocol in common.
@@ -61,6 +87,9 @@ pub(crate) enum Refused {
 
 /// Why a handshake ended.
 pub(crate) fn kind(error: &ConnectionError) -> Refused {
+    if let Some(rejection) = rejection(error) {
+        return Refused::Certificate(rejection);
+    }
     let code = match error {
         ConnectionError::TransportError(ours) => ours.code,
         ConnectionError::ConnectionClosed(theirs) => theirs.error_code,
@@ -91,14 +120,14 @@ pub(crate) fn is_refusal(error: &ConnectionError) -> bool {
         ConnectionError::TransportError(ours) => alert(ours.code).is_some(),
         ConnectionError::ConnectionClosed(theirs) => alert(theirs.error_code).is_some(),
         ConnectionError::VersionMismatch => true,
-        _ => false,
+        _ => rejection(error).is_some(),
     }
 }
 
 fn judged_by_us(code: TransportErrorCode, reason: &str) -> String {
     match alert(code) {
         Some(UNKNOWN_CA | DECRYPT_ERROR | BAD_CERTIFICATE | CERTIFICATE_UNKNOWN) => {
-            "was refused: its certificate is not signed by this cluster's secret (it probably uses a different secret)"
+            "was refused: its certificate is not signed by this cluster's secret (it probably uses a different secret): if the secret was rotated, copy the current file to the node that missed it"
                 .to_owned()
         }
         Some(CERTIFICATE_EXPIRED) => {
@@ -119,7 +148,7 @@ fn judged_by_us(code: TransportErrorCode, reason: &str) -> String {
 fn judged_by_peer(code: TransportErrorCode, reason: &str) -> String {
     match alert(code) {
         Some(UNKNOWN_CA | DECRYPT_ERROR | BAD_CERTIFICATE | CERTIFICATE_UNKNOWN) => {
-            "refused this node's certificate: it uses a different secret".to_owned()
+            "refused this node's certificate: it uses a different secret, or one side missed a rotation".to_owned()
         }
         Some(CERTIFICATE_EXPIRED) => {
             "refused this node's certificate as expired or not yet valid: compare the clocks of both hosts"

@@ -10,11 +10,12 @@ use std::time::Duration;
 use convoke_core::message::ClusterTag;
 use convoke_core::{Class, Contact, Instant, NodeId, Target, codec};
 use futures_util::{Stream, stream};
-use quinn::{Connection, ConnectionError, RecvStream, SendDatagramError, VarInt};
+use quinn::{ConnectionError, RecvStream, SendDatagramError, VarInt};
 use tokio::time::timeout;
 
 use crate::quic::input::Input;
 use crate::quic::liveness::Liveness;
+use crate::quic::peers::Admitted;
 use crate::quic::shared::Shared;
 use crate::quic::{address_of, errors};
 
@@ -38,6 +39,12 @@ pub(crate) enum Close {
     Unnamed = 5,
     /// The peer is held as failed.
     Failed = 6,
+    /// The peer's certificate is no longer accepted.
+    Rejected = 7,
+    /// This node has a new certificate.
+    Renewed = 8,
+    /// The peer's address has too many connections.
+    SourceLimit = 9,
 }
 
 impl Close {
@@ -51,7 +58,7 @@ impl Close {
 /// A connection that is open, or was until a moment ago.
 #[derive(Debug)]
 pub(crate) struct Link {
-    connection: Connection,
+    connection: Admitted,
     contact: Contact,
     dialed: Option<Target>,
     /// The peer's advertised address, if dialing it failed and this connection is used instead.
@@ -67,7 +74,7 @@ pub(crate) struct Link {
 impl Link {
     /// A connection of which the handshake is done. `dialed` is whom this node dialed, if it did.
     pub(crate) fn new(
-        connection: Connection,
+        connection: Admitted,
         contact: Contact,
         dialed: Option<Target>,
         local: NodeId,
@@ -284,8 +291,15 @@ impl Link {
     }
 
     fn receive(&self, shared: &Shared, class: Class, bytes: &[u8]) -> Option<Input> {
-        self.liveness.hears(shared.clock.now());
+        let now = shared.clock.now();
+        self.liveness.hears(now);
         shared.counters.packets_received.add();
+        if !self.connection.allows_message(now) {
+            shared.log_limited(self.contact.address, || {
+                "exceeds limits.messages_per_peer, so packets are dropped".to_owned()
+            });
+            return None;
+        }
         match self.decode(class, bytes) {
             Ok(input) => Some(input),
             Err(error) => {

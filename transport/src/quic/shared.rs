@@ -15,11 +15,14 @@ use tokio::sync::{Semaphore, mpsc};
 
 use crate::health::{Health, Heartbeat};
 use crate::identity::Identity;
+use crate::keeper::Keeper;
 use crate::quic::errors::LogLimit;
 use crate::quic::input::Input;
+use crate::quic::peers::Peers;
 use crate::quic::pool::Pool;
 use crate::runtime::clock::Clock;
 use crate::runtime::tasks::Tasks;
+use crate::security::Limits;
 use crate::stats::Counters;
 
 /// Kilobytes that may be on their way out on streams at a time, each packet's rounded up. More are
@@ -31,10 +34,12 @@ const HELLOS_MAX: usize = 16;
 /// The latest failure of each seed, for readers outside the driver.
 pub(crate) type SeedFailures = ArcSwap<Vec<(SocketAddr, String)>>;
 
-/// Shared by reference; nothing in it is behind a lock of ours.
+/// Shared by reference; nothing on the path of a packet is behind a lock of ours.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) identity: Identity,
+    pub(crate) keeper: Arc<Keeper>,
+    pub(crate) peers: Arc<Peers>,
     pub(crate) clock: Clock,
     pub(crate) inputs: mpsc::Sender<Input>,
     pub(crate) pool: Pool,
@@ -68,13 +73,17 @@ pub(crate) struct Endpoints {
 
 impl Shared {
     pub(crate) fn new(
-        identity: Identity,
+        keeper: Keeper,
+        limits: Limits,
         bound: Bound,
         inputs: mpsc::Sender<Input>,
         tasks: Tasks,
     ) -> Self {
+        let identity = keeper.identity().clone();
         Self {
             pool: Pool::new(identity.name().id()),
+            peers: Arc::new(Peers::new(identity.clone(), limits)),
+            keeper: Arc::new(keeper),
             identity,
             clock: Clock::start(),
             inputs,

@@ -4,14 +4,14 @@
 //! token derive from the cluster secret and the peer's name, so only that node answers. A probe
 //! takes 45 bytes; an unanswered handshake takes five packets of 1,200.
 //!
+//! In PKI mode the token is unknown, and any answer that has the form of a reset counts.
+//!
 //! An answer can be replayed, so it never counts as an ack for the failure detector.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use convoke_core::{Instant, NodeName};
-use quinn_proto::{ConnectionIdGenerator, HashedConnectionIdGenerator};
-use ring::hmac;
 use tokio::net::UdpSocket;
 
 use crate::identity::Identity;
@@ -33,17 +33,14 @@ const ACTIVE_FOR: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub(crate) struct ResetProbe {
     packet: [u8; PROBE_BYTES],
-    token: [u8; TOKEN_BYTES],
+    token: Option<[u8; TOKEN_BYTES]>,
 }
 
 impl ResetProbe {
     /// A fresh probe that only the named node can answer.
     pub(crate) fn new(identity: &Identity, name: &NodeName) -> Self {
-        let key = identity.keys().connection_id_key(name);
-        let id = HashedConnectionIdGenerator::from_key(key).generate_cid();
-        let tag = hmac::sign(&identity.keys().reset_key(name), &id);
-        let mut token = [0; TOKEN_BYTES];
-        token.copy_from_slice(&tag.as_ref()[..TOKEN_BYTES]);
+        let (id, tag) = identity.credentials().probe(name);
+        let token = tag.and_then(|tag| tag.as_ref().first_chunk().copied());
         let mut packet = random::<PROBE_BYTES>();
         // A short header: the fixed bit is set, the long form's is not.
         packet[0] = 0x40 | packet[0] & 0x3f;
@@ -82,11 +79,19 @@ impl ResetProbe {
     async fn hear<const BYTES: usize>(&self, socket: &UdpSocket) -> bool {
         let mut packet = [0; BYTES];
         while let Ok(bytes) = socket.recv(&mut packet).await {
-            if packet[..bytes].ends_with(&self.token) {
+            if self.is_answer(&packet[..bytes], BYTES) {
                 return true;
             }
         }
         std::future::pending().await
+    }
+
+    /// A reset has a short header, and is smaller than the probe of `sent` bytes.
+    fn is_answer(&self, packet: &[u8], sent: usize) -> bool {
+        match &self.token {
+            Some(token) => packet.ends_with(token),
+            None => (TOKEN_BYTES + 1..sent).contains(&packet.len()) && packet[0] & 0xc0 == 0x40,
+        }
     }
 }
 
@@ -215,7 +220,7 @@ mod tests {
         let silent = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let at = silent.local_addr().unwrap();
         let socket = connected(at).await;
-        let other = ResetProbe::new(&caller, &b).token;
+        let other = ResetProbe::new(&caller, &b).token.unwrap();
         silent
             .send_to(&other, socket.local_addr().unwrap())
             .await

@@ -14,7 +14,8 @@ use tokio::time::timeout;
 
 use super::wire::{MESSAGE_BYTES_MAX, Request, Response};
 use crate::error::RpcError;
-use crate::identity::{self, RPC_ALPN, server_name};
+use crate::identity::{RPC_ALPN, server_name};
+use crate::quic::peers::{Admitted, Port};
 use crate::quic::shared::Shared;
 use crate::quic::{as_family_of, canonical, errors};
 use crate::view::{MemberView, View};
@@ -28,9 +29,9 @@ const KEPT_MAX: usize = 128;
 /// The calling side.
 #[derive(Debug)]
 pub(crate) struct RpcClient {
-    shared: Arc<Shared>,
+    pub(super) shared: Arc<Shared>,
     config: ClientConfig,
-    kept: DashMap<NodeId, Connection>,
+    kept: DashMap<NodeId, Admitted>,
 }
 
 impl RpcClient {
@@ -127,7 +128,7 @@ impl RpcClient {
         }
     }
 
-    async fn ask(
+    pub(super) async fn ask(
         &self,
         view: &View,
         member: &MemberView,
@@ -136,6 +137,9 @@ impl RpcClient {
     ) -> Result<Response, RpcError> {
         let address = address(&self.shared, member);
         let response = timeout(limit, self.call(&member.name, address, request)).await;
+        if response.is_err() {
+            self.kept.remove(&member.name.id());
+        }
         let response = response.map_err(|_| RpcError::Timeout {
             address,
             after: limit,
@@ -190,7 +194,7 @@ pub(crate) async fn connect(
     config: &ClientConfig,
     name: &NodeName,
     address: SocketAddr,
-) -> Result<Connection, RpcError> {
+) -> Result<Admitted, RpcError> {
     let unreachable = |cause: String| RpcError::Unreachable { address, cause };
     let endpoint = shared.endpoints().ok_or(RpcError::Stopped)?.rpc.clone();
     let local = endpoint
@@ -202,19 +206,21 @@ pub(crate) async fn connect(
     let connection = connecting
         .await
         .map_err(|error| unreachable(errors::describe(&error)))?;
-    match identity::peer_name(&connection) {
-        Ok(found) if found == *name => Ok(connection),
-        Ok(found) => {
-            connection.close(VarInt::from_u32(0), b"another node was dialed");
-            Err(unreachable(format!(
-                "it is another node ({found}), not {name}"
-            )))
-        }
-        Err(unnamed) => Err(unreachable(unnamed.to_string())),
+    let connection = shared
+        .peers
+        .admit(connection, Port::Rpc)
+        .map_err(unreachable)?;
+    let found = connection.peer();
+    if found != name {
+        connection.close(VarInt::from_u32(0), b"another node was dialed");
+        return Err(unreachable(format!(
+            "it is another node ({found}), not {name}"
+        )));
     }
+    Ok(connection)
 }
 
-fn malformed(member: &MemberView) -> RpcError {
+pub(super) fn malformed(member: &MemberView) -> RpcError {
     RpcError::Malformed {
         address: member.rpc_address,
     }

@@ -1,22 +1,26 @@
-//! Answers RPC requests from any holder of the cluster secret.
+//! Answers RPC requests from authenticated peers.
 //!
-//! Connections, concurrent requests, request size and request time are all limited.
+//! Connections, concurrent requests, request rate, request size and request time are all limited.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use convoke_core::NodeName;
-use quinn::{Connection, Incoming, RecvStream, SendStream};
+use quinn::{RecvStream, SendStream, VarInt};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
+use super::credentials;
 use super::wire::{MESSAGE_BYTES_MAX, Request, Response};
+use crate::identity::SERVICES_ALPN;
+use crate::quic::accept::authenticate;
+use crate::quic::hello;
+use crate::quic::peers::{Admitted, Port};
 use crate::quic::shared::Shared;
-use crate::quic::{canonical, errors, hello};
 use crate::view::publish::Published;
-use crate::{identity, why};
+use crate::why;
 
-/// How long a caller may take for its handshake, and for one request.
+/// How long a caller may take for one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// Calls that are answered at a time. More wait in QUIC.
 const CALLS_MAX: usize = 64;
@@ -29,63 +33,51 @@ const CALLER_IDLE_MAX: Duration = Duration::from_secs(5);
 pub(crate) async fn serve(
     shared: Arc<Shared>,
     published: Arc<Published>,
-    services: impl Fn(Connection, NodeName) + Clone + Send + Sync + 'static,
+    services: impl Fn(Admitted, NodeName) + Clone + Send + Sync + 'static,
 ) {
     let callers = Arc::new(Semaphore::new(CALLERS_MAX));
     let calls = Arc::new(Semaphore::new(CALLS_MAX));
     let Some(endpoints) = shared.endpoints() else {
         return;
     };
-    while let Some(incoming) = endpoints.rpc.accept().await {
-        let Ok(permit) = callers.clone().try_acquire_owned() else {
-            incoming.refuse();
-            continue;
-        };
-        // Who can't be reached at its address holds no place: it has to prove that address first.
-        if !incoming.remote_address_validated() && callers.available_permits() < CALLERS_MAX / 2 {
-            // A retry can't be asked for twice; then the attempt is just dropped.
-            let _ = incoming.retry();
-            continue;
-        }
-        let (task_shared, published, calls) = (shared.clone(), published.clone(), calls.clone());
-        let services = services.clone();
+    while let Some(arrival) = shared.peers.gate(Port::Rpc).next(&endpoints.rpc).await {
+        let (task_shared, published) = (shared.clone(), published.clone());
+        let (callers, calls, services) = (callers.clone(), calls.clone(), services.clone());
         shared.tasks.spawn(async move {
-            attend(&task_shared, incoming, &published, &calls, services).await;
-            drop(permit);
+            let Some(connection) = authenticate(&task_shared, arrival, Port::Rpc, || ()).await
+            else {
+                return;
+            };
+            if hello::protocol(&connection).is_some_and(|protocol| protocol == SERVICES_ALPN) {
+                let peer = connection.peer().clone();
+                return services(connection, peer);
+            }
+            // Taken after the handshake, so that clients without credentials hold no place.
+            let Ok(_place) = callers.try_acquire() else {
+                return connection.close(VarInt::from_u32(0), b"too many callers");
+            };
+            attend(&task_shared, &connection, &published, &calls).await;
         });
     }
 }
 
 async fn attend(
     shared: &Arc<Shared>,
-    incoming: Incoming,
+    connection: &Admitted,
     published: &Arc<Published>,
     calls: &Arc<Semaphore>,
-    services: impl Fn(Connection, NodeName),
 ) {
-    let address = canonical(incoming.remote_address());
-    let connection = match timeout(REQUEST_TIMEOUT, async { incoming.await }).await {
-        Ok(Ok(connection)) => connection,
-        Ok(Err(error)) if errors::is_refusal(&error) => {
-            return shared.log_limited(address, || errors::describe(&error));
-        }
-        _ => return,
-    };
-    let Ok(peer) = identity::peer_name(&connection) else {
-        return;
-    };
-    if hello::protocol(&connection).is_some_and(|protocol| protocol == identity::SERVICES_ALPN) {
-        return services(connection, peer);
-    }
     while let Ok(Ok((send, receive))) = timeout(CALLER_IDLE_MAX, connection.accept_bi()).await {
+        connection.pace(|| shared.now()).await;
         let permit = calls
             .clone()
             .acquire_owned()
             .await
             .expect("the semaphore is never closed");
         let (task_shared, published) = (shared.clone(), published.clone());
+        let peer = connection.peer().clone();
         shared.tasks.spawn(async move {
-            let answer = respond(send, receive, &task_shared, &published);
+            let answer = respond(send, receive, &peer, &task_shared, &published);
             let _ = timeout(REQUEST_TIMEOUT, answer).await;
             drop(permit);
         });
@@ -95,13 +87,14 @@ async fn attend(
 async fn respond(
     mut send: SendStream,
     mut receive: RecvStream,
+    peer: &NodeName,
     shared: &Shared,
     published: &Published,
 ) {
     let Ok(bytes) = receive.read_to_end(MESSAGE_BYTES_MAX).await else {
         return;
     };
-    let view = published.view.load();
+    let view = published.view.load_full();
     let response = match postcard::from_bytes(&bytes) {
         Ok(Request::Fingerprint) => Response::Fingerprint {
             cluster: view.cluster_id(),
@@ -116,6 +109,10 @@ async fn respond(
             cluster: view.cluster_id(),
             address: published.services.get(&name).map(|entry| *entry),
         },
+        Ok(Request::Credentials) => credentials::status(shared, &view),
+        Ok(Request::Rotate { cluster, step }) => {
+            credentials::rotate(shared, &view, peer, cluster, step).await
+        }
         Err(_) => Response::Unknown,
     };
     let bytes = postcard::to_stdvec(&response).expect("a response is plain data");

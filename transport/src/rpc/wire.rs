@@ -5,7 +5,11 @@
 use std::net::SocketAddr;
 
 use convoke_core::{ClusterId, Fingerprint, NodeName};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+
+use crate::keeper::{Step, StepError};
+use crate::security::CredentialStatus;
 
 /// The longest request or response.
 pub(super) const MESSAGE_BYTES_MAX: usize = 64 << 10;
@@ -18,6 +22,10 @@ pub(super) enum Request {
     Why(NodeName),
     /// The address of a named service. Since 0.1.1.
     Service(String),
+    /// What the node presents and accepts. Since 0.1.1.
+    Credentials,
+    /// A step of a secret rotation in this cluster. Since 0.1.1.
+    Rotate { cluster: ClusterId, step: Step },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +48,17 @@ pub(super) enum Response {
         cluster: ClusterId,
         address: Option<SocketAddr>,
     },
+    /// The answer to [`Request::Credentials`], with a digest of the running members.
+    Credentials {
+        cluster: ClusterId,
+        running: u64,
+        status: Box<CredentialStatus>,
+    },
+    /// The answer to [`Request::Rotate`].
+    Rotate {
+        cluster: ClusterId,
+        result: Result<(), StepError>,
+    },
 }
 
 impl Response {
@@ -48,8 +67,49 @@ impl Response {
         match self {
             Self::Unknown => None,
             Self::Fingerprint { cluster, .. }
+            | Self::Credentials { cluster, .. }
+            | Self::Rotate { cluster, .. }
             | Self::Why { cluster, .. }
             | Self::Service { cluster, .. } => Some(*cluster),
         }
     }
+}
+
+/// Checks that whatever decodes survives a round trip.
+pub(crate) fn fuzz(input: &[u8]) {
+    fn round_trip<T: Serialize + DeserializeOwned + PartialEq>(input: &[u8]) -> Option<T> {
+        let message: T = postcard::from_bytes(input).ok()?;
+        let encoded = postcard::to_stdvec(&message).expect("a message is plain data");
+        assert!(postcard::from_bytes(&encoded).is_ok_and(|again: T| again == message));
+        Some(message)
+    }
+    round_trip::<Request>(input);
+    if let Some(Response::Why { findings, .. }) = round_trip(input) {
+        let read = crate::why::read(&findings, std::time::SystemTime::now());
+        assert!(read.len() <= findings.len());
+    }
+}
+
+/// Encoded messages that the recorded ones of release 0.1.0 do not cover.
+pub(crate) fn fuzz_seeds() -> Vec<Vec<u8>> {
+    let (cluster, text) = (ClusterId(7), || "0123456789abcdef".to_owned());
+    let secret = "243f6a8885a308d313198a2e03707344a4093822299f31d0082efa98ec4e6c89".parse();
+    let (secret, in_use) = (secret.expect("a valid secret"), vec![text()]);
+    let steps = [
+        Step::Install { secret, in_use },
+        Step::Switch(text()),
+        Step::Retire(text()),
+    ];
+    let requests = steps.map(|step| postcard::to_stdvec(&Request::Rotate { cluster, step }));
+    let (running, status, result) = (1, Box::default(), Err(StepError::Failed(text())));
+    let responses = [
+        Response::Credentials {
+            cluster,
+            running,
+            status,
+        },
+        Response::Rotate { cluster, result },
+    ];
+    let responses = responses.iter().map(postcard::to_stdvec);
+    requests.into_iter().chain(responses).flatten().collect()
 }

@@ -1,19 +1,21 @@
-//! Reads a secret file: its type, its permissions and its text encoding.
+//! Reads and replaces files that hold secrets: their type, permissions and size.
 
-use std::fs::{self, File};
-use std::io::{self, Read};
-use std::os::unix::fs::{FileTypeExt, MetadataExt};
+use std::fs::{self, File, OpenOptions, Permissions};
+use std::io::{self, Read, Write};
+use std::os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::Path;
 
+use ring::rand::{SystemRandom, generate};
+use rustix::fs::{Access, StatVfsMountFlags, access, fstatvfs};
 use zeroize::Zeroizing;
 
-use super::{Secret, SecretError};
+use super::SecretError;
 
-const FILE_BYTES_MAX: usize = 4096;
+const FILE_BYTES_MAX: usize = 64 << 10;
 /// Where Docker and Podman mount secrets.
 const CONTAINER_SECRETS: &str = "/run/secrets";
 
-pub(super) fn read(path: &Path) -> Result<Secret, SecretError> {
+pub(super) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, SecretError> {
     let failed = |cause: io::Error| match cause.kind() {
         io::ErrorKind::NotFound => SecretError::Missing { path: path.into() },
         _ => SecretError::Io {
@@ -35,19 +37,22 @@ pub(super) fn read(path: &Path) -> Result<Secret, SecretError> {
             mode,
         });
     }
-    let mut bytes = Zeroizing::new(Vec::with_capacity(FILE_BYTES_MAX));
-    file.take(FILE_BYTES_MAX as u64)
+    let mut bytes = Zeroizing::new(Vec::with_capacity(FILE_BYTES_MAX + 1));
+    file.take(FILE_BYTES_MAX as u64 + 1)
         .read_to_end(&mut bytes)
         .map_err(failed)?;
-    parse(&mut bytes).map_err(|cause| SecretError::Content {
-        path: path.into(),
-        cause: Box::new(cause),
-    })
+    if bytes.len() > FILE_BYTES_MAX {
+        return Err(SecretError::Content {
+            path: path.into(),
+            cause: Box::new(SecretError::Malformed),
+        });
+    }
+    Ok(bytes)
 }
 
 /// Only the owner may write. Other users may read only a mounted secret, whose mode the container
 /// runtime chooses.
-fn is_exposed(mode: u32, path: &Path, file: &File) -> bool {
+pub(crate) fn is_exposed(mode: u32, path: &Path, file: &File) -> bool {
     let in_container_secrets = || {
         path.canonicalize()
             .is_ok_and(|path| path.starts_with(CONTAINER_SECRETS))
@@ -56,16 +61,58 @@ fn is_exposed(mode: u32, path: &Path, file: &File) -> bool {
 }
 
 fn is_read_only_mount(file: &File) -> bool {
-    use rustix::fs::{StatVfsMountFlags, fstatvfs};
     fstatvfs(file).is_ok_and(|mount| mount.f_flag.contains(StatVfsMountFlags::RDONLY))
 }
 
-fn parse(bytes: &mut Vec<u8>) -> Result<Secret, SecretError> {
-    // Windows PowerShell writes UTF-16. A secret is ASCII, so every other byte is zero.
-    if matches!(bytes[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
-        bytes.drain(..2);
-        bytes.retain(|byte| *byte != 0);
-    }
-    let text = std::str::from_utf8(bytes).map_err(|_| SecretError::Malformed)?;
-    text.trim_start_matches('\u{feff}').trim().parse()
+/// Whether [`replace`] can be expected to work: neither the file nor its directory is read-only.
+pub(crate) fn is_replaceable(path: &Path) -> bool {
+    path.canonicalize().is_ok_and(|path| {
+        access(directory_of(&path), Access::WRITE_OK).is_ok()
+            && File::open(&path).is_ok_and(|file| !is_read_only_mount(&file))
+    })
+}
+
+/// Writes a file atomically and durably, following symbolic links. An existing file keeps its
+/// mode, and its owner if this process may set it; a new one gets `mode`.
+pub(crate) fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
+    let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    let directory = directory_of(&path);
+    let suffix = generate(&SystemRandom::new()).map_err(|_| io::Error::other("no randomness"))?;
+    let temporary = directory.join(format!(
+        ".convoke-{:016x}",
+        u64::from_le_bytes(suffix.expose())
+    ));
+    let write = || {
+        let mut options = OpenOptions::new();
+        let mut file = options
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(&temporary)?;
+        let existing = path.metadata().ok();
+        if let Some(existing) = &existing {
+            let _ = fchown(&file, Some(existing.uid()), Some(existing.gid()));
+        }
+        // A private file never inherits access for all users.
+        let mode = existing.map_or(mode, |existing| existing.mode() & (mode | 0o640));
+        file.set_permissions(Permissions::from_mode(mode))?;
+        file.write_all(bytes)?;
+        file.sync_all()?;
+        fs::rename(&temporary, &path)
+    };
+    write().inspect_err(|_| drop(fs::remove_file(&temporary)))?;
+    File::open(directory)?.sync_all()
+}
+
+/// Excludes other processes that update files in the same directory, until the result is dropped.
+pub(crate) fn lock_directory(file: &Path) -> io::Result<File> {
+    let directory = File::open(directory_of(&file.canonicalize()?))?;
+    directory.lock()?;
+    Ok(directory)
+}
+
+fn directory_of(path: &Path) -> &Path {
+    let parent = path.parent();
+    let parent = parent.filter(|parent| !parent.as_os_str().is_empty());
+    parent.unwrap_or(Path::new("."))
 }

@@ -4,6 +4,7 @@
 
 use convoke_core::NodeName;
 use ring::{hkdf, hmac};
+use zeroize::Zeroizing;
 
 use super::Secret;
 
@@ -12,7 +13,16 @@ pub(crate) struct DerivedKeys(hkdf::Prk);
 
 impl DerivedKeys {
     pub(crate) fn from(secret: &Secret) -> Self {
-        Self(hkdf::Salt::new(hkdf::HKDF_SHA256, b"convoke/1").extract(secret.as_bytes()))
+        Self::from_bytes(secret.as_bytes())
+    }
+
+    /// The keys are only as secret as `material`.
+    pub(crate) fn from_bytes(material: &[u8]) -> Self {
+        Self(hkdf::Salt::new(hkdf::HKDF_SHA256, b"convoke/1").extract(material))
+    }
+
+    pub(crate) fn for_purpose(&self, purpose: &str) -> Zeroizing<[u8; 32]> {
+        Zeroizing::new(self.key(&[b"purpose ", purpose.as_bytes()]))
     }
 
     pub(crate) fn key<const N: usize>(&self, purpose: &[&[u8]]) -> [u8; N] {
@@ -31,6 +41,12 @@ impl DerivedKeys {
     /// The key of a node's QUIC stateless reset tokens.
     pub(crate) fn reset_key(&self, name: &NodeName) -> hmac::Key {
         let key: [u8; 32] = self.key(&[b"stateless reset", name.as_str().as_bytes()]);
+        hmac::Key::new(hmac::HMAC_SHA256, &key)
+    }
+
+    /// Like [`DerivedKeys::reset_key`], for the RPC port.
+    pub(crate) fn rpc_reset_key(&self, name: &NodeName) -> hmac::Key {
+        let key: [u8; 32] = self.key(&[b"rpc stateless reset", name.as_str().as_bytes()]);
         hmac::Key::new(hmac::HMAC_SHA256, &key)
     }
 

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use convoke_core::services::{Payload, Rejected, Services, ServicesConfig, UserEvent};
 use convoke_core::{NodeName, Target};
-use quinn::Connection;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
@@ -18,6 +17,7 @@ use super::listener::{Feed, Listener};
 use super::lock;
 use super::query::{IncomingQuery, QueryOptions, QueryResponses};
 use super::task::{self, Feeds, Input, Task};
+use crate::quic::peers::Admitted;
 use crate::quic::shared::Shared;
 use crate::runtime::random;
 use crate::stats::ServiceStats;
@@ -70,7 +70,7 @@ impl Handle {
     }
 
     /// Takes over the connections that peers open for the services.
-    pub(crate) fn acceptor(&self) -> impl Fn(Connection, NodeName) + Clone + Send + Sync + use<> {
+    pub(crate) fn acceptor(&self) -> impl Fn(Admitted, NodeName) + Clone + Send + Sync + use<> {
         let links = self.links.clone();
         move |connection, peer| links.accept(connection, peer)
     }

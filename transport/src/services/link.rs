@@ -6,14 +6,15 @@
 
 use std::sync::Arc;
 
+use convoke_core::ClusterId;
 use convoke_core::services::{MESSAGE_BYTES_MAX, Message};
-use convoke_core::{ClusterId, NodeName};
-use quinn::{Connection, RecvStream, SendStream, VarInt};
+use quinn::{RecvStream, SendStream, VarInt};
 use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
 
 use super::links::Links;
 use super::task::Input;
 use super::{call, lock};
+use crate::quic::peers::Admitted;
 
 const MESSAGE_STREAM: u8 = 0;
 pub(super) const CALL_STREAM: u8 = 1;
@@ -23,7 +24,7 @@ pub(super) const NOT_A_MEMBER: VarInt = VarInt::from_u32(1);
 const CALLS_MAX: u32 = 64;
 
 /// `None` until the handshake has ended.
-pub(super) type Connected = Option<Result<Connection, String>>;
+pub(super) type Connected = Option<Result<Admitted, String>>;
 
 /// An encoded message, holding its share of the queue budgets.
 pub(super) struct Frame {
@@ -47,16 +48,12 @@ pub(super) fn encode(cluster: ClusterId, message: &Message) -> Vec<u8> {
 }
 
 /// Serves a connection until it closes.
-pub(super) async fn serve(
-    links: &Arc<Links>,
-    connection: Connection,
-    peer: &NodeName,
-    outgoing: Outgoing,
-) {
+pub(super) async fn serve(links: &Arc<Links>, connection: Admitted, outgoing: Outgoing) {
     connection.set_max_concurrent_bi_streams(VarInt::from_u32(CALLS_MAX + 1));
     let accept = async {
         while let Ok((send, receive)) = connection.accept_bi().await {
-            let stream = serve_stream(links.clone(), peer.clone(), send, receive);
+            connection.pace(|| links.shared.now()).await;
+            let stream = serve_stream(links.clone(), connection.clone(), send, receive);
             links.shared.tasks.spawn(stream);
         }
     };
@@ -74,7 +71,7 @@ pub(super) async fn serve(
     }
 }
 
-async fn write_messages(connection: &Connection, mut outgoing: Outgoing) -> Option<()> {
+async fn write_messages(connection: &Admitted, mut outgoing: Outgoing) -> Option<()> {
     // Opened before any call can use up the stream credit.
     let opened = connection.open_bi().await;
     outgoing
@@ -90,23 +87,32 @@ async fn write_messages(connection: &Connection, mut outgoing: Outgoing) -> Opti
 
 async fn serve_stream(
     links: Arc<Links>,
-    peer: NodeName,
+    connection: Admitted,
     send: SendStream,
     mut receive: RecvStream,
 ) {
     match read_array(&mut receive).await {
         Some([MESSAGE_STREAM]) => {
             drop(send);
-            read_messages(&links, &peer, receive).await;
+            read_messages(&links, &connection, receive).await;
         }
-        Some([CALL_STREAM]) => Box::pin(call::serve(&links, peer, send, receive)).await,
+        Some([CALL_STREAM]) => {
+            Box::pin(call::serve(
+                &links,
+                connection.peer().clone(),
+                send,
+                receive,
+            ))
+            .await
+        }
         _ => {}
     }
 }
 
-async fn read_messages(links: &Links, peer: &NodeName, mut stream: RecvStream) -> Option<()> {
+async fn read_messages(links: &Links, connection: &Admitted, mut stream: RecvStream) -> Option<()> {
     loop {
         let length = read_length(&mut stream, MESSAGE_BYTES_MAX).await?;
+        connection.pace(|| links.shared.now()).await;
         let cluster = ClusterId(u128::from_le_bytes(read_array(&mut stream).await?));
         let mut body = vec![0; length];
         stream.read_exact(&mut body).await.ok()?;
@@ -114,7 +120,7 @@ async fn read_messages(links: &Links, peer: &NodeName, mut stream: RecvStream) -
             lock(&links.stats).messages_malformed += 1;
             continue;
         };
-        let input = Input::Message(peer.clone(), cluster, Box::new(message));
+        let input = Input::Message(connection.peer().clone(), cluster, Box::new(message));
         links.inputs.send(input).await.ok()?;
     }
 }

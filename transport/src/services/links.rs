@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use convoke_core::services::Message;
 use convoke_core::{ClusterId, Instance, Instant, NodeId, NodeName};
-use quinn::{ClientConfig, Connection};
+use quinn::ClientConfig;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::{sleep, timeout};
 
@@ -19,6 +19,7 @@ use super::lock;
 use super::task::Input;
 use crate::error::RpcError;
 use crate::identity::SERVICES_ALPN;
+use crate::quic::peers::Admitted;
 use crate::quic::shared::Shared;
 use crate::rpc;
 use crate::runtime::timeout::within;
@@ -117,7 +118,7 @@ impl Links {
     pub(super) async fn connection(
         self: &Arc<Self>,
         member: &MemberView,
-    ) -> Result<Connection, String> {
+    ) -> Result<Admitted, String> {
         let link = self.link(member);
         let mut link = link.ok_or("this node has too many open connections")?;
         let connected = link.connected.wait_for(Option::is_some).await;
@@ -126,7 +127,7 @@ impl Links {
     }
 
     /// Serves a connection that a peer opened, if that peer is or soon becomes a member.
-    pub(super) fn accept(self: &Arc<Self>, connection: Connection, peer: NodeName) {
+    pub(super) fn accept(self: &Arc<Self>, connection: Admitted, peer: NodeName) {
         let Ok(slot) = self.connections.clone().try_acquire_owned() else {
             return connection.close(0_u32.into(), b"too many connections");
         };
@@ -139,7 +140,7 @@ impl Links {
             };
             let (link, outgoing) = links.new_link(&member);
             links.insert(peer.id(), link);
-            link::serve(&links, connection, &peer, outgoing).await;
+            link::serve(&links, connection, outgoing).await;
             links.forget_closed();
         });
     }
@@ -179,7 +180,7 @@ impl Links {
         self.shared.tasks.spawn(async move {
             let _slot = slot;
             match links.dial(&member).await {
-                Ok(connection) => link::serve(&links, connection, &member.name, outgoing).await,
+                Ok(connection) => link::serve(&links, connection, outgoing).await,
                 Err(cause) => {
                     tracing::debug!(node = %links.shared.name(), member = %member.name, "{cause}");
                     lock(&links.stats).dials_failed += 1;
@@ -193,7 +194,7 @@ impl Links {
         Some(link)
     }
 
-    async fn dial(&self, member: &MemberView) -> Result<Connection, String> {
+    async fn dial(&self, member: &MemberView) -> Result<Admitted, String> {
         let _turn = self.dials.acquire().await;
         let identity = &self.shared.identity;
         let config = self

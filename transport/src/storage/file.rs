@@ -246,6 +246,16 @@ fn checksum(text: &str) -> String {
         .collect()
 }
 
+/// Checks that whatever is read survives being written, also behind a valid checksum.
+pub(crate) fn fuzz(input: &[u8]) {
+    let state = String::from_utf8_lossy(input);
+    let (state, sum) = (state.trim(), checksum(state.trim()));
+    let framed = format!(r#"{{"format":1,"sha256":"{sum}","state":{state}}}"#);
+    for state in [input, framed.as_bytes()].map(from_bytes).iter().flatten() {
+        assert!(from_bytes(to_text(state).as_bytes()).is_ok_and(|again| again == *state));
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::fs;

@@ -3,9 +3,11 @@
 mod acknowledging;
 mod commands;
 mod common;
+mod credentials;
 mod health;
 mod introduction;
 mod knock;
+mod limits;
 mod membership;
 mod metrics;
 mod port_map;

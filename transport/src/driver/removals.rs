@@ -1,0 +1,100 @@
+//! Enforces [`Security::force_leave_by`] on the packets that reach the engine.
+//!
+//! A removal is not signed, and any member may relay it. So it is believed only from a permitted
+//! node. On hearing it from another, this node asks a permitted member for its record of the name,
+//! and the answer carries the removal if it is genuine.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use convoke_core::member::State;
+use convoke_core::message::{Message, Refusal, Rumor};
+use convoke_core::{Class, Contact, Instant, NodeId, Packet, Target, codec};
+
+use super::Driver;
+use crate::runtime::random;
+use crate::security::Security;
+
+/// Time between two questions about one name.
+const ASK_INTERVAL: Duration = Duration::from_secs(1);
+/// Names asked about within that time. Anti-entropy brings up the others again.
+const ASKED_MAX: usize = 256;
+
+/// When each name was last asked about.
+#[derive(Default)]
+pub(super) struct Asked(BTreeMap<NodeId, Instant>);
+
+impl Driver {
+    /// Takes the removals out of a packet whose sender is not permitted to remove members.
+    pub(super) fn screen_removals(&mut self, now: Instant, from: &Contact, packet: &mut Packet) {
+        let settings = self.shared.keeper.settings();
+        if settings.may_force_leave(&from.name) {
+            return;
+        }
+        let mut names = strip(packet, self.shared.name().id());
+        if names.is_empty() {
+            return;
+        }
+        self.shared.counters.removals_unconfirmed.add();
+        let asked = &mut self.asked.0;
+        asked.retain(|_, at| now - *at < ASK_INTERVAL);
+        names.retain(|id| {
+            asked.len() < ASKED_MAX && !asked.contains_key(id) && asked.insert(*id, now).is_none()
+        });
+        if !names.is_empty()
+            && let Some(permitted) = self.permitted_member(&settings)
+        {
+            let question = Packet {
+                cluster: self.engine.membership().cluster.tag(),
+                fingerprint: self.engine.fingerprint(),
+                messages: [Message::Want(names.into_iter().collect())]
+                    .into_iter()
+                    .collect(),
+            };
+            self.transmit(
+                now,
+                Target::Node(permitted),
+                Class::Reliable,
+                codec::encode(&question),
+            );
+        }
+    }
+
+    /// A random one, other than this node.
+    fn permitted_member(&self, settings: &Security) -> Option<Contact> {
+        let salt = u64::from_le_bytes(random());
+        let (_, member) = self
+            .engine
+            .members()
+            .filter(|(id, member)| *id != self.shared.name().id() && member.is_present())
+            .filter(|(_, member)| settings.may_force_leave(&member.profile.name))
+            .max_by_key(|(id, _)| id.0 ^ salt)?;
+        Some(Contact {
+            name: member.profile.name.clone(),
+            address: member.profile.address,
+        })
+    }
+}
+
+/// Returns the names whose removal the packet claimed.
+fn strip(packet: &mut Packet, local: NodeId) -> BTreeSet<NodeId> {
+    let mut names = BTreeSet::new();
+    let keep = |rumor: &Rumor, names: &mut BTreeSet<NodeId>| {
+        let is_removal = rumor.standing().state == State::Removed;
+        names.extend(is_removal.then(|| rumor.id()));
+        !is_removal
+    };
+    packet.messages.retain(|message| match message {
+        Message::Rumor(rumor) => keep(rumor, &mut names),
+        Message::Records(records) => {
+            records.retain(|record| keep(record, &mut names));
+            true
+        }
+        Message::JoinRefused(refused) if matches!(refused.refusal, Refusal::Removed { .. }) => {
+            names.insert(local);
+            false
+        }
+        _ => true,
+    });
+    names
+}

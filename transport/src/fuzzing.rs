@@ -1,0 +1,36 @@
+//! Entry points for the fuzz targets in `tests/fuzz`. Not part of the API.
+//!
+//! Each takes any bytes, and panics if a private parser breaks its contract.
+
+use convoke_core::services::Message;
+
+use crate::quic::hello::Hello;
+use crate::rpc;
+use crate::secret::Keyring;
+use crate::storage::file;
+
+/// Decodes `input` as every message of the RPC port, and as a hello.
+pub fn rpc(input: &[u8]) {
+    rpc::fuzz(input);
+    if let Ok(message) = Message::decode(input) {
+        assert!(Message::decode(&message.encode(Vec::new())).is_ok());
+    }
+    if let Ok((hello, _)) = postcard::take_from_bytes::<Hello>(input) {
+        let encoded = postcard::to_stdvec(&hello).expect("a hello is plain data");
+        assert_eq!(postcard::from_bytes(&encoded), Ok(hello));
+    }
+}
+
+/// Valid messages that release 0.1.0 does not have.
+pub fn rpc_seeds() -> Vec<Vec<u8>> {
+    rpc::fuzz_seeds()
+}
+
+/// Reads `input` as a state file, as the content of one with a valid checksum, and as a secret file.
+pub fn stored_files(input: &[u8]) {
+    file::fuzz(input);
+    let parse = |bytes: &[u8]| Keyring::parse(&mut bytes.to_vec(), "secret".as_ref());
+    if let Ok(keyring) = parse(input) {
+        assert!(parse(keyring.to_text().as_bytes()).is_ok_and(|again| again == keyring));
+    }
+}

@@ -1,0 +1,145 @@
+//! One immutable generation of a node's credentials: what it presents, accepts and derives.
+
+use std::sync::Arc;
+
+use convoke_core::NodeName;
+use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, UnixTime};
+use rustls::sign::CertifiedKey;
+use zeroize::Zeroizing;
+
+use super::pki::Pki;
+use super::rejection::Rejection;
+use super::verify::Trust;
+use super::{provider, shared_secret};
+use crate::runtime::random;
+use crate::secret::{DerivedKeys, SECRETS_MAX, Secret};
+use crate::security::{CredentialError, Mode};
+
+/// Starts an entry that follows a CA's chain and identifies the process. A cloned machine has the
+/// same certificate, and must still be told apart from the node itself.
+const PROCESS_ID: &[u8] = b"convoke process ";
+
+pub(crate) struct Credentials {
+    /// Counts the changes since the node started.
+    pub(crate) generation: u64,
+    pub(crate) mode: Mode,
+    pub(super) own: Arc<CertifiedKey>,
+    /// The key of a derived certificate, as PKCS#8. Empty in PKI mode.
+    pub(super) derived_key: Zeroizing<Vec<u8>>,
+    pub(super) trust: Arc<Trust>,
+    /// One for each accepted secret, the active one first.
+    pub(super) secrets: Vec<DerivedKeys>,
+    pub(crate) pki: Option<Pki>,
+}
+
+impl Credentials {
+    /// `secrets` and `pki` are what is accepted, and must include the kind that `mode` presents.
+    /// A certificate that has not changed since `previous` is reused.
+    pub(crate) fn new(
+        name: &NodeName,
+        mode: Mode,
+        secrets: &[Secret],
+        pki: Option<Pki>,
+        previous: Option<&Self>,
+    ) -> Result<Self, CredentialError> {
+        let failed = |error: &dyn std::fmt::Display| CredentialError::Generate(error.to_string());
+        let secrets: Vec<_> = secrets.iter().map(DerivedKeys::from).collect();
+        let mut anchors = Vec::new();
+        for secret in &secrets {
+            let (_, root) = shared_secret::authority(secret).map_err(|error| failed(&error))?;
+            let anchor = webpki::anchor_from_trusted_cert(&root).map_err(|error| failed(&error))?;
+            anchors.push(anchor.to_owned());
+        }
+        let unchanged = previous.filter(|previous| match (mode, &pki) {
+            _ if previous.mode != mode => false,
+            (Mode::Pki, Some(pki)) => without_process_id(&previous.own.cert) == pki.chain(),
+            _ => previous.trust.secrets.first() == anchors.first(),
+        });
+        let (own, derived_key) = match (unchanged, mode, &pki) {
+            (Some(previous), ..) => (previous.own.clone(), previous.derived_key.clone()),
+            (None, Mode::Pki, Some(pki)) => (with_process_id(&pki.own), Zeroizing::default()),
+            (None, Mode::Pki, None) => return Err(CredentialError::NoPkiFiles),
+            (None, Mode::Secret, _) => derive(name, &secrets[0]).map_err(|error| failed(&error))?,
+        };
+        let earlier = previous
+            .iter()
+            .flat_map(|it| it.trust.secrets.iter().chain(&it.trust.retired));
+        let retired = earlier.filter(|anchor| !anchors.contains(anchor));
+        let trust = Trust {
+            retired: retired.take(SECRETS_MAX).cloned().collect(),
+            secrets: anchors,
+            authorities: pki.as_ref().map(|pki| pki.authorities.clone()),
+            algorithms: provider().signature_verification_algorithms,
+        };
+        Ok(Self {
+            generation: previous.map_or(0, |previous| previous.generation + 1),
+            mode,
+            own,
+            derived_key,
+            trust: Arc::new(trust),
+            secrets,
+            pki,
+        })
+    }
+
+    /// Verifies a peer's chain. Returns when it expires, in seconds since 1970, if it ever does.
+    pub(crate) fn verify(&self, chain: &[CertificateDer<'_>]) -> Result<Option<u64>, Rejection> {
+        let (leaf, intermediates) = chain.split_first().ok_or(Rejection::Invalid)?;
+        self.trust.verify(leaf, intermediates, UnixTime::now())
+    }
+
+    /// Whether anything but a single secret is accepted.
+    pub(crate) fn accepts_others(&self) -> bool {
+        self.secrets.len() > 1 || self.pki.is_some()
+    }
+
+    /// Whether both present the same certificate.
+    pub(crate) fn presents_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.own, &other.own)
+    }
+
+    /// One key for each accepted secret and CA. Every peer that accepts this node has the first.
+    pub(crate) fn shared_keys(&self, purpose: &str) -> Vec<Zeroizing<[u8; 32]>> {
+        let of_secrets = self.secrets.iter().map(|keys| keys.for_purpose(purpose));
+        let of_authorities = self.pki.iter().flat_map(Pki::public_keys);
+        let of_authorities = of_authorities.map(|keys| keys.for_purpose(purpose));
+        match self.mode {
+            Mode::Secret => of_secrets.chain(of_authorities).collect(),
+            Mode::Pki => of_authorities.chain(of_secrets).collect(),
+        }
+    }
+
+    /// The fingerprint of the active secret, or in PKI mode of the node's CA.
+    pub(super) fn fingerprint(&self) -> String {
+        match (self.mode, &self.pki) {
+            (Mode::Pki, Some(pki)) => pki.status().authority,
+            _ => self.secrets[0].fingerprint(),
+        }
+    }
+}
+
+type Derived = (Arc<CertifiedKey>, Zeroizing<Vec<u8>>);
+
+fn derive(name: &NodeName, secret: &DerivedKeys) -> Result<Derived, Box<dyn std::error::Error>> {
+    let (issuer, _) = shared_secret::authority(secret)?;
+    let (certificate, key) = shared_secret::certificate(name, &issuer)?;
+    let key = Zeroizing::new(key.serialize_der());
+    let der = PrivatePkcs8KeyDer::from(key.to_vec());
+    let own = CertifiedKey::from_der(vec![certificate], der.into(), &provider())?;
+    Ok((Arc::new(own), key))
+}
+
+fn with_process_id(own: &CertifiedKey) -> Arc<CertifiedKey> {
+    let mut own = own.clone();
+    own.cert.push([PROCESS_ID, &random::<16>()].concat().into());
+    Arc::new(own)
+}
+
+pub(super) fn without_process_id<'a, 'b>(
+    chain: &'a [CertificateDer<'b>],
+) -> &'a [CertificateDer<'b>] {
+    match chain {
+        [rest @ .., last] if last.starts_with(PROCESS_ID) => rest,
+        _ => chain,
+    }
+}

@@ -1,0 +1,222 @@
+//! Loads a node's credentials from its [`Security`] settings, and replaces them while it runs.
+//!
+//! A change takes effect whole or not at all. Methods that touch files block.
+
+mod stamp;
+mod step;
+
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use arc_swap::ArcSwap;
+use convoke_core::NodeName;
+use tokio::sync::Notify;
+
+use crate::identity::credentials::Credentials;
+use crate::identity::pki::Pki;
+use crate::identity::{Identity, fingerprint};
+use crate::secret::{Keyring, KeyringError, Secret, SecretError, file};
+use crate::security::{CredentialError, CredentialStatus, Mode, Secrets, Security};
+pub(crate) use stamp::Stamps;
+pub(crate) use step::{Step, StepError};
+
+#[derive(Debug)]
+pub(crate) struct Keeper {
+    identity: Identity,
+    /// For [`Secrets::FromOptions`].
+    given: Secret,
+    settings: ArcSwap<Security>,
+    status: ArcSwap<CredentialStatus>,
+    /// The files as they were last loaded. The lock orders changes; readers do not take it.
+    loaded: Mutex<Stamps>,
+    /// Signalled after every change.
+    pub(crate) changed: Notify,
+}
+
+impl Keeper {
+    pub(crate) fn open(
+        name: &NodeName,
+        given: Secret,
+        settings: Security,
+    ) -> Result<Self, CredentialError> {
+        let stamps = Stamps::of(&settings);
+        let (credentials, status) = load(name, &given, &settings, None)?;
+        Ok(Self {
+            identity: Identity::with(name, credentials),
+            given,
+            settings: ArcSwap::from_pointee(settings),
+            status: ArcSwap::from_pointee(status),
+            loaded: Mutex::new(stamps),
+            changed: Notify::new(),
+        })
+    }
+
+    pub(crate) fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    pub(crate) fn settings(&self) -> Arc<Security> {
+        self.settings.load_full()
+    }
+
+    pub(crate) fn status(&self) -> Arc<CredentialStatus> {
+        self.status.load_full()
+    }
+
+    /// Why peers would reject this node's certificate now, as a sentence.
+    pub(crate) fn own_defect(&self) -> Option<String> {
+        let defect = self.identity.credentials().pki.as_ref()?.defect()?;
+        Some(format!(
+            "this node's certificate {}, so peers refuse it: {}",
+            defect.defect(),
+            defect.fix()
+        ))
+    }
+
+    /// Switches to other settings, or loads the files of the same ones again.
+    pub(crate) fn set(&self, settings: Security) -> Result<(), CredentialError> {
+        self.apply(&mut self.lock(), Arc::new(settings))
+    }
+
+    /// The state of the files, if it differs from what was loaded or loading has failed.
+    pub(crate) fn pending(&self) -> Option<Stamps> {
+        let loaded = self.lock();
+        let stamps = Stamps::of(&self.settings());
+        (stamps != *loaded || self.status().reload_error.is_some()).then_some(stamps)
+    }
+
+    /// Loads the files again, unless they have changed since `seen` and may be half written.
+    pub(crate) fn reload(&self, seen: &Stamps) {
+        let (mut loaded, settings) = (self.lock(), self.settings());
+        if Stamps::of(&settings) != *seen {
+            return;
+        }
+        let Err(error) = self.apply(&mut loaded, settings) else {
+            return;
+        };
+        let (error, mut status) = (error.to_string(), CredentialStatus::clone(&self.status()));
+        if status.reload_error.as_ref() != Some(&error) {
+            tracing::error!(node = %self.identity.name(), "cannot reload the credentials, keeping the current ones: {error}");
+            status.reload_error = Some(error);
+            self.status.store(Arc::new(status));
+        }
+    }
+
+    /// Takes a step of a rotation: first on disk, then in effect.
+    pub(crate) fn rotate(&self, step: &Step) -> Result<(), StepError> {
+        let (mut loaded, settings) = (self.lock(), self.settings());
+        let path = secret_file(&settings).ok_or(StepError::NoFile)?;
+        let failed = |error: &dyn std::fmt::Display| StepError::Failed(error.to_string());
+        let unwritten = |error| failed(&format!("cannot update {}: {error}", path.display()));
+        // Nodes on one host may share the file.
+        let _exclusive = file::lock_directory(path).map_err(unwritten)?;
+        let before = load_regular(path).map_err(|error| failed(&error))?;
+        let after = step.apply(before.clone())?;
+        if after != before {
+            file::replace(path, after.to_text().as_bytes(), 0o600).map_err(unwritten)?;
+        }
+        self.apply(&mut loaded, settings.clone())
+            .map_err(|error| failed(&error))
+    }
+
+    fn apply(&self, loaded: &mut Stamps, settings: Arc<Security>) -> Result<(), CredentialError> {
+        let (name, previous) = (self.identity.name(), self.identity.credentials());
+        let stamps = Stamps::of(&settings);
+        let (credentials, status) = load(name, &self.given, &settings, Some(&previous))?;
+        if status != *self.status() {
+            tracing::info!(
+                node = %name, mode = %status.mode, secrets = status.secrets.join(","),
+                authorities = status.authorities.join(","), revoked = status.revoked,
+                "credentials reloaded"
+            );
+        }
+        self.identity.replace(credentials);
+        self.status.store(Arc::new(status));
+        self.settings.store(settings);
+        *loaded = stamps;
+        self.changed.notify_one();
+        Ok(())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Stamps> {
+        self.loaded.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The secret file, if it is in use.
+fn secret_file(settings: &Security) -> Option<&Path> {
+    match &settings.secrets {
+        Secrets::File(path) if settings.accepts(Mode::Secret) => Some(path),
+        _ => None,
+    }
+}
+
+fn load(
+    name: &NodeName,
+    given: &Secret,
+    settings: &Security,
+    previous: Option<&Credentials>,
+) -> Result<(Credentials, CredentialStatus), CredentialError> {
+    let keyring = match &settings.secrets {
+        _ if !settings.accepts(Mode::Secret) => None,
+        Secrets::FromOptions => Some(Keyring::from(given.clone())),
+        Secrets::Fixed(keyring) => Some(keyring.clone()),
+        Secrets::File(path) => Some(load_regular(path)?),
+    };
+    let pki = settings
+        .accepts(Mode::Pki)
+        .then(|| load_pki(name, settings, previous));
+    let pki = pki.transpose()?;
+    let secrets = keyring.as_ref().map_or(&[][..], Keyring::secrets);
+    let (authorities, revoked) = pki.as_ref().map(Pki::trusted).unwrap_or_default();
+    let status = CredentialStatus {
+        mode: settings.mode,
+        secrets: secrets.iter().map(fingerprint).collect(),
+        next_secret: keyring.as_ref().and_then(Keyring::next).map(fingerprint),
+        secret_writable: secret_file(settings).is_some_and(file::is_replaceable),
+        authorities,
+        certificate: pki.as_ref().map(Pki::status),
+        revoked,
+        reload_error: None,
+    };
+    Ok((
+        Credentials::new(name, settings.mode, secrets, pki, previous)?,
+        status,
+    ))
+}
+
+/// A running node does not change to a certificate that peers would reject.
+fn load_pki(
+    name: &NodeName,
+    settings: &Security,
+    previous: Option<&Credentials>,
+) -> Result<Pki, CredentialError> {
+    let files = settings.pki.as_ref().ok_or(CredentialError::NoPkiFiles)?;
+    let pki = Pki::load(name, files)?;
+    let is_new = previous.is_some_and(|previous| {
+        let is_same = previous
+            .pki
+            .as_ref()
+            .is_some_and(|it| it.chain() == pki.chain());
+        !is_same || (previous.mode, settings.mode) == (Mode::Secret, Mode::Pki)
+    });
+    match pki.defect().filter(|_| is_new) {
+        Some(defect) => Err(Pki::rejected(files, defect)),
+        None => Ok(pki),
+    }
+}
+
+/// Opening a pipe would wait for a writer.
+fn load_regular(path: &Path) -> Result<Keyring, KeyringError> {
+    if path.metadata().is_ok_and(|file| !file.is_file()) {
+        let (action, path) = ("read", path.into());
+        let cause = std::io::Error::other("it is not a regular file");
+        return Err(SecretError::Io {
+            action,
+            path,
+            cause,
+        }
+        .into());
+    }
+    Keyring::load(path)
+}

@@ -1,0 +1,315 @@
+//! Leads a secret rotation: install, switch and retire, each confirmed by every member.
+//!
+//! The leader keeps no state. Every run generates a fresh secret and finally retires all others, so
+//! running it again completes an interrupted rotation, and a member removed since then learns
+//! nothing that stays valid.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use convoke_core::NodeName;
+use futures_util::{StreamExt, stream};
+use tokio::time::sleep;
+
+use super::Node;
+use super::credentials::{ASKED_MAX, RENEW_SPREAD};
+use crate::error::RpcError;
+use crate::identity::fingerprint;
+use crate::keeper::{Step, StepError};
+use crate::rpc::running_digest;
+use crate::secret::Secret;
+use crate::security::{CredentialStatus, Mode, Obstacle, Progress, Rotated, RotationError, Stage};
+use crate::view::{MemberState, MemberView};
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+const REQUEST_ATTEMPTS: u32 = 4;
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// How often a stage is repeated for members that joined during it.
+const ROUNDS_MAX: u32 = 4;
+/// How often the members are asked until their member lists agree.
+const SURVEYS_MAX: u32 = 20;
+const SURVEY_DELAY: Duration = Duration::from_millis(500);
+/// A reason may quote a member.
+const REASON_CHARS_MAX: usize = 400;
+
+/// The members that take part, as they last answered.
+type Survey = Vec<(MemberView, CredentialStatus)>;
+
+struct Rotation<'a, F> {
+    node: &'a Node,
+    force: bool,
+    report: F,
+    skipped: BTreeMap<NodeName, Obstacle>,
+}
+
+impl Node {
+    /// Replaces the shared secret on every member with a new random one, without interrupting the
+    /// cluster. Every member needs [`Secrets::File`](crate::security::Secrets::File), in a writable
+    /// directory. `report` is called as members complete each stage.
+    ///
+    /// With `force`, members that are down, unreachable, too old or unable to store the secret are
+    /// left out, and so locked out.
+    ///
+    /// Cancel safe: the cluster keeps working at every point, and a later call on any member
+    /// completes the rotation.
+    ///
+    /// # Errors
+    /// If this node has no quorum or no writable secret file, or a member cannot complete a stage.
+    pub async fn rotate_secret(
+        &self,
+        force: bool,
+        report: impl FnMut(Progress),
+    ) -> Result<Rotated, RotationError> {
+        let refused = |reason: &str| Err(RotationError::Refused(reason.into()));
+        if !self.keeper().settings().accepts(Mode::Secret) {
+            return refused("this node is in pki mode and uses no secret");
+        }
+        if !self.credentials().secret_writable {
+            return refused(&format!("this node {}", StepError::NoFile));
+        }
+        // Without quorum, as just after a restart, the member list may be far from complete.
+        if !force && !self.view().quorum() {
+            return refused(
+                "this node has no quorum, so it may not know all members: see `convoke cluster status`",
+            );
+        }
+        let rotation = Rotation {
+            node: self,
+            force,
+            report,
+            skipped: BTreeMap::new(),
+        };
+        rotation.run().await
+    }
+
+    /// Repeats a request while it fails for a reason that may pass.
+    async fn ask_member<T, A>(&self, member: &MemberView, ask: impl Fn() -> A) -> Result<T, String>
+    where
+        A: Future<Output = Result<T, RpcError>>,
+    {
+        let mut attempts = 0;
+        loop {
+            attempts += 1;
+            // Checked before every attempt, so that a secret never follows a removal.
+            if !self
+                .view()
+                .member(&member.name)
+                .is_some_and(|it| it.state.is_running())
+            {
+                return Err("is no longer a running member".into());
+            }
+            match ask().await {
+                Ok(answer) => return Ok(answer),
+                Err(RpcError::Unsupported) => {
+                    return Err(
+                        "runs a version that is too old to rotate its secret: upgrade it".into(),
+                    );
+                }
+                Err(_) if attempts < REQUEST_ATTEMPTS => sleep(RETRY_DELAY).await,
+                Err(error) => return Err(format!("is unreachable on its RPC port: {error}")),
+            }
+        }
+    }
+}
+
+impl<F: FnMut(Progress)> Rotation<'_, F> {
+    async fn run(mut self) -> Result<Rotated, RotationError> {
+        let survey = self.survey(Stage::Check).await?;
+        self.progress(Stage::Check, survey.len(), survey.len());
+        let resumed = survey.iter().any(|(_, status)| status.secrets.len() > 1);
+        let active = survey
+            .iter()
+            .filter_map(|(_, status)| status.secrets.first().cloned());
+        let in_use = active.collect::<BTreeSet<_>>().into_iter().collect();
+        let secret = Secret::generate();
+        let new = fingerprint(&secret);
+        let survey = self
+            .stage(Stage::Install, &Step::Install { secret, in_use }, survey)
+            .await?;
+        let survey = self
+            .stage(Stage::Switch, &Step::Switch(new.clone()), survey)
+            .await?;
+        let survey = self
+            .stage(Stage::Retire, &Step::Retire(new.clone()), survey)
+            .await?;
+        Ok(Rotated {
+            fingerprint: new,
+            members: survey.len(),
+            resumed,
+            skipped: self.skipped.into_values().collect(),
+        })
+    }
+
+    /// Ends when a fresh survey shows the step done on all members.
+    async fn stage(
+        &mut self,
+        stage: Stage,
+        step: &Step,
+        mut survey: Survey,
+    ) -> Result<Survey, RotationError> {
+        for round in 0.. {
+            let pending = survey.iter().filter(|(_, status)| !step.is_done(status));
+            let pending: Vec<_> = pending.map(|(member, _)| member.clone()).collect();
+            self.progress(stage, survey.len() - pending.len(), survey.len());
+            if pending.is_empty() {
+                break;
+            }
+            if round == ROUNDS_MAX {
+                let behind = |member: &MemberView| {
+                    obstacle(
+                        &member.name,
+                        "keeps falling behind: is something else writing its secret file?",
+                    )
+                };
+                return Err(blocked(stage, pending.iter().map(behind).collect()));
+            }
+            self.send(stage, step, pending, survey.len()).await?;
+            if stage == Stage::Switch {
+                // Retiring would cut the connections that members have not replaced yet.
+                sleep(RENEW_SPREAD + RETRY_DELAY).await;
+            }
+            survey = self.survey(stage).await?;
+        }
+        Ok(survey)
+    }
+
+    async fn send(
+        &mut self,
+        stage: Stage,
+        step: &Step,
+        to: Vec<MemberView>,
+        members: usize,
+    ) -> Result<(), RotationError> {
+        let (node, view) = (self.node, &self.node.view());
+        let mut done = members - to.len();
+        let send = |member: MemberView| async move {
+            let ask = || node.0.rpc.rotate(view, &member, step, REQUEST_TIMEOUT);
+            (node.ask_member(&member, ask).await, member)
+        };
+        let mut answers = stream::iter(to).map(send).buffer_unordered(ASKED_MAX);
+        let (mut unreachable, mut refusing) = (Vec::new(), Vec::new());
+        while let Some((answer, member)) = answers.next().await {
+            match answer {
+                Ok(Ok(())) => done += 1,
+                Ok(Err(error)) => refusing.push(obstacle(&member.name, error)),
+                Err(reason) => unreachable.push(obstacle(&member.name, reason)),
+            }
+            self.progress(stage, done, members);
+        }
+        // A refusal may mean a concurrent rotation, which must not be forced.
+        if !refusing.is_empty() {
+            return Err(blocked(stage, [refusing, unreachable].concat()));
+        }
+        self.skip(stage, unreachable)
+    }
+
+    /// Asks every member for its status. Before the secret is sent, all must list the same running
+    /// members: this node may be the last to hear of a removal.
+    async fn survey(&mut self, stage: Stage) -> Result<Survey, RotationError> {
+        let mut differing = Vec::new();
+        for _ in 0..SURVEYS_MAX {
+            let survey;
+            (survey, differing) = self.survey_once(stage).await?;
+            if differing.is_empty() || !matches!(stage, Stage::Check | Stage::Install) {
+                return Ok(survey);
+            }
+            sleep(SURVEY_DELAY).await;
+        }
+        Err(blocked(stage, differing))
+    }
+
+    async fn survey_once(
+        &mut self,
+        stage: Stage,
+    ) -> Result<(Survey, Vec<Obstacle>), RotationError> {
+        let (node, view) = (self.node, &self.node.view());
+        let absent = |name| {
+            obstacle(
+                name,
+                "is not running: start it, or remove it with `convoke cluster force-leave`",
+            )
+        };
+        let unmet = view
+            .quorum_status()
+            .voters()
+            .filter(|name| view.member(name).is_none());
+        // A removed member is a voter until the others have voted it out.
+        let unmet = unmet.filter(|_| !view.quorum());
+        let stopped = view
+            .members()
+            .filter(|it| matches!(it.state, MemberState::Failed | MemberState::Left));
+        let mut obstacles: Vec<_> = stopped
+            .map(|it| &it.name)
+            .chain(unmet)
+            .map(absent)
+            .collect();
+        let running = view
+            .members()
+            .filter(|it| it.state.is_running() && !self.skipped.contains_key(&it.name));
+        let running: Vec<_> = running.cloned().collect();
+        let ask = |member: MemberView| async move {
+            let ask = || node.0.rpc.credentials(view, &member, REQUEST_TIMEOUT);
+            (node.ask_member(&member, ask).await, member)
+        };
+        let answers: Vec<_> = stream::iter(running)
+            .map(ask)
+            .buffer_unordered(ASKED_MAX)
+            .collect()
+            .await;
+        let (mut survey, mut differing, own) = (Vec::new(), Vec::new(), running_digest(view));
+        for (answer, member) in answers {
+            match answer {
+                Err(reason) => obstacles.push(obstacle(&member.name, reason)),
+                Ok((status, _)) if !status.secret_writable => {
+                    obstacles.push(obstacle(&member.name, StepError::NoFile));
+                }
+                Ok((status, digest)) => {
+                    let reason =
+                        "has a different member list: wait until the cluster has converged";
+                    differing.extend((digest != own).then(|| obstacle(&member.name, reason)));
+                    survey.push((member, status));
+                }
+            }
+        }
+        self.skip(stage, obstacles)?;
+        Ok((survey, differing))
+    }
+
+    fn skip(&mut self, stage: Stage, obstacles: Vec<Obstacle>) -> Result<(), RotationError> {
+        let is_local = obstacles.iter().any(|it| it.node == *self.node.name());
+        if !obstacles.is_empty() && (!self.force || is_local) {
+            return Err(blocked(stage, obstacles));
+        }
+        for obstacle in obstacles {
+            self.skipped
+                .entry(obstacle.node.clone())
+                .or_insert(obstacle);
+        }
+        Ok(())
+    }
+
+    fn progress(&mut self, stage: Stage, done: usize, members: usize) {
+        (self.report)(Progress {
+            stage,
+            done,
+            members,
+        });
+    }
+}
+
+fn obstacle(node: &NodeName, reason: impl std::fmt::Display) -> Obstacle {
+    Obstacle {
+        node: node.clone(),
+        reason: reason
+            .to_string()
+            .chars()
+            .filter(|c| !c.is_control())
+            .take(REASON_CHARS_MAX)
+            .collect(),
+    }
+}
+
+fn blocked(stage: Stage, mut obstacles: Vec<Obstacle>) -> RotationError {
+    obstacles.sort_by(|a, b| a.node.cmp(&b.node));
+    RotationError::Blocked { stage, obstacles }
+}

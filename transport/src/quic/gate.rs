@@ -1,0 +1,207 @@
+//! Limits the inbound handshakes and connections of one port.
+//!
+//! A client that has not proved its address may have forged it, so it counts against no source, and
+//! under load it gets a QUIC Retry, which keeps no state. A failed handshake holds its place for a
+//! moment longer, which bounds the rate of failures as well as their number.
+
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use dashmap::DashMap;
+use quinn::{Connection, ConnectionError, Endpoint, Incoming};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::quic::canonical;
+use crate::runtime::timeout::within;
+use crate::security::Limits;
+use crate::stats::{Counter, LimitStats};
+
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
+const FAILURE_PENALTY: Duration = Duration::from_millis(250);
+/// Handshakes from one IP address and port. A node needs one or two.
+const HANDSHAKES_PER_SOCKET_MAX: u32 = 8;
+
+/// What is counted. Entries exist only while their count is above zero.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Key {
+    Handshakes,
+    SourceHandshakes(IpAddr),
+    SocketHandshakes(SocketAddr),
+    SourceConnections(IpAddr),
+}
+
+#[derive(Debug)]
+pub(crate) struct Gate {
+    pub(super) limits: Limits,
+    handshakes: Arc<Semaphore>,
+    counts: Arc<DashMap<Key, u32>>,
+    retries: Counter,
+    handshakes_ignored: Counter,
+    handshakes_delayed: Counter,
+    connections_refused: Counter,
+    pub(super) messages_limited: Counter,
+}
+
+/// One unit of a count, until it is dropped.
+#[derive(Debug)]
+pub(crate) struct Place {
+    counts: Arc<DashMap<Key, u32>>,
+    key: Key,
+}
+
+/// A handshake that may begin.
+pub(crate) struct Arrival {
+    pub(crate) address: SocketAddr,
+    incoming: Incoming,
+    permit: OwnedSemaphorePermit,
+    places: Vec<Place>,
+}
+
+impl Gate {
+    pub(crate) fn new(limits: Limits) -> Self {
+        Self {
+            limits,
+            handshakes: Arc::new(Semaphore::new(limits.handshakes.clamp(1, 1 << 20) as usize)),
+            counts: Arc::default(),
+            retries: Counter::default(),
+            handshakes_ignored: Counter::default(),
+            handshakes_delayed: Counter::default(),
+            connections_refused: Counter::default(),
+            messages_limited: Counter::default(),
+        }
+    }
+
+    /// The next client that is within the limits; `None` when the endpoint has closed.
+    pub(crate) async fn next(&self, endpoint: &Endpoint) -> Option<Arrival> {
+        loop {
+            // Taking a waiting client never yields by itself, and a flood must not starve the driver.
+            tokio::task::coop::consume_budget().await;
+            let incoming = endpoint.accept().await?;
+            let address = canonical(incoming.remote_address());
+            let is_validated = incoming.remote_address_validated();
+            let Some(places) = self.places(address, is_validated) else {
+                if is_validated {
+                    self.handshakes_ignored.add();
+                    incoming.ignore();
+                } else {
+                    self.retries.add();
+                    // Fails only for a validated address.
+                    let _ = incoming.retry();
+                }
+                continue;
+            };
+            if self.handshakes.available_permits() == 0 {
+                self.handshakes_delayed.add();
+            }
+            let permit = self.handshakes.clone().acquire_owned().await.ok()?;
+            return Some(Arrival {
+                address,
+                incoming,
+                permit,
+                places,
+            });
+        }
+    }
+
+    /// Counts an authenticated connection, unless its source has too many.
+    pub(super) fn connection(&self, address: SocketAddr) -> Option<Place> {
+        let key = Key::SourceConnections(source(address));
+        let place = self.take(key, self.limits.connections_per_source);
+        if place.is_none() {
+            self.connections_refused.add();
+        }
+        place
+    }
+
+    pub(crate) fn stats(&self) -> LimitStats {
+        let permits = self.limits.handshakes.clamp(1, 1 << 20) as usize;
+        LimitStats {
+            handshakes_open: (permits - self.handshakes.available_permits()) as u64,
+            retries: self.retries.value(),
+            handshakes_ignored: self.handshakes_ignored.value(),
+            handshakes_delayed: self.handshakes_delayed.value(),
+            connections_refused: self.connections_refused.value(),
+            messages_limited: self.messages_limited.value(),
+        }
+    }
+
+    fn places(&self, address: SocketAddr, is_validated: bool) -> Option<Vec<Place>> {
+        let per_source = self.limits.handshakes_per_source;
+        if !is_validated {
+            let limit = (self.limits.handshakes / 4).min(per_source);
+            return Some(vec![self.take(Key::Handshakes, limit)?]);
+        }
+        Some(vec![
+            self.take(Key::SocketHandshakes(address), HANDSHAKES_PER_SOCKET_MAX)?,
+            self.take(Key::SourceHandshakes(source(address)), per_source)?,
+            self.take(Key::Handshakes, u32::MAX)?,
+        ])
+    }
+
+    fn take(&self, key: Key, limit: u32) -> Option<Place> {
+        let mut count = self.counts.entry(key).or_default();
+        (*count < limit.max(1)).then(|| {
+            *count += 1;
+            let counts = self.counts.clone();
+            Place { counts, key }
+        })
+    }
+}
+
+impl Arrival {
+    /// Runs the handshake. `on_failure` gets its error, or `None` after a timeout.
+    pub(crate) async fn handshake(
+        self,
+        on_failure: impl FnOnce(Option<ConnectionError>),
+    ) -> Option<Connection> {
+        let outcome = within(HANDSHAKE_TIMEOUT, self.incoming.into_future()).await;
+        drop(self.permit);
+        match outcome.transpose() {
+            Ok(Some(connection)) => return Some(connection),
+            failed => on_failure(failed.err()),
+        }
+        tokio::time::sleep(FAILURE_PENALTY).await;
+        drop(self.places);
+        None
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        self.counts.remove_if_mut(&self.key, |_, count| {
+            *count -= 1;
+            *count == 0
+        });
+    }
+}
+
+/// One IPv6 host commonly controls a whole /64.
+fn source(address: SocketAddr) -> IpAddr {
+    match address.ip() {
+        IpAddr::V6(ip) => Ipv6Addr::from_bits(ip.to_bits() >> 64 << 64).into(),
+        ip => ip,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_source_has_its_share_and_leaves_nothing_behind() {
+        let gate = Gate::new(Limits::default());
+        let fill = |address: &dyn Fn(u16) -> String, is_validated| -> Vec<_> {
+            let take = |n| gate.places(address(n).parse().unwrap(), is_validated);
+            (1..1000).filter_map(take).collect()
+        };
+        let forged = fill(&|_| "10.0.0.1:1".into(), false);
+        let one_socket = fill(&|_| "10.0.0.1:1".into(), true);
+        let one_host = fill(&|n| format!("10.0.0.2:{n}"), true);
+        let one_network = fill(&|n| format!("[fd00::{n}]:1"), true);
+        let held = [forged, one_socket, one_host, one_network];
+        assert_eq!(held.each_ref().map(Vec::len), [64, 8, 64, 64]);
+        drop(held);
+        assert!(gate.counts.is_empty());
+    }
+}

@@ -1,0 +1,248 @@
+//! Every authenticated connection of a node, on both ports and in both directions.
+//!
+//! TLS checks a certificate once. This table checks it again when the node's credentials change and
+//! when it expires, and closes the connection with the reason. It also holds each peer's message
+//! budget.
+
+use std::ops::Deref;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use convoke_core::{Instant, NodeId, NodeName};
+use dashmap::DashMap;
+use quinn::{Connection, VarInt};
+use rustls::pki_types::UnixTime;
+
+use crate::identity::credentials::Credentials;
+use crate::identity::rejection::Rejection;
+use crate::identity::{self, Identity};
+use crate::quic::gate::{Gate, Place};
+use crate::quic::link::Close;
+use crate::quic::{canonical, errors};
+use crate::security::Limits;
+use crate::stats::Counter;
+
+const NANOS_PER_SECOND: u64 = 1_000_000_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Port {
+    Gossip,
+    Rpc,
+}
+
+#[derive(Debug)]
+pub(crate) struct Peers {
+    identity: Identity,
+    gates: [Gate; 2],
+    /// By [`Connection::stable_id`].
+    open: DashMap<usize, Weak<Entry>>,
+    budgets: DashMap<(Port, NodeId), Arc<AtomicU64>>,
+    /// Connections closed because the peer's certificate was no longer accepted.
+    pub(crate) rejected: Counter,
+}
+
+/// An authenticated connection. It stays in the table until the last clone is dropped.
+#[derive(Clone, Debug)]
+pub(crate) struct Admitted(Arc<Entry>);
+
+#[derive(Debug)]
+struct Entry {
+    peers: Arc<Peers>,
+    connection: Connection,
+    port: Port,
+    name: NodeName,
+    /// When the peer's chain expires, in seconds since 1970.
+    expires: AtomicU64,
+    /// When the peer's budget is whole again, in nanoseconds of the node's clock.
+    budget: Arc<AtomicU64>,
+    _place: Option<Place>,
+}
+
+impl Peers {
+    pub(crate) fn new(identity: Identity, limits: Limits) -> Self {
+        Self {
+            identity,
+            gates: [(); 2].map(|()| Gate::new(limits)),
+            open: DashMap::new(),
+            budgets: DashMap::new(),
+            rejected: Counter::default(),
+        }
+    }
+
+    pub(crate) fn gate(&self, port: Port) -> &Gate {
+        &self.gates[port as usize]
+    }
+
+    /// Enters a connection whose handshake is done, or closes it. An error is a clause that follows
+    /// the peer's address.
+    pub(crate) fn admit(
+        self: &Arc<Self>,
+        connection: Connection,
+        port: Port,
+    ) -> Result<Admitted, String> {
+        let refuse = |code: Close, reason: &str| {
+            connection.close(VarInt::from_u32(code as u32), reason.as_bytes());
+            format!("was refused: {reason}")
+        };
+        let name = identity::peer_name(&connection);
+        let name = name.map_err(|unnamed| refuse(Close::Unnamed, &unnamed.to_string()))?;
+        let is_inbound = connection.side().is_server();
+        let place = is_inbound.then(|| {
+            let place = self
+                .gate(port)
+                .connection(canonical(connection.remote_address()));
+            let reason = "too many connections from one address (limits.connections_per_source)";
+            place.ok_or_else(|| refuse(Close::SourceLimit, reason))
+        });
+        let place = place.transpose()?;
+        let budget = self.budgets.entry((port, name.id())).or_default().clone();
+        let entry = Arc::new(Entry {
+            peers: self.clone(),
+            connection,
+            port,
+            name,
+            expires: u64::MAX.into(),
+            budget,
+            _place: place,
+        });
+        self.open
+            .insert(entry.connection.stable_id(), Arc::downgrade(&entry));
+        // Read after the insertion: a change during the handshake is seen here or by the next review.
+        let credentials = self.identity.credentials();
+        if credentials.generation > 0 || credentials.pki.is_some() {
+            entry
+                .verify(&credentials)
+                .map_err(|why| errors::describe_rejection(why, true))?;
+        }
+        Ok(Admitted(entry))
+    }
+
+    /// Verifies the connections whose certificate has expired, or all of them. Blocks.
+    pub(crate) fn review(&self, all: bool) {
+        let (credentials, now) = (self.identity.credentials(), UnixTime::now().as_secs());
+        for Admitted(entry) in self.snapshot() {
+            let is_due = all || entry.expires.load(Relaxed) < now;
+            if is_due
+                && entry.connection.close_reason().is_none()
+                && let Err(why) = entry.verify(&credentials)
+            {
+                self.rejected.add();
+                let (node, address) = (self.identity.name(), entry.connection.remote_address());
+                let words = errors::describe_rejection(why, true);
+                tracing::warn!(%node, "{} ({}) {words}", canonical(address), entry.name);
+            }
+        }
+    }
+
+    /// Closes the open connections one by one within `spread`, so that their replacements carry this
+    /// node's new certificate.
+    pub(crate) fn renew(&self, spread: Duration) -> impl Future<Output = ()> + use<> {
+        let open: Vec<_> = self.open.iter().map(|entry| entry.clone()).collect();
+        let pause = spread / u32::try_from(open.len() + 1).unwrap_or(u32::MAX);
+        async move {
+            let mut due = tokio::time::Instant::now();
+            for entry in open {
+                due += pause;
+                tokio::time::sleep_until(due).await;
+                if let Some(entry) = entry.upgrade() {
+                    entry.connection.close(
+                        VarInt::from_u32(Close::Renewed as u32),
+                        b"reconnect: the node has new credentials",
+                    );
+                }
+            }
+        }
+    }
+
+    fn snapshot(&self) -> Vec<Admitted> {
+        self.open
+            .iter()
+            .filter_map(|entry| entry.upgrade().map(Admitted))
+            .collect()
+    }
+}
+
+impl Admitted {
+    /// The name in the peer's certificate.
+    pub(crate) fn peer(&self) -> &NodeName {
+        &self.0.name
+    }
+
+    /// Whether one more message is within the peer's budget. A refusal is counted.
+    pub(crate) fn allows_message(&self, now: Instant) -> bool {
+        let gate = self.0.peers.gate(self.0.port);
+        let is_allowed = spend(&self.0.budget, gate.limits.messages_per_peer, now);
+        if !is_allowed {
+            gate.messages_limited.add();
+        }
+        is_allowed
+    }
+
+    /// Waits until one more message is within the peer's budget.
+    pub(crate) async fn pace(&self, now: impl Fn() -> Instant) {
+        let rate = self.0.peers.gate(self.0.port).limits.messages_per_peer;
+        let mut is_allowed = self.allows_message(now());
+        while !is_allowed {
+            tokio::time::sleep(Duration::from_secs(1) / rate.max(1)).await;
+            is_allowed = spend(&self.0.budget, rate, now());
+        }
+    }
+}
+
+impl Deref for Admitted {
+    type Target = Connection;
+
+    fn deref(&self) -> &Connection {
+        &self.0.connection
+    }
+}
+
+impl Entry {
+    /// Closes the connection if the peer's chain is not accepted.
+    fn verify(&self, credentials: &Credentials) -> Result<(), Rejection> {
+        let verified = credentials.verify(&identity::peer_chain(&self.connection));
+        let expires = verified.inspect_err(|why| {
+            self.connection.close(
+                VarInt::from_u32(Close::Rejected as u32),
+                why.to_string().as_bytes(),
+            );
+        })?;
+        self.expires.store(expires.unwrap_or(u64::MAX), Relaxed);
+        Ok(())
+    }
+}
+
+impl Drop for Entry {
+    fn drop(&mut self) {
+        self.peers.open.remove(&self.connection.stable_id());
+        drop(std::mem::take(&mut self.budget));
+        let key = (self.port, self.name.id());
+        self.peers
+            .budgets
+            .remove_if(&key, |_, budget| Arc::strong_count(budget) == 1);
+    }
+}
+
+/// The generic cell rate algorithm: `rate` messages per second, with a burst of one second.
+fn spend(whole_at: &AtomicU64, rate: u32, now: Instant) -> bool {
+    let now = now.as_micros().saturating_mul(1000);
+    let cost = NANOS_PER_SECOND / u64::from(rate.max(1));
+    let spent = |at: u64| Some(at.max(now) + cost).filter(|at| at - now <= NANOS_PER_SECOND);
+    whole_at.fetch_update(Relaxed, Relaxed, spent).is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_budget_allows_one_second_at_once_and_refills_at_its_rate() {
+        let budget = AtomicU64::default();
+        let allowed = |millis| {
+            let now = Instant::ORIGIN + Duration::from_millis(millis);
+            (0..1000).filter(|_| spend(&budget, 100, now)).count()
+        };
+        assert_eq!([0, 0, 100, 60_000].map(allowed), [100, 0, 10, 100]);
+    }
+}

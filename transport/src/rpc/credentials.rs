@@ -1,0 +1,101 @@
+//! The requests about credentials: a member's status, and the steps of a secret rotation.
+//!
+//! Both sides are here, because the local node answers its own requests without the network.
+
+use std::time::Duration;
+
+use convoke_core::{ClusterId, NodeName};
+
+use super::RpcClient;
+use super::client::malformed;
+use super::wire::{Request, Response};
+use crate::error::RpcError;
+use crate::keeper::{Step, StepError};
+use crate::quic::shared::Shared;
+use crate::security::CredentialStatus;
+use crate::view::{MemberView, View};
+
+impl RpcClient {
+    /// A member's status and its [`running_digest`].
+    pub(crate) async fn credentials(
+        &self,
+        view: &View,
+        member: &MemberView,
+        limit: Duration,
+    ) -> Result<(CredentialStatus, u64), RpcError> {
+        let response = match member.name == *view.local() {
+            true => status(&self.shared, view),
+            false => self.ask(view, member, &Request::Credentials, limit).await?,
+        };
+        match response {
+            Response::Credentials {
+                running, status, ..
+            } => Ok((*status, running)),
+            Response::Unknown => Err(RpcError::Unsupported),
+            _ => Err(malformed(member)),
+        }
+    }
+
+    pub(crate) async fn rotate(
+        &self,
+        view: &View,
+        member: &MemberView,
+        step: &Step,
+        limit: Duration,
+    ) -> Result<Result<(), StepError>, RpcError> {
+        let (cluster, step) = (view.cluster_id(), step.clone());
+        let response = match member.name == *view.local() {
+            true => rotate(&self.shared, view, view.local(), cluster, step).await,
+            false => {
+                self.ask(view, member, &Request::Rotate { cluster, step }, limit)
+                    .await?
+            }
+        };
+        match response {
+            Response::Rotate { result, .. } => Ok(result),
+            Response::Unknown => Err(RpcError::Unsupported),
+            _ => Err(malformed(member)),
+        }
+    }
+}
+
+pub(super) fn status(shared: &Shared, view: &View) -> Response {
+    Response::Credentials {
+        cluster: view.cluster_id(),
+        running: running_digest(view),
+        status: Box::new(CredentialStatus::clone(&shared.keeper.status())),
+    }
+}
+
+/// Only a running member of this cluster may change the secrets.
+pub(super) async fn rotate(
+    shared: &Shared,
+    view: &View,
+    from: &NodeName,
+    cluster: ClusterId,
+    step: Step,
+) -> Response {
+    let is_member = view
+        .member(from)
+        .is_some_and(|member| member.state.is_running());
+    let result = if is_member && cluster == view.cluster_id() {
+        let keeper = shared.keeper.clone();
+        let taken = shared
+            .tasks
+            .spawn_blocking(move || keeper.rotate(&step))
+            .await;
+        taken.unwrap_or_else(|_| Err(StepError::Failed("the node has stopped".into())))
+    } else {
+        tracing::warn!(node = %shared.name(), "refused a secret rotation from {from}, which is not a running member");
+        Err(StepError::NotAMember)
+    };
+    let cluster = view.cluster_id();
+    Response::Rotate { cluster, result }
+}
+
+/// Equal on two nodes when they list the same running members. Unlike the fingerprint, it ignores
+/// incarnations, which change with every refutation.
+pub(crate) fn running_digest(view: &View) -> u64 {
+    view.running()
+        .fold(0, |sum, name| sum.wrapping_add(name.id().0))
+}

@@ -1,0 +1,219 @@
+//! Credentials that change under a running node: sessions, probes, rotation and force-leave.
+#![allow(clippy::unwrap_used)] // A failing test is to panic.
+
+use std::path::Path;
+use std::time::Duration;
+
+use convoke::ca::Authority;
+use convoke::identity::{GOSSIP_ALPN, RPC_ALPN, server_name};
+use convoke::secret::Keyring;
+use convoke::security::{PkiFiles, RotationError, Secrets, Security, Stage};
+use convoke::{Identity, MemberState, Node, Options, Secret};
+use tokio::time::timeout;
+
+use crate::common::{
+    PATIENCE, address, all_hold, converged, fleet, name, options, state, until, voted,
+};
+
+const DAY: Duration = Duration::from_secs(86_400);
+
+fn with_secrets(secrets: Secrets) -> Security {
+    Security {
+        secrets,
+        ..Security::default()
+    }
+}
+
+fn certified(directory: &Path, node: &str) -> Security {
+    let ca = directory.join("ca");
+    let authority = Authority::open(&ca)
+        .or_else(|_| Authority::create(&ca, DAY))
+        .unwrap();
+    let [cert, key] = ["pem", "key"].map(|extension| directory.join(format!("{node}.{extension}")));
+    authority
+        .issue(&name(node), DAY)
+        .unwrap()
+        .write(&cert, &key)
+        .unwrap();
+    Security::pki(PkiFiles::new(ca.join("ca.pem"), cert, key))
+}
+
+/// Nodes that each have their own secret file.
+async fn fleet_with_files(size: usize, directory: &Path) -> Vec<Node> {
+    let original = directory.join("original");
+    Secret::load_or_create(&original).unwrap();
+    let nodes = fleet(size, |options| {
+        let file = directory.join(options.name.as_str());
+        std::fs::copy(&original, &file).unwrap();
+        options.security = with_secrets(Secrets::File(file));
+        options.engine = convoke::EngineConfig::lan();
+    })
+    .await;
+    voted(&nodes).await;
+    nodes
+}
+
+#[tokio::test]
+async fn a_retired_secret_loses_its_connections_and_cannot_resume_them() {
+    let [old, new] = [(); 2].map(|()| Secret::generate());
+    let both = Keyring::new(old.clone(), [new.clone()]).unwrap();
+    let security = with_secrets(Secrets::Fixed(both));
+    let node = Node::start(Options {
+        security,
+        ..options("a@127.0.0.1", &old)
+    })
+    .await
+    .unwrap();
+    let peer = Identity::new(&name("b@127.0.0.1"), &old).unwrap();
+    let endpoint = quinn::Endpoint::client(([127, 0, 0, 1], 0).into()).unwrap();
+    let ports = [
+        (GOSSIP_ALPN, node.gossip_address()),
+        (RPC_ALPN, node.rpc_address()),
+    ];
+    let ports = ports.map(|(alpn, to)| (peer.client_config(alpn), to));
+    let dial = |(config, to): &(quinn::ClientConfig, _)| {
+        endpoint
+            .connect_with(config.clone(), *to, &server_name(node.name().id()))
+            .unwrap()
+    };
+    let open = [
+        dial(&ports[0]).await.unwrap(),
+        dial(&ports[1]).await.unwrap(),
+    ];
+    // An answer follows the session tickets.
+    let (mut send, mut receive) = open[1].open_bi().await.unwrap();
+    send.write_all(&[0]).await.unwrap();
+    send.finish().unwrap();
+    receive.read_to_end(100).await.unwrap();
+
+    node.set_security(with_secrets(Secrets::Fixed(new.into())))
+        .await
+        .unwrap();
+    for connection in open {
+        let reason = timeout(PATIENCE, connection.closed())
+            .await
+            .unwrap()
+            .to_string();
+        assert!(reason.contains("retired secret"), "{reason}");
+    }
+    // A resumed session would succeed without looking at any certificate.
+    for port in &ports {
+        assert!(dial(port).await.is_err());
+    }
+}
+
+#[tokio::test]
+async fn concurrent_and_abandoned_rotations_never_split_the_cluster() {
+    let directory = tempfile::tempdir().unwrap();
+    let nodes = fleet_with_files(3, directory.path()).await;
+    let _ = tokio::join!(
+        nodes[0].rotate_secret(false, drop),
+        nodes[1].rotate_secret(false, drop)
+    );
+    let (reached, mut stages) = tokio::sync::mpsc::unbounded_channel();
+    tokio::select! {
+        ended = nodes[1].rotate_secret(false, |progress| reached.send(progress).unwrap()) => panic!("{ended:?}"),
+        () = async { while stages.recv().await.unwrap().stage != Stage::Switch {} } => {}
+    }
+    let rotated = nodes[2].rotate_secret(false, drop).await.unwrap();
+    assert!(rotated.resumed && rotated.members == 3, "{rotated:?}");
+    for (_, status) in nodes[0].member_credentials(PATIENCE).await {
+        assert_eq!(status.unwrap().secrets, [rotated.fingerprint.as_str()]);
+    }
+}
+
+#[tokio::test]
+async fn a_member_without_a_writable_file_is_named_before_anything_changes() {
+    let directory = tempfile::tempdir().unwrap();
+    let nodes = fleet_with_files(2, directory.path()).await;
+    let fixed = Keyring::load(&directory.path().join("original")).unwrap();
+    nodes[1]
+        .set_security(with_secrets(Secrets::Fixed(fixed)))
+        .await
+        .unwrap();
+    let before = nodes[0].credentials();
+    let error = nodes[0].rotate_secret(false, drop).await.unwrap_err();
+    assert!(
+        matches!(
+            error,
+            RotationError::Blocked {
+                stage: Stage::Check,
+                ..
+            }
+        ),
+        "{error}"
+    );
+    assert!(
+        error
+            .to_string()
+            .contains("n1@127.0.0.1 has no writable secret file"),
+        "{error}"
+    );
+    assert_eq!(nodes[0].credentials(), before);
+}
+
+#[tokio::test]
+async fn only_permitted_nodes_can_force_leave_even_if_another_ignores_the_list() {
+    let directory = tempfile::tempdir().unwrap();
+    let nodes = fleet(5, |options| {
+        options.security = certified(directory.path(), options.name.as_str());
+        options.engine = convoke::EngineConfig::lan();
+        if options.name.as_str() != "n4@127.0.0.1" {
+            options.security.force_leave_by = vec!["n0@*".into()];
+        }
+    })
+    .await;
+    let refusal = nodes[1].check_force_leave().unwrap_err().to_string();
+    assert!(refusal.contains("n0@*"), "{refusal}");
+    assert!(nodes[1].force_leave(nodes[2].name()).await.is_err());
+
+    nodes[4].force_leave(nodes[2].name()).await.unwrap();
+    until("the victim has ignored the removal", || {
+        (nodes[2].stats().removals_unconfirmed == 0).then(String::new)
+    })
+    .await;
+    assert!(
+        nodes[..4]
+            .iter()
+            .all(|at| state(nodes[2].name(), at).is_some_and(MemberState::is_running))
+    );
+
+    nodes[4].abort();
+    for removed in [4, 3] {
+        nodes[0].force_leave(nodes[removed].name()).await.unwrap();
+        all_hold(&nodes[..3], nodes[removed].name(), None).await;
+    }
+    converged(&nodes[..3]).await;
+}
+
+#[tokio::test]
+async fn in_pki_mode_reset_probes_are_answered_and_a_clone_is_not_the_node_itself() {
+    let directory = tempfile::tempdir().unwrap();
+    let start = async |node: &str, security: &Security| {
+        let options = options(node, &Secret::generate());
+        Node::start(Options {
+            security: security.clone(),
+            ..options
+        })
+        .await
+        .unwrap()
+    };
+    let [a, b] = ["a@127.0.0.1", "b@127.0.0.1"].map(|node| certified(directory.path(), node));
+    let (node, clone) = (
+        start("a@127.0.0.1", &a).await,
+        start("a@127.0.0.1", &a).await,
+    );
+    let peer = start("b@127.0.0.1", &b).await;
+    // The last check of a diagnosis is a reset probe from the peer.
+    let diagnosis = node.diagnose(&address(&peer)).await;
+    let last = diagnosis.steps.last().unwrap();
+    assert!(
+        matches!(last.1, convoke::diagnose::Outcome::Good(_)),
+        "{diagnosis:#?}"
+    );
+    let diagnosis = format!("{:?}", node.diagnose(&address(&clone)).await);
+    assert!(
+        diagnosis.contains("conflict") && !diagnosis.contains("routes back"),
+        "{diagnosis}"
+    );
+}
