@@ -1,20 +1,22 @@
 //! The agent: a node with its discovery and its HTTP API, from startup through reloads to shutdown.
 
 mod banner;
+pub(crate) mod credentials;
 pub(crate) mod start;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use convoke::{Health, Node, Secret, View};
+use convoke::{Health, Node, View};
 use convoke_core::NodeName;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{error, info, warn};
 
+use self::credentials::Credentials;
 use crate::api::health::PANICKED;
 use crate::api::journal::Journal;
 use crate::api::model::Details;
@@ -96,8 +98,7 @@ struct Agent {
     node: Node,
     discovery: Arc<Discovery>,
     epmd: Option<Arc<Epmd>>,
-    secret_file: PathBuf,
-    secret_is_new: bool,
+    credentials: Credentials,
     api: Api,
     journal: JoinHandle<()>,
     _handlers: Option<AbortOnDropHandle<()>>,
@@ -109,23 +110,17 @@ impl Agent {
         let data_dir = settings.node.data_dir.clone();
         let data_dir = data_dir.unwrap_or_else(|| places.data_dir(&settings.node.name));
         refuse_namesake(&places, &settings.node.name, &data_dir).await?;
-        let secret_file = settings
-            .security
-            .secret_file
-            .clone()
-            .unwrap_or_else(|| places.secret_file());
-        let (secret, secret_is_new) = Secret::load_or_create(&secret_file)
-            .map_err(|error| Exit::new(Code::Configuration, error.to_string()))?;
+        let credentials = Credentials::prepare(settings, true)?;
         let epmd = Epmd::of(settings, &Environment::of_process())?;
         let options = start::options(
             settings,
-            secret.clone(),
+            credentials.security(settings),
             Some(data_dir.clone()),
             epmd.clone(),
         );
         let starting = start::node(options, settings.node.address_timeout);
         let (node, notices) = thread.spawn(starting).await??;
-        let discovery = Arc::new(Discovery::start(&node, settings, &secret));
+        let discovery = Arc::new(Discovery::start(&node, settings));
         let details = Arc::new(details(&node, &data_dir, &discovery, epmd.as_deref()));
         let (log, journal) = Journal::keep(notices);
         let handlers =
@@ -143,8 +138,7 @@ impl Agent {
             node,
             discovery,
             epmd,
-            secret_file,
-            secret_is_new,
+            credentials,
             api,
             journal,
             _handlers: handlers,
@@ -219,6 +213,13 @@ impl Agent {
     }
 
     async fn reconfigure(&self, running: &Settings, reloaded: &Settings) {
+        if let Err(error) = self
+            .node
+            .set_security(self.credentials.security(reloaded))
+            .await
+        {
+            error!("cannot apply the security settings, keeping the current ones: {error}");
+        }
         self.node.set_autoclean(reloaded.cluster.autoclean.0).await;
         // A change of strategy waits for a restart, and must not lift the wait for seeds before it.
         if reloaded.cluster.expect.is_some()

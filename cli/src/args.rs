@@ -3,6 +3,7 @@
 mod demo;
 mod hints;
 mod operate;
+mod security;
 mod services;
 mod simulate;
 
@@ -18,6 +19,7 @@ use crate::target::Target;
 pub(crate) use demo::DemoArgs;
 pub(crate) use hints::suggest_group;
 pub(crate) use operate::{HealthArgs, RemoteArgs, StopArgs};
+pub(crate) use security::{CaArgs, CaCommand, RotateArgs};
 pub(crate) use services::{
     CallArgs, EventArgs, KvCommand, MonitorArgs, OwnerArgs, QueryArgs, TagsCommand,
 };
@@ -54,7 +56,7 @@ pub(crate) enum Command {
     /// Run a node in the foreground
     ///
     /// On SIGTERM or SIGINT the node leaves the cluster gracefully and exits. SIGHUP reloads
-    /// log.level, cluster.autoclean and cluster.static.seeds; other changes require a restart.
+    /// log.level, cluster.autoclean, cluster.static.seeds and security.*; other changes require a restart.
     Start(Box<StartArgs>),
     /// Stop a node gracefully, as SIGTERM does, and wait until it has exited
     Stop(StopArgs),
@@ -97,9 +99,17 @@ pub(crate) enum Command {
     /// no node is running on this host, uses the configuration that `start` would load. Exits 0 if
     /// all checks pass and 1 if one fails.
     Diagnose(DiagnoseArgs),
-    /// Generate or fingerprint the shared cluster secret
+    /// Generate, fingerprint or rotate the shared cluster secret
     #[command(subcommand)]
     Secret(SecretCommand),
+    /// Create a certificate authority for pki mode, and issue or revoke node certificates
+    Ca(CaArgs),
+    /// Show which secrets and CAs each member uses, and when its certificate expires
+    Credentials {
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+    },
     /// Validate, show or import the configuration, or print a template
     #[command(subcommand)]
     Config(ConfigCommand),
@@ -237,6 +247,12 @@ pub(crate) enum SecretCommand {
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
     },
+    /// Replace the secret on all members while the cluster keeps running
+    ///
+    /// Every member installs a new random secret in its secret file, switches to it, and then retires
+    /// the old one. Nothing changes unless all members can take part. After an interruption, run the
+    /// command again on any member.
+    Rotate(RotateArgs),
     /// Print the secret's fingerprint, which is safe to share and compare across nodes
     Fingerprint {
         /// Secret file [default: the file that `start` would use]

@@ -32,6 +32,9 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
+#[doc(hidden)]
+pub use config::fuzzing;
+
 /// Carries out the command line of this process. The exit code is that of the contract: 0 done,
 /// 1 refused or failed, 2 usage, 3 no node, 4 timed out, 75 a temporary failure at start, 78 a
 /// configuration error at start, 79 downed by `cluster.split_brain`.

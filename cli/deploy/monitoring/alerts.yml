@@ -154,3 +154,19 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write to its data directory"
           runbook: cli/docs/runbook.md#convokestoragefailing
+
+      - alert: ConvokeCertificateExpiring
+        expr: convoke_certificate_expiring == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} expires soon, or has expired"
+          runbook: cli/docs/runbook.md#convokecertificateexpiring
+
+      - alert: ConvokeCredentialsNotReloading
+        expr: convoke_credentials_reload_failing == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot load its changed credential files"
+          runbook: cli/docs/runbook.md#convokecredentialsnotreloading

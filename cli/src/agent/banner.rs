@@ -5,6 +5,7 @@ use std::path::Path;
 use tracing::warn;
 
 use super::Agent;
+use crate::api::credentials::Credentials;
 use crate::api::model::DiscoveryState;
 use crate::config::Effective;
 use crate::{escape, logging};
@@ -36,7 +37,7 @@ fn rows(agent: &Agent, effective: &Effective) -> Vec<(&'static str, String)> {
         ("advertised", format!("{} (rpc port {rpc})", own.address))
     }));
     rows.extend(details.epmd.iter().map(|epmd| ("epmd", epmd.to_string())));
-    let generated = match agent.secret_is_new {
+    let generated = match agent.credentials.secret_is_new {
         true => " (newly generated: copy it to the other nodes)",
         false => "",
     };
@@ -48,9 +49,18 @@ fn rows(agent: &Agent, effective: &Effective) -> Vec<(&'static str, String)> {
         ("control socket", path(agent.api.socket())),
         ("cluster", cluster),
         ("discovery", discovery(&details.discovery)),
-        ("secret file", path(&agent.secret_file) + generated),
-        ("configuration", file.map_or_else(|| "none".into(), path)),
     ]);
+    let security = &effective.settings.security;
+    if security.uses_secret() {
+        rows.push(("secret file", path(&security.secret_path()) + generated));
+    }
+    if let Some(cert) = security.cert.as_deref().filter(|_| security.uses_pki()) {
+        let expires = Credentials::from(agent.node.credentials())
+            .expires
+            .unwrap_or_default();
+        rows.push(("certificate", format!("{} (expires {expires})", path(cert))));
+    }
+    rows.push(("configuration", file.map_or_else(|| "none".into(), path)));
     rows.extend(
         details
             .warnings

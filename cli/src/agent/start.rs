@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use convoke::security::Security;
 use convoke::{Node, Options, Secret, StartError, Subscription};
 use tracing::warn;
 
@@ -17,12 +18,13 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// The library's options for these settings.
 pub(crate) fn options(
     settings: &Settings,
-    secret: Secret,
+    security: Security,
     data_dir: Option<PathBuf>,
     epmd: Option<Arc<Epmd>>,
 ) -> Options {
     let node = &settings.node;
-    let defaults = Options::new(node.name.clone(), secret);
+    // `security` names the credentials, so this secret is never used.
+    let defaults = Options::new(node.name.clone(), Secret::generate());
     let port_map = match epmd {
         Some(epmd) => epmd,
         None => defaults.port_map.clone(),
@@ -38,6 +40,8 @@ pub(crate) fn options(
         advertise: node.advertise.map(|address| address.or_port(0)),
         rpc_advertise_port: node.rpc_advertise_port.and_then(NonZeroU16::new),
         data_dir,
+        security,
+        limits: settings.limits,
         engine: settings.engine(),
         services: settings.services.clone(),
         bootstrap: settings.bootstrap(),

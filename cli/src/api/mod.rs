@@ -6,6 +6,7 @@
 mod access;
 mod connections;
 mod control;
+pub(crate) mod credentials;
 pub(crate) mod diagnosis;
 mod directory;
 pub(crate) mod feed;

@@ -6,7 +6,9 @@ use utoipa::openapi::path::Operation;
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 use utoipa::openapi::{Content, Ref, RefOr, Response};
 
-use super::handlers::{cluster, events, kv, members, messaging, monitoring, node, probes, tags};
+use super::handlers::{
+    cluster, credentials, events, kv, members, messaging, monitoring, node, probes, tags,
+};
 use super::problem::{self, Problem};
 
 /// Errors that middleware can return on every route that needs authorisation.
@@ -34,6 +36,9 @@ const COMMON_ERRORS: [(&str, &str); 5] = [
         cluster::force_leave,
         cluster::join,
         cluster::leave,
+        credentials::credentials,
+        credentials::rotate,
+        credentials::rotation,
         events::events,
         kv::delete_key,
         kv::get_key,

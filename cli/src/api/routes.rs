@@ -9,7 +9,9 @@ use axum::response::Response;
 use axum::routing::{get, post};
 
 use super::access::{Policy, authorize};
-use super::handlers::{cluster, events, kv, members, messaging, monitoring, node, probes, tags};
+use super::handlers::{
+    cluster, credentials, events, kv, members, messaging, monitoring, node, probes, tags,
+};
 use super::problem::Problem;
 use super::service::Service;
 use super::{limits, openapi};
@@ -49,6 +51,9 @@ fn guarded_routes(service: Service, extra: Router) -> Router {
         .route("/v1/members/{name}", get(members::member))
         .route("/v1/members/{name}/why", get(members::why))
         .route("/v1/events", get(events::events))
+        .route("/v1/secret/rotate", post(credentials::rotate))
+        .route("/v1/secret/rotation", get(credentials::rotation))
+        .route("/v1/cluster/credentials", get(credentials::credentials))
         .route("/v1/tags", get(tags::list_tags).post(tags::update_tags))
         .route("/v1/owners/{*key}", get(tags::owners))
         .route("/v1/kv", get(kv::list_keys))

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use convoke::Node;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
+use super::credentials::Rotation;
 use super::directory::Directory;
 use super::feed::HeldQueries;
 use super::journal::Journal;
@@ -25,6 +26,7 @@ pub(crate) struct Service {
     pub(super) details: Arc<Details>,
     pub(super) directory: Arc<Directory>,
     pub(super) streams: StreamLimits,
+    pub(super) rotation: watch::Sender<Rotation>,
     pub(super) held_queries: Arc<HeldQueries>,
     stop: Arc<Notify>,
     changes: Arc<AtomicUsize>,
@@ -46,6 +48,7 @@ impl Service {
             details,
             directory: Arc::default(),
             streams: StreamLimits::default(),
+            rotation: watch::Sender::default(),
             held_queries: Arc::default(),
             stop: Arc::default(),
             changes: Arc::default(),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::Command;
+use super::{Command, SecretCommand};
 use crate::config::cli_duration;
 use crate::exit::{Code, Exit};
 
@@ -22,13 +22,18 @@ pub(crate) struct RemoteArgs {
 impl RemoteArgs {
     /// Rejects these global flags on a command that would ignore them.
     pub(crate) fn check(&self, command: &Command) -> Result<(), Exit> {
-        use Command::{Completions, Config, Demo, Man, Secret, Simulate, Start};
+        use Command::{Ca, Completions, Config, Demo, Man, Secret, Simulate, Start};
         let advice = match command {
             _ if self.url.is_none() && self.token_file.is_none() => return Ok(()),
             Start(_) => "set http.listen and http.token_file instead",
-            Completions { .. } | Config(_) | Demo(_) | Man { .. } | Secret(_) | Simulate(_) => {
-                "this command does not connect to one"
-            }
+            Secret(SecretCommand::Rotate(_)) => return Ok(()),
+            Ca(_)
+            | Completions { .. }
+            | Config(_)
+            | Demo(_)
+            | Man { .. }
+            | Secret(_)
+            | Simulate(_) => "this command does not connect to one",
             _ => return Ok(()),
         };
         let message = format!("--url and --token-file select a running node: {advice}");

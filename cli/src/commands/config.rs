@@ -1,14 +1,16 @@
 //! `convoke config`: what a configuration says, before a node runs on it.
 
 use std::io::{ErrorKind, Write};
-use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 
 use anyhow::Context as _;
-use convoke::{Secret, SecretError};
+use convoke::secret::{Keyring, KeyringError};
+use convoke::security::Security;
+use convoke::{Options, Secret, SecretError};
 
+use crate::agent::credentials::is_pipe;
 use crate::args::{ConfigCommand, StartArgs};
-use crate::config::{self, ConfigError, Effective, Environment, Problem, Sources};
+use crate::config::{self, ConfigError, Effective, Environment, Origin, Problem, Sources};
 use crate::exit::Exit;
 use crate::logging::print_error;
 use crate::paths::Places;
@@ -46,7 +48,7 @@ pub(super) fn run(command: &ConfigCommand, out: &mut dyn Write) -> anyhow::Resul
     }
 }
 
-/// Prints the warnings. Fails on an ambiguous value or a secret file that a node would refuse.
+/// Prints the warnings. Fails on an ambiguous value or credentials that a node would refuse.
 fn check(effective: &Effective, default_secret: Option<&Path>) -> Result<(), Exit> {
     const SECRET_FILE: &str = "security.secret_file";
     let mut problems = effective.ambiguities.clone();
@@ -60,28 +62,61 @@ fn check(effective: &Effective, default_secret: Option<&Path>) -> Result<(), Exi
         .security
         .secret_file
         .as_deref()
-        .or(default_secret);
+        .or(default_secret)
+        .filter(|_| effective.settings.security.uses_secret());
     // Reading a pipe would take the secret from the node.
-    let is_pipe = |file: &Path| file.metadata().is_ok_and(|of| of.file_type().is_fifo());
-    if let Some(Err(error)) = file.filter(|file| !is_pipe(file)).map(Secret::load) {
+    if let Some(Err(error)) = file.filter(|file| !is_pipe(file)).map(Keyring::load) {
         let problem = Problem::of_key(
             effective.origin(SECRET_FILE),
             SECRET_FILE,
             error.to_string(),
         );
         match error {
-            SecretError::Missing { .. } => {}
+            KeyringError::File(SecretError::Missing { .. }) => {}
             // The node may run as another user.
-            SecretError::Io { cause, .. } if cause.kind() == ErrorKind::PermissionDenied => {
+            KeyringError::File(SecretError::Io { cause, .. })
+                if cause.kind() == ErrorKind::PermissionDenied =>
+            {
                 warn(&problem);
             }
             _ => problems.push(problem),
         }
     }
+    problems.extend(check_certificates(effective));
     match problems.is_empty() {
         true => Ok(()),
         false => Err(ConfigError { problems }.into()),
     }
+}
+
+/// Only warns if the files or the node's name may be different where the node starts.
+fn check_certificates(effective: &Effective) -> Option<Problem> {
+    let settings = &effective.settings;
+    let files = settings
+        .security
+        .library()
+        .pki
+        .filter(|_| settings.security.uses_pki())?;
+    let are_present = [&files.ca, &files.cert, &files.key]
+        .into_iter()
+        .chain(&files.crl)
+        .all(|file| file.exists());
+    let is_certain = effective.origin("node.name") != Origin::Default
+        && are_present
+        && rustix::fs::access(&files.key, rustix::fs::Access::READ_OK).is_ok();
+    let options = Options {
+        security: Security::pki(files),
+        ..Options::new(settings.node.name.clone(), Secret::generate())
+    };
+    let problem = Problem {
+        origin: Origin::Default,
+        key: None,
+        message: options.check_credentials().err()?.to_string(),
+    };
+    if !is_certain {
+        warn(&problem);
+    }
+    is_certain.then_some(problem)
 }
 
 fn warn(warning: &Problem) {

@@ -7,9 +7,10 @@ use std::io::Write;
 use std::time::Duration;
 
 use anyhow::anyhow;
-use convoke::{Options, Secret};
+use convoke::Options;
 
 use super::{Wanted, config, print_json};
+use crate::agent::credentials::Credentials;
 use crate::api::diagnosis::Diagnosis;
 use crate::api::model::{Details, NodeRequest};
 use crate::args::{DiagnoseArgs, StartArgs};
@@ -17,7 +18,6 @@ use crate::client::Client;
 use crate::config::{Environment, Settings};
 use crate::epmd::Epmd;
 use crate::exit::{Code, Exit};
-use crate::paths::Places;
 use crate::target::Target;
 use crate::{agent, escape};
 
@@ -114,10 +114,10 @@ async fn look(args: &DiagnoseArgs, target: &Target) -> anyhow::Result<(Diagnosis
 }
 
 fn options(settings: &Settings) -> anyhow::Result<Options> {
-    let file = settings.security.secret_file.clone();
-    let file = file.unwrap_or_else(|| Places::of_process().secret_file());
-    let secret =
-        Secret::load(&file).map_err(|error| Exit::new(Code::Configuration, error.to_string()))?;
+    let security = Credentials::prepare(settings, false)?.security(settings);
     let epmd = Epmd::of(settings, &Environment::of_process())?;
-    Ok(agent::start::options(settings, secret, None, epmd))
+    let options = agent::start::options(settings, security, None, epmd);
+    let refuse = |error| Exit::new(Code::Configuration, format!("{error}"));
+    options.check_credentials().map_err(refuse)?;
+    Ok(options)
 }

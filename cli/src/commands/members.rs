@@ -91,7 +91,7 @@ fn print_forgotten(out: &mut dyn Write, forgotten: &[Forgotten]) -> anyhow::Resu
 }
 
 /// Columns without lines, for eyes and for `awk`.
-fn table(header: &[&str]) -> Table {
+pub(super) fn table(header: &[&str]) -> Table {
     let mut table = Table::new();
     table
         .load_style(presets::NOTHING)
@@ -102,7 +102,7 @@ fn table(header: &[&str]) -> Table {
     table
 }
 
-fn trimmed(table: &Table) -> String {
+pub(super) fn trimmed(table: &Table) -> String {
     let lines: Vec<String> = table
         .lines()
         .map(|line| line.trim_end().to_owned())

@@ -1,7 +1,9 @@
 //! The commands: each reads, asks a node where it needs one, and prints.
 
+mod ca;
 mod cluster;
 mod config;
+mod credentials;
 mod demo;
 mod diagnose;
 mod documents;
@@ -13,6 +15,7 @@ mod members;
 mod messaging;
 mod monitor;
 mod payload;
+mod rotate;
 mod secret;
 mod simulate;
 mod start;
@@ -81,7 +84,11 @@ pub(crate) fn run(cli: Cli) -> anyhow::Result<()> {
         Command::Owner(args) => one_thread()?.block_on(tags::owner(&args, &wanted, out)),
         Command::Diagnose(args) => one_thread()?.block_on(diagnose::run(&args, &wanted, out)),
         Command::Why(args) => one_thread()?.block_on(why::run(&args, &wanted, out)),
-        Command::Secret(command) => secret::run(&command, out),
+        Command::Secret(command) => secret::run(&command, &wanted, out),
+        Command::Ca(args) => ca::run(&args, out),
+        Command::Credentials { json } => {
+            one_thread()?.block_on(credentials::run(json, &wanted, out))
+        }
         Command::Config(command) => config::run(&command, out),
         Command::Completions { shell } => documents::completions(shell, out),
         Command::Man { command, out_dir } => documents::man(&command, out_dir.as_deref(), out),

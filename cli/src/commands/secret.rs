@@ -6,15 +6,20 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use anyhow::anyhow;
+use convoke::secret::Keyring;
 use convoke::{Secret, identity};
 
-use super::config;
+use super::{Wanted, config, one_thread, rotate};
 use crate::args::{SecretCommand, StartArgs};
-use crate::paths::Places;
 
-pub(super) fn run(command: &SecretCommand, out: &mut dyn Write) -> anyhow::Result<()> {
+pub(super) fn run(
+    command: &SecretCommand,
+    wanted: &Wanted,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
     match command {
         SecretCommand::Generate { out: file } => generate(file.as_deref(), out),
+        SecretCommand::Rotate(args) => one_thread()?.block_on(rotate::run(args, wanted, out)),
         SecretCommand::Fingerprint { file } => show_fingerprint(file.as_deref(), out),
     }
 }
@@ -22,14 +27,17 @@ pub(super) fn run(command: &SecretCommand, out: &mut dyn Write) -> anyhow::Resul
 fn show_fingerprint(file: Option<&Path>, out: &mut dyn Write) -> anyhow::Result<()> {
     let file = match file {
         Some(file) => file.to_path_buf(),
-        None => {
-            let configured = config::load(&StartArgs::default())?.settings;
-            let configured = configured.security.secret_file;
-            configured.unwrap_or_else(|| Places::of_process().secret_file())
-        }
+        None => config::load(&StartArgs::default())?
+            .settings
+            .security
+            .secret_path(),
     };
-    let secret = Secret::load(&file)?;
-    Ok(writeln!(out, "{}", identity::fingerprint(&secret))?)
+    let keyring = Keyring::load(&file)?;
+    Ok(writeln!(
+        out,
+        "{}",
+        identity::fingerprint(keyring.active())
+    )?)
 }
 
 fn generate(file: Option<&Path>, out: &mut dyn Write) -> anyhow::Result<()> {
@@ -78,16 +86,15 @@ mod tests {
     fn a_generated_file_is_a_secret_that_a_node_takes_and_is_never_overwritten() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("secret");
-        let command = SecretCommand::Generate {
-            out: Some(file.clone()),
-        };
-        run(&command, &mut Vec::new()).unwrap();
+        generate(Some(&file), &mut Vec::new()).unwrap();
         assert_eq!(
             std::fs::metadata(&file).unwrap().permissions().mode() & 0o777,
             0o600
         );
         let first = Secret::load(&file).unwrap();
-        let again = run(&command, &mut Vec::new()).unwrap_err().to_string();
+        let again = generate(Some(&file), &mut Vec::new())
+            .unwrap_err()
+            .to_string();
         assert!(again.contains("choose another file"), "{again}");
         assert!(Secret::load(&file).unwrap() == first);
     }
@@ -114,7 +121,7 @@ mod tests {
     fn a_printed_secret_is_one_line_and_another_each_time() {
         let print = || {
             let mut text = Vec::new();
-            run(&SecretCommand::Generate { out: None }, &mut text).unwrap();
+            generate(None, &mut text).unwrap();
             String::from_utf8(text).unwrap()
         };
         assert!(print().trim_end().parse::<Secret>().is_ok());

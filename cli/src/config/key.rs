@@ -75,7 +75,7 @@ pub(crate) fn all() -> &'static [Key] {
             node(),
             cluster(),
             strategies(),
-            security(),
+            super::security::keys(),
             super::http::keys(),
             super::services::keys(),
             log(),
@@ -100,6 +100,7 @@ pub(crate) fn is_reloadable(path: &str) -> bool {
         "cluster.static.seeds",
     ]
     .contains(&path)
+        || path.starts_with("security.")
 }
 
 const SECOND: u64 = 1000;
@@ -241,18 +242,6 @@ fn strategies() -> Vec<Key> {
         key("cluster.k8s.address_type", |s| &mut s.cluster.k8s.address_type, "Form of the discovered node names: ip for <app_name>@10.1.2.3, dns for <app_name>@10-1-2-3.<namespace>.<suffix>, or hostname for <app_name>@<hostname>.<service_name>.<namespace>.<suffix>."),
         key("cluster.k8s.app_name", |s| &mut s.cluster.k8s.app_name, "Name part (before the @) shared by all nodes. It also determines their port offset."),
         key("cluster.k8s.suffix", |s| &mut s.cluster.k8s.suffix, "Domain suffix of the node names, typically pod.cluster.local for address_type dns and svc.cluster.local for hostname. If empty, the host is just the pod's IP address or hostname, respectively."),
-    ]
-}
-
-fn security() -> Vec<Key> {
-    vec![
-        key("security.mode", |s| &mut s.security.mode, "Authentication mode. This version supports only secret (mutual TLS derived from a shared secret) and rejects pki."),
-        key("security.secret_file", |s| &mut s.security.secret_file, "File with the 256-bit secret shared by all nodes, in hexadecimal or base64. Generated with mode 0600 if it does not exist. Default: $XDG_CONFIG_HOME/convoke/secret, otherwise ~/.config/convoke/secret.")
-            .example("\"/etc/convoke/secret\""),
-        key("security.ca", |s| &mut s.security.ca, "PEM file with the CA certificate. Reserved for pki mode.").example("\"ca.pem\""),
-        key("security.cert", |s| &mut s.security.cert, "PEM file with the node certificate. Reserved for pki mode.").example("\"node.pem\""),
-        key("security.key", |s| &mut s.security.key, "PEM file with the node's private key. Reserved for pki mode.").example("\"node.key\""),
-        key("security.crl", |s| &mut s.security.crl, "PEM file with the certificate revocation list. Reserved for pki mode.").example("\"crl.pem\""),
     ]
 }
 

@@ -20,7 +20,7 @@ on the command line.
 | Command | Purpose |
 |---|---|
 | `convoke config default` | Print a commented template |
-| `convoke config check FILE` | Validate a file and the secret that it names |
+| `convoke config check FILE` | Validate a file and the credentials that it names |
 | `convoke config show` | Print the effective value and the source of every key |
 | `convoke config import FILE` | [Convert an EMQX 4 or 5 file](emqx.md) |
 
@@ -103,7 +103,8 @@ family counts as a seed for the [first quorum](quorum.md), unless a member is na
 The file holds 32 random bytes in hexadecimal or base64, from `convoke secret generate` or
 `openssl rand -base64 32`. Only its owner may write it, and its group may read it. It may be
 world-readable only on a read-only mount or under `/run/secrets`, which is how Kubernetes and Docker
-provide secrets.
+provide secrets. The same holds for `security.key`. For files with several secrets, see
+[Rotating the secret](rotation.md).
 
 ## Limits
 
@@ -115,13 +116,15 @@ provide secrets.
 | Node name | 64 bytes before the `@`, 253 after it |
 | Cluster name | 255 bytes |
 | Tags | 512 bytes per node |
-| Secret file | The first 4 KiB are read |
+| Secret file | 64 KiB, 8 secrets |
+| PEM file | 16 MiB; 64 CAs, 64 revocation lists, or a chain of 8 certificates |
 
 ## Reloading
 
 On SIGHUP, a node re-reads its configuration and applies the keys marked as reloadable. Changes to
 other keys take effect at the next start. If the new configuration is invalid, the node logs the
-error and keeps its current settings.
+error and keeps its current settings. The secret, certificate and revocation files are also reloaded
+without a signal, within 3 s of a change.
 "#;
 
 const TABLE_HEADER: &str = "\

@@ -14,11 +14,11 @@ use convoke_discovery::{DnsOptions, DnsRecord, Iface, McastOptions};
 
 use super::addresses::{Address, NameServer};
 use super::choice::{
-    AddressType, Discovery, LogFormat, OnDown, PortMapping, Profile, RecordType, SecurityMode,
-    SplitBrain,
+    AddressType, Discovery, LogFormat, OnDown, PortMapping, Profile, RecordType, SplitBrain,
 };
 use super::http::Http;
 use super::kinds::{ApiServer, Autoclean, ClusterName, Hidden, LogLevel, Suffix, Tag};
+use super::security::Security;
 use super::services::HandlerList;
 use crate::handlers::Limits;
 use crate::target::Target;
@@ -30,6 +30,7 @@ pub(crate) struct Settings {
     pub(crate) node: Node,
     pub(crate) cluster: Cluster,
     pub(crate) security: Security,
+    pub(crate) limits: convoke::security::Limits,
     /// The profile that `engine` starts from.
     pub(crate) profile: Profile,
     /// What is asked of the detector, from which some of `engine` follows.
@@ -116,16 +117,6 @@ pub(crate) struct K8s {
     pub(crate) suffix: Suffix,
 }
 
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Security {
-    pub(crate) mode: SecurityMode,
-    pub(crate) secret_file: Option<PathBuf>,
-    pub(crate) ca: Option<PathBuf>,
-    pub(crate) cert: Option<PathBuf>,
-    pub(crate) key: Option<PathBuf>,
-    pub(crate) crl: Option<PathBuf>,
-}
-
 #[derive(Clone, Debug)]
 pub(crate) struct Log {
     pub(crate) level: LogLevel,
@@ -138,6 +129,7 @@ impl Default for Settings {
             node: Node::default(),
             cluster: Cluster::default(),
             security: Security::default(),
+            limits: convoke::security::Limits::default(),
             profile: Profile::Lan,
             tuning: Tuning::default(),
             engine: EngineConfig::lan(),

@@ -582,10 +582,10 @@ fn show_says_which_values_follow_from_what() {
 }
 
 #[test]
-fn what_this_version_lacks_is_refused_in_plain_words() {
+fn pki_mode_names_the_files_that_it_lacks() {
     assert_eq!(
-        problem("[security]\nmode = \"pki\""),
-        "c.toml:2:8: security.mode: pki mode is not supported in this version: use \"secret\""
+        problem("[security]\nmode = \"pki\"\nca = \"ca.pem\""),
+        "c.toml:2:8: security.mode: pki needs certificate files: set security.cert, security.key (`convoke ca` creates them)"
     );
 }
 

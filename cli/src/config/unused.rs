@@ -29,9 +29,7 @@ pub(super) fn reason(path: &str, settings: &Settings) -> Option<String> {
         ));
     }
     let reason = match path {
-        "security.ca" | "security.cert" | "security.key" | "security.crl" => {
-            "in this version: nodes authenticate with security.secret_file"
-        }
+        _ if path.starts_with("security.") => settings.security.unused(path)?,
         "node.dist_listen_min" | "node.dist_listen_max" | "node.epmd_embedded"
             if node.port_mapping != PortMapping::Epmd =>
         {

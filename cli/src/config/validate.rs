@@ -1,5 +1,4 @@
-//! What no single value can get wrong: ranges, values that contradict each other, and features
-//! that this version does not have.
+//! What no single value can get wrong: ranges, and values that contradict or require each other.
 
 use convoke_core::NodeName;
 use convoke_core::config::QuorumRule;
@@ -8,7 +7,7 @@ use convoke_discovery::k8s::K8sOptionsError;
 use convoke_discovery::{DnsOptionsError, McastOptionsError};
 
 use super::addresses::Address;
-use super::choice::{Discovery, PortMapping, SecurityMode, SplitBrain};
+use super::choice::{Discovery, PortMapping, SplitBrain};
 use super::error::Problem;
 use super::key::Key;
 use super::origin::Origin;
@@ -48,9 +47,12 @@ pub(super) fn show_range((least, most): (u64, u64), field: &dyn Setting) -> Stri
     format!("{} to {}", print(least), print(most))
 }
 
-/// What contradicts itself, or is not in this version. `effective` is otherwise right.
+/// What contradicts itself, or is missing. `effective` is otherwise right.
 pub(super) fn problems(effective: &Effective) -> Vec<Problem> {
-    let mut found: Vec<_> = unavailable(&effective.settings)
+    let mut found: Vec<_> = effective
+        .settings
+        .security
+        .missing_files()
         .into_iter()
         .chain(contradictions(&effective.settings))
         .chain(seeds(effective))
@@ -71,11 +73,6 @@ pub(super) fn problems(effective: &Effective) -> Vec<Problem> {
 
 /// A key, and what is wrong with it.
 type Finding = (&'static str, String);
-
-fn unavailable(settings: &Settings) -> Option<Finding> {
-    let message = "pki mode is not supported in this version: use \"secret\"";
-    (settings.security.mode == SecurityMode::Pki).then(|| ("security.mode", message.into()))
-}
 
 fn contradictions(settings: &Settings) -> Vec<Finding> {
     let mut found = Vec::new();

@@ -7,7 +7,7 @@ mod strategy;
 
 use std::sync::Arc;
 
-use convoke::{Node, Secret};
+use convoke::Node;
 use convoke_discovery::{Seed, Strategy, WatchOptions};
 
 use self::seeds::Seeds;
@@ -27,8 +27,8 @@ pub(crate) struct Discovery {
 
 impl Discovery {
     /// Starts to ask the configured strategy, unless the node left its cluster earlier.
-    pub(crate) fn start(node: &Node, settings: &Settings, secret: &Secret) -> Self {
-        let chosen = strategy::choose(node, settings, secret);
+    pub(crate) fn start(node: &Node, settings: &Settings) -> Self {
+        let chosen = strategy::choose(node, settings);
         let enabled = settings.cluster.discovery != config::Discovery::Manual;
         let interval = settings.cluster.discovery_interval;
         let options = WatchOptions {

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use convoke::{Node, Secret};
+use convoke::Node;
 use convoke_discovery::etcd::{ClientFiles, Credentials, Etcd, EtcdOptions, TlsFiles};
 use convoke_discovery::k8s::K8s;
-use convoke_discovery::{Dns, Manual, Mcast, Me, Strategy};
+use convoke_discovery::{BeaconKey, Dns, Manual, Mcast, Me, Strategy};
 
 use super::seeds::Seeds;
 use crate::config::{self, Hidden, Settings, settings};
@@ -17,7 +17,7 @@ pub(super) struct Chosen {
 }
 
 /// Builds the configured strategy. Nothing is asked yet.
-pub(super) fn choose(node: &Node, settings: &Settings, secret: &Secret) -> Chosen {
+pub(super) fn choose(node: &Node, settings: &Settings) -> Chosen {
     let me = &node.discovery_identity();
     let strategy: Arc<dyn Strategy> = match settings.cluster.discovery {
         config::Discovery::Static => {
@@ -27,7 +27,7 @@ pub(super) fn choose(node: &Node, settings: &Settings, secret: &Secret) -> Chose
                 list: Some(list),
             };
         }
-        config::Discovery::Mcast => Arc::new(mcast(settings, me, secret)),
+        config::Discovery::Mcast => Arc::new(mcast(settings, me, node)),
         config::Discovery::Dns => Arc::new(dns(settings)),
         config::Discovery::Etcd => Arc::new(etcd(&settings.cluster.etcd, me)),
         config::Discovery::K8s => Arc::new(K8s::new(settings.cluster.k8s.options())),
@@ -39,11 +39,11 @@ pub(super) fn choose(node: &Node, settings: &Settings, secret: &Secret) -> Chose
     }
 }
 
-/// Beacons are proven by what follows from the cluster's secret. (Nodes that prove themselves by
-/// certificates alone have none in common: they would need a key beside, to be given here.)
-fn mcast(settings: &Settings, me: &Me, secret: &Secret) -> Mcast {
-    let key = convoke::discovery::beacon_key(secret);
-    Mcast::new(me.clone(), settings.cluster.mcast.options(), &key)
+/// The beacon keys follow the node's secrets and CAs.
+fn mcast(settings: &Settings, me: &Me, node: &Node) -> Mcast {
+    let keys = node.shared_keys("mcast discovery");
+    let keys = move || keys().iter().map(|key| BeaconKey::new(key)).collect();
+    Mcast::with_keys(me.clone(), settings.cluster.mcast.options(), keys)
 }
 
 fn dns(settings: &Settings) -> Dns {

@@ -113,6 +113,7 @@ pub(in crate::api) async fn leave(State(service): State<Service>) -> Answer<Done
 #[utoipa::path(post, path = "/v1/cluster/force-leave", request_body = NodeRequest, responses(
     (status = 200, description = "Removed, unless the target is this node", body = Done),
     (status = 404, description = "No member has this name"),
+    (status = 409, description = "security.force_leave_by does not include this node"),
     (status = 503, description = "The node has stopped"),
     (status = 507, description = "The change took effect but was not written to disk"),
 ))]
@@ -121,6 +122,8 @@ pub(in crate::api) async fn force_leave(
     Body(request): Body<NodeRequest>,
 ) -> Answer<Done> {
     let name = local_name(&request.node).map_err(Problem::malformed)?;
+    let refused = |error| Problem::new(StatusCode::CONFLICT, "not-permitted", format!("{error}"));
+    service.node.check_force_leave().map_err(refused)?;
     let runs = |member: &convoke::MemberView| member.state == convoke::MemberState::Alive;
     let hears = service.node.view().member(&name).is_some_and(runs);
     match service.node.force_leave(&name).await {

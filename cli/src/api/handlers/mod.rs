@@ -1,6 +1,7 @@
 //! Request handlers. Their doc comments and annotations become the OpenAPI document.
 
 pub(super) mod cluster;
+pub(super) mod credentials;
 pub(super) mod events;
 mod extract;
 pub(super) mod kv;

@@ -79,7 +79,7 @@ fn open_api(stage: &mut Stage, listen: Option<SocketAddr>) -> anyhow::Result<(En
     settings.http.listen = listen.map(Listen::Address);
     let endpoint = Endpoint::open(&settings.http, node.name(), &data_dir, &mut Vec::new())?;
     let endpoint = endpoint.context("cannot open the HTTP port: choose one with --http-listen")?;
-    let discovery = Arc::new(Discovery::start(&node, &settings, &stage.secret));
+    let discovery = Arc::new(Discovery::start(&node, &settings));
     let details = Details {
         http: Some(endpoint.address()),
         ..crate::agent::details(&node, &data_dir, &discovery, None)

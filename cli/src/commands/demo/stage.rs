@@ -33,7 +33,7 @@ pub(super) struct Actor {
 /// Everything that the play needs.
 pub(super) struct Stage {
     folder: TempDir,
-    pub(super) secret: Secret,
+    secret: Secret,
     network: Arc<FaultyNetwork>,
     /// Breaks and mends the network.
     pub(super) faults: FaultHandle,

@@ -1,0 +1,85 @@
+//! `convoke secret rotate`: starts a rotation on a node and follows its progress.
+
+use std::io::Write;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, bail};
+
+use super::{Wanted, print_json};
+use crate::api::credentials::{RotateRequest, Rotation, RotationState};
+use crate::args::RotateArgs;
+use crate::escape;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Time between two lines about a stage that has not ended.
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
+const RESUME: &str = "run `convoke secret rotate` again, on any member";
+
+pub(super) async fn run(
+    args: &RotateArgs,
+    wanted: &Wanted,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
+    let client = wanted.client().await?;
+    let request = RotateRequest { force: args.force };
+    let mut rotation: Rotation = client.post("/v1/secret/rotate", &request).await?;
+    let (mut printed, mut reported) = (0, Instant::now());
+    loop {
+        for (index, stage) in rotation.stages.iter().enumerate().skip(printed) {
+            let has_ended =
+                index + 1 < rotation.stages.len() || rotation.state == RotationState::Done;
+            if !args.json && (has_ended || reported.elapsed() >= REPORT_INTERVAL) {
+                let name = escape::line(&stage.stage);
+                writeln!(out, "{name:8} {} of {} members", stage.done, stage.members)?;
+                reported = Instant::now();
+            }
+            printed += usize::from(has_ended);
+        }
+        if rotation.state != RotationState::Running {
+            return conclude(&rotation, args.json, out);
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let lost = || format!("lost contact during the rotation: to complete it, {RESUME}");
+        rotation = client.get("/v1/secret/rotation").await.with_context(lost)?;
+        if rotation.state == RotationState::None {
+            bail!(
+                "{} restarted during the rotation: to complete it, {RESUME}",
+                client.name()
+            );
+        }
+    }
+}
+
+fn conclude(rotation: &Rotation, json: bool, out: &mut dyn Write) -> anyhow::Result<()> {
+    if json {
+        print_json(out, rotation)?;
+    }
+    match &rotation.error {
+        Some(error) if rotation.blocked.is_empty() => bail!("{}", escape::line(error)),
+        Some(error) => bail!(
+            "{}\nFix these members and {RESUME}. --force continues without members that cannot take part, and locks them out.",
+            escape::lines(error)
+        ),
+        None if json => return Ok(()),
+        None => {}
+    }
+    if rotation.resumed {
+        writeln!(
+            out,
+            "The secrets of an interrupted rotation were retired too."
+        )?;
+    }
+    for member in &rotation.skipped {
+        writeln!(
+            out,
+            "Locked out: {} {}",
+            member.name,
+            escape::line(&member.reason)
+        )?;
+    }
+    let fingerprint = escape::line(rotation.fingerprint.as_deref().unwrap_or_default());
+    Ok(writeln!(
+        out,
+        "Rotated the secret. Its fingerprint is {fingerprint}. Copy a member's secret file to new nodes and to backups."
+    )?)
+}
