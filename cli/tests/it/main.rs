@@ -1,4 +1,5 @@
 //! Integration tests of the `convoke` program.
 
+mod parsers;
 mod program;
 mod simulate;

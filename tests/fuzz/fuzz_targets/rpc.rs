@@ -1,0 +1,8 @@
+//! Fuzzes the messages between nodes outside gossip.
+
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(
+    init: convoke_fuzz::seeds::write_corpus("rpc"),
+    |input: &[u8]| convoke::fuzzing::rpc(input)
+);

@@ -1,0 +1,152 @@
+//! Gossip packets: decoding, re-encoding, and their effect on an engine in a cluster of four.
+//!
+//! The input is a sequence of packets, divided by [`SEPARATOR`], which the members send in turn.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use convoke_core::message::{Message, Rumor};
+use convoke_core::voting::Bootstrap;
+use convoke_core::{
+    Class, ClusterId, Config, Contact, Engine, Fingerprint, Incarnation, Instance, Instant, Life,
+    Membership, Output, Packet, Profile, Start, codec,
+};
+
+/// Divides the packets of an input.
+pub const SEPARATOR: u8 = 0xa5;
+const PACKETS_MAX: usize = 16;
+const STEP: Duration = Duration::from_millis(400);
+const LOCAL: &str = "alpha1@192.0.2.1";
+const PEERS: [&str; 3] = ["beta2@node.example.org", "c@192.0.2.3", "d@192.0.2.4"];
+
+/// Decodes `input` as one packet, then delivers its parts to an engine.
+pub fn run(input: &[u8]) {
+    let mut node = Node::new();
+    let parts = input.split(|byte| *byte == SEPARATOR).take(PACKETS_MAX);
+    for (turn, bytes) in std::iter::once(input).chain(parts).enumerate() {
+        node.receive(turn, bytes);
+    }
+    node.step();
+}
+
+/// Packets that the engine sends by itself, and ones about its members. Unlike recorded packets,
+/// they carry ids that it knows.
+pub fn seeds() -> Vec<Vec<u8>> {
+    let mut node = Node::new();
+    let mut seeds: Vec<_> = (0..12).flat_map(|_| node.step()).collect();
+    for profile in [LOCAL, PEERS[1]].map(|name| profile(name, 9)) {
+        let (id, life) = (profile.id(), profile.life);
+        let admission = life.admission;
+        let rumors = [
+            Rumor::Alive(profile),
+            Rumor::Left { id, life },
+            Rumor::Removed { id, admission },
+        ];
+        seeds.extend(rumors.map(|rumor| codec::encode(&packet(rumor))));
+    }
+    seeds
+}
+
+struct Node {
+    engine: Engine,
+    now: Instant,
+}
+
+impl Node {
+    fn new() -> Self {
+        let local = profile(LOCAL, 1);
+        let start = Start {
+            name: local.name.clone(),
+            address: local.address,
+            rpc_port: local.rpc_port,
+            instance: local.instance,
+            version: local.version.clone(),
+            tags: BTreeMap::new(),
+            cluster_name: "prod".into(),
+            membership: Membership::founding(cluster(), Incarnation(1), true),
+            contacts: Vec::new(),
+            tombstones: Vec::new(),
+        };
+        let now = Instant::ORIGIN;
+        let mut engine = Engine::with_voting(Config::lan(), start, None, Bootstrap::Alone, 1, now);
+        for (turn, name) in PEERS.into_iter().enumerate() {
+            let alive = Rumor::Alive(profile(name, turn as u8 + 2));
+            engine.handle_packet(now, &sender(turn), Class::Reliable, packet(alive));
+        }
+        Self { engine, now }
+    }
+
+    fn receive(&mut self, turn: usize, bytes: &[u8]) {
+        let from = sender(turn);
+        if let Ok(Some(vote)) = codec::decode_vote(bytes) {
+            self.engine.handle_vote(self.now, &from, vote);
+        } else if let Ok(mut packet) = codec::decode(bytes) {
+            assert_eq!(codec::decode(&codec::encode(&packet)).as_ref(), Ok(&packet));
+            packet.cluster = cluster().tag();
+            let class = [Class::Datagram, Class::Reliable][turn % 2];
+            self.engine.handle_packet(self.now, &from, class, packet);
+        } else {
+            return;
+        }
+        self.step();
+    }
+
+    /// Lets time pass. Returns the packets sent, which every peer must be able to decode.
+    fn step(&mut self) -> Vec<Vec<u8>> {
+        self.now += STEP;
+        self.engine.handle_timeout(self.now);
+        if let Some(revision) = self.engine.unstored_votes() {
+            self.engine.votes_stored(self.now, revision);
+        }
+        let mut sent = Vec::new();
+        loop {
+            match self.engine.poll_output() {
+                Output::Transmit(transmit) => sent.push(codec::encode(&transmit.packet)),
+                Output::Timeout(_) => break,
+                _ => {}
+            }
+        }
+        while let Some((_, vote)) = self.engine.poll_vote() {
+            sent.push(codec::encode_vote(&vote));
+        }
+        for bytes in &sent {
+            codec::decode(bytes).expect("the engine sends only valid packets");
+            codec::decode_vote(bytes).expect("the engine sends only valid votes");
+        }
+        sent
+    }
+}
+
+fn cluster() -> ClusterId {
+    ClusterId::from_name("prod")
+}
+
+fn packet(rumor: Rumor) -> Packet {
+    Packet {
+        cluster: cluster().tag(),
+        fingerprint: Fingerprint(0),
+        messages: [Message::Rumor(rumor)].into_iter().collect(),
+    }
+}
+
+fn sender(turn: usize) -> Contact {
+    let index = turn % PEERS.len();
+    Contact {
+        name: PEERS[index].parse().expect("a valid name"),
+        address: ([192, 0, 2, index as u8 + 2], 4370).into(),
+    }
+}
+
+fn profile(name: &str, number: u8) -> Arc<Profile> {
+    Arc::new(Profile {
+        name: name.parse().expect("a valid name"),
+        life: Life::ZERO.above(Incarnation(number.into())),
+        instance: Instance::new(number.into(), 0),
+        address: ([192, 0, 2, number], 4370).into(),
+        rpc_port: 5370,
+        version: "0.1.1".into(),
+        side: None,
+        tags: BTreeMap::new(),
+    })
+}

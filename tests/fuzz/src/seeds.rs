@@ -1,0 +1,94 @@
+//! Valid inputs for each target, from which mutation starts.
+
+use convoke_discovery::epmd::codec::{self, Entry, Registered, Request};
+
+/// The names of the targets.
+pub const TARGETS: [&str; 6] = [
+    "packets",
+    "rpc",
+    "stored_files",
+    "configuration",
+    "multicast",
+    "epmd",
+];
+
+const SECRET: &str = "5f1afd913b9965e2f4ac1661fd9c6f4b905d2d1834013ae0d0a1b2c3d4e5f607";
+/// The body of a multicast query and of a response.
+const BEACONS: &str = "\
+    query 00833031323334353637383961626364656610616c70686131403139322e302e322e3100c00002099322
+    response 013031323334353637383961626364656610616c70686131403139322e302e322e3100c00002099322";
+
+/// The seeds of one of the [`TARGETS`].
+pub fn of(target: &str) -> Vec<Vec<u8>> {
+    match target {
+        "packets" => {
+            let golden = recorded(include_str!("../../../core/src/compatibility/golden.txt"));
+            [golden, super::packets::seeds()].concat()
+        }
+        "rpc" => {
+            let golden = include_str!("../../../transport/src/compatibility/golden.txt");
+            [recorded(golden), convoke::fuzzing::rpc_seeds()].concat()
+        }
+        "stored_files" => stored_files(),
+        "configuration" => vec![
+            include_bytes!("../../tests/it/compatibility/configuration.toml").to_vec(),
+            include_bytes!("../../tests/it/input/emqx4.conf").to_vec(),
+            include_bytes!("../../tests/it/input/emqx5.conf").to_vec(),
+            b"node.name = a@10.0.0.1\ndetector.detect_within = 5s\nnode.tags.a = b".to_vec(),
+            b"[security]\nmode = 'pki'\nca = 'a'\ncert = 'b'\nkey = 'c'".to_vec(),
+        ],
+        "multicast" => recorded(BEACONS),
+        "epmd" => epmd(),
+        other => panic!("unknown target {other}"),
+    }
+}
+
+/// Reads lines of the form `name hex`.
+fn recorded(lines: &str) -> Vec<Vec<u8>> {
+    let decode = |line: &str| {
+        let hex = line.split_whitespace().nth(1)?;
+        let byte = |at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok();
+        (0..hex.len()).step_by(2).map(byte).collect()
+    };
+    lines.lines().filter_map(decode).collect()
+}
+
+fn stored_files() -> Vec<Vec<u8>> {
+    let mut seeds = vec![format!("{SECRET}\n# next\n{}\n", SECRET.replace('5', "7"))];
+    for file in [
+        include_str!("../../../transport/src/compatibility/state.json"),
+        include_str!("../../../transport/src/compatibility/state-removed.json"),
+    ] {
+        let (_, state) = file.split_once("\"state\":").expect("a state file");
+        let state = state.trim_end().strip_suffix('}').expect("an object");
+        seeds.extend([file.to_owned(), state.to_owned()]);
+    }
+    seeds.into_iter().map(String::into_bytes).collect()
+}
+
+fn epmd() -> Vec<Vec<u8>> {
+    let entry = Entry::of("convoke1", 6369);
+    let registered = Registered {
+        taken_in: true,
+        creation: 7,
+    };
+    vec![
+        Request::Register(entry.clone()).encode().split_off(2),
+        Request::LookUp(entry.name.clone()).encode().split_off(2),
+        registered.encode(5),
+        registered.encode(6),
+        codec::encode_found(Some(&entry)),
+        codec::encode_names(4369, [&entry, &entry].into_iter()),
+    ]
+}
+
+/// Writes a target's seeds to the directory in `FUZZ_CORPUS`, before libFuzzer reads it.
+pub fn write_corpus(target: &str) {
+    let Some(directory) = std::env::var_os("FUZZ_CORPUS") else {
+        return;
+    };
+    for (index, seed) in of(target).iter().enumerate() {
+        let file = std::path::Path::new(&directory).join(format!("seed-{index}"));
+        std::fs::write(file, seed).expect("the corpus directory is writable");
+    }
+}
