@@ -174,6 +174,16 @@ impl Node {
         run(&mut self.launch.command(&all))
     }
 
+    /// Starts `convoke --node <this> <args>` with its output piped, and does not wait for it.
+    pub fn convoke_in_background(&self, args: &[&str]) -> Child {
+        let mut command = self.launch.command(&["--node", &self.name]);
+        command
+            .args(args)
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
+        command.spawn().expect("the program starts")
+    }
+
     /// Joins the cluster of `target` by the command, which must succeed.
     #[track_caller]
     pub fn join(&self, target: &str) -> Run {

@@ -88,14 +88,14 @@ fn an_unknown_or_senseless_variable_is_refused() {
 }
 
 #[test]
-fn what_this_version_does_not_have_is_refused_in_plain_words() {
+fn pki_mode_without_its_files_is_refused_in_plain_words() {
     let fleet = Fleet::new();
     expect_refusal(
         &fleet
             .launch(1)
             .env("CONVOKE_SECURITY_MODE", "pki")
             .run_to_end(),
-        &["pki", "secret"],
+        &["security.ca", "convoke ca"],
     );
 }
 

@@ -30,6 +30,7 @@ mod readme;
 mod refusal;
 mod removal;
 mod scale;
+mod security;
 mod services;
 mod stuck;
 mod top;

@@ -106,6 +106,15 @@ fn the_versions_discover_each_other_by_multicast() {
 
 #[test]
 #[ignore = "needs TESTS_RELEASED_BINARY"]
+fn a_secret_rotation_names_a_member_that_is_too_old() {
+    let nodes = start_cluster(&Fleet::new(), &[None, Some(&released_binary())]);
+    let refused = nodes[0].convoke(&["secret", "rotate"]);
+    let words = [nodes[1].name.as_str(), "too old", "nothing was changed"];
+    refused.expect_code(1).expect_complaint(&words);
+}
+
+#[test]
+#[ignore = "needs TESTS_RELEASED_BINARY"]
 fn released_nodes_stay_healthy_and_are_reported_as_without_services() {
     let released = released_binary();
     let (old, new) = (Some(&*released), None);

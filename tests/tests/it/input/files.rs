@@ -144,10 +144,11 @@ fn settings_without_effect_get_a_warning() {
         ("cluster.k8s.namespace", "a", "cluster.discovery = \"k8s\""),
         ("cluster.on_down", "exit", "cluster.split_brain"),
         ("node.dist_listen_max", "7000", "node.port_mapping"),
-        ("security.ca", "a.pem", "security.secret_file"),
-        ("security.cert", "a.pem", "security.secret_file"),
-        ("security.key", "a.pem", "security.secret_file"),
-        ("security.crl", "a.pem", "security.secret_file"),
+        ("security.force_leave_by", "a@*", "security.mode"),
+        ("security.ca", "a.pem", "security.mode"),
+        ("security.cert", "a.pem", "security.mode"),
+        ("security.key", "a.pem", "security.mode"),
+        ("security.crl", "a.pem", "security.mode"),
     ] {
         check(format!("{key} = {value}"))
             .expect_code(0)

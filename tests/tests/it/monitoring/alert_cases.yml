@@ -127,3 +127,15 @@ tests:
       - {series: 'convoke_storage_failing', values: '1x40'}
     promql_expr_test:
       - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeStorageFailing"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_certificate_expiring', values: '1x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeCertificateExpiring"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_credentials_reload_failing', values: '1x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeCredentialsNotReloading"}', value: 1}]}

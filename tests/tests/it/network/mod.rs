@@ -8,6 +8,7 @@
 mod apart;
 mod autoclean;
 mod crash;
+mod credentials;
 mod forging;
 mod ground;
 mod links;

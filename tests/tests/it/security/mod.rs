@@ -1,0 +1,89 @@
+//! Secret rotation and PKI mode, with real processes.
+
+mod files;
+mod openssl;
+mod pki;
+mod rotation;
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::time::Duration;
+
+use convoke_tests::{Fleet, Launch, Node, eventually};
+use serde_json::Value;
+
+const DEADLINE: Duration = Duration::from_secs(60);
+
+/// What a node says that it presents and accepts.
+pub(crate) fn credentials(node: &Node) -> Value {
+    let listed = node.convoke(&["credentials", "--json"]);
+    let members: Vec<Value> = serde_json::from_str(&listed.expect_code(0).stdout).expect("JSON");
+    let own = members
+        .into_iter()
+        .find(|member| member["name"] == node.name);
+    own.expect("a node lists itself")["credentials"].take()
+}
+
+#[track_caller]
+pub(crate) fn wait_for_credentials(node: &Node, holds: impl Fn(&Value) -> bool) {
+    eventually("the credentials have changed", DEADLINE, || {
+        let found = credentials(node);
+        holds(&found)
+            .then_some(())
+            .ok_or(format!("{found}\n{}", node.log()))
+    });
+}
+
+/// Waits for a line with all these words.
+#[track_caller]
+fn wait_for_log(node: &Node, words: &[&str]) {
+    eventually(&format!("{} logs {words:?}", node.name), DEADLINE, || {
+        let log = node.log();
+        let found = log
+            .lines()
+            .any(|line| words.iter().all(|word| line.contains(word)));
+        found.then_some(()).ok_or(log)
+    });
+}
+
+fn metric(node: &Node, name: &str) -> f64 {
+    let page = convoke_tests::web::Request::get("/metrics")
+        .send(node.http_address())
+        .body;
+    let value = page
+        .lines()
+        .find_map(|line| line.strip_prefix(&format!("convoke_{name} ")));
+    value.expect(name).parse().expect("a number")
+}
+
+/// Replaces a file atomically, with mode 0600.
+pub(crate) fn replace(path: &Path, content: impl AsRef<[u8]>) {
+    let beside = path.with_extension("new");
+    fs::write(&beside, content).expect("a writable directory");
+    fs::set_permissions(&beside, fs::Permissions::from_mode(0o600)).expect("our file");
+    fs::rename(beside, path).expect("a writable directory");
+}
+
+pub(crate) fn read(path: impl AsRef<Path>) -> String {
+    fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.as_ref().display()))
+}
+
+/// Node `n` in PKI mode, with the CA in the directory `ca` and its files named as `ca issue` does.
+fn in_pki_mode(fleet: &Fleet, n: u8, ca: &str) -> Launch {
+    let name = fleet.name(n);
+    fleet
+        .launch(n)
+        .env("CONVOKE_SECURITY_MODE", "pki")
+        .env("CONVOKE_SECURITY_CA", format!("{ca}/ca.pem"))
+        .env("CONVOKE_SECURITY_CRL", format!("{ca}/crl.pem"))
+        .env("CONVOKE_SECURITY_CERT", format!("{name}.pem"))
+        .env("CONVOKE_SECURITY_KEY", format!("{name}.key"))
+}
+
+/// Runs a `convoke` command line that must succeed.
+#[track_caller]
+fn convoke(fleet: &Fleet, line: &str) -> String {
+    let words: Vec<_> = line.split(' ').collect();
+    fleet.convoke(&words).expect_code(0).stdout.clone()
+}

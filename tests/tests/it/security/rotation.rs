@@ -1,0 +1,134 @@
+//! `convoke secret rotate`, and rotation by editing the file.
+
+use std::path::PathBuf;
+
+use convoke_tests::{Fleet, Node, run};
+use serde_json::json;
+
+use super::{DEADLINE, convoke, credentials, read, replace, wait_for_credentials, wait_for_log};
+
+/// Nodes that each have their own copy of the secret, and the paths of the copies.
+fn cluster<const N: usize>(fleet: &Fleet) -> ([Node; N], [PathBuf; N]) {
+    let secret = convoke(fleet, "secret generate");
+    let files: [_; N] = std::array::from_fn(|n| fleet.folder().join(format!("secret{n}")));
+    let nodes: [_; N] = std::array::from_fn(|n| {
+        replace(&files[n], &secret);
+        let launch = fleet
+            .launch(n as u8 + 1)
+            .args(&["--log-level", "trace,quinn=info,quinn_proto=info"]);
+        launch
+            .env("CONVOKE_SECURITY_SECRET_FILE", format!("secret{n}"))
+            .start()
+    });
+    nodes[1..]
+        .iter()
+        .for_each(|node| drop(node.join(&nodes[0].name)));
+    Node::wait_until_one(&nodes.each_ref());
+    Node::wait_until_voters(&nodes);
+    (nodes, files)
+}
+
+#[test]
+fn a_removed_node_is_locked_out_and_no_secret_is_ever_printed() {
+    let fleet = Fleet::new();
+    let (nodes, files) = cluster::<3>(&fleet);
+    let (old, [leader, member, removed]) = (read(&files[0]), &nodes);
+    leader
+        .convoke(&["cluster", "force-leave", &removed.name])
+        .expect_code(0);
+    Node::wait_until_voters(&nodes[..2]);
+    let rotated = leader.convoke(&["secret", "rotate"]);
+    for stage in ["check   ", "install ", "switch  ", "retire  "] {
+        assert!(
+            rotated
+                .expect_code(0)
+                .stdout
+                .contains(&format!("{stage} 2 of 2 members")),
+            "{rotated:?}"
+        );
+    }
+    let new = read(&files[0]);
+    assert_eq!(
+        (new.len(), read(&files[1]), read(&files[2])),
+        (65, new.clone(), old.clone())
+    );
+    assert!(
+        rotated
+            .stdout
+            .contains(convoke(&fleet, "secret fingerprint secret1").trim())
+    );
+
+    let refused = removed.convoke(&["cluster", "join", &member.name]);
+    refused
+        .expect_code(1)
+        .expect_complaint(&["different secret", "rotated"]);
+    wait_for_log(member, &["missed a rotation"]);
+    let mut printed = vec![format!("{rotated:?}{refused:?}")];
+    for line in ["credentials", "config show", "cluster status --json"] {
+        printed.push(member.convoke(&line.split(' ').collect::<Vec<_>>()).stdout);
+    }
+    printed.extend(nodes.iter().map(Node::log));
+    assert!(
+        printed
+            .iter()
+            .all(|text| !text.contains(old.trim()) && !text.contains(new.trim()))
+    );
+}
+
+#[test]
+fn a_failed_member_blocks_the_rotation_and_force_locks_it_out() {
+    let fleet = Fleet::new();
+    let (mut nodes, files) = cluster::<3>(&fleet);
+    let old = read(&files[0]);
+    nodes[2].kill();
+    nodes[..2]
+        .iter()
+        .for_each(|node| node.wait_for_state(&nodes[2].name, "failed", DEADLINE));
+    let blocked = nodes[0].convoke(&["secret", "rotate"]);
+    blocked
+        .expect_code(1)
+        .expect_complaint(&[&nodes[2].name, "nothing was changed", "--force"]);
+    assert!(files.iter().all(|file| read(file) == old));
+
+    let forced = nodes[0].convoke(&["secret", "rotate", "--force"]);
+    assert!(
+        forced
+            .expect_code(0)
+            .stdout
+            .contains(&format!("Locked out: {}", nodes[2].name))
+    );
+    nodes[2].restart();
+    let diagnosis = nodes[0].convoke(&["diagnose", &nodes[2].name]);
+    assert!(
+        diagnosis.expect_code(1).stdout.contains("retired secret"),
+        "{diagnosis:?}"
+    );
+    wait_for_log(&nodes[2], &["refused", "secret"]);
+    replace(&files[2], read(&files[0]));
+    Node::wait_until_one_within(&nodes.each_ref(), DEADLINE);
+}
+
+#[test]
+fn three_edits_of_the_file_rotate_the_secret_while_nodes_lag_behind() {
+    let fleet = Fleet::new();
+    let (nodes, files) = cluster::<2>(&fleet);
+    let (old, new) = (read(&files[0]), convoke(&fleet, "secret generate"));
+    for content in [format!("{old}{new}"), format!("{new}{old}"), new] {
+        for (node, file) in nodes.iter().zip(&files) {
+            let before = credentials(node);
+            replace(file, &content);
+            wait_for_credentials(node, |found| found["secrets"] != before["secrets"]);
+            // A diagnosis opens a new connection and ends with a reset probe.
+            for [from, to] in [[0, 1], [1, 0]] {
+                nodes[from]
+                    .convoke(&["diagnose", &nodes[to].name])
+                    .expect_code(0);
+            }
+        }
+    }
+    let fingerprint = run(&mut fleet.command(&["secret", "fingerprint", "secret0"])).stdout;
+    for (node, peer) in nodes.iter().zip(nodes.iter().rev()) {
+        assert_eq!(credentials(node)["secrets"], json!([fingerprint.trim()]));
+        assert!(node.events_of("member_failed", &peer.name).is_empty());
+    }
+}
