@@ -146,6 +146,7 @@ pub(super) async fn maintain(shared: Arc<Shared>) {
     let mut current = shared.identity.initial();
     let mut warned = None;
     loop {
+        warn_of_expiry(&shared, &mut warned);
         tokio::select! {
             () = shared.keeper.changed.notified() => {}
             () = sleep(POLL_INTERVAL), if Stamps::exist_for(&shared.keeper.settings()) => poll(&shared).await,
@@ -162,7 +163,6 @@ pub(super) async fn maintain(shared: Arc<Shared>) {
                 .spawn_blocking(move || peers.review(has_changed))
                 .await;
         }
-        warn_of_expiry(&shared, &mut warned);
     }
 }
 

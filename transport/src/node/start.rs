@@ -79,8 +79,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
         inner: options.network,
         traffic: traffic.clone(),
     });
-    let mut ports = Ports::bind(&options).await?;
-    ports.warnings.extend(keeper.own_defect());
+    let ports = Ports::bind(&options).await?;
     let port_map = options.port_map.clone();
     let announced = port_map.announce(&options.name, ports.advertised.port());
     announced.await.map_err(StartError::PortMap)?;

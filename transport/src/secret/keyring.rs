@@ -40,6 +40,9 @@ pub enum KeyringError {
         /// What is wrong with it.
         cause: SecretError,
     },
+    /// The file has more than [`SECRETS_MAX`] secrets.
+    #[error("the secret file {} has more than {SECRETS_MAX} secrets: remove those that no node uses any more", .0.display())]
+    FileTooLong(PathBuf),
     /// There are more than [`SECRETS_MAX`] secrets.
     #[error("more than {SECRETS_MAX} secrets: remove those that no node uses any more")]
     TooMany,
@@ -159,7 +162,8 @@ impl Keyring {
             match &mut keyring {
                 None => keyring = Some(Self::from(secret)),
                 Some(keyring) => {
-                    if keyring.add(secret)? {
+                    let is_new = keyring.add(secret);
+                    if is_new.map_err(|_| KeyringError::FileTooLong(path.into()))? {
                         keyring.has_next = next.is_some();
                     }
                 }
@@ -190,10 +194,10 @@ impl KeyringError {
                 path,
                 cause: Box::new(cause),
             },
-            Self::TooMany => SecretError::Io {
+            Self::FileTooLong(_) | Self::TooMany => SecretError::Io {
                 action: "read",
                 path: path.into(),
-                cause: std::io::Error::other(self),
+                cause: std::io::Error::other(Self::TooMany),
             },
         }
     }
@@ -248,7 +252,7 @@ mod tests {
         let many = [(); SECRETS_MAX + 1].map(|()| Secret::generate().to_text());
         assert!(matches!(
             parse(&many.join("\n")),
-            Err(KeyringError::TooMany)
+            Err(KeyringError::FileTooLong(_))
         ));
         assert!(parse("# empty").is_err());
     }
