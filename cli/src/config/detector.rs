@@ -175,7 +175,7 @@ fn dissemination() -> Vec<Key> {
         key(
             "detector.goodbye_fanout",
             |s| &mut s.engine.goodbye_fanout,
-            "Initial fanout of a single leave message in clusters of more than 256 members.",
+            "No effect: a leave message is gossiped with `detector.fanout`. Accepted for compatibility.",
         )
         .within(2, 64),
         key(

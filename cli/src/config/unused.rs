@@ -29,6 +29,7 @@ pub(super) fn reason(path: &str, settings: &Settings) -> Option<String> {
         ));
     }
     let reason = match path {
+        "detector.goodbye_fanout" => "in this version: a leave is gossiped with detector.fanout",
         _ if path.starts_with("security.") => settings.security.unused(path)?,
         "node.dist_listen_min" | "node.dist_listen_max" | "node.epmd_embedded"
             if node.port_mapping != PortMapping::Epmd =>
