@@ -103,6 +103,32 @@ async fn a_retired_secret_loses_its_connections_and_cannot_resume_them() {
 }
 
 #[tokio::test]
+async fn a_retired_secret_also_loses_its_connections_to_the_services() {
+    let [old, new] = [(); 2].map(|()| Secret::generate());
+    let both = Keyring::new(new.clone(), [old.clone()]).unwrap();
+    let nodes = fleet(2, |options| {
+        options.security = with_secrets(Secrets::Fixed(both.clone()));
+    })
+    .await;
+    // The name is a running member's, so only the certificate can end this connection.
+    let peer = Identity::new(nodes[1].name(), &old).unwrap();
+    let config = peer.client_config(b"convoke-services/1");
+    let endpoint = quinn::Endpoint::client(([127, 0, 0, 1], 0).into()).unwrap();
+    let server = server_name(nodes[0].name().id());
+    let connecting = endpoint.connect_with(config, nodes[0].rpc_address(), &server);
+    let connection = connecting.unwrap().await.unwrap();
+    until("the connection is served", || {
+        (nodes[0].stats().services.connections == 0).then(String::new)
+    })
+    .await;
+
+    let only_new = with_secrets(Secrets::Fixed(new.into()));
+    nodes[0].set_security(only_new).await.unwrap();
+    let reason = timeout(PATIENCE, connection.closed()).await.unwrap();
+    assert!(reason.to_string().contains("retired secret"), "{reason}");
+}
+
+#[tokio::test]
 async fn concurrent_and_abandoned_rotations_never_split_the_cluster() {
     let directory = tempfile::tempdir().unwrap();
     let nodes = fleet_with_files(3, directory.path()).await;
