@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn all_nodes_of_a_machine_count_from_one_moment() {
+    fn engine_time_starts_at_the_wall_clock() {
         let clock = Clock::start();
         let shown = clock.now() - (Instant::ORIGIN + PAST);
         let wall = SystemTime::UNIX_EPOCH.elapsed().unwrap();

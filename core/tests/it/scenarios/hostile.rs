@@ -188,6 +188,7 @@ fn members_that_were_made_up_are_found_dead_and_no_others() {
     assert!(believed.is_some(), "they are believed");
     let gone = |w: &World| w.nodes.iter().all(|node| node.engine().size() == 24);
     let took = world.run_until(s(60), gone);
-    assert!(took.is_some_and(|t| t < s(40)), "{took:?}");
+    let total = believed.zip(took).map(|(believed, took)| believed + took);
+    assert!(total.is_some_and(|t| t < s(42)), "{total:?}");
     assert_eq!(world.wrong_failures(since).len(), 0);
 }
