@@ -189,8 +189,7 @@ impl Prober {
             }
         }
         let connections = dialed.iter().map(|(_, connection)| connection.clone());
-        let told = TOLD;
-        let told = self.node.told.set(connections.take(told).collect());
+        let told = self.node.told.set(connections.take(TOLD).collect());
         told.expect("it runs once");
         (0..self.nodes).for_each(|other| watcher.saw(other, Sight::Up));
         let mut ticks = interval_at(self.first_turn(), PROBE_INTERVAL);
