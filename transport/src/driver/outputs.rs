@@ -143,9 +143,8 @@ impl Driver {
             }
             Signal::Membership(membership) => {
                 self.checkpointer.on_membership(&self.engine, &membership);
-                if self.replies.is_joining() {
-                    self.publisher.on_joining(&membership);
-                }
+                let is_joining = self.replies.is_joining();
+                self.publisher.on_membership(&membership, is_joining);
                 self.publisher.on_whole_changed();
             }
             Signal::Removed => {

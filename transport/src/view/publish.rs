@@ -65,6 +65,7 @@ pub(crate) struct Publisher {
     /// It may name half of the members: views share it until it changes.
     partition: Option<Arc<Partition>>,
     changed: bool,
+    is_admitted: bool,
     manual_joins: u32,
     events: Vec<Event>,
     counts: EventCounts,
@@ -114,6 +115,7 @@ impl Publisher {
             members: Members::new(),
             partition: None,
             changed: true,
+            is_admitted: engine.membership().admitted,
             manual_joins: 0,
             events: Vec::new(),
             counts: EventCounts::default(),
@@ -162,10 +164,13 @@ impl Publisher {
         self.changed = true;
     }
 
-    /// The membership changed while a manual join was in progress.
-    pub(crate) fn on_joining(&mut self, membership: &Membership) {
-        let has_moved = membership.cluster != self.published.view.load().cluster_id;
-        self.manual_joins += u32::from(has_moved && membership.admitted);
+    /// Counts a manual join if this change of membership completes one.
+    pub(crate) fn on_membership(&mut self, membership: &Membership, is_joining: bool) {
+        // Nodes that start with discovery share a cluster id before they have met.
+        let has_moved =
+            !self.is_admitted || membership.cluster != self.published.view.load().cluster_id;
+        self.manual_joins += u32::from(is_joining && has_moved && membership.admitted);
+        self.is_admitted = membership.admitted;
     }
 
     /// An event, to be told once the view shows it.

@@ -106,6 +106,26 @@ async fn a_leave_keeps_the_data_and_a_foreign_log_is_only_backed_up() {
 }
 
 #[tokio::test]
+async fn a_manual_join_replaces_the_data_even_if_the_cluster_id_stays() {
+    let secret = Secret::generate();
+    let mut nodes = Vec::new();
+    for name in ["seed", "joiner"] {
+        let mut options = options(&format!("{name}@127.0.0.1"), &secret);
+        options.discovery = true;
+        let node = Node::start(options).await.unwrap();
+        node.kv().put(name, "1").await.unwrap();
+        nodes.push(node);
+    }
+    assert_eq!(nodes[0].view().cluster_id(), nodes[1].view().cluster_id());
+    nodes[1].join(&address(&nodes[0])).await.unwrap();
+    let mut watch = nodes[1].kv().watch("seed").await.unwrap();
+    in_time(watch.next()).await.unwrap().unwrap();
+    for node in &nodes {
+        assert_eq!(keys(node).await, ["seed"]);
+    }
+}
+
+#[tokio::test]
 async fn a_failing_disk_is_reported_and_the_write_is_stored_later() {
     let (secret, dir) = (Secret::generate(), tempfile::tempdir().unwrap());
     let node = start("a@127.0.0.1", &secret, dir.path()).await;
