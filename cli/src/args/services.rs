@@ -19,7 +19,9 @@ pub(crate) struct MonitorArgs {
     #[arg(long, conflicts_with = "exec")]
     pub(crate) json: bool,
     /// Comma-separated: *, membership, an event such as member_failed, user:NAME or query:NAME
-    #[arg(long, value_name = "FILTER", default_value = "*", value_parser = EventFilter::for_stream)]
+    ///
+    /// With --json, the default is membership.
+    #[arg(long, value_name = "FILTER", default_value = "*", default_value_if("json", "true", "membership"), value_parser = EventFilter::for_stream)]
     pub(crate) filter: EventFilter,
     /// Run this command for each event instead of printing it; its output answers a query
     ///
