@@ -43,12 +43,13 @@ struct Rotation<'a, F> {
 }
 
 impl Node {
-    /// Replaces the shared secret on every member with a new random one, without interrupting the
-    /// cluster. Every member needs [`Secrets::File`](crate::security::Secrets::File), in a writable
+    /// Replaces the shared secret on every member with a new random one, without interrupting
+    /// membership. Calls in progress fail when their connection is replaced. Every member needs [`Secrets::File`](crate::security::Secrets::File), in a writable
     /// directory. `report` is called as members complete each stage.
     ///
     /// With `force`, members that are down, unreachable, too old or unable to store the secret are
-    /// left out, and so locked out.
+    /// left out, and so locked out. It also waives the quorum check. A member that drops out during
+    /// [`Stage::Retire`] is an error even then.
     ///
     /// Cancel safe: the cluster keeps working at every point, and a later call on any member
     /// completes the rotation.
@@ -277,7 +278,10 @@ impl<F: FnMut(Progress)> Rotation<'_, F> {
 
     fn skip(&mut self, stage: Stage, obstacles: Vec<Obstacle>) -> Result<(), RotationError> {
         let is_local = obstacles.iter().any(|it| it.node == *self.node.name());
-        if !obstacles.is_empty() && (!self.force || is_local) {
+        // A member that has switched but not retired would stay in, and still accept the old secret.
+        let is_late = |it: &Obstacle| !self.skipped.contains_key(&it.node);
+        let keeps_old = stage == Stage::Retire && obstacles.iter().any(is_late);
+        if !obstacles.is_empty() && (!self.force || is_local || keeps_old) {
             return Err(blocked(stage, obstacles));
         }
         for obstacle in obstacles {

@@ -90,11 +90,12 @@ pub(crate) fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
             .mode(0o600)
             .open(&temporary)?;
         let existing = path.metadata().ok();
-        if let Some(existing) = &existing {
-            let _ = fchown(&file, Some(existing.uid()), Some(existing.gid()));
-        }
-        // A private file never inherits access for all users.
-        let mode = existing.map_or(mode, |existing| existing.mode() & (mode | 0o640));
+        let mode = existing.map_or(mode, |existing| {
+            let has_same_group = fchown(&file, None, Some(existing.gid())).is_ok();
+            let _ = fchown(&file, Some(existing.uid()), None);
+            // A private file never inherits access for all users, or passes it to another group.
+            existing.mode() & (mode | if has_same_group { 0o640 } else { 0o600 })
+        });
         file.set_permissions(Permissions::from_mode(mode))?;
         file.write_all(bytes)?;
         file.sync_all()?;

@@ -100,7 +100,9 @@ async fn exchange(
             Some(ConnectionError::ApplicationClosed(close)) if close.error_code == NOT_A_MEMBER => {
                 "the member does not have this node in its cluster".into()
             }
-            Some(ConnectionError::LocallyClosed) => "the member is no longer running".into(),
+            Some(ConnectionError::LocallyClosed) => {
+                "the member is no longer running, or credentials have changed".into()
+            }
             Some(reason) => reason.to_string(),
             None => error.to_string(),
         })
