@@ -97,13 +97,8 @@ async fn serve_stream(
             read_messages(&links, &connection, receive).await;
         }
         Some([CALL_STREAM]) => {
-            Box::pin(call::serve(
-                &links,
-                connection.peer().clone(),
-                send,
-                receive,
-            ))
-            .await
+            let peer = connection.peer().clone();
+            Box::pin(call::serve(&links, peer, send, receive)).await;
         }
         _ => {}
     }
