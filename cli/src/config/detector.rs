@@ -175,7 +175,7 @@ fn dissemination() -> Vec<Key> {
         key(
             "detector.goodbye_fanout",
             |s| &mut s.engine.goodbye_fanout,
-            "No effect: a leave message is gossiped with `detector.fanout`. Accepted for compatibility.",
+            "No effect: a leave message is gossiped with detector.fanout. Accepted for compatibility.",
         )
         .within(2, 64),
         key(

@@ -105,7 +105,7 @@ async fn a_retired_secret_loses_its_connections_and_cannot_resume_them() {
 #[tokio::test]
 async fn a_retired_secret_also_loses_its_connections_to_the_services() {
     let [old, new] = [(); 2].map(|()| Secret::generate());
-    let both = Keyring::new(new.clone(), [old.clone()]).unwrap();
+    let both = Keyring::new(old.clone(), [new.clone()]).unwrap();
     let nodes = fleet(2, |options| {
         options.security = with_secrets(Secrets::Fixed(both.clone()));
     })
