@@ -243,8 +243,8 @@ mod tests {
             entry(&given, Quantity::Cpu, &[Some(Value::Is(value))])
         };
         let judged = judge(&[
-            cpu(Engine::Convoke, 16, 323.0),
-            cpu(Engine::Convoke, 64, 223.0),
+            cpu(Engine::Convoke, 16, 523.0),
+            cpu(Engine::Convoke, 64, 423.0),
             cpu(Engine::BareQuic, 16, 262.0),
         ]);
         let of_cpu = judged.iter().filter(|aim| aim.quantity == Quantity::Cpu);
