@@ -75,6 +75,7 @@ pub(crate) fn reply(query: IncomingQuery, outcome: Result<Vec<u8>, String>) {
 /// The queries that wait for a reply from an HTTP client, by stream and id.
 #[derive(Default)]
 pub(super) struct HeldQueries {
+    /// Shared by event streams and reply requests. The protocol task never takes this lock.
     by_stream: Mutex<BTreeMap<u64, BTreeMap<u64, IncomingQuery>>>,
     last_id: AtomicU64,
 }

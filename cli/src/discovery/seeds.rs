@@ -15,6 +15,7 @@ use crate::target::Target;
 
 pub(super) struct Seeds {
     node: Node,
+    /// Shared by discovery passes, reloads and status requests. The protocol task never takes this lock.
     state: Mutex<State>,
 }
 

@@ -58,6 +58,7 @@ pub(super) struct Links {
     pub(super) inputs: mpsc::Sender<Input>,
     pub(super) handlers: Handlers,
     pub(super) stats: Mutex<ServiceStats>,
+    /// Shared by the services task, callers and connections; never held across an await.
     table: Mutex<BTreeMap<NodeId, Link>>,
     room: Arc<Semaphore>,
     connections: Arc<Semaphore>,
@@ -209,6 +210,7 @@ impl Links {
     }
 
     fn new_link(&self, member: &MemberView) -> (Link, Outgoing) {
+        // Bounded in bytes: every frame holds permits of `room`.
         let (sender, frames) = mpsc::unbounded_channel();
         let connected = watch::Sender::new(None);
         let link = Link {
