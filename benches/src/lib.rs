@@ -1,8 +1,9 @@
 //! What the benches share: clusters of plausible members, an engine in a [`crowd`] of them, two in
 //! a [`comparison`], a [`pair`] of endpoints; the [`instructions`] of the hot paths; the [`proof`]; and [`convergence`], of
-//! real nodes, and the [`fleet`] benchmark of one process per node.
+//! real nodes, the [`fleet`] benchmark of one process per node, and the [`capacity`] of one agent.
 
 pub mod agent;
+pub mod capacity;
 #[cfg(feature = "chitchat")]
 pub mod chitchat_config;
 pub mod comparison;

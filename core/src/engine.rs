@@ -7,6 +7,7 @@
 mod ceiling;
 mod cluster;
 mod detection;
+mod dials;
 mod dispatch;
 #[cfg(feature = "sim")]
 mod inspect;

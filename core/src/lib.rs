@@ -64,6 +64,7 @@ mod members;
 pub mod message;
 pub mod name;
 pub mod output;
+mod overload;
 mod partition;
 mod quorum;
 pub mod reconcile;

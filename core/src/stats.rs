@@ -40,6 +40,8 @@ pub struct Stats {
     pub stalls: u64,
     /// Member records sent to peers during anti-entropy.
     pub records_sent: u64,
+    /// Connections that were not opened because of overload.
+    pub dials_refused: u64,
     /// Times from the start of a probe to its direct ack.
     pub probe_rtt: RttHistogram,
 }

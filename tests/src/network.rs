@@ -179,6 +179,15 @@ impl Network {
         self.bridge.nft(&lines);
     }
 
+    /// Drops what exceeds this many bytes per second, of all hosts together. Replaces [`Self::lose`].
+    pub fn throttle(&self, rate: Option<u32>) {
+        let rule = rate.map(|rate| format!("add rule bridge convoke loss limit rate over {rate} bytes/second burst 1500 bytes counter name lost drop\n"));
+        self.bridge.nft(&format!(
+            "flush chain bridge convoke loss\n{}",
+            rule.unwrap_or_default()
+        ));
+    }
+
     /// How many packets it did not carry so far, cut or lost.
     pub fn dropped(&self) -> u64 {
         let listed = self.bridge.nft("list counters table bridge convoke\n");

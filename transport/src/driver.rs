@@ -142,6 +142,7 @@ impl Driver {
     fn end_turn(&mut self) -> tokio::time::Instant {
         let now = self.shared.now();
         self.check_lease(now);
+        self.shared.set_slowdown(self.engine.dial_slowdown());
         self.drain();
         self.shared.counters.dials_queued.set(self.dials.len());
         let wake = [self.deadline, self.checkpointer.due()]

@@ -12,6 +12,8 @@ pub struct NodeStats {
     pub engine: Stats,
     /// The local health: 0 is well.
     pub awareness: u32,
+    /// By how much overload stretches timeouts and intervals, from 1 (no overload) to 32.
+    pub slowdown: u32,
     /// Connections that are open now.
     pub connections: u64,
     /// Connections that this node tried to open.

@@ -64,9 +64,9 @@ impl Agents {
         self.agents.keys().copied().collect()
     }
 
-    /// Failure events about agents that were running, summed over all agents.
-    pub(super) fn false_failures(&self) -> u64 {
-        self.false_failures
+    /// Failure events about agents that were running, summed over all agents, since the last call.
+    pub(super) fn take_false_failures(&mut self) -> u64 {
+        std::mem::take(&mut self.false_failures)
     }
 
     /// Starts or restarts an agent, and waits until it reports that it runs.
@@ -82,7 +82,12 @@ impl Agents {
         log.seek(SeekFrom::End(0))?;
         let child = self
             .subject
-            .command(&self.program, &home, ip, Ground::address(0))
+            .command(
+                &self.program,
+                &home,
+                ip,
+                &self.subject.seed(Ground::address(0)),
+            )
             .stdin(Stdio::null())
             .stdout(output.try_clone()?)
             .stderr(output)

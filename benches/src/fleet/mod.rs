@@ -5,25 +5,24 @@
 //! are reported as they are measured, so a run that is cut short keeps its earlier ones.
 
 mod agents;
+pub(crate) mod cost;
 mod phases;
-mod report;
-mod subject;
+pub(crate) mod report;
+pub(crate) mod subject;
 mod views;
+pub(crate) mod watchdog;
 
-use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::fs;
+use std::io::{self, Write as _};
 use std::path::PathBuf;
-use std::process::Stdio;
-use std::sync::mpsc;
-use std::time::{Duration, Instant};
-use std::{env, fs, thread};
+use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use clap::{Parser, ValueEnum as _};
 
-use crate::convergence::ground::{self, Ground};
 use agents::Agents;
 use phases::Phase;
-use report::{Figure, Run};
+use report::Run;
 use subject::Subject;
 
 /// Measure fleets of separate agent processes
@@ -37,14 +36,14 @@ struct Args {
     /// Agents to measure
     #[arg(long, value_delimiter = ',', default_value = "convoke,serf")]
     subjects: Vec<Subject>,
-    /// Phases after the boot
+    /// Phases after the boot, which always run in the default order
     #[arg(
         long,
         value_delimiter = ',',
-        default_value = "idle,kill,freeze,restart,churn"
+        default_value = "idle,kill,freeze,restart,churn,starve"
     )]
     phases: Vec<Phase>,
-    /// Duration of the idle and churn phases, in seconds
+    /// Duration of the idle, churn and starve phases, in seconds
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
     seconds: u64,
     /// Seconds after which the watchdog ends a fleet
@@ -100,57 +99,19 @@ fn supervise(args: &Args, subject: Subject, nodes: u16) -> anyhow::Result<Run> {
     let parent = args.keep.as_deref().unwrap_or(temporary.path());
     let folder = std::path::absolute(parent.join(format!("{subject}-{nodes}")))?;
     fs::create_dir(&folder)?;
-    let mut child = ground::apart(&env::current_exe()?)?
-        .args(env::args_os().skip(1))
-        .args(["--inside", &subject.to_string(), &nodes.to_string()])
-        .arg(folder)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .context("cannot run unshare (package util-linux)")?;
-    let (sender, lines) = mpsc::channel();
-    let output = BufReader::new(child.stdout.take().expect("it is piped"));
-    thread::spawn(move || {
-        let mut lines = output.lines().map_while(Result::ok);
-        lines.try_for_each(|line| sender.send(line))
-    });
-    let deadline = Instant::now() + Duration::from_secs(args.deadline);
-    let mut figures = Vec::new();
-    loop {
-        match lines.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
-            Ok(line) => {
-                let figure: Figure = serde_json::from_str(&line)?;
-                writeln!(io::stderr(), "{subject}, {nodes} nodes: {figure}")?;
-                figures.push(figure);
-            }
-            Err(mpsc::RecvTimeoutError::Timeout) => {
-                writeln!(
-                    io::stderr(),
-                    "{subject}, {nodes} nodes: ended by the watchdog"
-                )?;
-                child.kill()?;
-                break;
-            }
-            Err(mpsc::RecvTimeoutError::Disconnected) => break,
-        }
-    }
-    // `wait` would close stdin, which tells the child to exit with an error.
-    let _stdin = child.stdin.take();
-    Ok(Run {
-        title: format!("{subject}, {nodes}"),
-        finished: child.wait()?.success(),
-        figures,
-    })
+    let (title, size) = (format!("{subject}, {nodes}"), nodes.to_string());
+    let name = subject.to_string();
+    let inside = [
+        "--inside".as_ref(),
+        name.as_ref(),
+        size.as_ref(),
+        folder.as_os_str(),
+    ];
+    watchdog::supervise(title, &inside, Duration::from_secs(args.deadline))
 }
 
-/// The first process of the namespace. When it exits, the kernel kills the agents.
 fn inside(args: &Args, subject: Subject, nodes: usize, folder: PathBuf) -> anyhow::Result<()> {
-    thread::spawn(|| {
-        // Stdin closes when the watchdog dies.
-        let _ = io::copy(&mut io::stdin(), &mut io::sink());
-        std::process::exit(1);
-    });
-    let _loopback = Ground::new()?;
+    watchdog::enter()?;
     let mut agents = Agents::new(subject, args.program.clone(), folder)?;
     phases::run(
         &mut agents,

@@ -1,17 +1,15 @@
 //! What is done to a fleet, and the figures that each phase yields.
 
-use std::io::{self, Write as _};
-use std::thread::sleep;
+use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
 use clap::ValueEnum;
-use nix::sys::resource::{UsageWho, getrusage};
-use nix::sys::time::TimeValLike as _;
 use rustix::process::Signal;
 
 use super::agents::Agents;
-use super::report::Figure;
-use crate::convergence::meter::{Used, Whose, held};
+use super::cost::Cost;
+use super::watchdog::report;
+use crate::convergence::meter::{Whose, held};
 
 /// Agents that are killed one after another; the median time is reported.
 const KILLS: usize = 5;
@@ -19,6 +17,14 @@ const KILLS: usize = 5;
 const WAVES: usize = 8;
 /// Time between two replacements under churn.
 const CHURN_INTERVAL: Duration = Duration::from_secs(1);
+/// Covers the last vote on new voters, and the idle timeout of unused connections.
+const SETTLE_TIME: Duration = Duration::from_secs(30);
+/// Busy threads per core during starvation. Each outweighs 68 agents.
+const BUSY_THREADS_PER_CORE: usize = 16;
+/// The period over which traffic is measured before and after starvation.
+const TRAFFIC_WINDOW: Duration = Duration::from_secs(5);
+/// Traffic up to this multiple of the earlier traffic counts as idle.
+const IDLE_MARGIN: f64 = 1.5;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Phase {
@@ -32,6 +38,8 @@ pub(super) enum Phase {
     Restart,
     /// Every second, one agent leaves gracefully and a new one joins
     Churn,
+    /// Busy threads at normal priority take the CPU, then the fleet recovers
+    Starve,
 }
 
 pub(super) fn run(
@@ -45,25 +53,67 @@ pub(super) fn run(
         agents.converge();
         Ok(())
     })?;
-    sleep(duration / 2);
-    for phase in phases {
+    report_false_failures("Rolling boot", agents)?;
+    sleep(duration.min(SETTLE_TIME));
+    for phase in Phase::value_variants()
+        .iter()
+        .filter(|it| phases.contains(it))
+    {
         match phase {
             Phase::Idle => {
-                rate("Idle", nodes, || {
-                    sleep(duration);
-                    Ok(())
-                })?;
+                wait(duration)?.report_rate("Idle", nodes)?;
                 let megabytes = held(Whose::Others)? as f64 / 1e6;
                 report("Idle: resident memory", "MB", megabytes / nodes as f64)?;
             }
             Phase::Kill => detect("`kill -9`", agents, Signal::KILL, KILLS)?,
             Phase::Freeze => detect("Frozen process", agents, Signal::STOP, 1)?,
             Phase::Restart => total("Rolling restart", agents, restart)?,
-            Phase::Churn => rate("Churn", nodes, || churn(agents, duration))?,
+            Phase::Churn => Cost::of(|| churn(agents, duration))?.report_rate("Churn", nodes)?,
+            Phase::Starve => {
+                report_false_failures("After the boot", agents)?;
+                starve(agents, duration)?;
+                report_false_failures("CPU starvation", agents)?;
+            }
         }
     }
+    match phases.contains(&Phase::Starve) {
+        true => Ok(()),
+        false => report_false_failures("After the boot", agents),
+    }
+}
+
+fn report_false_failures(name: &str, agents: &mut Agents) -> anyhow::Result<()> {
     agents.converge();
-    report("False failure events", "", agents.false_failures() as f64)
+    let count = agents.take_false_failures() as f64;
+    report(&format!("{name}: false failure events"), "", count)
+}
+
+/// Recovery ends with the first window that begins with exact views and has idle traffic.
+fn starve(agents: &mut Agents, duration: Duration) -> anyhow::Result<()> {
+    let traffic = || wait(TRAFFIC_WINDOW).map(|cost| cost.bytes / cost.seconds);
+    // Lets the traffic of the previous phase end.
+    sleep(duration.min(SETTLE_TIME));
+    let idle = traffic()?;
+    let (threads, end) = (
+        thread::available_parallelism()?.get(),
+        Instant::now() + duration,
+    );
+    thread::scope(|scope| {
+        for _ in 0..threads * BUSY_THREADS_PER_CORE {
+            scope.spawn(|| while Instant::now() < end {});
+        }
+    });
+    loop {
+        agents.converge();
+        let recovered = end.elapsed();
+        if traffic()? <= idle * IDLE_MARGIN {
+            return report(
+                "CPU starvation: back to idle after",
+                "s",
+                recovered.as_secs_f64(),
+            );
+        }
+    }
 }
 
 /// The victims stay down, so that no rejoin disturbs the next detection.
@@ -129,58 +179,10 @@ fn total(
     report(&format!("{name}: traffic"), "KB", cost.bytes / 1e3 / nodes)
 }
 
-/// Reports the CPU and traffic per node and second during `work`.
-fn rate(name: &str, nodes: usize, work: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<()> {
-    let cost = Cost::of(work)?;
-    let node_seconds = cost.seconds * nodes as f64;
-    report(
-        &format!("{name}: CPU"),
-        "µs/s",
-        cost.cpu * 1e6 / node_seconds,
-    )?;
-    report(
-        &format!("{name}: traffic"),
-        "B/s",
-        cost.bytes / node_seconds,
-    )
-}
-
-/// What the whole fleet used. Times are in seconds.
-struct Cost {
-    seconds: f64,
-    cpu: f64,
-    bytes: f64,
-}
-
-impl Cost {
-    fn of(work: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<Self> {
-        let (before, cpu_before) = (Used::now(Whose::Others)?, cpu()?);
-        work()?;
-        let used = before.since_then()?;
-        Ok(Self {
-            seconds: used.lasted.as_secs_f64(),
-            cpu: cpu()? - cpu_before,
-            bytes: used.bytes as f64,
-        })
-    }
-}
-
-/// The CPU time of all agents so far, including those that have exited.
-fn cpu() -> anyhow::Result<f64> {
-    let reaped = getrusage(UsageWho::RUSAGE_CHILDREN)?;
-    let reaped = (reaped.user_time() + reaped.system_time()).num_microseconds();
-    Ok(Used::now(Whose::Others)?.cpu().as_secs_f64() + reaped as f64 / 1e6)
-}
-
-fn report(name: &str, unit: &str, value: f64) -> anyhow::Result<()> {
-    let figure = Figure {
-        name: name.to_owned(),
-        unit: unit.to_owned(),
-        value,
-    };
-    Ok(writeln!(
-        io::stdout(),
-        "{}",
-        serde_json::to_string(&figure)?
-    )?)
+/// The cost of doing nothing for this long.
+fn wait(duration: Duration) -> anyhow::Result<Cost> {
+    Cost::of(|| {
+        sleep(duration);
+        Ok(())
+    })
 }

@@ -15,17 +15,17 @@ const COLORS: [RGBColor; 4] = [
 ];
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Figure {
-    pub(super) name: String,
-    pub(super) unit: String,
-    pub(super) value: f64,
+pub(crate) struct Figure {
+    pub(crate) name: String,
+    pub(crate) unit: String,
+    pub(crate) value: f64,
 }
 
 /// The figures of one subject at one size.
-pub(super) struct Run {
-    pub(super) title: String,
-    pub(super) figures: Vec<Figure>,
-    pub(super) finished: bool,
+pub(crate) struct Run {
+    pub(crate) title: String,
+    pub(crate) figures: Vec<Figure>,
+    pub(crate) finished: bool,
 }
 
 impl Figure {
@@ -60,12 +60,12 @@ fn names(runs: &[Run]) -> Vec<&str> {
     figures.map(|figure| figure.name.as_str()).collect()
 }
 
-pub(super) fn table(runs: &[Run]) -> String {
+pub(crate) fn table(runs: &[Run]) -> String {
     let row = |first: &str, cell: &dyn Fn(&Run) -> String| {
         let cells: Vec<_> = runs.iter().map(cell).collect();
         format!("| {first} | {} |\n", cells.join(" | "))
     };
-    let mut table = row("Per node", &|run| run.title.clone()) + &row("---", &|_| "---".into());
+    let mut table = row("Figure", &|run| run.title.clone()) + &row("---", &|_| "---".into());
     for name in names(runs) {
         table += &row(name, &|run| {
             let figure = run.figure(name);
@@ -76,7 +76,7 @@ pub(super) fn table(runs: &[Run]) -> String {
 }
 
 /// Draws one group of bars per figure, each group to its own scale.
-pub(super) fn plot(runs: &[Run], path: &Path) -> anyhow::Result<()> {
+pub(crate) fn plot(runs: &[Run], path: &Path) -> anyhow::Result<()> {
     const BAR: i32 = 16;
     const LEFT: i32 = 220;
     const LONGEST: f64 = 360.0;

@@ -14,16 +14,16 @@ use super::views::Change;
 const SERF_KEY: &str = "Y29udm9rZS1mbGVldC1iZW5jaG1hcmstb25seS1rZXk=";
 
 /// A file of defaults beside the data directories. It keeps the host's own configuration out.
-pub(super) const CONFIG: &str = "convoke.toml";
+pub(crate) const CONFIG: &str = "convoke.toml";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum Subject {
+pub(crate) enum Subject {
     Convoke,
     Serf,
 }
 
 impl Subject {
-    pub(super) fn check(self, convoke: &Path) -> anyhow::Result<()> {
+    pub(crate) fn check(self, convoke: &Path) -> anyhow::Result<()> {
         let (program, flag) = match self {
             Self::Convoke => (convoke, "--version"),
             Self::Serf => (Path::new("serf"), "version"),
@@ -34,13 +34,7 @@ impl Subject {
     }
 
     /// An agent at the lowest priority, which keeps its state under `home` and joins through `seed`.
-    pub(super) fn command(
-        self,
-        convoke: &Path,
-        home: &Path,
-        ip: Ipv4Addr,
-        seed: Ipv4Addr,
-    ) -> Command {
+    pub(crate) fn command(self, convoke: &Path, home: &Path, ip: Ipv4Addr, seed: &str) -> Command {
         let mut command = Command::new("nice");
         command.args(["-n", "19"]).env_clear();
         command.env("PATH", std::env::var_os("PATH").unwrap_or_default());
@@ -50,7 +44,7 @@ impl Subject {
                 .args(["start", "--config"])
                 .arg(home.with_file_name(CONFIG))
                 .arg(format!("--node-name=node@{ip}"))
-                .arg(format!("--seed=node@{seed}"))
+                .arg(format!("--seed={seed}"))
                 .arg(format!("--http-listen={ip}"))
                 .arg("--secret-file")
                 .arg(home.with_file_name("secret"))
@@ -63,7 +57,7 @@ impl Subject {
                 .arg(format!("-node=node@{ip}"))
                 .arg(format!("-bind={ip}"))
                 .arg(format!("-rpc-addr={ip}:7373"))
-                .args((ip != seed).then(|| format!("-retry-join={seed}")))
+                .args((ip.to_string() != seed).then(|| format!("-retry-join={seed}")))
                 .arg("-retry-interval=1s")
                 .arg("-snapshot")
                 .arg(home.join("snapshot")),
@@ -71,8 +65,16 @@ impl Subject {
         command
     }
 
+    /// How the agent at this address is named as a seed.
+    pub(super) fn seed(self, ip: Ipv4Addr) -> String {
+        match self {
+            Self::Convoke => format!("node@{ip}"),
+            Self::Serf => ip.to_string(),
+        }
+    }
+
     /// Whether the line says that the agent has started.
-    pub(super) fn is_started(self, line: &str) -> bool {
+    pub(crate) fn is_started(self, line: &str) -> bool {
         match self {
             Self::Convoke => line.ends_with(" is started."),
             Self::Serf => line.contains("Serf agent running"),

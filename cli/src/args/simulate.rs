@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use convoke_core::sim::report::{Contender, Net, Scenario};
+use convoke_core::sim::report::{Contender, Net, Resource, Scenario};
 
 use super::key_and_value;
 
@@ -55,8 +55,8 @@ pub(crate) struct SimulateArgs {
 const AFTER_HELP: &str = "\
 Scenario parameters for --set (defaults in brackets):
   duration=TIME    duration of the fault, such as 90s or 5m [loss: 10m; asymmetric, flapping,
-                   anomalies: 2m; partition, churn, steady: 1m]; for crashes, the period over
-                   which load is measured [until all nodes detect the crash]
+                   anomalies: 2m; partition, churn, steady, starvation: 1m]; for crashes, the
+                   period over which load is measured [until all nodes detect the crash]
   share=FRACTION   fraction of members affected, such as 0.1 or 10% [mass-crash: 0.1; churn: 0.2
                    per minute; asymmetric: 0.01; flapping: one member; join-storm: 1]
   split=RATIO      relative sizes of the sides, such as 9:1 or 2:1:1 [partition: 1:1]
@@ -104,6 +104,10 @@ pub(crate) enum ScenarioArg {
     Flapping,
     /// All nodes restart within a second
     RestartAll,
+    /// All nodes share a CPU budget, which falls below what idle nodes need, then returns
+    CpuStarvation,
+    /// The same, but every link slows to 100 bytes per second instead
+    BandwidthStarvation,
 }
 
 impl ScenarioArg {
@@ -119,9 +123,18 @@ impl ScenarioArg {
             Self::Partition => Scenario::Partition,
             Self::Asymmetric => Scenario::Asymmetric,
             Self::Churn => Scenario::Churn,
-            Self::Steady => Scenario::Steady,
+            Self::Steady | Self::CpuStarvation | Self::BandwidthStarvation => Scenario::Steady,
             Self::Flapping => Scenario::Flapping,
             Self::RestartAll => Scenario::RestartAll,
+        }
+    }
+
+    /// What a starvation scenario takes from a steady cluster.
+    pub(crate) const fn starved(self) -> Option<Resource> {
+        match self {
+            Self::CpuStarvation => Some(Resource::Cpu),
+            Self::BandwidthStarvation => Some(Resource::Bandwidth),
+            _ => None,
         }
     }
 }

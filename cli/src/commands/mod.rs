@@ -68,7 +68,7 @@ pub(crate) fn run(cli: Cli) -> anyhow::Result<()> {
             wanted.refuse("simulate", "use --nodes to set the cluster size")?;
             let stop =
                 simulate::Stop::on_interrupt().context("cannot install the Ctrl-C handler")?;
-            simulate::run(&args, &convoke_core::sim::run, &stop, out)
+            simulate::run(&args, &simulate::simulator(args.scenario), &stop, out)
         }
         Command::Stop(args) => one_thread()?.block_on(stop::run(&args, &wanted, out)),
         Command::Health(args) => one_thread()?.block_on(health::run(&args, &wanted, out)),

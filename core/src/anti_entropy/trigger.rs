@@ -101,11 +101,7 @@ impl Trigger {
         rng: &mut fastrand::Rng,
     ) -> Option<Instant> {
         let due = self.due?;
-        Some(
-            self.pick(now, config, rng)
-                .min(due.since + longest)
-                .max(now),
-        )
+        Some(self.pick(now, config, rng).min(due.since + longest))
     }
 
     /// Takes the peer of the scheduled sync.

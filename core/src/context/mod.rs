@@ -21,6 +21,7 @@ use crate::members::{Rings, Roster};
 use crate::message::{Contact, Intent, JoinRequest, Message, Messages, Packet, Ping, SeqNo};
 use crate::name::{NodeId, NodeName};
 use crate::output::{Class, Event, MemberEvent, Output, Signal, Target, Transmit};
+use crate::overload::Overload;
 use crate::stats::Stats;
 use crate::time::Instant;
 use outbox::Outbox;
@@ -39,6 +40,7 @@ pub(crate) struct Shared {
     pub(crate) rng: fastrand::Rng,
     pub(crate) timers: Timers,
     pub(crate) requests: Requests,
+    pub(crate) overload: Overload,
     pub(crate) stats: Stats,
     pub(crate) outbox: Outbox,
     pub(crate) log: DecisionLog,
@@ -52,6 +54,7 @@ impl Shared {
             rng: fastrand::Rng::with_seed(seed),
             timers: Timers::default(),
             requests: Requests::default(),
+            overload: Overload::default(),
             stats: Stats::default(),
             outbox: Outbox::default(),
             log: DecisionLog::default(),
@@ -71,6 +74,7 @@ impl Shared {
             rng: &mut self.rng,
             timers: &mut self.timers,
             requests: &mut self.requests,
+            overload: &mut self.overload,
             stats: &mut self.stats,
             rings: &mut self.rings,
             outbox: &mut self.outbox,
@@ -101,6 +105,7 @@ pub(crate) struct Context<'a> {
     pub(crate) rng: &'a mut fastrand::Rng,
     pub(crate) timers: &'a mut Timers,
     pub(crate) requests: &'a mut Requests,
+    pub(crate) overload: &'a mut Overload,
     pub(crate) stats: &'a mut Stats,
     rings: &'a mut Rings,
     outbox: &'a mut Outbox,

@@ -137,6 +137,10 @@ impl Declarations {
         })
     }
 
+    pub(super) fn contains(&self, id: NodeId) -> bool {
+        self.pending.contains_key(&id)
+    }
+
     /// Whether a declaration about this version or a later one is in its grace period.
     pub(super) fn is_pending(&self, id: NodeId, life: Life) -> bool {
         let pending = self.pending.get(&id);
@@ -192,5 +196,6 @@ impl Declarations {
 }
 
 fn grace_period(cx: &Context<'_>) -> Duration {
-    cx.config.gossip_interval / GRACE_DIVISOR
+    cx.overload
+        .stretch(cx.config.gossip_interval / GRACE_DIVISOR)
 }

@@ -37,7 +37,7 @@ pub(super) fn announce(
             peers::primary_observers(cx, id),
             cx.config.probe_timeout_max,
         )
-    } else if seen.are_many_failing(cx) && !peers::primary_observers(cx, id).contains(&cx.me) {
+    } else if seen.avoids_dials(cx) && !peers::primary_observers(cx, id).contains(&cx.me) {
         // The primary observers will notice by themselves, and ask for what they need.
         (Vec::new(), step(cx))
     } else {
@@ -111,7 +111,7 @@ fn ask_more_observers(
     others.retain(|&to| to != cx.me && !suspicion.was_notified(to, refused));
     let any_left = !others.is_empty();
     let is_young = cx.now.since(suspicion.since()) < cx.config.suspicion_min * RESTRAINT;
-    if !refused && is_young && seen.are_many_failing(cx) {
+    if !refused && is_young && seen.avoids_dials(cx) {
         // The members next to the gaps in the rings become its observers anyway.
         let neighbors = cx.neighbors();
         others.retain(|to| neighbors.contains(to));
@@ -143,7 +143,7 @@ fn detour(cx: &mut Context<'_>, seen: &Observations, id: NodeId, suspicion: &Sus
     relays.retain(|relay| cx.roster.is_healthy(*relay) && !excluded.contains(relay));
     cx.rng.shuffle(&mut relays);
     let share = DETOUR_RELAYS.div_ceil(suspicion.reporters().len().max(1));
-    relays.truncate(if seen.are_many_failing(cx) {
+    relays.truncate(if seen.avoids_dials(cx) {
         share
     } else {
         DETOUR_RELAYS

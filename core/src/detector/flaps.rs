@@ -1,6 +1,9 @@
 //! Flap damping: how often each member recently refuted a suspicion.
+//!
+//! If several members did so on separate occasions, the cause is probably
+//! load, and every member counts as flapping.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 #[cfg(feature = "sim")]
@@ -11,35 +14,69 @@ use crate::time::Instant;
 /// Maximum number of members tracked. Further ones are not damped.
 const FLAPS_MEMBERS_MAX: usize = 4096;
 
-/// A count per member that halves once per half-life.
+/// Number of members whose refutations, within one half-life, make every member count as flapping.
+const WIDESPREAD_MEMBERS: usize = 3;
+/// The count that every member then has at least.
+const WIDESPREAD_COUNT: u32 = 2;
+/// Refutations closer together than this are one occasion, such as the end of a partition.
+const OCCASION_GAP: Duration = Duration::from_secs(2);
+
 #[derive(Debug, Default)]
-pub(super) struct Flaps(BTreeMap<NodeId, (u32, Instant)>);
+pub(super) struct Flaps {
+    /// A count per member that halves once per half-life.
+    counts: BTreeMap<NodeId, (u32, Instant)>,
+    /// The latest occasions, oldest first, each with a different member.
+    occasions: VecDeque<(NodeId, Instant)>,
+}
 
 impl Flaps {
     pub(super) fn add(&mut self, id: NodeId, half_life: Duration, now: Instant) {
-        if self.0.len() >= FLAPS_MEMBERS_MAX {
+        if self.counts.len() >= FLAPS_MEMBERS_MAX {
             self.sweep(half_life, now);
         }
         let count = self.count(id, half_life, now).saturating_add(1);
-        if self.0.len() < FLAPS_MEMBERS_MAX || self.0.contains_key(&id) {
-            self.0.insert(id, (count, now));
+        if self.counts.len() < FLAPS_MEMBERS_MAX || self.counts.contains_key(&id) {
+            self.counts.insert(id, (count, now));
+        }
+        if self
+            .occasions
+            .back()
+            .is_none_or(|&(_, at)| now.since(at) >= OCCASION_GAP)
+        {
+            self.occasions.retain(|&(other, _)| other != id);
+            self.occasions.push_back((id, now));
+            if self.occasions.len() > WIDESPREAD_MEMBERS {
+                self.occasions.pop_front();
+            }
+        }
+    }
+
+    /// The count that applies to every member.
+    pub(super) fn count_min(&self, half_life: Duration, now: Instant) -> u32 {
+        let recent = self
+            .occasions
+            .iter()
+            .filter(|&&(_, at)| now.since(at) < half_life);
+        match recent.count() >= WIDESPREAD_MEMBERS {
+            true => WIDESPREAD_COUNT,
+            false => 0,
         }
     }
 
     pub(super) fn count(&self, id: NodeId, half_life: Duration, now: Instant) -> u32 {
-        self.0
+        self.counts
             .get(&id)
             .map_or(0, |&(count, at)| decayed(count, at, half_life, now))
     }
 
     #[cfg(feature = "sim")]
     pub(super) fn limit(&self) -> Limit {
-        ("flaps", self.0.len(), FLAPS_MEMBERS_MAX)
+        ("flaps", self.counts.len(), FLAPS_MEMBERS_MAX)
     }
 
     /// Drops the counts that have decayed to zero.
     pub(super) fn sweep(&mut self, half_life: Duration, now: Instant) {
-        self.0
+        self.counts
             .retain(|_, &mut (count, at)| decayed(count, at, half_life, now) > 0);
     }
 }
@@ -69,6 +106,6 @@ mod tests {
             [5, 5, 2, 1, 0, 0]
         );
         flaps.sweep(half_life, at(200));
-        assert!(flaps.0.is_empty());
+        assert!(flaps.counts.is_empty());
     }
 }

@@ -40,6 +40,7 @@ mod tests;
 use std::time::Duration;
 
 use crate::case::{Way, What};
+use crate::config::Config;
 use crate::context::{Context, Purpose, Request, Timer};
 use crate::member::Life;
 use crate::message::{Ack, Contact, Failed, Ping, PingRequest, Rumor, SeqNo, Suspect};
@@ -112,10 +113,11 @@ impl Detector {
         (self.suspects, self.confirmations, self.declarations) = Default::default();
     }
 
-    pub(crate) fn sweep(&mut self, cx: &Context<'_>) {
+    pub(crate) fn sweep(&mut self, cx: &mut Context<'_>) {
         self.seen.ports.sweep(cx.now);
         self.suspects.sweep(cx);
         self.declarations.sweep(cx);
+        self.start_queued(cx);
     }
 
     // ---- queries ----
@@ -136,6 +138,24 @@ impl Detector {
 
     pub(crate) fn is_lossy(&self) -> bool {
         self.seen.paths.is_lossy()
+    }
+
+    /// Whether a declaration about this member is in its grace period.
+    pub(crate) fn is_declared(&self, id: NodeId) -> bool {
+        self.declarations.contains(id)
+    }
+
+    /// Whether a probe or confirmation probe of this member is in progress.
+    pub(crate) fn is_checking(&self, id: NodeId) -> bool {
+        self.prober.is_probing(id) || self.confirmations.started(id).is_some()
+    }
+
+    /// How long a ping to this node takes without queueing. An unknown one needs a handshake.
+    pub(crate) fn usual_round_trip(&self, config: &Config, id: NodeId) -> Duration {
+        match self.seen.paths.round_trip(id) {
+            Duration::ZERO => config.cold_patience(),
+            known => known.min(config.probe_timeout_max),
+        }
     }
 
     /// Whether most recent probes failed.
@@ -354,6 +374,12 @@ impl Detector {
         Vec::new()
     }
 
+    /// Abandons the probes of a member, because a packet to it was dropped before it was sent.
+    pub(crate) fn on_unsent(&mut self, cx: &mut Context<'_>, id: NodeId) {
+        self.prober.abandon_direct(cx, id);
+        self.confirmations.stop(cx, id);
+    }
+
     /// Returns whether the nack belongs to a probe in progress.
     pub(crate) fn on_nack(&mut self, from: NodeId, seq: SeqNo) -> bool {
         self.prober.on_nack(&mut self.seen, from, seq)
@@ -384,7 +410,7 @@ impl Detector {
             self.prober
                 .probe_now(cx, &self.seen, &self.suspects, others);
         }
-        if self.prober.is_probing(id) || self.confirmations.started(id).is_some() {
+        if self.is_checking(id) {
             return None;
         }
         let report = Report {
@@ -625,6 +651,7 @@ impl Detector {
                     .on_refuted(id, cx.config.cut_window, cx.now);
                 if self.seen.is_unreliable(cx) {
                     self.prober.stop_scan();
+                    cx.overload.on_suspicions_refuted(cx.config, cx.now);
                 }
             }
             self.end_suspicion(cx, id);
@@ -672,7 +699,7 @@ impl Detector {
     /// Records that `by` suspects the local node or considers it failed.
     pub(crate) fn on_local_suspected(&self, cx: &mut Context<'_>, by: NodeId) {
         cx.requests.on_suspected(cx.now);
-        if cx.requests.is_streak_short() {
+        if cx.requests.is_streak_short() && !cx.overload.is_slowed() {
             for _ in 0..CONTROL_PINGS_WHEN_SUSPECTED {
                 peers::send_control_ping(cx, cx.me);
             }

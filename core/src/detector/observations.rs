@@ -32,6 +32,12 @@ pub(super) fn unconfirmed_wait(config: &Config) -> Duration {
     config.suspicion_max * UNCONFIRMED_WAIT
 }
 
+/// The shortest direct probe timeout at the current slowdown.
+pub(super) fn timeout_min(cx: &Context<'_>) -> Duration {
+    let stretched = cx.overload.stretch(cx.config.probe_timeout_min);
+    stretched.min(cx.config.suspicion_min)
+}
+
 impl Observations {
     pub(super) fn new(config: &Config, now: Instant) -> Self {
         Self {
@@ -58,13 +64,18 @@ impl Observations {
         self.history.on_outcome(id, acked, cx.now);
     }
 
-    /// The direct probe timeout for a member, stretched by local health.
+    /// The direct probe timeout for a member, stretched by local health or overload.
     pub(super) fn timeout(&self, cx: &Context<'_>, id: NodeId) -> Duration {
-        self.awareness.stretch(self.paths.timeout(id, cx.config))
+        let usual = self.awareness.stretch(self.paths.timeout(id, cx.config));
+        usual.max(timeout_min(cx))
     }
 
-    /// See [`Awareness::may_suspect`].
+    /// See [`Awareness::may_suspect`]. Under overload, a later ping must also have been answered.
     pub(super) fn may_suspect(&self, cx: &Context<'_>, since: Instant) -> bool {
+        let is_overtaken = self.awareness.has_reply_since(since);
+        if cx.overload.is_saturated(cx.now) || (cx.overload.is_slowed() && !is_overtaken) {
+            return false;
+        }
         let (present, silence_max) = (cx.roster.present(), cx.config.silence_max);
         self.awareness
             .may_suspect(since, present, silence_max, cx.now)
@@ -98,6 +109,11 @@ impl Observations {
     /// Whether gossip shows a mass failure.
     pub(super) fn is_mass_failure(&self, now: Instant) -> bool {
         self.mass_failure_until.is_some_and(|until| now <= until)
+    }
+
+    /// Whether to avoid new connections, which are likely to fail or to add to an overload.
+    pub(super) fn avoids_dials(&self, cx: &Context<'_>) -> bool {
+        cx.overload.is_slowed() || self.are_many_failing(cx)
     }
 
     /// Whether gossip or local probes show that several members are failing at once.

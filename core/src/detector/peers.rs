@@ -43,12 +43,15 @@ pub(super) fn observers_to_contact(cx: &Context<'_>, id: NodeId) -> Vec<NodeId> 
 }
 
 /// The relays for an indirect probe: primary observers, which a suspicion would go to next, topped
-/// up with random members. While many members fail, only neighbors are used.
+/// up with random members. While many members fail, only neighbors are used, and under overload only one.
 pub(super) fn relays(cx: &mut Context<'_>, seen: &Observations, target: NodeId) -> Vec<NodeId> {
     let mut relays = observers_to_contact(cx, target);
-    if seen.are_many_failing(cx) {
+    if seen.avoids_dials(cx) {
         let neighbors = cx.neighbors();
         relays.retain(|relay| neighbors.contains(relay));
+        if cx.overload.is_slowed() {
+            relays.truncate(1);
+        }
         return relays;
     }
     cx.rng.shuffle(&mut relays);

@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::observations::Observations;
+use super::observations::{Observations, timeout_min};
 use super::peers;
 use super::report::{Report, Source};
 use super::scan::Scan;
@@ -156,14 +156,14 @@ impl Prober {
         }
     }
 
-    /// Probes all neighbors and starts a [`Scan`], unless local loss is the likelier explanation.
+    /// Probes all neighbors and starts a [`Scan`], unless loss or overload is the likelier cause.
     pub(super) fn start_scan(
         &mut self,
         cx: &mut Context<'_>,
         seen: &Observations,
         suspects: &Suspects,
     ) {
-        if self.scan.is_none() && !seen.is_unreliable(cx) {
+        if self.scan.is_none() && !seen.is_unreliable(cx) && !cx.overload.is_slowed() {
             let subjects = cx.rings().subjects().to_vec();
             self.scan = Some(Scan::start(cx, &seen.history, &subjects));
             self.probe_now(cx, seen, suspects, subjects);
@@ -202,8 +202,11 @@ impl Prober {
         let ping = self.ping(cx, seen, target, seq, suspects.life(target));
         cx.send(target, Class::Datagram, [ping]);
         let timeout = seen.timeout(cx, target);
-        let check_after = (timeout / PORT_CHECK_DIVISOR).max(seen.paths.round_trip(target) * 2);
-        let check_after = check_after.min(timeout);
+        let early = (timeout / PORT_CHECK_DIVISOR).max(seen.paths.round_trip(target) * 2);
+        let check_after = match cx.overload.is_slowed() {
+            true => timeout,
+            false => early.min(timeout),
+        };
         let rest = timeout - check_after;
         let probe = Probe {
             target,
@@ -235,6 +238,17 @@ impl Prober {
         })
     }
 
+    /// Ends a probe of `id` without an outcome, unless it has reached the indirect stage.
+    pub(super) fn abandon_direct(&mut self, cx: &mut Context<'_>, id: NodeId) {
+        self.probes.retain(|&seq, probe| {
+            let ends = probe.target == id && !matches!(probe.stage, Stage::Indirect { .. });
+            if ends {
+                cx.timers.stop(Timer::ProbeStage(seq));
+            }
+            !ends
+        });
+    }
+
     // ---- timing out ----
 
     /// Advances a probe. Returns a report if it failed and that counts against the target.
@@ -248,6 +262,11 @@ impl Prober {
         let probe = self.probes.get_mut(&seq)?;
         let (target, started) = (probe.target, probe.started);
         match probe.stage {
+            // The ack is probably still queued, and retries would queue behind it.
+            _ if cx.overload.is_saturated(cx.now) => {
+                cx.stats.probes_gated += 1;
+                self.probes.remove(&seq);
+            }
             Stage::Direct { rest } => {
                 probe.stage = Stage::PortCheck;
                 cx.timers.set(Timer::ProbeStage(seq), cx.now + rest);
@@ -297,7 +316,7 @@ impl Prober {
         // A relayed ack takes two round trips.
         let duration = (timeout * 2).max(timeout + seen.paths.round_trip(target) * 2);
         let end = started + seen.awareness.stretch(duration.max(PROBE_DURATION_MIN));
-        let end = end.max(cx.now + timeout);
+        let end = end.max(cx.now + timeout.max(timeout_min(cx)));
         let probe = self.probes.get_mut(&seq).expect("looked up above");
         let silent = relays.clone();
         probe.stage = Stage::Indirect {
@@ -467,7 +486,7 @@ impl Prober {
 /// Pings a few random members, because all neighbors may be on another side of a partition.
 fn ping_random_members(cx: &mut Context<'_>, suspects: &Suspects) {
     let mut pinged = vec![cx.me];
-    for n in 0..RANDOM_PINGS {
+    for n in 0..RANDOM_PINGS.div_ceil(cx.overload.factor() as usize) {
         // The first one is not a suspect: on a small side there are few of those.
         let fits = |id, member: &Member| !pinged.contains(&id) && (n > 0 || member.is_healthy());
         if let Some(id) = cx.roster.random_present(cx.rng, fits) {

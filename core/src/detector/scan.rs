@@ -44,7 +44,8 @@ impl Scan {
     /// The next members to probe, or `None` to end the scan. Once more than a quarter ack, the
     /// failed members have observers that will report them.
     pub(super) fn step(&mut self, cx: &mut Context<'_>) -> Option<Vec<NodeId>> {
-        if self.remaining.is_empty() || self.failed < self.acked * 3 || cx.local.is_leaving() {
+        let is_over = self.remaining.is_empty() || self.failed < self.acked * 3;
+        if is_over || cx.local.is_leaving() || cx.overload.is_slowed() {
             return None;
         }
         cx.timers.set(Timer::Scan, cx.now + STEP_INTERVAL);

@@ -148,7 +148,10 @@ impl Suspects {
         let connected = seen
             .awareness
             .may_declare(since, refused, present, cx.config, now);
-        if !connected || seen.is_unreliable(cx) || must_wait {
+        // The slowdown may have begun after the timer was set.
+        let is_early = cx.overload.is_slowed() && now < deadline(cx, &self.flaps, id, suspicion);
+        let is_overloaded = is_early || cx.overload.is_saturated(now);
+        if !connected || seen.is_unreliable(cx) || must_wait || is_overloaded {
             cx.timers.set(Timer::Suspicion(id), now + RETRY_INTERVAL);
             return None;
         }
@@ -195,6 +198,10 @@ impl Suspects {
 }
 
 fn deadline(cx: &Context<'_>, flaps: &Flaps, id: NodeId, suspicion: &Suspicion) -> Instant {
-    let flaps = flaps.count(id, cx.config.flap_half_life, cx.now);
-    suspicion.deadline(cx.config, cx.roster.present(), flaps)
+    let half_life = cx.config.flap_half_life;
+    let flaps = flaps
+        .count(id, half_life, cx.now)
+        .max(flaps.count_min(half_life, cx.now));
+    let doublings = flaps.max(cx.overload.factor().ilog2());
+    suspicion.deadline(cx.config, cx.roster.present(), doublings)
 }

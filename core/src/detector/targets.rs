@@ -56,7 +56,7 @@ impl Targets {
         let (me, every) = (cx.me, cx.config.random_probe_every);
         for target in &mut targets {
             self.count = self.count.wrapping_add(1);
-            if every > 0 && self.count.is_multiple_of(every) {
+            if every > 0 && self.count.is_multiple_of(every) && !cx.overload.is_slowed() {
                 let random = cx.roster.random_present(cx.rng, |id, _| id != me);
                 *target = random.unwrap_or(*target);
             }

@@ -14,6 +14,7 @@
 mod backlog;
 mod batch;
 mod bootstrap;
+mod churn;
 mod pacing;
 mod queue;
 mod recipients;
@@ -32,18 +33,33 @@ use crate::time::Instant;
 use backlog::Backlog;
 use batch::Batch;
 use bootstrap::Bootstrap;
+use churn::Churn;
 use recipients::Recipient;
 pub(crate) use temporary::Cause;
 use temporary::TemporaryPeers;
 
 /// Number of random neighbors per gossip round.
 const GOSSIP_PEERS: usize = 2;
+/// Approximate number of hops that a rumor takes to reach everyone.
+const HOPS: u32 = 5;
 
 #[derive(Debug)]
 pub(crate) struct Dissemination {
     backlog: Backlog,
     temporary: TemporaryPeers,
     bootstrap: Bootstrap,
+    churn: Churn,
+}
+
+/// What the engine knows about a rumor that it queues.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Traits {
+    /// The local fingerprint reflects it.
+    pub(crate) covered: bool,
+    /// Only the version in its profile is new, so it can be sent compactly.
+    pub(crate) restated: bool,
+    /// It refutes a declaration that other nodes are about to apply.
+    pub(crate) urgent: bool,
 }
 
 impl Dissemination {
@@ -52,6 +68,7 @@ impl Dissemination {
             backlog: Backlog::new(cx.config, cx.me, cx.now),
             temporary: TemporaryPeers::default(),
             bootstrap: Bootstrap::none(),
+            churn: Churn::default(),
         }
     }
 
@@ -82,9 +99,9 @@ impl Dissemination {
         self.backlog.queue().has_fresh()
     }
 
-    /// See [`pacing::Pacing::lag`].
+    /// How much longer than usual member lists may differ because rumors are batched.
     pub(crate) fn lag(&self, now: Instant) -> Duration {
-        self.backlog.pacing().lag(now)
+        self.backlog.pacing().lag(now) + self.churn.delay(now) * HOPS
     }
 
     pub(crate) fn is_mass_failure(&self, now: Instant) -> bool {
@@ -98,25 +115,52 @@ impl Dissemination {
 
     // ---- rumors ----
 
-    /// Queues a rumor. `covered` means that the local fingerprint reflects it. Returns whether to
-    /// [`Self::flush`] at once.
+    /// Queues a rumor. Returns whether to [`Self::flush`] at once.
     #[must_use]
     pub(crate) fn push(
         &mut self,
         cx: &mut Context<'_>,
         rumor: Rumor,
         from: Option<NodeId>,
-        covered: bool,
+        traits: Traits,
     ) -> bool {
+        let hold = match &rumor {
+            _ if traits.urgent || rumor.id() == cx.me => Duration::ZERO,
+            Rumor::Alive(_) => self.batching_delay(cx),
+            Rumor::Failed(_) => Duration::ZERO,
+            _ => overload_delay(cx),
+        };
         let pacing = self.backlog.pacing();
-        let is_immediate = pacing.is_immediate(&rumor, cx.now);
-        cx.timers
-            .set_by(Timer::Flush, pacing.flush_at(&rumor, cx.now, cx.rng));
+        let is_immediate = hold.is_zero() && pacing.is_immediate(&rumor, cx.now);
+        // One draw per batch: the earliest of many would always be the shortest.
+        if hold.is_zero() || !cx.timers.is_set(Timer::Flush) {
+            cx.timers
+                .set_by(Timer::Flush, pacing.flush_at(&rumor, hold, cx.now, cx.rng));
+        }
+        let compact = traits.restated.then(|| rumor.clone());
         let dropped = self
             .backlog
-            .push(rumor, from, covered, cx.config.rumors_max);
+            .push(rumor, from, traits.covered, cx.config.rumors_max);
         cx.stats.rumors_dropped += u64::from(dropped);
+        if let Some(rumor) = compact {
+            self.backlog.queue_mut().restate(&rumor);
+        }
         is_immediate
+    }
+
+    /// Whether churn or overload delays profiles.
+    pub(crate) fn is_batching(&self, cx: &Context<'_>) -> bool {
+        !self.batching_delay(cx).is_zero()
+    }
+
+    /// The minimum batching delay for profiles.
+    fn batching_delay(&self, cx: &Context<'_>) -> Duration {
+        self.churn.delay(cx.now).max(overload_delay(cx))
+    }
+
+    /// A round waits for the duplicates that batching holds back, since each saves a retransmission.
+    fn next_round(&self, cx: &Context<'_>) -> Instant {
+        cx.now + cx.config.gossip_interval + self.batching_delay(cx) * 3
     }
 
     pub(crate) fn on_duplicate(&mut self, rumor: &Rumor, from: Option<NodeId>) {
@@ -126,11 +170,6 @@ impl Dissemination {
     /// Records that the local fingerprint now reflects a queued rumor.
     pub(crate) fn mark_covered(&mut self, rumor: &Rumor) {
         self.backlog.queue_mut().cover(rumor);
-    }
-
-    /// Records that only the version in a queued profile is new, so that it can be sent compactly.
-    pub(crate) fn mark_restated(&mut self, rumor: &Rumor) {
-        self.backlog.queue_mut().restate(rumor);
     }
 
     pub(crate) fn on_view_changed(&mut self) {
@@ -157,13 +196,18 @@ impl Dissemination {
         if let Some(until) = hold.filter(|_| self.backlog.has_only_own()) {
             return cx.timers.set(Timer::Flush, until);
         }
-        let fanout = cx.config.fanout.saturating_add(lossy.into());
+        let fanout = cx
+            .config
+            .fanout
+            .saturating_add((lossy && !cx.overload.is_slowed()).into());
         let only_joins = self.backlog.has_only_joins();
         let bootstrap_peers = only_joins.then(|| self.bootstrap_peers(cx)).flatten();
         let delay_max = self.bootstrap.batching_delay(cx.now);
         let fresh = self
             .backlog
             .flush(cx.config, fanout, cx.roster.len(), cx.now, delay_max);
+        self.churn
+            .on_flush(cx.config, cx.overload.lateness(), cx.now);
         for recipient in self.recipients(cx, fanout, bootstrap_peers) {
             let needed = fresh.iter().filter(|fresh| recipient.needs(fresh));
             self.send_all(cx, recipient.id, needed.map(|fresh| &fresh.rumor));
@@ -173,8 +217,7 @@ impl Dissemination {
             cx.timers.set(Timer::Flush, next);
         }
         if !self.backlog.is_empty() {
-            cx.timers
-                .set_by(Timer::Gossip, cx.now + cx.config.gossip_interval);
+            cx.timers.set_by(Timer::Gossip, self.next_round(cx));
         }
     }
 
@@ -236,8 +279,7 @@ impl Dissemination {
         }
         self.backlog.queue_mut().end_tick();
         if !self.backlog.is_empty() {
-            cx.timers
-                .set(Timer::Gossip, cx.now + cx.config.gossip_interval);
+            cx.timers.set(Timer::Gossip, self.next_round(cx));
         }
     }
 
@@ -303,6 +345,11 @@ impl Dissemination {
     }
 }
 
+/// The minimum batching delay under overload.
+fn overload_delay(cx: &Context<'_>) -> Duration {
+    cx.overload.extra(cx.config.gossip_interval)
+}
+
 /// Bytes available for messages in one datagram.
 fn room(cx: &Context<'_>) -> usize {
     cx.config.datagram_bytes_max.saturating_sub(HEADER_BYTES)
@@ -325,7 +372,15 @@ mod tests {
         let mut node = Fixture::new(30);
         let mut gossip = Dissemination::new(&node.cx());
         let from = node.cx().rings().successors()[0];
-        assert!(!gossip.push(&mut node.cx(), Rumor::Alive(profile(99)), Some(from), true));
+        assert!(!gossip.push(
+            &mut node.cx(),
+            Rumor::Alive(profile(99)),
+            Some(from),
+            Traits {
+                covered: true,
+                ..Traits::default()
+            }
+        ));
         node.expire(Timer::Flush);
         (node, gossip)
     }

@@ -61,14 +61,20 @@ impl Pacing {
         rumor.is_leave() && self.updates.flushed < now && !self.updates.is_busy(now)
     }
 
-    /// When to flush a new rumor: after 0.5 to 1.5 times its delay.
-    pub(super) fn flush_at(&self, rumor: &Rumor, now: Instant, rng: &mut fastrand::Rng) -> Instant {
+    /// When to flush a new rumor: after 0.5 to 1.5 times its delay, which is at least `min`.
+    pub(super) fn flush_at(
+        &self,
+        rumor: &Rumor,
+        min: Duration,
+        now: Instant,
+        rng: &mut fastrand::Rng,
+    ) -> Instant {
         let (delay, fraction) = match rumor {
             Rumor::Failed(_) => (&self.failures, 1.0),
             _ if rumor.is_leave() => (&self.updates, LEAVE_FRACTION),
             _ => (&self.updates, 1.0),
         };
-        now + delay.at(now).mul_f64(fraction * (0.5 + rng.f64()))
+        now + delay.at(now).max(min).mul_f64(fraction * (0.5 + rng.f64()))
     }
 
     /// When to flush what the last flush left over.
@@ -191,7 +197,14 @@ mod tests {
     #[test]
     fn leaves_wait_less_than_other_updates() {
         let pacing = Pacing::new(&Config::lan(), at(0));
-        let wait = |rumor| pacing.flush_at(&rumor, at(0), &mut fastrand::Rng::with_seed(1));
+        let wait = |rumor| {
+            pacing.flush_at(
+                &rumor,
+                Duration::ZERO,
+                at(0),
+                &mut fastrand::Rng::with_seed(1),
+            )
+        };
         assert!(wait(left()) < wait(Rumor::Alive(profile(1))));
     }
 

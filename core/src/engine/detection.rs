@@ -136,6 +136,15 @@ impl Engine {
             self.detector.penalize();
             self.refute(now, suspect.life, Some(from));
         }
+        // While gossip is batched, it may not reach the reporter within the suspicion timeout.
+        let cx = &mut self.shared.at(now);
+        if suspect.id == cx.me && !cx.local.is_leaving() && self.dissemination.is_batching(cx) {
+            cx.send(
+                from,
+                Class::Datagram,
+                [Message::Rumor(cx.local.alive_rumor())],
+            );
+        }
     }
 
     /// Announces the local node at a version above `life`, which `by` suspects (SWIM §4.2).

@@ -175,7 +175,7 @@ impl Engine {
     ) {
         match message {
             Message::Ping(ping) => self.on_ping(now, from, class, &ping),
-            Message::Ack(ack) => self.on_ack(now, from, fingerprint, &ack),
+            Message::Ack(ack) => self.on_ack(now, from, class, fingerprint, &ack),
             Message::PingRequest(request) => {
                 self.detector
                     .on_ping_request(&mut self.shared.at(now), from.id(), &request);
@@ -224,12 +224,29 @@ impl Engine {
         }
     }
 
-    fn on_ack(&mut self, now: Instant, from: &Contact, fingerprint: Fingerprint, ack: &Ack) {
+    fn on_ack(
+        &mut self,
+        now: Instant,
+        from: &Contact,
+        class: Class,
+        fingerprint: Fingerprint,
+        ack: &Ack,
+    ) {
         let Some(request) = self.shared.requests.get(ack.seq) else {
             return;
         };
         let (id, direct) = (from.id(), request.to == from.id());
         self.detector.on_reply(request);
+        // Retries use streams and relays, so only this kind of ack times a single round trip.
+        if direct && class == Class::Datagram && request.purpose != Purpose::Leave {
+            let (usual, config) = (
+                self.detector.usual_round_trip(&self.shared.config, id),
+                &self.shared.config,
+            );
+            self.shared
+                .overload
+                .on_ack(config, id, request.sent, usual, now);
+        }
         self.on_any_reply(now);
         if direct && self.partitions.on_ack(id) {
             self.assess_partition(now);
@@ -287,6 +304,7 @@ impl Engine {
             .timers
             .next()
             .map_or(Duration::ZERO, |due| now.since(due));
+        self.shared.overload.on_timer(&self.shared.config, late);
         if late >= self.shared.config.stall_min {
             self.check_for_pause(now);
             self.on_stall(now, late);
@@ -367,6 +385,7 @@ impl Engine {
     fn on_stall(&mut self, now: Instant, stall: Duration) {
         let cx = &mut self.shared.at(now);
         cx.stats.stalls += 1;
+        cx.overload.on_stall(cx.config, stall, now);
         cx.requests.on_stall(stall, now);
         self.detector.on_stall(cx, stall);
         self.dissemination.on_stall(stall, now);
@@ -376,9 +395,10 @@ impl Engine {
 
     fn sweep(&mut self, now: Instant) {
         self.shared.timers.set(Timer::Sweep, now + SWEEP_INTERVAL);
+        self.shared.overload.sweep(now);
         self.shared.requests.sweep(now);
         self.shared.outbox.sweep(now);
-        self.detector.sweep(&self.shared.at(now));
+        self.detector.sweep(&mut self.shared.at(now));
         self.dissemination.sweep(now);
         self.lifecycle.sweep(&self.shared.at(now));
         self.sweep_sides(now);

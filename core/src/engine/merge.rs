@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::Engine;
 use crate::context::Timer;
 use crate::detector::Decision;
-use crate::dissemination::Cause;
+use crate::dissemination::{Cause, Traits};
 use crate::member::{Instance, Member, Profile, Standing, State};
 use crate::members::{Change, Transition};
 use crate::message::{Contact, Failed, Rumor};
@@ -121,15 +121,17 @@ impl Engine {
             self.reconnect.on_unseen_appeared(now);
         }
         findings::record(&mut self.shared.at(now), rumor, from, &transition, &before);
-        let restated = before.restated;
+        let (restated, urgent) = (before.restated, self.detector.is_declared(rumor.id()));
         let Some(covered) = self.on_transition(now, rumor, from, transition, before) else {
             return false;
         };
         if gossip {
-            self.gossip(now, rumor.clone(), from, covered);
-            if restated {
-                self.dissemination.mark_restated(rumor);
-            }
+            let traits = Traits {
+                covered,
+                restated,
+                urgent,
+            };
+            self.queue(now, rumor.clone(), from, traits);
         }
         true
     }
@@ -359,10 +361,12 @@ impl Engine {
         let rumor = self.shared.local.alive_rumor();
         self.shared.roster.apply(now, &rumor);
         self.on_view_changed(now, rumor.id());
-        self.gossip(now, rumor.clone(), None, true);
-        if restated {
-            self.dissemination.mark_restated(&rumor);
-        }
+        let traits = Traits {
+            covered: true,
+            restated,
+            urgent: false,
+        };
+        self.queue(now, rumor, None, traits);
         self.signal_membership();
     }
 
@@ -374,10 +378,20 @@ impl Engine {
         from: Option<NodeId>,
         covered: bool,
     ) {
-        if self
-            .dissemination
-            .push(&mut self.shared.at(now), rumor, from, covered)
-        {
+        self.queue(
+            now,
+            rumor,
+            from,
+            Traits {
+                covered,
+                ..Traits::default()
+            },
+        );
+    }
+
+    fn queue(&mut self, now: Instant, rumor: Rumor, from: Option<NodeId>, traits: Traits) {
+        let cx = &mut self.shared.at(now);
+        if self.dissemination.push(cx, rumor, from, traits) {
             self.flush(now);
         }
     }

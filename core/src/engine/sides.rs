@@ -145,12 +145,14 @@ impl Engine {
 
     /// The quorum component with the arguments for a call to it.
     pub(super) fn quorum_at(&mut self, now: Instant) -> (&mut Quorum, Context<'_>, Evidence<'_>) {
+        let cx = self.shared.at(now);
         let evidence = Evidence {
+            slowed_and_unanswered: cx.overload.is_slowed() && self.detector.may_be_cut_off(&cx),
             reach: self.partitions.reachability(),
             suspects: self.detector.suspect_count(),
             catching_up: self.lifecycle.is_catching_up(),
         };
-        (&mut self.quorum, self.shared.at(now), evidence)
+        (&mut self.quorum, cx, evidence)
     }
 
     pub(super) fn update_quorum(&mut self, now: Instant) {
@@ -193,6 +195,7 @@ impl Engine {
         // Stale rings and a joiner's rings lead to cold connections; a later sweep is soon enough.
         let rings = &self.shared.rings;
         let is_warm = !rings.is_stale()
+            && !self.shared.overload.is_slowed()
             && self
                 .dissemination
                 .bootstrap_end()

@@ -26,9 +26,14 @@ use crate::voting::{Election, Fleet, NoQuorum, Outcome, QuorumStatus, VotePacket
 use census::Census;
 use downing::Downing;
 
+/// Number of suspects that may be the first sign of a partition.
+const PARTITION_SUSPECTS_MIN: usize = 3;
+
 #[derive(Debug, Default)]
 pub(crate) struct Quorum {
     held: bool,
+    /// It would be held, but overload may be hiding a partition.
+    overloaded: bool,
     /// `None` unless the driver enabled voting.
     election: Option<Box<Election>>,
     downing: Downing,
@@ -39,6 +44,8 @@ pub(crate) struct Quorum {
 pub(crate) struct Evidence<'a> {
     pub(crate) reach: Reachability<'a>,
     pub(crate) suspects: usize,
+    /// The node is overloaded, and most of its recent probes failed.
+    pub(crate) slowed_and_unanswered: bool,
     /// The roster is still filling after a join.
     pub(crate) catching_up: bool,
 }
@@ -55,6 +62,8 @@ impl Evidence<'_> {
             isolated: self.reach.isolated,
             catching_up: self.catching_up,
             restarting: cx.roster.has_unseen(),
+            slowdown: cx.overload.factor(),
+            busy: cx.overload.is_busy(cx.config),
         }
     }
 }
@@ -110,7 +119,10 @@ impl Quorum {
             .reason
             .take()
             .filter(|_| rule == QuorumRule::Majority);
-        status.reason = (!self.held).then(|| by_vote.unwrap_or(NoQuorum::TooFewMembers));
+        status.reason = match self.overloaded {
+            true => Some(NoQuorum::Overloaded),
+            false => (!self.held).then(|| by_vote.unwrap_or(NoQuorum::TooFewMembers)),
+        };
         status
     }
 
@@ -127,7 +139,9 @@ impl Quorum {
 
     /// Computes quorum without an event.
     pub(crate) fn initialize(&mut self, cx: &Context<'_>, evidence: Evidence<'_>) {
-        self.held = Census::new(cx, evidence, self.election()).has_quorum();
+        let counted = Census::new(cx, evidence, self.election()).has_quorum();
+        self.overloaded = counted && is_too_slow_to_tell(cx, evidence);
+        self.held = counted && !self.overloaded;
     }
 
     pub(crate) fn install(
@@ -225,6 +239,15 @@ impl Quorum {
     }
 }
 
+/// Whether overload could keep the detector from finding a partition within `quorum_overlap_max`.
+fn is_too_slow_to_tell(cx: &Context<'_>, evidence: Evidence<'_>) -> bool {
+    let has_signs = cx.overload.is_slowed() && evidence.suspects >= PARTITION_SUSPECTS_MIN;
+    let was_blind = cx.overload.was_saturated(cx.config.suspicion_max, cx.now);
+    cx.config.quorum != QuorumRule::None
+        && cx.roster.present() > 1
+        && (has_signs || was_blind || evidence.slowed_and_unanswered)
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -249,6 +272,7 @@ mod tests {
         Evidence {
             reach,
             suspects: 0,
+            slowed_and_unanswered: false,
             catching_up: false,
         }
     }

@@ -32,7 +32,7 @@ impl FailedContacts {
         let lost = roster.failed() + roster.contactable_peers();
         if !cx.config.autoheal
             || cx.local.is_leaving()
-            || !cx.is_sampled(ATTEMPTS_PER_MEMBER * lost)
+            || !cx.is_sampled(ATTEMPTS_PER_MEMBER * lost / cx.overload.dial_factor() as usize)
         {
             return;
         }

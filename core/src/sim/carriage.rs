@@ -66,6 +66,9 @@ pub(super) struct Flight<P: Protocol> {
 pub(super) struct Dial<P: Protocol> {
     pub(super) life: Life,
     pub(super) begun: Instant,
+    /// Its time limits while only datagrams wait, and with a stream.
+    pub(super) patience: Duration,
+    pub(super) timeout: Duration,
     tries: u32,
     /// When its next packet leaves.
     pub(super) next: Instant,
@@ -488,9 +491,20 @@ impl<P: Protocol> World<P> {
         let (now, cost) = (self.now, self.machine.handshake);
         let named = matches!(flight.to, Target::Node(_));
         let hails = named && self.is_uneasy(from);
+        let process = self.nodes[from].process_mut();
+        let (time, engine) = (process.clock(now), process.engine.as_engine());
+        let slowdown = engine.as_ref().map_or(1, |engine| engine.dial_slowdown());
+        let is_new = !self.dials.contains_key(&(from, to));
+        if is_new && engine.is_some_and(|engine| !engine.admit_dial(time, &flight.to, flight.class))
+        {
+            return;
+        }
+        let patience = P::cold_patience(&self.config).min(DIAL_TIMEOUT) * slowdown;
         let dial = self.dials.entry((from, to)).or_insert_with(|| Dial {
             life,
             begun: now,
+            patience,
+            timeout: DIAL_TIMEOUT * slowdown,
             tries: 0,
             next: now,
             hailed: hails.then_some(0),
@@ -529,8 +543,7 @@ impl<P: Protocol> World<P> {
         if let Some(hailed) = dial.hailed {
             return self.hail(from, to, hailed);
         }
-        let datagrams_end = begun + P::cold_patience(&self.config).min(DIAL_TIMEOUT);
-        let end = dial.end(datagrams_end);
+        let (datagrams_end, end) = (begun + dial.patience, dial.end());
         if self.now >= end {
             if last.is_some() {
                 self.note_try(from, false);
@@ -544,7 +557,7 @@ impl<P: Protocol> World<P> {
         let Some(dial) = self.dials.get(&(from, to)) else {
             return;
         };
-        let mut at = dial.next.min(dial.last.unwrap_or(begun + DIAL_TIMEOUT));
+        let mut at = dial.next.min(dial.last.unwrap_or(begun + dial.timeout));
         if self.now < datagrams_end {
             at = at.min(datagrams_end);
         }
@@ -601,10 +614,9 @@ impl<P: Protocol> World<P> {
         let answered = free.max(rest.unwrap_or(late)).max(answer.unwrap_or(late));
         let round_trip = self.round_trip(from, host);
         let done = answered + round_trip + self.certificates_lost(from, host, round_trip);
-        let patience = P::cold_patience(&self.config).min(DIAL_TIMEOUT);
-        if done >= dial.end(dial.begun + patience) {
+        if done >= dial.end() {
             // This end has given up by then, and the other one has worked in vain.
-            dial.next = dial.begun + DIAL_TIMEOUT;
+            dial.next = dial.begun + dial.timeout;
             self.dials.insert((from, to), dial);
             return;
         }
@@ -613,7 +625,7 @@ impl<P: Protocol> World<P> {
         }
         self.connections.open((from, life), (host, there), done);
         for flight in dial.waiting {
-            let late = done.since(flight.sent) > P::cold_patience(&self.config);
+            let late = done.since(flight.sent) > dial.patience.max(P::cold_patience(&self.config));
             if flight.class == Class::Reliable || !late {
                 self.depart_at(done, flight);
             }
@@ -658,12 +670,12 @@ impl<P: Protocol> World<P> {
 
 impl<P: Protocol> Dial<P> {
     /// When it is given up: datagrams are worth less time than a stream.
-    fn end(&self, datagrams_end: Instant) -> Instant {
+    fn end(&self) -> Instant {
         let reliable = |flight: &Flight<P>| flight.class == Class::Reliable;
         match self.last {
             Some(end) => end,
-            None if self.waiting.iter().any(reliable) => self.begun + DIAL_TIMEOUT,
-            None => datagrams_end,
+            None if self.waiting.iter().any(reliable) => self.begun + self.timeout,
+            None => self.begun + self.patience,
         }
     }
 }

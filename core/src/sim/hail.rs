@@ -8,7 +8,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::carriage::{DIAL_TIMEOUT, Flight};
+use super::carriage::Flight;
 use super::connection::UDP_BYTES;
 use super::node::Process;
 use super::protocol::{Carrier, Protocol};
@@ -56,11 +56,11 @@ impl<P: Protocol> World<P> {
     /// Before a handshake: whether anybody is there. Of those who do not answer a few are tried all
     /// the same, for the network may carry nothing but handshakes to strangers.
     pub(super) fn hail(&mut self, from: usize, to: SocketAddr, hailed: u32) {
-        let (now, patience) = (self.now, P::cold_patience(&self.config).min(DIAL_TIMEOUT));
         let dial = self
             .dials
             .get_mut(&(from, to))
             .expect("found by the caller");
+        let (now, patience) = (self.now, dial.patience);
         if now < dial.next {
             return;
         }
@@ -68,7 +68,7 @@ impl<P: Protocol> World<P> {
         let for_stream = dial.waiting.iter().any(reliable);
         let pause = match (hailed / HAILS_MAX, for_stream) {
             (0, _) => Some(pause(patience, hailed)),
-            (1, true) => Some(pause(DIAL_TIMEOUT - patience, hailed - HAILS_MAX)),
+            (1, true) => Some(pause(dial.timeout - patience, hailed - HAILS_MAX)),
             _ => None,
         };
         if let Some(pause) = pause {

@@ -32,5 +32,5 @@ pub use ledger::{Ledger, Watch, WrongFailure};
 pub use network::{Delay, Network};
 pub use node::{Dropped, Life, Node, Process, SOCKET_PACKETS_MAX, Sent};
 pub use protocol::{Health, Protocol};
-pub use scenario::run;
+pub use scenario::{run, run_overload};
 pub use world::{Machine, World};

@@ -55,6 +55,16 @@ pub enum Scenario {
     RestartAll,
 }
 
+/// What runs short in [`run_overload`](super::run_overload).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub enum Resource {
+    /// The CPU budget that all nodes share falls to a fifth.
+    Cpu,
+    /// Every link carries 100 bytes per second.
+    Bandwidth,
+}
+
 /// A protocol to compare.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Contender {

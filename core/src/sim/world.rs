@@ -389,6 +389,15 @@ impl<P: Protocol> World<P> {
         self.queue.schedule(now, Happening::Wake { node, life });
     }
 
+    /// Changes every host's bandwidth and queue limit. New packets do not wait behind queued ones.
+    pub fn set_bandwidth(&mut self, bandwidth: Option<u64>, backlog_bytes_max: u64) {
+        self.network.bandwidth = bandwidth;
+        self.network.backlog_bytes_max = backlog_bytes_max;
+        for node in &mut self.nodes {
+            (node.uplink, node.downlink) = Default::default();
+        }
+    }
+
     /// Gives a process an input by hand, and does what follows.
     pub fn tell<T>(&mut self, number: usize, input: impl FnOnce(&mut P, Instant) -> T) -> T {
         let process = self.nodes[number].process_mut();

@@ -8,6 +8,7 @@ use super::selection;
 use super::tally::Tally;
 use super::voters::{VOTERS_MAX, Version, Voter, VoterSet};
 use crate::config::SplitBrain;
+use crate::member::State;
 use crate::name::NodeId;
 
 pub(super) struct Change<'a> {
@@ -43,6 +44,21 @@ impl Change<'_> {
         let healthy = set.seats(|voter| fleet.is_healthy(voter.id()));
         set.is_quorum(healthy, set.seats(|_| true), fleet.config.quorum_tie)
             .then_some(set)
+    }
+
+    /// Whether the current set is sound, so that a change can only admit new voters.
+    pub(super) fn is_growth(&self) -> bool {
+        let (fleet, policy) = (self.fleet, self.fleet.config.split_brain);
+        let is_sound = |voter: &Voter| {
+            fleet.state(voter.id()) == Some(State::Alive) && !fleet.is_removed(voter)
+        };
+        !self.renewing
+            && !self.resigning
+            && self.record.is_intact(fleet.me())
+            && self.record.set().is_some_and(|set| {
+                set.keep_oldest == (policy == SplitBrain::KeepOldest)
+                    && set.voters.iter().all(is_sound)
+            })
     }
 
     /// The nodes that vote, if enough of them may answer.

@@ -12,7 +12,11 @@ use crate::name::NodeId;
 use crate::time::Instant;
 
 /// The lowest rank that ever queries all voters. Bounds the load while none can be confirmed.
-const POLLING_RANK_MAX: u32 = 10;
+const POLLING_RANK_MAX: usize = 10;
+/// Number of attempts that query all neighbors. Later ones query one.
+const EAGER_ATTEMPTS: u32 = 3;
+/// Gossip intervals between two queries, per unit of slowdown.
+const SLOWED_BACKOFF: u32 = 4;
 
 /// A series of queries that has not yet confirmed the node.
 #[derive(Debug)]
@@ -22,6 +26,7 @@ pub(super) struct Inquiry {
     began: Instant,
     answers: Answers,
     vouched: bool,
+    polled: bool,
     attempts: u32,
     retry_at: Instant,
 }
@@ -33,6 +38,7 @@ impl Inquiry {
             began: now,
             answers: Answers::default(),
             vouched: false,
+            polled: false,
             attempts: 0,
             retry_at: now,
         }
@@ -51,9 +57,19 @@ impl Inquiry {
         if fleet.now.since(self.began) >= fleet.config.suspicion_min {
             *self = Self {
                 attempts: self.attempts,
+                retry_at: if fleet.slowdown > 1 {
+                    self.retry_at
+                } else {
+                    fleet.now
+                },
                 ..Self::new(fleet.now, self.nonce.wrapping_add(1))
             };
         }
+    }
+
+    /// Whether it has queried all voters.
+    pub(super) fn has_polled(&self) -> bool {
+        self.polled
     }
 
     /// Whom to query now.
@@ -63,9 +79,17 @@ impl Inquiry {
         set: &VoterSet,
         neighbours: &[NodeId],
     ) -> Vec<NodeId> {
+        // A neighbor that gains quorum says so, which leaves only lost packets to make up for.
+        let neighbours = match self.attempts < EAGER_ATTEMPTS && fleet.slowdown == 1 {
+            true => neighbours,
+            false => neighbours
+                .chunks(1)
+                .nth(self.attempts as usize % neighbours.len().max(1))
+                .unwrap_or_default(),
+        };
         let mut targets = neighbours.to_vec();
-        let is_voter = set.seat(fleet.me()).is_some();
-        if is_voter && fleet.rank(Some(set)) <= self.attempts.min(POLLING_RANK_MAX) as usize {
+        if set.seat(fleet.me()).is_some() && self.is_turn_to_poll(fleet.rank(Some(set))) {
+            self.polled = true;
             let voters = set.voters.iter().map(|voter| voter.id());
             targets.extend(voters.filter(|&id| {
                 id != fleet.me()
@@ -74,9 +98,18 @@ impl Inquiry {
                     && !neighbours.contains(&id)
             }));
         }
-        self.retry_at = fleet.now + fleet.config.gossip_interval * (1 << self.attempts.min(3));
+        let backoff = (1 << self.attempts.min(3)).max((fleet.slowdown - 1) * SLOWED_BACKOFF);
+        self.retry_at = fleet.now + fleet.config.gossip_interval * backoff;
         self.attempts = self.attempts.saturating_add(1);
         targets
+    }
+
+    /// Later ranks start later and poll less often, so that all together poll less than twice as
+    /// often as the first.
+    fn is_turn_to_poll(&self, rank: usize) -> bool {
+        let waited = (self.attempts as usize).checked_sub(rank);
+        rank <= POLLING_RANK_MAX
+            && waited.is_some_and(|waited| waited.is_multiple_of((rank + 1).pow(2)))
     }
 
     /// Counts an answer from a node with the same voter set.

@@ -149,6 +149,11 @@ impl Election {
         }
     }
 
+    /// Whether the node needs answers from all voters, for a vote or to regain quorum.
+    pub(crate) fn is_canvassing(&self) -> bool {
+        self.proposer.is_attempting() || self.inquiry.as_ref().is_some_and(Inquiry::has_polled)
+    }
+
     pub(crate) fn has_voters(&self) -> bool {
         self.record.set().is_some()
     }
@@ -275,9 +280,10 @@ impl Election {
         (self.outcome.confirmed, self.inquiry) = (false, None);
     }
 
-    /// Nearly all of the node's recent probes went unanswered.
+    /// Nearly all of the node's recent probes went unanswered. Under overload a vote would add to
+    /// the load, so quorum is withheld instead.
     pub(crate) fn on_neighbours_silent(&mut self, fleet: Fleet<'_>) {
-        if self.outcome.confirmed && fleet.now >= self.demand_after {
+        if self.outcome.confirmed && fleet.now >= self.demand_after && fleet.slowdown == 1 {
             self.demand_after = fleet.now + fleet.config.suspicion_max;
             self.require_renewal(fleet, fleet.now);
         }

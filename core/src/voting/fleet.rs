@@ -21,6 +21,10 @@ pub(crate) struct Fleet<'a> {
     pub(crate) catching_up: bool,
     /// Stored members have been neither seen nor declared failed since the restart.
     pub(crate) restarting: bool,
+    /// By how much overload stretches retry intervals.
+    pub(crate) slowdown: u32,
+    /// The host has no CPU time to spare.
+    pub(crate) busy: bool,
 }
 
 impl Fleet<'_> {

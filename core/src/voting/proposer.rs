@@ -18,14 +18,33 @@ const BATCH_PER_VOTER: Duration = Duration::from_millis(10);
 /// Batching delay per voter while a leaving voter or a side without quorum waits for the result.
 const URGENT_BATCH_PER_VOTER: Duration = Duration::from_millis(1);
 
+/// A vote that only admits new voters waits until nobody has joined for this long per voter. It
+/// costs the proposer a handshake with every voter, and each of them three synchronous writes.
+const GROWTH_QUIET_PER_VOTER: Duration = Duration::from_millis(100);
+/// Unless the host is busy, continuous joins defer it by at most this, times the square of the number of
+/// voters: 1.4 s for 12 and 161 s for 127.
+const GROWTH_DELAY_MAX: Duration = Duration::from_millis(10);
+/// Smaller sets admit new voters without that delay.
+const GROWTH_VOTERS_MIN: usize = 12;
+
 #[derive(Debug, Default)]
 pub(super) struct Proposer {
+    growth: Option<Growth>,
     /// Since when the voter set may differ from the member list, and when to compare them.
     review: Option<(Instant, Instant)>,
     urgent: bool,
     /// The highest ballot seen, and until when it has time to finish.
     highest: (Ballot, Instant),
     attempt: Option<Attempt>,
+}
+
+/// A deferred vote on new voters.
+#[derive(Clone, Copy, Debug)]
+struct Growth {
+    /// The number of live members at the last review.
+    members: usize,
+    due: Instant,
+    latest: Instant,
 }
 
 #[derive(Debug)]
@@ -41,8 +60,15 @@ impl Proposer {
     pub(super) fn deadline(&self) -> Option<Instant> {
         match &self.attempt {
             Some(attempt) => Some(attempt.resend_at.min(self.highest.1)),
-            None => self.review.map(|(_, at)| at.max(self.highest.1)),
+            None => self
+                .review
+                .map(|(_, at)| at.max(self.highest.1))
+                .or(self.growth.map(|growth| growth.due)),
         }
+    }
+
+    pub(super) fn is_attempting(&self) -> bool {
+        self.attempt.is_some()
     }
 
     /// Schedules a comparison of the voter set with the member list.
@@ -55,13 +81,42 @@ impl Proposer {
 
     /// The comparison found nothing to propose.
     pub(super) fn rest(&mut self) {
-        (self.review, self.urgent) = (None, false);
+        (self.review, self.growth, self.urgent) = (None, None, false);
+    }
+
+    /// Whether a vote that removes no unhealthy voter should still wait for more joins.
+    pub(super) fn defers_growth(&mut self, fleet: Fleet<'_>, voters: usize) -> bool {
+        if voters < GROWTH_VOTERS_MIN {
+            return false;
+        }
+        let (members, voters) = (fleet.roster.present(), voters as u32);
+        let quiet = fleet.now + GROWTH_QUIET_PER_VOTER * voters;
+        let growth = self.growth.get_or_insert(Growth {
+            members,
+            due: quiet,
+            latest: fleet.now + GROWTH_DELAY_MAX * voters.pow(2),
+        });
+        if std::mem::replace(&mut growth.members, members) < members {
+            growth.due = if fleet.busy {
+                quiet
+            } else {
+                quiet.min(growth.latest)
+            };
+        }
+        if fleet.slowdown > 1 {
+            growth.due = quiet;
+        }
+        let defers = fleet.now < growth.due;
+        if defers {
+            (self.review, self.urgent) = (None, false);
+        }
+        defers
     }
 
     /// Whether the nodes ranked before this one have had their time. If not, reviews again then.
     pub(super) fn is_turn(&mut self, fleet: Fleet<'_>, rank: usize) -> bool {
         let since = self.review.map_or(fleet.now, |(since, _)| since);
-        let stagger = fleet.config.probe_timeout_max * rank.min(VOTERS_MAX) as u32;
+        let stagger = fleet.config.probe_timeout_max * rank.min(VOTERS_MAX) as u32 * fleet.slowdown;
         let turn = (since + self.batch(fleet)).max(self.highest.1) + stagger;
         self.review = Some((since, turn));
         fleet.now >= turn
@@ -89,7 +144,8 @@ impl Proposer {
     /// Yields to a higher ballot. Later rounds get more time, so that slow disks can finish one.
     pub(super) fn on_ballot(&mut self, fleet: Fleet<'_>, ballot: Ballot) {
         if ballot > self.highest.0 {
-            let timeout = fleet.config.probe_interval * ballot.round.saturating_add(1).min(8);
+            let timeout = fleet.config.probe_interval
+                * ballot.round.saturating_add(1).min(8).max(fleet.slowdown);
             self.highest = (ballot, fleet.now + timeout);
             self.attempt
                 .take_if(|attempt| attempt.round.ballot() < ballot);
@@ -112,14 +168,15 @@ impl Proposer {
         } else {
             BATCH_PER_VOTER
         };
-        per_voter * fleet.roster.present().clamp(1, VOTERS_MAX) as u32
+        per_voter * fleet.roster.present().clamp(1, VOTERS_MAX) as u32 * fleet.slowdown
     }
 }
 
 impl Attempt {
     /// The current request, and the nodes that have yet to answer it.
     pub(super) fn requests(&mut self, fleet: Fleet<'_>) -> (Body, Vec<NodeId>) {
-        self.resend_at = fleet.now + fleet.config.gossip_interval + fleet.now.since(self.began);
+        self.resend_at =
+            fleet.now + fleet.config.gossip_interval * fleet.slowdown + fleet.now.since(self.began);
         let silent = |id: &NodeId| fleet.may_answer(*id) && !self.round.answers().contains(*id);
         (
             self.round.request(),

@@ -41,6 +41,8 @@ pub enum NoQuorum {
     Unconfirmed(Vec<NodeName>),
     /// The node counts members, under a static rule or beside version 0.1.0, and reaches too few.
     TooFewMembers,
+    /// Replies are so late that the node might not notice a partition in time.
+    Overloaded,
 }
 
 impl QuorumStatus {
@@ -117,6 +119,7 @@ impl fmt::Display for NoQuorum {
                     false => write!(f, "; unreachable: {}. {WAY_OUT}", list(names)),
                 }
             }
+            Self::Overloaded => f.write_str("this node or its peers are overloaded, so a partition might go unnoticed. Check CPU and network saturation; quorum returns by itself"),
             Self::TooFewMembers => f.write_str("too few members are reachable for cluster.quorum. Start more members; under the majority rule, run `convoke cluster force-leave NODE` for each that is permanently gone"),
         }
     }

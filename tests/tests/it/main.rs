@@ -25,6 +25,7 @@ mod monitoring;
 mod names;
 mod network;
 mod operators;
+mod overload;
 mod programs;
 mod readme;
 mod refusal;

@@ -23,9 +23,14 @@ impl Driver {
             if let Some(link) = self.substitute(now, contact) {
                 link.send(&self.shared, class, bytes.clone());
             }
-            return self.dials.send(to, class, bytes);
+            if self.dials.is_open(&to) || self.engine.admit_dial(now, &to, class) {
+                self.dials.send(to, class, bytes);
+            }
+            return;
         };
+        // Under overload, a silent connection is more likely to be slow than dead.
         if class == Class::Reliable
+            && self.engine.slowdown() == 1
             && link.liveness().is_stale(now)
             && self.dials.may_redial(contact.id(), now)
         {

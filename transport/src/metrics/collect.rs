@@ -121,6 +121,11 @@ fn protocol(stats: &NodeStats, out: &mut Writer<'_>) -> fmt::Result {
             "Member records sent to peers that lacked them",
             engine.records_sent,
         ),
+        (
+            "dials_refused",
+            "Connections not opened because of overload",
+            engine.dials_refused,
+        ),
         ("stalls", "Pauses of the engine", engine.stalls),
     ] {
         out.counter(name, help, value)?;
@@ -129,6 +134,11 @@ fn protocol(stats: &NodeStats, out: &mut Writer<'_>) -> fmt::Result {
         "local_health_score",
         "Lifeguard score; 0 is healthy",
         stats.awareness.into(),
+    )?;
+    out.gauge(
+        "overload_slowdown",
+        "Factor by which overload stretches timeouts and intervals; 1 is none",
+        stats.slowdown.into(),
     )?;
     out.histogram(
         "probe_rtt_seconds",

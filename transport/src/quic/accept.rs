@@ -55,7 +55,7 @@ pub(crate) async fn authenticate(
     on_failure: impl Fn(),
 ) -> Option<Admitted> {
     let address = arrival.address;
-    let handshake = arrival.handshake(|error| {
+    let handshake = arrival.handshake(shared.slowdown(), |error| {
         on_failure();
         if let Some(error) = error.filter(errors::is_refusal) {
             shared.log_limited(address, || errors::describe(&error));

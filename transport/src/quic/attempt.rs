@@ -79,6 +79,8 @@ pub(super) struct Attempt {
     pub(super) target: Target,
     pub(super) config: ClientConfig,
     pub(super) datagram_timeout: Duration,
+    /// The factor that overload has applied to that, and applies to the other limits.
+    pub(super) slowdown: u32,
     pub(super) waiting: Arc<Waiting>,
     pub(super) checker: Arc<PeerChecker>,
     pub(super) probe_policy: Arc<ProbePolicy>,
@@ -193,7 +195,7 @@ impl Attempt {
             Target::Node(_) => DIAL_TIMEOUT,
             Target::Address(_) => UNNAMED_TIMEOUT,
         };
-        whole.saturating_sub(self.datagram_timeout)
+        (whole * self.slowdown).saturating_sub(self.datagram_timeout)
     }
 
     /// `None` after a timeout.

@@ -5,11 +5,14 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use convoke_core::{Class, Config as EngineConfig, Instant, NodeId, Target};
 use quinn::ClientConfig;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
 
 use crate::address::Candidates;
 use crate::identity::GOSSIP_ALPN;
@@ -23,6 +26,10 @@ use crate::reachability::reset_probe::ProbePolicy;
 
 /// Handshakes that this node begins at a time. A handshake costs a millisecond of CPU.
 const DIALS_MAX: usize = 64;
+/// Dials that may be in their first [`STARTING_TIME`]. A burst of handshakes would keep a process
+/// that gets little CPU time from answering probes for seconds.
+const STARTING_MAX: usize = 4;
+const STARTING_TIME: Duration = Duration::from_millis(10);
 /// Peers that may wait for their dial. Packets for more are dropped and counted.
 const WAITING_MAX: usize = 4096;
 /// Packets that wait for one connection. The oldest datagram is dropped for a newer one.
@@ -41,6 +48,7 @@ pub(crate) struct Dials {
     /// Peers that only datagrams wait for.
     ordinary: VecDeque<Key>,
     running: usize,
+    starting: Arc<Semaphore>,
     /// How long datagrams wait for a dial to begin, and then for its end.
     datagram_timeout: Duration,
     checker: Arc<PeerChecker>,
@@ -81,6 +89,7 @@ impl Dials {
             urgent: VecDeque::new(),
             ordinary: VecDeque::new(),
             running: 0,
+            starting: Arc::new(Semaphore::new(STARTING_MAX)),
             datagram_timeout: engine.cold_patience().min(DIAL_TIMEOUT),
             checker,
             probe_policy: Arc::default(),
@@ -109,6 +118,11 @@ impl Dials {
             self.shared.counters.sends_dropped.add();
         }
         self.run();
+    }
+
+    /// Whether a dial to this target is running or waiting.
+    pub(crate) fn is_open(&self, target: &Target) -> bool {
+        self.open.contains_key(&key(target))
     }
 
     /// The dials that are running or waiting.
@@ -184,12 +198,13 @@ impl Dials {
     }
 
     fn run(&mut self) {
-        while self.running < DIALS_MAX {
+        let slowdown = self.shared.slowdown();
+        while self.running < DIALS_MAX / slowdown as usize {
             let next = self.urgent.pop_front();
             let Some(key) = next.or_else(|| self.ordinary.pop_front()) else {
                 return;
             };
-            let (now, datagram_timeout) = (self.shared.now(), self.datagram_timeout);
+            let (now, datagram_timeout) = (self.shared.now(), self.datagram_timeout * slowdown);
             let Some(open) = self.open.get_mut(&key).filter(|open| !open.begun) else {
                 continue;
             };
@@ -207,6 +222,7 @@ impl Dials {
                 },
                 target: open.target.clone(),
                 datagram_timeout,
+                slowdown,
                 waiting: open.waiting.clone(),
                 checker: self.checker.clone(),
                 probe_policy: self.probe_policy.clone(),
@@ -214,8 +230,9 @@ impl Dials {
             };
             self.running += 1;
             self.shared.counters.dials.add();
+            let starting = self.starting.clone();
             self.shared.tasks.spawn(async move {
-                let result = attempt.dial().await;
+                let result = paced(&starting, attempt.dial()).await;
                 let target = attempt.target;
                 attempt
                     .shared
@@ -254,6 +271,18 @@ impl Dial {
         }
         self.packets.push_back((class, bytes));
         full
+    }
+}
+
+/// Runs a dial once fewer than [`STARTING_MAX`] others have only just begun.
+async fn paced<T>(starting: &Semaphore, dial: impl Future<Output = T>) -> T {
+    let permit = starting.acquire().await;
+    let mut dial = pin!(dial);
+    let early = timeout(STARTING_TIME, &mut dial).await;
+    drop(permit);
+    match early {
+        Ok(result) => result,
+        Err(_) => dial.await,
     }
 }
 

@@ -150,12 +150,13 @@ impl Gate {
 }
 
 impl Arrival {
-    /// Runs the handshake. `on_failure` gets its error, or `None` after a timeout.
+    /// Runs the handshake, for `slowdown` times the usual limit. `on_failure` gets its error, or `None` after a timeout.
     pub(crate) async fn handshake(
         self,
+        slowdown: u32,
         on_failure: impl FnOnce(Option<ConnectionError>),
     ) -> Option<Connection> {
-        let outcome = within(HANDSHAKE_TIMEOUT, self.incoming.into_future()).await;
+        let outcome = within(HANDSHAKE_TIMEOUT * slowdown, self.incoming.into_future()).await;
         drop(self.permit);
         match outcome.transpose() {
             Ok(Some(connection)) => return Some(connection),

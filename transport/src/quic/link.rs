@@ -190,11 +190,12 @@ impl Link {
         let (link, task_shared) = (self.clone(), shared.clone());
         shared.tasks.spawn(async move {
             let _permit = permit;
-            let cause = match timeout(STREAM_TIMEOUT, link.write(&bytes)).await {
-                Ok(Ok(())) => return,
-                Ok(Err(cause)) => cause,
-                Err(_) => format!("{} did not respond", link.contact.address),
-            };
+            let cause =
+                match timeout(STREAM_TIMEOUT * task_shared.slowdown(), link.write(&bytes)).await {
+                    Ok(Ok(())) => return,
+                    Ok(Err(cause)) => cause,
+                    Err(_) => format!("{} did not respond", link.contact.address),
+                };
             let target = link
                 .dialed
                 .clone()
@@ -264,7 +265,7 @@ impl Link {
         shared.tasks.spawn(async move {
             let shared = task_shared;
             let whole = stream.read_to_end(codec::PACKET_BYTES_MAX);
-            let Ok(Ok(bytes)) = timeout(STREAM_TIMEOUT, whole).await else {
+            let Ok(Ok(bytes)) = timeout(STREAM_TIMEOUT * shared.slowdown(), whole).await else {
                 return;
             };
             if let Some(input) = self.receive(&shared, Class::Reliable, &bytes) {

@@ -5,7 +5,7 @@
 use std::future::{Future, ready};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use convoke_core::{Instant, NodeName};
@@ -55,6 +55,8 @@ pub(crate) struct Shared {
     endpoints: ArcSwapOption<Endpoints>,
     bound: ArcSwap<Bound>,
     ended: AtomicBool,
+    /// The engine's `dial_slowdown`.
+    slowdown: AtomicU32,
 }
 
 /// The local addresses of the two sockets.
@@ -97,11 +99,21 @@ impl Shared {
             endpoints: ArcSwapOption::empty(),
             bound: ArcSwap::from_pointee(bound),
             ended: AtomicBool::new(false),
+            slowdown: AtomicU32::new(1),
         }
     }
 
     pub(crate) fn name(&self) -> &NodeName {
         self.identity.name()
+    }
+
+    /// By how much overload stretches the timeouts of handshakes and streams.
+    pub(crate) fn slowdown(&self) -> u32 {
+        self.slowdown.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_slowdown(&self, slowdown: u32) {
+        self.slowdown.store(slowdown, Ordering::Relaxed);
     }
 
     pub(crate) fn now(&self) -> Instant {

@@ -14,8 +14,11 @@ use crate::storage::writer::StateWriter;
 
 /// How far the written ceiling lies above the incarnation in use.
 pub(crate) const RESERVE: u64 = 1024;
-/// Time between two writings of the address book alone.
-const BOOK_INTERVAL: Duration = Duration::from_secs(5);
+/// How long a change to the address book alone waits, per stored contact. A write costs time in
+/// proportion to them, so this keeps its share of the CPU and disk constant.
+const BOOK_DELAY_PER_CONTACT: Duration = Duration::from_millis(200);
+const BOOK_DELAY_MIN: Duration = Duration::from_secs(5);
+const BOOK_DELAY_MAX: Duration = Duration::from_secs(300);
 
 /// What the driver knows about what is on the disk.
 #[derive(Debug)]
@@ -31,6 +34,7 @@ pub(crate) struct Checkpointer {
     votes: Option<u64>,
     /// When the address book was changed and not written yet, the moment to write it.
     due: Option<Instant>,
+    book_delay: Duration,
 }
 
 impl Checkpointer {
@@ -44,6 +48,7 @@ impl Checkpointer {
             written: None,
             votes: None,
             due: None,
+            book_delay: BOOK_DELAY_MIN,
         }
     }
 
@@ -87,10 +92,10 @@ impl Checkpointer {
         }
     }
 
-    /// Members or addresses changed: they are written within a few seconds.
+    /// Members or addresses changed: schedules a write.
     pub(crate) fn on_members(&mut self, now: Instant) {
         if self.writer.is_kept() {
-            self.due.get_or_insert(now + BOOK_INTERVAL);
+            self.due.get_or_insert(now + self.book_delay);
         }
     }
 
@@ -135,12 +140,15 @@ impl Checkpointer {
             ..used
         };
         self.written = Some(membership.clone());
+        let contacts = engine.acquaintances();
+        let delay = BOOK_DELAY_PER_CONTACT.mul_f64(contacts.len() as f64);
+        self.book_delay = delay.clamp(BOOK_DELAY_MIN, BOOK_DELAY_MAX);
         StoredState {
             node: self.node.clone(),
             cluster_name: self.cluster_name.clone(),
             membership,
             discovery_stopped: self.discovery_stopped,
-            contacts: engine.acquaintances(),
+            contacts,
             tombstones: engine.tombstones(),
             votes: engine.vote_record().cloned(),
         }

@@ -3,6 +3,7 @@
 //! The file is replaced atomically (write, fsync, rename, fsync the directory) and carries a
 //! checksum. The directory stays locked for as long as the [`Store`] exists.
 
+use std::borrow::Cow;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -121,9 +122,8 @@ impl Store {
 
 /// The file: a frame that says how to read the rest, and the rest as text, which the checksum is
 /// taken of.
-#[derive(Serialize, Deserialize)]
+#[derive(Deserialize)]
 struct Frame<'a> {
-    format: u32,
     #[serde(default)]
     sha256: String,
     #[serde(borrow)]
@@ -137,7 +137,7 @@ struct Format {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Content {
+struct Content<'a> {
     node: NodeName,
     cluster_name: String,
     cluster_id: String,
@@ -149,7 +149,7 @@ struct Content {
     withdrawn: bool,
     #[serde(default)]
     down: bool,
-    address_book: Vec<Acquaintance>,
+    address_book: Cow<'a, [Acquaintance]>,
     tombstones: Vec<(String, Admission)>,
     /// Version 0.1.0 erases this, as it must: the record is out of date once that version has run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -182,7 +182,7 @@ fn to_text(remembered: &StoredState) -> String {
         discovery_stopped: *discovery_stopped,
         withdrawn: membership.withdrawn,
         down: membership.down,
-        address_book: contacts.clone(),
+        address_book: contacts.into(),
         tombstones: tombstones
             .iter()
             .map(|(id, stay)| (id.to_string(), *stay))
@@ -190,13 +190,8 @@ fn to_text(remembered: &StoredState) -> String {
         votes: votes.clone(),
     };
     let state = serde_json::to_string_pretty(&content).expect("the content is plain data");
-    let state = RawValue::from_string(state).expect("JSON: written above");
-    let frame = Frame {
-        format: FORMAT,
-        sha256: checksum(state.get()),
-        state: &state,
-    };
-    serde_json::to_string_pretty(&frame).expect("the frame is plain data") + "\n"
+    let sum = checksum(&state);
+    format!("{{\n  \"format\": {FORMAT},\n  \"sha256\": \"{sum}\",\n  \"state\": {state}\n}}\n")
 }
 
 fn from_bytes(bytes: &[u8]) -> Result<StoredState, Unreadable> {
@@ -210,7 +205,7 @@ fn from_bytes(bytes: &[u8]) -> Result<StoredState, Unreadable> {
     if checksum(frame.state.get()) != frame.sha256 {
         return Err(damaged(&"checksum mismatch"));
     }
-    let content: Content =
+    let content: Content<'_> =
         serde_json::from_str(frame.state.get()).map_err(|error| damaged(&error))?;
     let id = |text: &str| u64::from_str_radix(text, 16).map(NodeId);
     let tombstones = content
@@ -232,7 +227,7 @@ fn from_bytes(bytes: &[u8]) -> Result<StoredState, Unreadable> {
             down: content.down,
         },
         discovery_stopped: content.discovery_stopped,
-        contacts: content.address_book,
+        contacts: content.address_book.into_owned(),
         tombstones: tombstones.map_err(|error| damaged(&error))?,
         votes: content.votes,
     })

@@ -213,9 +213,15 @@ impl Publisher {
         self.events.shrink_to(EVENTS_ROOM);
         if is_due {
             self.stats_at = now;
+            log_slowdown(
+                &self.local,
+                self.published.stats.load().slowdown,
+                engine.slowdown(),
+            );
             self.published.stats.store(Arc::new(NodeStats {
                 engine: engine.stats().clone(),
                 awareness: engine.awareness(),
+                slowdown: engine.slowdown(),
                 events: self.counts.clone(),
                 rumors_queued: engine.load().0 as u64,
                 ..NodeStats::default()
@@ -257,6 +263,16 @@ fn since(event: &Event) -> Option<Instant> {
         Event::PartitionDetected(partition) => Some(partition.since),
         Event::Downed(downed) => Some(downed.since),
         _ => None,
+    }
+}
+
+fn log_slowdown(node: &NodeName, before: u32, slowdown: u32) {
+    match (before > 1, slowdown > 1) {
+        (false, true) => {
+            tracing::warn!(%node, slowdown, "overload detected: replies or timers are late, so failure detection and gossip slow down. Check CPU and network saturation")
+        }
+        (true, false) => tracing::info!(%node, "overload ended"),
+        _ => {}
     }
 }
 

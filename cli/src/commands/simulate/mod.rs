@@ -19,8 +19,11 @@ mod words;
 use std::io::{self, Write};
 use std::time::Instant;
 
+use convoke_core::sim;
+use convoke_core::sim::report::{Progress, Run, Setup};
+
 use super::print_json;
-use crate::args::SimulateArgs;
+use crate::args::{ScenarioArg, SimulateArgs};
 use crate::exit::{Code, Exit};
 use crate::logging::colour;
 use figures::{Figures, Report};
@@ -30,6 +33,16 @@ use progress::Bar;
 use runs::Runner;
 pub(super) use stop::Stop;
 use table::Effort;
+
+/// The function that simulates one seed of a scenario.
+pub(super) fn simulator(
+    scenario: ScenarioArg,
+) -> impl Fn(&Setup, u64, &mut dyn FnMut(Progress)) -> Run {
+    move |setup, seed, progress| match scenario.starved() {
+        Some(starved) => sim::run_overload(setup, starved, seed, progress),
+        None => sim::run(setup, seed, progress),
+    }
+}
 
 /// Carries the command out, with `runner` as the simulator.
 ///

@@ -105,6 +105,7 @@ impl Page {
         };
         let healed = match plan.setup.scenario {
             Scenario::RestartAll => "from the first shutdown to reconvergence",
+            Scenario::Steady => "from the end of starvation to quorum and idle traffic",
             _ => "from the end of the fault to reconvergence",
         };
         let never = figures.never(plan.setup.scenario);

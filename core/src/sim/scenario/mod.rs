@@ -9,6 +9,7 @@ mod churn;
 mod crash;
 mod join_storm;
 mod leave;
+mod overload;
 mod partition;
 mod quiet;
 mod restart_all;
@@ -19,35 +20,61 @@ use stage::Stage;
 
 use super::baseline::{self, Baseline};
 use super::protocol::Protocol;
-use super::report::{Contender, Net, Progress, Run, Scenario, Setup};
+use super::report::{Contender, Net, Progress, Resource, Run, Scenario, Setup};
 use crate::engine::Engine;
 
 /// Runs a scenario once. `progress` is told how far it is now and then.
 pub fn run(setup: &Setup, seed: u64, progress: &mut dyn FnMut(Progress)) -> Run {
+    run_starved(setup, None, seed, progress)
+}
+
+/// Starves a fleet of a resource for [`Params::duration`](super::report::Params::duration), in
+/// place of [`Setup::scenario`]. [`Run::healed`] is the time from the end of that until all views
+/// agree, all nodes have quorum and the traffic is back to idle.
+pub fn run_overload(
+    setup: &Setup,
+    starved: Resource,
+    seed: u64,
+    progress: &mut dyn FnMut(Progress),
+) -> Run {
+    run_starved(setup, Some(starved), seed, progress)
+}
+
+fn run_starved(
+    setup: &Setup,
+    starved: Option<Resource>,
+    seed: u64,
+    progress: &mut dyn FnMut(Progress),
+) -> Run {
     let baseline = |config: baseline::Config| match setup.net {
         Net::Wan => config.with_wan(),
         Net::Lan | Net::Tail => config,
     };
     match setup.protocol {
-        Contender::Convoke => play::<Engine>(setup, setup.config.clone(), seed, progress),
+        Contender::Convoke => play::<Engine>(setup, starved, setup.config.clone(), seed, progress),
         Contender::Lifeguard => {
             let config = baseline(baseline::Config::lifeguard());
-            play::<Baseline>(setup, config, seed, progress)
+            play::<Baseline>(setup, starved, config, seed, progress)
         }
         Contender::Swim => {
             let config = baseline(baseline::Config::swim());
-            play::<Baseline>(setup, config, seed, progress)
+            play::<Baseline>(setup, starved, config, seed, progress)
         }
     }
 }
 
 fn play<P: Protocol>(
     setup: &Setup,
+    starved: Option<Resource>,
     config: P::Config,
     seed: u64,
     progress: &mut dyn FnMut(Progress),
 ) -> Run {
     let mut stage = Stage::<P>::new(setup, config, seed, progress);
+    if let Some(starved) = starved {
+        overload::play(&mut stage, starved);
+        return stage.finish();
+    }
     match setup.scenario {
         Scenario::Leave => leave::play(&mut stage),
         Scenario::JoinStorm => join_storm::play(&mut stage),

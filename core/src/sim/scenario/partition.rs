@@ -50,6 +50,8 @@ fn cut<P: Protocol>(stage: &mut Stage<'_, P>) {
         Some(Cut::Lossy) => {
             for &host in sides.iter().skip(1).flatten() {
                 network.host_loss.push((host, 0.8, 0.8));
+                // Such a host completes one round trip in 25, so declaring it failed is right.
+                stage.world.ledger.unwell.insert(host);
             }
         }
         _ => network.cut_into(&sides),

@@ -74,6 +74,11 @@ impl Election {
             self.proposer.rest();
             return None;
         };
+        if let Some(set) = self.record.set().filter(|_| !pending && change.is_growth())
+            && self.proposer.defers_growth(fleet, set.voters.len())
+        {
+            return None;
+        }
         let rank = match fleet.rank(self.record.set().map(Arc::as_ref)) {
             _ if self.resigning => 0,
             // The voters ranked before this one may not know of the unfinished vote.

@@ -16,6 +16,7 @@ mod joining;
 mod leaving;
 mod links;
 mod moving;
+mod overload;
 mod partitions;
 mod refusing;
 mod regions;

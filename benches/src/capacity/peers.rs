@@ -1,0 +1,102 @@
+//! The network side of the synthetic cluster: one QUIC endpoint that accepts connections for every
+//! member, each with that member's certificate.
+
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use anyhow::{Context as _, bail};
+use convoke::identity::{GOSSIP_ALPN, peer_name};
+use convoke::{Identity, Secret};
+use convoke_core::{Class, Contact, codec};
+use quinn::{Connection, Endpoint, Incoming};
+
+use super::cluster::{self, Cluster, PORT};
+
+/// The number of neighbors from which a node receives each update.
+const COPIES: usize = 4;
+
+#[derive(Clone)]
+pub(super) struct Peers(Arc<Mutex<State>>);
+
+struct State {
+    cluster: Cluster,
+    connections: Vec<Connection>,
+}
+
+impl Peers {
+    /// Starts serving on the current runtime. It binds all addresses, so it needs its own namespace.
+    pub(super) fn serve(cluster: Cluster, secret: Secret) -> anyhow::Result<(Self, Endpoint)> {
+        let seed = Identity::new(&cluster::name_at(cluster::address(0)), &secret)?;
+        let address = (Ipv4Addr::UNSPECIFIED, PORT).into();
+        let endpoint = Endpoint::server(seed.server_config(GOSSIP_ALPN), address)?;
+        let peers = Self(Arc::new(Mutex::new(State {
+            cluster,
+            connections: Vec::new(),
+        })));
+        let (accepting, serving, secret) = (endpoint.clone(), peers.clone(), Arc::new(secret));
+        tokio::spawn(async move {
+            while let Some(incoming) = accepting.accept().await {
+                let (peers, secret) = (serving.clone(), secret.clone());
+                // Every connection ends with an error, and the agent opens another if it needs one.
+                tokio::spawn(async move { peers.accept(incoming, &secret).await });
+            }
+        });
+        Ok((peers, endpoint))
+    }
+
+    pub(super) fn is_in_sync(&self) -> bool {
+        self.state().cluster.is_in_sync()
+    }
+
+    /// Replaces a member without telling the agent.
+    pub(super) fn replace_silently(&self) {
+        self.state().cluster.replace_one();
+    }
+
+    /// Replaces a member, and gossips that to the agent.
+    pub(super) fn replace(&self) {
+        let mut state = self.state();
+        let packet = state.cluster.replace_one();
+        let connections = state.connections.iter().rev();
+        let sent = connections.filter(|it| it.send_datagram(packet.clone().into()).is_ok());
+        sent.take(COPIES).for_each(drop);
+    }
+
+    async fn accept(self, incoming: Incoming, secret: &Secret) -> anyhow::Result<()> {
+        let Some(IpAddr::V4(ip)) = incoming.local_ip() else {
+            bail!("the socket does not report destination addresses");
+        };
+        let identity = Identity::new(&cluster::name_at(ip), secret)?;
+        let config = Arc::new(identity.server_config(GOSSIP_ALPN));
+        let connection = incoming.accept_with(config)?.await?;
+        let agent = Contact {
+            name: peer_name(&connection).ok().context("no node name")?,
+            address: connection.remote_address(),
+        };
+        self.state().connections.push(connection.clone());
+        loop {
+            let (class, bytes) = tokio::select! {
+                datagram = connection.read_datagram() => (Class::Datagram, datagram?.to_vec()),
+                stream = connection.accept_uni() => {
+                    (Class::Reliable, stream?.read_to_end(codec::PACKET_BYTES_MAX).await?)
+                }
+            };
+            let replies = self.state().cluster.answer(&agent, class, &bytes)?;
+            for (class, bytes) in replies {
+                tokio::spawn(send(connection.clone(), class, bytes));
+            }
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+async fn send(connection: Connection, class: Class, bytes: Vec<u8>) -> anyhow::Result<()> {
+    match class {
+        Class::Datagram => connection.send_datagram(bytes.into())?,
+        Class::Reliable => connection.open_uni().await?.write_all(&bytes).await?,
+    }
+    Ok(())
+}

@@ -1,0 +1,45 @@
+//! The dial budget: which connections an overloaded node may open, and how long it waits for them.
+
+use super::Engine;
+use crate::output::{Class, Target};
+use crate::time::Instant;
+use crate::voting::Election;
+
+impl Engine {
+    /// By how much overload currently stretches the node's timeouts and intervals: a power of two
+    /// from 1 (no overload) to 32.
+    pub fn slowdown(&self) -> u32 {
+        self.shared.overload.factor()
+    }
+
+    /// By how much the driver should stretch its handshake timeouts. A handshake that is abandoned
+    /// because of queueing delay has cost both ends their CPU time for nothing.
+    pub fn dial_slowdown(&self) -> u32 {
+        self.shared.overload.dial_factor()
+    }
+
+    /// Whether to open a connection for a packet that has none. If not, the driver drops the packet.
+    ///
+    /// A node without a [`Engine::slowdown`] always may. Otherwise all dials but those for joins and
+    /// votes share a budget, in which neighbors and reliable packets come first.
+    pub fn admit_dial(&mut self, now: Instant, to: &Target, class: Class) -> bool {
+        let cx = &mut self.shared.at(now);
+        let Target::Node(contact) = to else {
+            return true;
+        };
+        let is_voting = self.quorum.election().is_some_and(Election::is_canvassing);
+        if !cx.overload.is_slowed() || (is_voting && !cx.overload.is_saturated(now)) {
+            return true;
+        }
+        let id = contact.id();
+        let is_essential = class == Class::Reliable
+            || self.detector.is_checking(id)
+            || cx.neighbors().contains(&id);
+        let admitted = cx.overload.take_dial(is_essential, now);
+        if !admitted {
+            cx.stats.dials_refused += 1;
+            self.detector.on_unsent(cx, id);
+        }
+        admitted
+    }
+}

@@ -1,0 +1,344 @@
+//! Overload control: by how much the node slows down when hosts or links are saturated.
+//!
+//! A late reply looks like a failure, and everything that follows a failure is more work: retries,
+//! handshakes, refutations and anti-entropy. On a saturated fleet that work makes more replies late,
+//! and the load sustains itself after its cause has gone. The node therefore measures queueing
+//! delay, and stretches its timeouts and intervals in proportion. Scheduled probes continue, so
+//! connections stay open.
+//!
+//! Invariants:
+//!
+//! 1. Silence is no evidence. Crashes and partitions alone never slow the node.
+//! 2. One slow peer, one pause or one burst of refutations is not enough.
+//! 3. Without new evidence the slowdown halves every [`HALF_LIFE`] while replies are timely, and
+//!    every [`SILENT_HALF_LIFE`] while there are none.
+
+use std::time::Duration;
+
+use crate::config::Config;
+use crate::name::NodeId;
+use crate::time::Instant;
+
+/// The slowdown at a queueing delay of `probe_timeout_min`. Shorter delays cause none.
+const FACTOR_MIN: u32 = 4;
+const FACTOR_MAX: u32 = 32;
+/// Dial timeouts grow by at most this, so that a stream's dial ends before its request expires.
+const DIAL_FACTOR_MAX: u32 = 8;
+const HALF_LIFE: Duration = Duration::from_secs(5);
+const SILENT_HALF_LIFE: Duration = Duration::from_secs(60);
+/// Number of samples whose median is the queueing delay.
+const SAMPLES: usize = 5;
+const SAMPLE_AGE_MAX: Duration = Duration::from_secs(10);
+/// The inverse weight of one timer in the average lateness.
+const LATENESS_WEIGHT: u32 = 8;
+/// A host is busy if timers are usually late by `stall_min` divided by this.
+const BUSY_STALL_DIVISOR: u32 = 5;
+/// Time between two dials, per unit of slowdown.
+const DIAL_INTERVAL: Duration = Duration::from_millis(250);
+/// Number of dials that the budget holds in reserve for essential ones.
+const DIAL_RESERVE: u32 = 3;
+
+#[derive(Debug)]
+pub(crate) struct Overload {
+    factor: u32,
+    /// When the factor last changed or was confirmed.
+    changed: Instant,
+    /// The most recently begun measurements, at most one per peer.
+    samples: Vec<Sample>,
+    /// When the delay was last too long for any probe timeout.
+    saturated: Option<Instant>,
+    /// When refuted suspicions last counted.
+    refuted: Option<Instant>,
+    /// How late timers are, on average.
+    lateness: Duration,
+    /// When the last timely ack arrived.
+    timely: Instant,
+    /// When the dial budget is full again.
+    dials_refilled: Instant,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Sample {
+    /// `None` for a local stall.
+    peer: Option<NodeId>,
+    began: Instant,
+    ended: Instant,
+    delay: Duration,
+}
+
+impl Default for Overload {
+    fn default() -> Self {
+        Self {
+            factor: 1,
+            changed: Instant::ORIGIN,
+            samples: Vec::with_capacity(SAMPLES + 1),
+            saturated: None,
+            refuted: None,
+            lateness: Duration::ZERO,
+            timely: Instant::ORIGIN,
+            dials_refilled: Instant::ORIGIN,
+        }
+    }
+}
+
+impl Overload {
+    /// A power of two; 1 when there is no overload.
+    pub(crate) fn factor(&self) -> u32 {
+        self.factor
+    }
+
+    pub(crate) fn is_slowed(&self) -> bool {
+        self.factor > 1
+    }
+
+    pub(crate) fn stretch(&self, time: Duration) -> Duration {
+        time.saturating_mul(self.factor)
+    }
+
+    /// What the slowdown adds to `time`.
+    pub(crate) fn extra(&self, time: Duration) -> Duration {
+        time.saturating_mul(self.factor - 1)
+    }
+
+    /// The usual wait for the CPU, which shows a busy host long before probes time out.
+    pub(crate) fn lateness(&self) -> Duration {
+        self.lateness
+    }
+
+    /// Whether the node is slowed, or usually waits for the CPU.
+    pub(crate) fn is_busy(&self, config: &Config) -> bool {
+        self.is_slowed() || self.lateness >= config.stall_min / BUSY_STALL_DIVISOR
+    }
+
+    pub(crate) fn dial_factor(&self) -> u32 {
+        self.factor.min(DIAL_FACTOR_MAX)
+    }
+
+    /// Whether, within `window`, replies were so late that a missing one meant nothing.
+    pub(crate) fn was_saturated(&self, window: Duration, now: Instant) -> bool {
+        self.saturated.is_some_and(|at| now.since(at) < window)
+    }
+
+    pub(crate) fn is_saturated(&self, now: Instant) -> bool {
+        self.was_saturated(HALF_LIFE, now)
+    }
+
+    /// Takes one dial from the budget, if there is one left.
+    pub(crate) fn take_dial(&mut self, is_essential: bool, now: Instant) -> bool {
+        let interval = self.stretch(DIAL_INTERVAL);
+        let reserve = if is_essential { DIAL_RESERVE } else { 0 };
+        let allowed = self.dials_refilled <= now + interval * reserve;
+        if allowed {
+            self.dials_refilled = self.dials_refilled.max(now) + interval;
+        }
+        allowed
+    }
+
+    /// Records the ack of a ping that was `sent` to a peer with this `usual` round-trip time.
+    pub(crate) fn on_ack(
+        &mut self,
+        config: &Config,
+        peer: NodeId,
+        sent: Instant,
+        usual: Duration,
+        now: Instant,
+    ) {
+        let sample = Sample {
+            peer: Some(peer),
+            began: sent,
+            ended: now,
+            delay: now.since(sent).saturating_sub(usual),
+        };
+        if sample.delay < config.probe_timeout_min {
+            self.timely = now;
+        }
+        self.add(config, sample);
+    }
+
+    /// Records how late any timer was. One pause has little weight.
+    pub(crate) fn on_timer(&mut self, config: &Config, late: Duration) {
+        let late = late.min(config.probe_timeout_min);
+        self.lateness = (self.lateness * (LATENESS_WEIGHT - 1) + late) / LATENESS_WEIGHT;
+    }
+
+    /// Records a timer that was late by `stall_min` or more.
+    pub(crate) fn on_stall(&mut self, config: &Config, stall: Duration, now: Instant) {
+        let sample = Sample {
+            peer: None,
+            began: now.before(stall),
+            ended: now,
+            delay: stall,
+        };
+        self.add(config, sample);
+    }
+
+    /// Records that several local suspicions were refuted within `cut_window`. A saturated link
+    /// with a short queue shows itself in this way, since it drops packets instead of delaying them.
+    pub(crate) fn on_suspicions_refuted(&mut self, config: &Config, now: Instant) {
+        let since = self.refuted.map(|at| now.since(at));
+        if since.is_some_and(|since| since < config.suspicion_min) {
+            return;
+        }
+        self.refuted = Some(now);
+        if since.is_some_and(|since| since < config.suspicion_max * 2) {
+            self.raise(self.factor * 2, now);
+        }
+    }
+
+    pub(crate) fn sweep(&mut self, now: Instant) {
+        let half_life = match self.timely > self.changed {
+            true => HALF_LIFE,
+            false => SILENT_HALF_LIFE,
+        };
+        if now.since(self.changed) >= half_life {
+            (self.factor, self.changed) = (self.factor.div_ceil(2), now);
+        }
+    }
+
+    /// Ordering by start keeps a peer that resumes and answers old pings from displacing newer,
+    /// timely samples.
+    fn add(&mut self, config: &Config, sample: Sample) {
+        let now = sample.ended;
+        let same_peer = |other: &Sample| other.peer.is_some() && other.peer == sample.peer;
+        let is_newer = |other: &Sample| other.began > sample.began;
+        if self.samples.iter().any(|it| same_peer(it) && is_newer(it)) {
+            return;
+        }
+        self.samples
+            .retain(|it| !same_peer(it) && sample.began.since(it.ended) < SAMPLE_AGE_MAX);
+        self.samples
+            .insert(self.samples.partition_point(is_newer), sample);
+        self.samples.truncate(SAMPLES);
+        if sample.delay >= config.probe_timeout_min {
+            self.on_delay(config, self.median(), now);
+        }
+    }
+
+    /// Missing samples count as timely.
+    fn median(&self) -> Duration {
+        let mut delays: [_; SAMPLES] =
+            std::array::from_fn(|at| self.samples.get(at).map_or(Duration::ZERO, |it| it.delay));
+        delays.sort_unstable();
+        delays[SAMPLES / 2]
+    }
+
+    fn on_delay(&mut self, config: &Config, delay: Duration, now: Instant) {
+        let timeouts = delay.as_micros() / config.probe_timeout_min.as_micros().max(1);
+        if let Some(doublings) = timeouts.min(FACTOR_MAX.into()).checked_ilog2() {
+            self.raise(FACTOR_MIN << doublings, now);
+            if delay >= config.suspicion_min / 2 {
+                self.saturated = Some(now);
+            }
+        }
+    }
+
+    fn raise(&mut self, factor: u32, now: Instant) {
+        let factor = factor.clamp(FACTOR_MIN, FACTOR_MAX);
+        if factor >= self.factor {
+            (self.factor, self.changed) = (factor, now);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::context::fixture::at;
+
+    const CONFIG: Config = Config::lan();
+
+    /// Acks from these peers for pings sent at `sent`, all in milliseconds.
+    fn acks(overload: &mut Overload, peers: std::ops::Range<u64>, sent: u64, delay: u64) {
+        for peer in peers.map(NodeId) {
+            overload.on_ack(&CONFIG, peer, at(sent), Duration::ZERO, at(sent + delay));
+        }
+    }
+
+    #[test]
+    fn the_slowdown_follows_the_delay_of_most_replies() {
+        for (delay, factor, saturated) in [
+            (199, 1, false),
+            (200, 4, false),
+            (799, 8, false),
+            (1500, 16, true),
+            (20_000, 32, true),
+        ] {
+            let mut overload = Overload::default();
+            acks(&mut overload, 0..3, 0, delay);
+            let found = (overload.factor(), overload.is_saturated(at(delay)));
+            assert_eq!(found, (factor, saturated), "{delay} ms");
+        }
+    }
+
+    #[test]
+    fn two_slow_peers_are_no_overload() {
+        let mut overload = Overload::default();
+        (0..10).for_each(|round| acks(&mut overload, 0..2, round * 1000, 900));
+        assert!(!overload.is_slowed());
+    }
+
+    #[test]
+    fn late_replies_to_old_pings_are_no_overload() {
+        let mut overload = Overload::default();
+        acks(&mut overload, 0..3, 7000, 1);
+        acks(&mut overload, 3..10, 0, 8000);
+        assert!(!overload.is_slowed());
+    }
+
+    #[test]
+    fn stalls_count_only_if_they_are_frequent() {
+        for (gap, slowed) in [(1000, true), (6000, false)] {
+            let mut overload = Overload::default();
+            for stall in 1..10 {
+                overload.on_stall(&CONFIG, Duration::from_millis(500), at(stall * gap));
+            }
+            assert_eq!(overload.is_slowed(), slowed);
+        }
+    }
+
+    #[test]
+    fn refutations_count_only_if_they_recur() {
+        let mut overload = Overload::default();
+        let factors = [0, 100, 3000, 6000].map(|millis| {
+            overload.on_suspicions_refuted(&CONFIG, at(millis));
+            overload.factor()
+        });
+        assert_eq!(factors, [1, 1, 4, 8]);
+    }
+
+    #[test]
+    fn the_slowdown_ends_without_further_evidence() {
+        let mut overload = Overload::default();
+        acks(&mut overload, 0..3, 0, 2000);
+        let factors = [6, 7, 12, 17, 22, 27, 32].map(|seconds| {
+            acks(&mut overload, 0..1, seconds * 1000 - 1, 1);
+            overload.sweep(at(seconds * 1000));
+            overload.factor()
+        });
+        assert_eq!(factors, [32, 16, 8, 4, 2, 1, 1]);
+    }
+
+    #[test]
+    fn it_ends_more_slowly_in_silence() {
+        let mut overload = Overload::default();
+        acks(&mut overload, 0..3, 0, 2000);
+        let factors = [61, 62].map(|seconds| {
+            overload.sweep(at(seconds * 1000));
+            overload.factor()
+        });
+        assert_eq!(factors, [32, 16]);
+    }
+
+    #[test]
+    fn optional_dials_leave_a_reserve_for_essential_ones() {
+        let mut overload = Overload::default();
+        acks(&mut overload, 0..3, 0, 200);
+        let mut take = |is_essential, millis| overload.take_dial(is_essential, at(millis));
+        assert!(take(false, 1000) && !take(false, 1000));
+        assert_eq!(
+            [1000; 4].map(|now| take(true, now)),
+            [true, true, true, false]
+        );
+        assert!(take(true, 2000) && !take(false, 5999) && take(false, 6000));
+    }
+}

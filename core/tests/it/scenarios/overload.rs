@@ -1,0 +1,162 @@
+//! Saturated hosts and links: the fleet does less work, and recovers by itself.
+
+use convoke_core::Config;
+use convoke_core::sim::report::{Contender, Cut, Net, Params, Resource, Scenario, Setup};
+use convoke_core::sim::{self, Health, Machine};
+use convoke_core::voting::NoQuorum;
+
+use super::{World, count_anew, group, ms, s, settled, sum};
+
+fn setup(scenario: Scenario, nodes: usize, params: Params) -> Setup {
+    Setup {
+        scenario,
+        protocol: Contender::Convoke,
+        nodes,
+        loss: 0.0,
+        net: Net::Lan,
+        config: Config::lan(),
+        params,
+    }
+}
+
+fn expect_recovery(starved: Resource) {
+    for (nodes, seconds, seed) in [
+        (5, 60, 1),
+        (16, 60, 2),
+        (64, 60, 3),
+        (128, 300, 4),
+        (256, 60, 5),
+    ] {
+        let params = Params {
+            duration: Some(s(seconds)),
+            checks: nodes <= 64,
+            ..Params::default()
+        };
+        let setup = setup(Scenario::Steady, nodes, params);
+        let run = sim::run_overload(&setup, starved, seed, &mut |_| {});
+        assert!(run.converged, "{nodes} nodes: {:?}", run.differences);
+        assert_eq!(run.violations, [""; 0]);
+        assert!(run.healed[0] < s(180), "{nodes} nodes: {:?}", run.healed);
+        assert_eq!(run.false_failed_members, 0, "{nodes} nodes");
+    }
+}
+
+#[test]
+fn a_fleet_returns_to_idle_after_cpu_starvation() {
+    expect_recovery(Resource::Cpu);
+}
+
+#[test]
+fn a_fleet_returns_to_idle_after_bandwidth_starvation() {
+    expect_recovery(Resource::Bandwidth);
+}
+
+#[test]
+fn hosts_with_heavy_loss_fail_no_other_member() {
+    let params = Params {
+        cut: Some(Cut::Lossy),
+        ..Params::default()
+    };
+    for seed in 1..=6 {
+        let run = sim::run(
+            &setup(Scenario::Partition, 37, params.clone()),
+            seed,
+            &mut |_| {},
+        );
+        assert!(run.converged && run.false_failed_events == 0, "seed {seed}");
+    }
+}
+
+#[test]
+fn crashes_and_partitions_slow_nobody() {
+    let mut world = settled(1, 64, Config::lan());
+    world.machine = Machine::MEASURED;
+    (0..8).for_each(|node| world.crash(node));
+    world.network.cut_into(&[group(8, 24), group(24, 64)]);
+    let is_slowed = |world: &World| (8..64).any(|node| world.nodes[node].engine().slowdown() > 1);
+    assert_eq!(world.run_until(s(40), is_slowed), None);
+}
+
+/// Delays every packet by this many milliseconds from now on.
+fn delay(world: &mut World, millis: u64) {
+    world.network.delay = sim::Delay::Uniform(ms(millis), ms(millis));
+}
+
+#[test]
+fn a_slowed_fleet_keeps_quorum_and_still_detects_a_crash() {
+    let mut world = settled(1, 32, Config::lan());
+    delay(&mut world, 400);
+    world.run_for(s(30));
+    for node in &world.nodes {
+        assert!(node.engine().slowdown() > 1 && node.engine().has_quorum());
+    }
+    world.ledger.watch(0, Health::Failed, world.now);
+    world.crash(0);
+    world.run_for(s(40));
+    assert!(world.ledger.news_of(0).unwrap().known_by(1..32).is_some());
+    assert_eq!(world.ledger.false_failed_events, 0);
+}
+
+#[test]
+fn a_saturated_node_withholds_quorum_and_sends_no_more_than_twice_its_probes() {
+    let mut world = settled(1, 32, Config::lan());
+    count_anew(&mut world);
+    world.run_for(s(30));
+    let idle = sum(&world, |(sent, _)| sent.messages());
+    delay(&mut world, 1500);
+    world.run_for(s(30));
+    count_anew(&mut world);
+    world.run_for(s(30));
+    let sent = sum(&world, |(sent, _)| sent.messages());
+    assert!(sent < idle * 5 / 2, "{sent} messages, {idle} when idle");
+    for node in &world.nodes {
+        assert_eq!(
+            node.engine().quorum_status().reason(),
+            Some(&NoQuorum::Overloaded)
+        );
+    }
+}
+
+#[test]
+fn a_slowed_minority_loses_quorum_in_time() {
+    for (millis, minority) in [(250, 3), (400, 30), (600, 12), (1500, 30)] {
+        let mut world = settled(millis, 64, Config::lan());
+        delay(&mut world, millis);
+        world.run_for(s(30));
+        world
+            .network
+            .cut_into(&[group(0, minority), group(minority, 64)]);
+        world.run_for(Config::lan().quorum_overlap_max());
+        let has_quorum =
+            |world: &World| (0..minority).any(|node| world.nodes[node].engine().has_quorum());
+        assert_eq!(
+            world.run_until(s(60), has_quorum),
+            None,
+            "{millis} ms, {minority} nodes"
+        );
+    }
+}
+
+#[test]
+fn a_rolling_boot_is_batched_and_needs_few_votes() {
+    let mut world = World::empty(1, Config::lan());
+    world.add();
+    for _ in 1..128 {
+        let joiner = world.add();
+        world.send_join(joiner, 0);
+        world.run_for(ms(100));
+    }
+    assert!(world.run_until(s(10), World::is_converged).is_some());
+    let voters = |world: &World| world.nodes[127].engine().quorum_status().voters().count();
+    assert!(
+        world
+            .run_until(s(30), |world| voters(world) == 127)
+            .is_some()
+    );
+    let votes = world.nodes[0].engine().quorum_status().epoch().unwrap();
+    let messages = sum(&world, |(sent, _)| sent.messages()) / 128;
+    assert!(
+        votes < 20 && messages < 200,
+        "{votes} votes, {messages} messages per node"
+    );
+}

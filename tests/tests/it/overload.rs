@@ -1,0 +1,106 @@
+//! Agents that are starved of CPU or bandwidth slow down, and then recover by themselves.
+
+use std::io::{Read, Write};
+use std::os::unix::net::UnixStream;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use convoke_tests::{Fleet, Network, Node, eventually};
+
+const AGENTS: u8 = 12;
+const STARVATION: Duration = Duration::from_secs(30);
+const PATIENCE: Duration = Duration::from_secs(240);
+/// How long an agent runs before the next one gets the CPU.
+const TIME_SLICE: Duration = Duration::from_millis(100);
+/// The number of probes over which the packets of the whole cluster are counted.
+const PROBES: f64 = 60.0;
+/// An idle cluster sends a ping and an ack per probe.
+const IDLE_PACKETS_PER_PROBE_MAX: f64 = 3.0;
+
+#[test]
+fn a_cluster_recovers_from_cpu_starvation() {
+    let fleet = Fleet::new();
+    let nodes = fleet.start_cluster(AGENTS);
+    Node::wait_until_voters(&nodes);
+    nodes.iter().for_each(Node::freeze);
+    let began = Instant::now();
+    while began.elapsed() < STARVATION {
+        for node in &nodes {
+            node.thaw();
+            sleep(TIME_SLICE);
+            node.freeze();
+        }
+    }
+    nodes.iter().for_each(Node::thaw);
+    for node in &nodes {
+        assert!(node.log().contains("overload detected"), "{}", node.log());
+    }
+    expect_recovery(&nodes);
+    for node in &nodes {
+        assert!(!node.log().contains("member failed"), "{}", node.log());
+    }
+}
+
+#[test]
+fn a_cluster_recovers_from_bandwidth_starvation() {
+    let network = Network::new(AGENTS);
+    let nodes = network.start_cluster();
+    // Half of what an idle cluster sends.
+    network.throttle(Some(90 * u32::from(AGENTS)));
+    sleep(STARVATION);
+    network.throttle(None);
+    assert!(network.dropped() > 100, "the link was saturated");
+    expect_recovery(&nodes);
+}
+
+fn expect_recovery(nodes: &[Node]) {
+    Node::wait_until_one_within(&nodes.iter().collect::<Vec<_>>(), PATIENCE);
+    for node in nodes {
+        eventually("the node is ready, at full speed", PATIENCE, || {
+            node.ready()?;
+            let slowdown = metric(node, "convoke_overload_slowdown")?;
+            (slowdown == 1.0)
+                .then_some(())
+                .ok_or(format!("slowdown {slowdown}"))
+        });
+    }
+    let total = |name| {
+        nodes
+            .iter()
+            .map(|node| metric(node, name))
+            .sum::<Result<f64, _>>()
+    };
+    let counts = || {
+        Ok::<_, String>((
+            total("convoke_probes_total")?,
+            total("convoke_sent_packets_total")?,
+        ))
+    };
+    let mut before = eventually("the metrics are served", PATIENCE, counts);
+    eventually("the cluster sends little but probes", PATIENCE, || {
+        let now = counts()?;
+        let (probes, packets) = (now.0 - before.0, now.1 - before.1);
+        if probes >= PROBES {
+            before = now;
+        }
+        (probes >= PROBES && packets <= probes * IDLE_PACKETS_PER_PROBE_MAX)
+            .then_some(())
+            .ok_or(format!("{packets} packets for {probes} probes"))
+    });
+}
+
+/// The sum of a metric over its labels.
+fn metric(node: &Node, name: &str) -> Result<f64, String> {
+    let fetch = || {
+        let mut stream = UnixStream::connect(node.data_dir().join("control.sock"))?;
+        stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n")?;
+        let mut text = String::new();
+        stream.read_to_string(&mut text).map(|_| text)
+    };
+    let text = fetch().map_err(|error| error.to_string())?;
+    let samples = text
+        .lines()
+        .filter(|line| line.split([' ', '{']).next() == Some(name));
+    let values = samples.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok());
+    values.reduce(|sum, value| sum + value).ok_or(text)
+}
