@@ -140,9 +140,9 @@ impl Detector {
         self.seen.paths.is_lossy()
     }
 
-    /// Whether a declaration about this member is in its grace period.
-    pub(crate) fn is_declared(&self, id: NodeId) -> bool {
-        self.declarations.contains(id)
+    /// Whether this member is a suspect, or a declaration about it is in its grace period.
+    pub(crate) fn is_in_doubt(&self, id: NodeId) -> bool {
+        self.declarations.contains(id) || self.suspects.get(id).is_some()
     }
 
     /// Whether a probe or confirmation probe of this member is in progress.

@@ -203,5 +203,9 @@ fn deadline(cx: &Context<'_>, flaps: &Flaps, id: NodeId, suspicion: &Suspicion) 
         .count(id, half_life, cx.now)
         .max(flaps.count_min(half_life, cx.now));
     let doublings = flaps.max(cx.overload.factor().ilog2());
-    suspicion.deadline(cx.config, cx.roster.present(), doublings)
+    let deadline = suspicion.deadline(cx.config, cx.roster.present(), doublings);
+    match suspicion.is_refused(cx.config) {
+        true => deadline + cx.overload.extra(cx.config.probe_timeout_min),
+        false => deadline,
+    }
 }

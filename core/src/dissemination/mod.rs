@@ -30,7 +30,7 @@ use crate::message::Rumor;
 use crate::name::NodeId;
 use crate::output::Class;
 use crate::time::Instant;
-use backlog::Backlog;
+use backlog::{Backlog, Fresh};
 use batch::Batch;
 use bootstrap::Bootstrap;
 use churn::Churn;
@@ -58,7 +58,7 @@ pub(crate) struct Traits {
     pub(crate) covered: bool,
     /// Only the version in its profile is new, so it can be sent compactly.
     pub(crate) restated: bool,
-    /// It refutes a declaration that other nodes are about to apply.
+    /// It refutes a suspicion or declaration that nearby nodes may be about to act on.
     pub(crate) urgent: bool,
 }
 
@@ -126,6 +126,7 @@ impl Dissemination {
     ) -> bool {
         let hold = match &rumor {
             _ if traits.urgent || rumor.id() == cx.me => Duration::ZERO,
+            Rumor::Alive(_) if traits.restated && !cx.overload.is_busy(cx.config) => Duration::ZERO,
             Rumor::Alive(_) => self.batching_delay(cx),
             Rumor::Failed(_) => Duration::ZERO,
             _ => overload_delay(cx),
@@ -206,8 +207,10 @@ impl Dissemination {
         let fresh = self
             .backlog
             .flush(cx.config, fanout, cx.roster.len(), cx.now, delay_max);
-        self.churn
-            .on_flush(cx.config, cx.overload.lateness(), cx.now);
+        if self.is_churn(cx, &fresh) {
+            self.churn
+                .on_flush(cx.config, cx.overload.lateness(), cx.now);
+        }
         for recipient in self.recipients(cx, fanout, bootstrap_peers) {
             let needed = fresh.iter().filter(|fresh| recipient.needs(fresh));
             self.send_all(cx, recipient.id, needed.map(|fresh| &fresh.rumor));
@@ -219,6 +222,14 @@ impl Dissemination {
         if !self.backlog.is_empty() {
             cx.timers.set_by(Timer::Gossip, self.next_round(cx));
         }
+    }
+
+    /// Declarations have their own pacing, and refutations count only on a busy host.
+    fn is_churn(&self, cx: &Context<'_>, fresh: &[Fresh]) -> bool {
+        let rumors = || fresh.iter().map(|fresh| &fresh.rumor);
+        let is_update = |rumor| !self.backlog.queue().is_restated(rumor);
+        !rumors().any(|rumor| matches!(rumor, Rumor::Failed(_)))
+            && (cx.overload.is_busy(cx.config) || rumors().any(is_update))
     }
 
     fn recipients(

@@ -121,7 +121,7 @@ impl Engine {
             self.reconnect.on_unseen_appeared(now);
         }
         findings::record(&mut self.shared.at(now), rumor, from, &transition, &before);
-        let (restated, urgent) = (before.restated, self.detector.is_declared(rumor.id()));
+        let (restated, urgent) = (before.restated, self.detector.is_in_doubt(rumor.id()));
         let Some(covered) = self.on_transition(now, rumor, from, transition, before) else {
             return false;
         };

@@ -13,6 +13,7 @@
 mod census;
 mod count;
 mod downing;
+mod guard;
 mod split_brain;
 
 use crate::config::{QuorumRule, SplitBrain};
@@ -25,15 +26,12 @@ use crate::partition::Reachability;
 use crate::voting::{Election, Fleet, NoQuorum, Outcome, QuorumStatus, VotePacket};
 use census::Census;
 use downing::Downing;
-
-/// Number of suspects that may be the first sign of a partition.
-const PARTITION_SUSPECTS_MIN: usize = 3;
+use guard::Guard;
 
 #[derive(Debug, Default)]
 pub(crate) struct Quorum {
     held: bool,
-    /// It would be held, but overload may be hiding a partition.
-    overloaded: bool,
+    guard: Guard,
     /// `None` unless the driver enabled voting.
     election: Option<Box<Election>>,
     downing: Downing,
@@ -119,9 +117,12 @@ impl Quorum {
             .reason
             .take()
             .filter(|_| rule == QuorumRule::Majority);
-        status.reason = match self.overloaded {
-            true => Some(NoQuorum::Overloaded),
-            false => (!self.held).then(|| by_vote.unwrap_or(NoQuorum::TooFewMembers)),
+        status.reason = match by_vote {
+            _ if self.held => None,
+            None | Some(NoQuorum::Unconfirmed(_)) if self.guard.withholds() => {
+                Some(NoQuorum::Overloaded)
+            }
+            _ => Some(by_vote.unwrap_or(NoQuorum::TooFewMembers)),
         };
         status
     }
@@ -139,9 +140,9 @@ impl Quorum {
 
     /// Computes quorum without an event.
     pub(crate) fn initialize(&mut self, cx: &Context<'_>, evidence: Evidence<'_>) {
-        let counted = Census::new(cx, evidence, self.election()).has_quorum();
-        self.overloaded = counted && is_too_slow_to_tell(cx, evidence);
-        self.held = counted && !self.overloaded;
+        self.guard.update(cx, evidence);
+        self.held =
+            !self.guard.withholds() && Census::new(cx, evidence, self.election()).has_quorum();
     }
 
     pub(crate) fn install(
@@ -237,15 +238,6 @@ impl Quorum {
             None => self.downing.apply_by_count(cx, &census),
         }
     }
-}
-
-/// Whether overload could keep the detector from finding a partition within `quorum_overlap_max`.
-fn is_too_slow_to_tell(cx: &Context<'_>, evidence: Evidence<'_>) -> bool {
-    let has_signs = cx.overload.is_slowed() && evidence.suspects >= PARTITION_SUSPECTS_MIN;
-    let was_blind = cx.overload.was_saturated(cx.config.suspicion_max, cx.now);
-    cx.config.quorum != QuorumRule::None
-        && cx.roster.present() > 1
-        && (has_signs || was_blind || evidence.slowed_and_unanswered)
 }
 
 #[cfg(test)]

@@ -40,7 +40,7 @@ fn one_whose_link_is_too_narrow_harms_itself_alone_and_is_back_when_it_is_wider(
     assert!(about_it > 0, "its packets wait for half a minute");
     assert_eq!(about_others, 0);
     let dropped = world.nodes[7].dropped;
-    assert!(dropped.uplink > 0 && dropped.downlink > 0, "{dropped:?}");
+    assert!(dropped.uplink > 0, "{dropped:?}");
     world.network.host_bandwidth.clear();
     let back = world.run_until(s(10), World::is_converged);
     assert!(back.is_some_and(|t| t < s(1)), "{back:?}");

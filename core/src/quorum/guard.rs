@@ -1,0 +1,66 @@
+//! Withholds quorum while overload may be hiding a partition.
+//!
+//! A minority must lose quorum within `quorum_overlap_max`, and a slowed detector takes longer than
+//! that to find all unreachable members. A slowed node therefore acts on the first signs. The voter
+//! set is unaffected, so quorum returns without a vote, and no split-brain policy applies.
+
+use super::Evidence;
+use crate::config::QuorumRule;
+use crate::context::Context;
+use crate::members::OBSERVERS_MAX;
+use crate::time::Instant;
+
+/// Number of unresponsive members that may be the first sign of a partition.
+const UNRESPONSIVE_MIN: usize = 3;
+/// Failures are gossiped from the whole cluster, so they must also be one in this many members.
+const FAILED_ONE_IN: usize = 50;
+
+#[derive(Debug, Default)]
+pub(super) struct Guard {
+    withholds: bool,
+    /// When the node was last slowed.
+    slowed: Option<Instant>,
+    /// The number of failed members, and when it last grew.
+    failed: (usize, Instant),
+    /// That number before the current series of failures.
+    failed_before: usize,
+}
+
+impl Guard {
+    pub(super) fn withholds(&self) -> bool {
+        self.withholds
+    }
+
+    pub(super) fn update(&mut self, cx: &Context<'_>, evidence: Evidence<'_>) {
+        let (present, failed) = (cx.roster.present(), cx.roster.failed());
+        let window = cx.config.quorum_overlap_max();
+        let is_slowed = cx.overload.is_slowed();
+        if is_slowed {
+            self.slowed = Some(cx.now);
+        }
+        let was_slowed = self.slowed.is_some_and(|at| cx.now.since(at) < window);
+        let grew = if failed > self.failed.0 {
+            cx.now
+        } else {
+            self.failed.1
+        };
+        self.failed = (failed, grew);
+        self.failed_before = match was_slowed && cx.now.since(grew) < window {
+            true => self.failed_before.min(failed),
+            false => failed,
+        };
+
+        let members = present + failed;
+        let unresponsive = evidence.suspects + failed - self.failed_before;
+        let has_signs = evidence.slowed_and_unanswered
+            || (is_slowed && evidence.suspects >= UNRESPONSIVE_MIN)
+            || (failed > self.failed_before
+                && unresponsive >= UNRESPONSIVE_MIN.max(members / FAILED_ONE_IN));
+        // In a small cluster the node probes every member itself, and needs no declarations.
+        let is_large = members > OBSERVERS_MAX + 1;
+        let was_saturated = cx.overload.was_saturated(cx.config.suspicion_max, cx.now);
+        self.withholds = cx.config.quorum != QuorumRule::None
+            && present > 1
+            && (was_saturated || (is_large && has_signs));
+    }
+}
