@@ -31,8 +31,10 @@ const SAMPLES: usize = 5;
 const SAMPLE_AGE_MAX: Duration = Duration::from_secs(10);
 /// The inverse weight of one timer in the average lateness.
 const LATENESS_WEIGHT: u32 = 8;
-/// A host is busy if timers are usually late by `stall_min` divided by this.
-const BUSY_STALL_DIVISOR: u32 = 5;
+/// A host is busy if timers are usually this late.
+const BUSY_LATENESS: Duration = Duration::from_millis(10);
+/// Shorter delays are ordinary jitter, however low `probe_timeout_min` is.
+const LATE_MIN: Duration = Duration::from_millis(100);
 /// Time between two dials, per unit of slowdown.
 const DIAL_INTERVAL: Duration = Duration::from_millis(250);
 /// Number of dials that the budget holds in reserve for essential ones.
@@ -52,7 +54,9 @@ pub(crate) struct Overload {
     /// How late timers are, on average.
     lateness: Duration,
     /// When the last timely ack arrived.
-    timely: Instant,
+    timely: Option<Instant>,
+    /// When the last single stall ended.
+    stalled: Instant,
     /// When the dial budget is full again.
     dials_refilled: Instant,
 }
@@ -75,7 +79,8 @@ impl Default for Overload {
             saturated: None,
             refuted: None,
             lateness: Duration::ZERO,
-            timely: Instant::ORIGIN,
+            timely: None,
+            stalled: Instant::ORIGIN,
             dials_refilled: Instant::ORIGIN,
         }
     }
@@ -106,8 +111,8 @@ impl Overload {
     }
 
     /// Whether the node is slowed, or usually waits for the CPU.
-    pub(crate) fn is_busy(&self, config: &Config) -> bool {
-        self.is_slowed() || self.lateness >= config.stall_min / BUSY_STALL_DIVISOR
+    pub(crate) fn is_busy(&self) -> bool {
+        self.is_slowed() || self.lateness >= BUSY_LATENESS
     }
 
     pub(crate) fn dial_factor(&self) -> u32 {
@@ -143,26 +148,42 @@ impl Overload {
         usual: Duration,
         now: Instant,
     ) {
+        if sent < self.stalled {
+            return;
+        }
         let sample = Sample {
             peer: Some(peer),
             began: sent,
             ended: now,
             delay: now.since(sent).saturating_sub(usual),
         };
-        if sample.delay < config.probe_timeout_min {
-            self.timely = now;
+        if sample.delay < late_min(config) {
+            self.timely = Some(now);
         }
         self.add(config, sample);
     }
 
     /// Records how late any timer was. One pause has little weight.
     pub(crate) fn on_timer(&mut self, config: &Config, late: Duration) {
-        let late = late.min(config.probe_timeout_min);
+        let late = late.min(late_min(config));
         self.lateness = (self.lateness * (LATENESS_WEIGHT - 1) + late) / LATENESS_WEIGHT;
+    }
+
+    /// Keeps a single stall that is ending from also counting once per ping in flight.
+    pub(crate) fn ignore_acks(&mut self, config: &Config, stall: Duration, now: Instant) {
+        let is_recent_stall =
+            |it: &Sample| it.peer.is_none() && now.before(stall).since(it.ended) < SAMPLE_AGE_MAX;
+        if stall >= late_min(config)
+            && !self.is_slowed()
+            && !self.samples.iter().any(is_recent_stall)
+        {
+            self.stalled = now;
+        }
     }
 
     /// Records a timer that was late by `stall_min` or more.
     pub(crate) fn on_stall(&mut self, config: &Config, stall: Duration, now: Instant) {
+        self.ignore_acks(config, stall, now);
         let sample = Sample {
             peer: None,
             began: now.before(stall),
@@ -186,7 +207,7 @@ impl Overload {
     }
 
     pub(crate) fn sweep(&mut self, now: Instant) {
-        let half_life = match self.timely > self.changed {
+        let half_life = match self.timely > Some(self.changed) {
             true => HALF_LIFE,
             false => SILENT_HALF_LIFE,
         };
@@ -209,7 +230,7 @@ impl Overload {
         self.samples
             .insert(self.samples.partition_point(is_newer), sample);
         self.samples.truncate(SAMPLES);
-        if sample.delay >= config.probe_timeout_min {
+        if sample.delay >= late_min(config) {
             self.on_delay(config, self.median(), now);
         }
     }
@@ -223,10 +244,13 @@ impl Overload {
     }
 
     fn on_delay(&mut self, config: &Config, delay: Duration, now: Instant) {
-        let timeouts = delay.as_micros() / config.probe_timeout_min.as_micros().max(1);
+        let timeouts = delay.as_micros() / late_min(config).as_micros();
         if let Some(doublings) = timeouts.min(FACTOR_MAX.into()).checked_ilog2() {
             self.raise(FACTOR_MIN << doublings, now);
-            if delay >= config.suspicion_min / 2 {
+            // If anyone answers in time, the late peers are at fault, and probes still mean something.
+            if delay >= config.suspicion_min / 2
+                && self.timely.is_none_or(|at| now.since(at) >= HALF_LIFE)
+            {
                 self.saturated = Some(now);
             }
         }
@@ -238,6 +262,11 @@ impl Overload {
             (self.factor, self.changed) = (factor, now);
         }
     }
+}
+
+/// The delay from which a reply or timer counts as late.
+fn late_min(config: &Config) -> Duration {
+    config.probe_timeout_min.max(LATE_MIN)
 }
 
 #[cfg(test)]
@@ -274,6 +303,35 @@ mod tests {
     fn two_slow_peers_are_no_overload() {
         let mut overload = Overload::default();
         (0..10).for_each(|round| acks(&mut overload, 0..2, round * 1000, 900));
+        assert!(!overload.is_slowed());
+    }
+
+    #[test]
+    fn slow_peers_beside_a_timely_one_do_not_saturate() {
+        let mut overload = Overload::default();
+        acks(&mut overload, 9..10, 0, 1);
+        acks(&mut overload, 0..3, 1000, 2000);
+        assert!(overload.is_slowed() && !overload.is_saturated(at(3000)));
+    }
+
+    #[test]
+    fn one_pause_is_no_overload_whatever_was_in_flight() {
+        let mut overload = Overload::default();
+        overload.on_stall(&CONFIG, Duration::from_secs(2), at(2100));
+        acks(&mut overload, 0..5, 0, 2100);
+        assert!(!overload.is_slowed());
+    }
+
+    #[test]
+    fn jitter_is_no_overload_under_any_probe_timeout() {
+        let config = Config {
+            probe_timeout_min: Duration::ZERO,
+            ..CONFIG
+        };
+        let mut overload = Overload::default();
+        for peer in (0..5).map(NodeId) {
+            overload.on_ack(&config, peer, at(0), Duration::ZERO, at(50));
+        }
         assert!(!overload.is_slowed());
     }
 

@@ -4,6 +4,7 @@
 
 mod stamp;
 mod step;
+mod watcher;
 
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,6 +20,7 @@ use crate::secret::{Keyring, KeyringError, Secret, SecretError, file};
 use crate::security::{CredentialError, CredentialStatus, Mode, Secrets, Security};
 pub(crate) use stamp::Stamps;
 pub(crate) use step::{Step, StepError};
+pub(crate) use watcher::Watcher;
 
 #[derive(Debug)]
 pub(crate) struct Keeper {

@@ -4,6 +4,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 
 use convoke_core::message::{ClusterId, Message, Rumor};
 use convoke_core::voting::Bootstrap;
@@ -16,6 +17,11 @@ use crate::convergence::ground::Ground;
 
 /// The gossip port of every member.
 pub(super) const PORT: u16 = 4371;
+/// A real node sends or answers a probe this often. Here it sends them all.
+const PROBE_GAP: Duration = Duration::from_millis(800);
+const NEIGHBORS: u32 = 10;
+/// The unit of `Ack::turn`.
+const TURN_UNIT: Duration = Duration::from_millis(10);
 const CLUSTER_NAME: &str = "convoke";
 
 pub(super) struct Cluster {
@@ -26,6 +32,8 @@ pub(super) struct Cluster {
     next: u32,
     /// The fingerprint in the agent's last packet.
     agent_has: Option<Fingerprint>,
+    /// The agent's latest scheduled probe, since `started`.
+    last_turn: Duration,
 }
 
 impl Cluster {
@@ -58,6 +66,7 @@ impl Cluster {
             oldest: 1,
             next: members,
             agent_has: None,
+            last_turn: Duration::ZERO,
         };
         for number in 1..members {
             cluster.apply(Rumor::Alive(profile(number)));
@@ -133,11 +142,23 @@ impl Cluster {
         }
         loop {
             match self.engine.poll_output() {
-                Output::Transmit(it) => packets.push((it.to, it.class, codec::encode(&it.packet))),
+                Output::Transmit(mut it) => {
+                    if let Some(Message::Ack(ack)) = it.packet.messages.first_mut() {
+                        ack.turn = self.next_turn();
+                    }
+                    packets.push((it.to, it.class, codec::encode(&it.packet)));
+                }
                 Output::Timeout(_) => return packets,
                 _ => {}
             }
         }
+    }
+
+    /// Schedules the agent's next probe of the member that acks, as a real neighbor would.
+    fn next_turn(&mut self) -> u16 {
+        let now = self.started.elapsed();
+        self.last_turn = (self.last_turn.max(now) + PROBE_GAP).min(now + PROBE_GAP * NEIGHBORS * 2);
+        (self.last_turn - now).div_duration_f64(TURN_UNIT) as u16
     }
 
     /// Time passes a thousand times more slowly here, or the overdue timers would look like a pause.

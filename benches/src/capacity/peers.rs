@@ -3,6 +3,7 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 use convoke::identity::{GOSSIP_ALPN, peer_name};
@@ -21,6 +22,7 @@ pub(super) struct Peers(Arc<Mutex<State>>);
 struct State {
     cluster: Cluster,
     connections: Vec<Connection>,
+    first_contact: Option<Instant>,
 }
 
 impl Peers {
@@ -32,6 +34,7 @@ impl Peers {
         let peers = Self(Arc::new(Mutex::new(State {
             cluster,
             connections: Vec::new(),
+            first_contact: None,
         })));
         let (accepting, serving, secret) = (endpoint.clone(), peers.clone(), Arc::new(secret));
         tokio::spawn(async move {
@@ -46,6 +49,11 @@ impl Peers {
 
     pub(super) fn is_in_sync(&self) -> bool {
         self.state().cluster.is_in_sync()
+    }
+
+    pub(super) fn since_first_contact(&self) -> Duration {
+        let first = self.state().first_contact;
+        first.map_or(Duration::ZERO, |at| at.elapsed())
     }
 
     /// Replaces a member without telling the agent.
@@ -63,6 +71,7 @@ impl Peers {
     }
 
     async fn accept(self, incoming: Incoming, secret: &Secret) -> anyhow::Result<()> {
+        self.state().first_contact.get_or_insert_with(Instant::now);
         let Some(IpAddr::V4(ip)) = incoming.local_ip() else {
             bail!("the socket does not report destination addresses");
         };

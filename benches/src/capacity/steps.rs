@@ -20,7 +20,7 @@ use crate::fleet::subject::{CONFIG, Subject};
 use crate::fleet::watchdog::report;
 
 const POLL: Duration = Duration::from_millis(10);
-/// Time for the first write of the state file after the join, which is part of the join's cost.
+/// Time for the log and the state file to catch up with the join. It counts towards its CPU time.
 const SETTLE_TIME: Duration = Duration::from_secs(8);
 /// Members replaced without gossip, for anti-entropy to find: one in this many.
 const MISSED_ONE_IN: u32 = 1000;
@@ -46,7 +46,8 @@ pub(super) fn run(
     let (peers, endpoint) = Peers::serve(cluster, Secret::load(&folder.join("secret"))?)?;
     let mut joined = Duration::ZERO;
     let join = Cost::of(|| {
-        joined = wait_until_in_sync(&peers);
+        wait_until_in_sync(&peers);
+        joined = peers.since_first_contact();
         sleep(SETTLE_TIME);
         Ok(())
     })?;
@@ -116,12 +117,10 @@ fn start(program: &Path, home: &Path) -> anyhow::Result<Child> {
     }
 }
 
-fn wait_until_in_sync(peers: &Peers) -> Duration {
-    let began = Instant::now();
+fn wait_until_in_sync(peers: &Peers) {
     while !peers.is_in_sync() {
         sleep(POLL);
     }
-    began.elapsed()
 }
 
 fn churn(peers: &Peers, members: u32, duration: Duration) {

@@ -17,7 +17,7 @@ const KILLS: usize = 5;
 const WAVES: usize = 8;
 /// Time between two replacements under churn.
 const CHURN_INTERVAL: Duration = Duration::from_secs(1);
-/// Covers the last vote on new voters, and the idle timeout of unused connections.
+/// Covers deferred work: the last vote on new voters, and the idle timeout of unused connections.
 const SETTLE_TIME: Duration = Duration::from_secs(30);
 /// Busy threads per core during starvation. Each outweighs 68 agents.
 const BUSY_THREADS_PER_CORE: usize = 16;
@@ -54,7 +54,12 @@ pub(super) fn run(
         Ok(())
     })?;
     report_false_failures("Rolling boot", agents)?;
-    sleep(duration.min(SETTLE_TIME));
+    let tail = wait(duration.min(SETTLE_TIME))?;
+    report(
+        "Rolling boot: CPU while settling",
+        "ms",
+        tail.cpu * 1e3 / nodes as f64,
+    )?;
     for phase in Phase::value_variants()
         .iter()
         .filter(|it| phases.contains(it))

@@ -304,11 +304,14 @@ mod tests {
         assert_eq!(
             names.join(" "),
             "leave join-storm crash mass-crash anomalies loss partition asymmetric churn steady \
-             flapping restart-all"
+             flapping restart-all cpu-starvation bandwidth-starvation"
         );
         assert!(words.iter().all(|(_, meaning)| !meaning.is_empty()));
         for arg in ScenarioArg::value_variants() {
-            let debug = format!("{:?}", arg.scenario());
+            let debug = match arg.starved() {
+                Some(resource) => format!("{resource:?}Starvation"),
+                None => format!("{:?}", arg.scenario()),
+            };
             assert_eq!(debug, format!("{arg:?}"), "each stands for its own");
         }
     }

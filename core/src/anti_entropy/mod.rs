@@ -20,7 +20,7 @@ use crate::name::NodeId;
 use crate::time::Instant;
 use trigger::Trigger;
 
-/// How long a sync waits for local rumors that have not been sent yet.
+/// The shortest time that a sync waits for local rumors that have not been sent yet.
 const FRESH_WAIT: Duration = Duration::from_millis(50);
 
 /// Each `lag` argument is the extra time that gossip currently needs, and delays the sync.
@@ -96,7 +96,8 @@ impl AntiEntropy {
     /// Returns the peer to sync with now. `has_fresh` postpones it until gossip has caught up.
     pub(crate) fn on_timer(&mut self, cx: &mut Context<'_>, has_fresh: bool) -> Option<NodeId> {
         if has_fresh {
-            cx.timers.set(Timer::Sync, cx.now + FRESH_WAIT);
+            let flush = cx.timers.at(Timer::Flush).unwrap_or(cx.now);
+            cx.timers.set(Timer::Sync, flush.max(cx.now + FRESH_WAIT));
             return None;
         }
         self.trigger.begin(cx.now)

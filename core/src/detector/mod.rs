@@ -377,7 +377,11 @@ impl Detector {
     /// Abandons the probes of a member, because a packet to it was dropped before it was sent.
     pub(crate) fn on_unsent(&mut self, cx: &mut Context<'_>, id: NodeId) {
         self.prober.abandon_direct(cx, id);
-        self.confirmations.stop(cx, id);
+        if let Some(stopped) = self.confirmations.stop(cx, id)
+            && let Reason::Declaration { refused } = stopped.reason
+        {
+            self.confirmations.enqueue(cx, id, stopped.life, refused);
+        }
     }
 
     /// Returns whether the nack belongs to a probe in progress.

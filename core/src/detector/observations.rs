@@ -9,6 +9,7 @@ use super::peers::failure_quorum;
 use super::port_check::PortChecks;
 use crate::config::Config;
 use crate::context::Context;
+use crate::members::OBSERVERS_MAX;
 use crate::name::NodeId;
 use crate::time::Instant;
 
@@ -72,8 +73,13 @@ impl Observations {
 
     /// See [`Awareness::may_suspect`]. Under overload, a later ping must also have been answered.
     pub(super) fn may_suspect(&self, cx: &Context<'_>, since: Instant) -> bool {
-        let is_overtaken = self.awareness.has_reply_since(since);
-        if cx.overload.is_saturated(cx.now) || (cx.overload.is_slowed() && !is_overtaken) {
+        // A small cluster has little load to shed, and its quorum depends on prompt suspicions.
+        let needs_proof = cx.overload.is_slowed()
+            && cx.roster.present() > OBSERVERS_MAX + 1
+            && self.awareness.silence(cx.now) < cx.config.silence_max;
+        if cx.overload.is_saturated(cx.now)
+            || (needs_proof && !self.awareness.has_reply_since(since))
+        {
             return false;
         }
         let (present, silence_max) = (cx.roster.present(), cx.config.silence_max);

@@ -126,7 +126,7 @@ impl Dissemination {
     ) -> bool {
         let hold = match &rumor {
             _ if traits.urgent || rumor.id() == cx.me => Duration::ZERO,
-            Rumor::Alive(_) if traits.restated && !cx.overload.is_busy(cx.config) => Duration::ZERO,
+            Rumor::Alive(_) if traits.restated && !cx.overload.is_busy() => Duration::ZERO,
             Rumor::Alive(_) => self.batching_delay(cx),
             Rumor::Failed(_) => Duration::ZERO,
             _ => overload_delay(cx),
@@ -229,7 +229,7 @@ impl Dissemination {
         let rumors = || fresh.iter().map(|fresh| &fresh.rumor);
         let is_update = |rumor| !self.backlog.queue().is_restated(rumor);
         !rumors().any(|rumor| matches!(rumor, Rumor::Failed(_)))
-            && (cx.overload.is_busy(cx.config) || rumors().any(is_update))
+            && (cx.overload.is_busy() || rumors().any(is_update))
     }
 
     fn recipients(

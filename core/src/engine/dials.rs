@@ -3,7 +3,6 @@
 use super::Engine;
 use crate::output::{Class, Target};
 use crate::time::Instant;
-use crate::voting::Election;
 
 impl Engine {
     /// By how much overload currently stretches the node's timeouts and intervals: a power of two
@@ -20,18 +19,22 @@ impl Engine {
 
     /// Whether to open a connection for a packet that has none. If not, the driver drops the packet.
     ///
-    /// A node without a [`Engine::slowdown`] always may. Otherwise all dials but those for joins and
-    /// votes share a budget, in which neighbors and reliable packets come first.
+    /// A node without a [`Engine::slowdown`] always may. Otherwise dials share a budget, in which
+    /// neighbors and reliable packets come first. Joins by address are exempt, and so are the voters
+    /// that the node is asking for their vote, unless it is saturated.
     pub fn admit_dial(&mut self, now: Instant, to: &Target, class: Class) -> bool {
         let cx = &mut self.shared.at(now);
         let Target::Node(contact) = to else {
             return true;
         };
-        let is_voting = self.quorum.election().is_some_and(Election::is_canvassing);
+        let id = contact.id();
+        let is_voting = self
+            .quorum
+            .election()
+            .is_some_and(|it| it.is_canvassing(id));
         if !cx.overload.is_slowed() || (is_voting && !cx.overload.is_saturated(now)) {
             return true;
         }
-        let id = contact.id();
         let is_essential = class == Class::Reliable
             || self.detector.is_checking(id)
             || cx.neighbors().contains(&id);

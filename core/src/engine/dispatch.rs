@@ -239,13 +239,7 @@ impl Engine {
         self.detector.on_reply(request);
         // Retries use streams and relays, so only this kind of ack times a single round trip.
         if direct && class == Class::Datagram && request.purpose != Purpose::Leave {
-            let (usual, config) = (
-                self.detector.usual_round_trip(&self.shared.config, id),
-                &self.shared.config,
-            );
-            self.shared
-                .overload
-                .on_ack(config, id, request.sent, usual, now);
+            self.sample_delay(now, id, request.sent);
         }
         self.on_any_reply(now);
         if direct && self.partitions.on_ack(id) {
@@ -265,6 +259,20 @@ impl Engine {
             self.anti_entropy
                 .on_absent_digest(&mut self.shared.at(now), id, ack.absent, lag);
         }
+    }
+
+    fn sample_delay(&mut self, now: Instant, peer: NodeId, sent: Instant) {
+        let late = self.lateness(now);
+        let (config, overload) = (&self.shared.config, &mut self.shared.overload);
+        // Packets that arrived during a stall are handled before the timer that reveals it.
+        overload.ignore_acks(config, late, now);
+        overload.on_ack(
+            config,
+            peer,
+            sent,
+            self.detector.usual_round_trip(config, peer),
+            now,
+        );
     }
 
     // ---- anti-entropy ----
@@ -299,11 +307,7 @@ impl Engine {
     /// Runs the expired timers. Early or repeated calls do nothing. Pass in queued packets first, so
     /// that no deadline expires while its reply waits to be read.
     pub fn handle_timeout(&mut self, now: Instant) {
-        let late = self
-            .shared
-            .timers
-            .next()
-            .map_or(Duration::ZERO, |due| now.since(due));
+        let late = self.lateness(now);
         self.shared.overload.on_timer(&self.shared.config, late);
         if late >= self.shared.config.stall_min {
             self.check_for_pause(now);
@@ -316,6 +320,12 @@ impl Engine {
             };
             self.on_timer(now, timer);
         }
+    }
+
+    /// By how much the next timer is overdue.
+    fn lateness(&self, now: Instant) -> Duration {
+        let due = self.shared.timers.next();
+        due.map_or(Duration::ZERO, |due| now.since(due))
     }
 
     fn on_timer(&mut self, now: Instant, timer: Timer) {

@@ -52,8 +52,7 @@ impl Guard {
 
         let members = present + failed;
         let unresponsive = evidence.suspects + failed - self.failed_before;
-        let has_signs = evidence.slowed_and_unanswered
-            || (is_slowed && evidence.suspects >= UNRESPONSIVE_MIN)
+        let has_signs = (is_slowed && evidence.suspects >= UNRESPONSIVE_MIN)
             || (failed > self.failed_before
                 && unresponsive >= UNRESPONSIVE_MIN.max(members / FAILED_ONE_IN));
         // In a small cluster the node probes every member itself, and needs no declarations.
@@ -61,6 +60,6 @@ impl Guard {
         let was_saturated = cx.overload.was_saturated(cx.config.suspicion_max, cx.now);
         self.withholds = cx.config.quorum != QuorumRule::None
             && present > 1
-            && (was_saturated || (is_large && has_signs));
+            && (was_saturated || evidence.slowed_and_unanswered || (is_large && has_signs));
     }
 }

@@ -61,7 +61,7 @@ impl Evidence<'_> {
             catching_up: self.catching_up,
             restarting: cx.roster.has_unseen(),
             slowdown: cx.overload.factor(),
-            busy: cx.overload.is_busy(cx.config),
+            busy: cx.overload.is_busy(),
         }
     }
 }

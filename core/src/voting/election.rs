@@ -149,9 +149,11 @@ impl Election {
         }
     }
 
-    /// Whether the node needs answers from all voters, for a vote or to regain quorum.
-    pub(crate) fn is_canvassing(&self) -> bool {
-        self.proposer.is_attempting() || self.inquiry.as_ref().is_some_and(Inquiry::has_polled)
+    /// Whether the node needs this member's answer, for a vote or to regain quorum.
+    pub(crate) fn is_canvassing(&self, id: NodeId) -> bool {
+        let is_asking =
+            self.proposer.is_attempting() || self.inquiry.as_ref().is_some_and(Inquiry::has_polled);
+        is_asking && (!self.has_voters() || self.seated_at(id).is_some())
     }
 
     pub(crate) fn has_voters(&self) -> bool {

@@ -21,9 +21,13 @@ const URGENT_BATCH_PER_VOTER: Duration = Duration::from_millis(1);
 /// A vote that only admits new voters waits until nobody has joined for this long per voter. It
 /// costs the proposer a handshake with every voter, and each of them three synchronous writes.
 const GROWTH_QUIET_PER_VOTER: Duration = Duration::from_millis(100);
-/// Unless the host is busy, continuous joins defer it by at most this, times the square of the number of
+/// Continuous joins defer it by at most this, times the square of the number of
 /// voters: 1.4 s for 12 and 161 s for 127.
 const GROWTH_DELAY_MAX: Duration = Duration::from_millis(10);
+/// On a busy host, that limit is this many times longer.
+const GROWTH_BUSY_FACTOR: u32 = 4;
+/// Limit for the rank times the slowdown.
+const STAGGER_STEPS_MAX: u32 = 512;
 /// Smaller sets admit new voters without that delay.
 const GROWTH_VOTERS_MIN: usize = 12;
 
@@ -43,8 +47,8 @@ pub(super) struct Proposer {
 struct Growth {
     /// The number of live members at the last review.
     members: usize,
+    since: Instant,
     due: Instant,
-    latest: Instant,
 }
 
 #[derive(Debug)]
@@ -93,18 +97,12 @@ impl Proposer {
         let quiet = fleet.now + GROWTH_QUIET_PER_VOTER * voters;
         let growth = self.growth.get_or_insert(Growth {
             members,
+            since: fleet.now,
             due: quiet,
-            latest: fleet.now + GROWTH_DELAY_MAX * voters.pow(2),
         });
-        if std::mem::replace(&mut growth.members, members) < members {
-            growth.due = if fleet.busy {
-                quiet
-            } else {
-                quiet.min(growth.latest)
-            };
-        }
-        if fleet.slowdown > 1 {
-            growth.due = quiet;
+        if std::mem::replace(&mut growth.members, members) < members || fleet.slowdown > 1 {
+            let factor = if fleet.busy { GROWTH_BUSY_FACTOR } else { 1 };
+            growth.due = quiet.min(growth.since + GROWTH_DELAY_MAX * voters.pow(2) * factor);
         }
         let defers = fleet.now < growth.due;
         if defers {
@@ -116,7 +114,8 @@ impl Proposer {
     /// Whether the nodes ranked before this one have had their time. If not, reviews again then.
     pub(super) fn is_turn(&mut self, fleet: Fleet<'_>, rank: usize) -> bool {
         let since = self.review.map_or(fleet.now, |(since, _)| since);
-        let stagger = fleet.config.probe_timeout_max * rank.min(VOTERS_MAX) as u32 * fleet.slowdown;
+        let steps = rank.min(VOTERS_MAX) as u32 * fleet.slowdown;
+        let stagger = fleet.config.probe_timeout_max * steps.min(STAGGER_STEPS_MAX);
         let turn = (since + self.batch(fleet)).max(self.highest.1) + stagger;
         self.review = Some((since, turn));
         fleet.now >= turn

@@ -32,7 +32,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
         "core",
         &[
             &["config", "limit", "name", "stats", "time"],
-            &["id_map", "member", "services"],
+            &["id_map", "member", "overload", "services"],
             &["case", "message"],
             &["output", "reconcile"],
             &["local", "members"],

@@ -37,7 +37,7 @@ impl Driver {
                 Output::Event(event) => self.on_event(now, event),
                 Output::Signal(signal) => self.on_signal(signal, &mut ended),
                 Output::Changed(id) => {
-                    self.checkpointer.on_members(now);
+                    self.checkpointer.on_members(&self.engine, now);
                     self.publisher.on_changed(&self.engine, id);
                 }
                 Output::Timeout(deadline) => {
@@ -89,7 +89,7 @@ impl Driver {
             }
             Event::MemberLeft(member) | Event::MemberRemoved(member) => {
                 let id = member.name.id();
-                self.checkpointer.on_members(now);
+                self.checkpointer.on_members(&self.engine, now);
                 if matches!(event, Event::MemberRemoved(_)) {
                     self.checkpointer.on_removed(now);
                 }

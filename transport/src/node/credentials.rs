@@ -12,15 +12,13 @@ use zeroize::Zeroizing;
 use super::Node;
 use crate::error::{RpcError, StartError};
 use crate::identity::following::Following;
-use crate::keeper::{Keeper, Stamps};
+use crate::keeper::{Keeper, Stamps, Watcher};
 use crate::options::Options;
 use crate::quic::shared::Shared;
 use crate::security::{CredentialError, CredentialStatus, NotPermitted, Security};
 
-/// Time between two checks of the files and of expiry.
-const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// Changed files are loaded once they have stayed the same for this long.
-const SETTLE_TIME: Duration = Duration::from_millis(200);
+/// Time between two checks of certificates for expiry.
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(2);
 /// The time over which connections are replaced after the node's certificate has changed.
 pub(super) const RENEW_SPREAD: Duration = Duration::from_secs(2);
 /// Time between two repetitions of a warning about the node's certificate.
@@ -144,12 +142,16 @@ pub(super) async fn open(options: &Options) -> Result<Keeper, StartError> {
 /// Reloads changed files, closes connections that are no longer valid, and warns of expiry.
 pub(super) async fn maintain(shared: Arc<Shared>) {
     let mut current = shared.identity.initial();
-    let mut warned = None;
+    let (mut warned, mut watcher) = (None, None);
     loop {
+        let has_files = Stamps::exist_for(&shared.keeper.settings());
+        if has_files && watcher.is_none() {
+            watcher = watch(&shared);
+        }
         warn_of_expiry(&shared, &mut warned);
         tokio::select! {
             () = shared.keeper.changed.notified() => {}
-            () = sleep(POLL_INTERVAL), if Stamps::exist_for(&shared.keeper.settings()) => poll(&shared).await,
+            () = sleep(EXPIRY_INTERVAL), if current.pki.is_some() || (has_files && watcher.is_none()) => {}
         }
         let previous = std::mem::replace(&mut current, shared.identity.credentials());
         let has_changed = previous.generation != current.generation;
@@ -166,16 +168,11 @@ pub(super) async fn maintain(shared: Arc<Shared>) {
     }
 }
 
-async fn poll(shared: &Shared) {
-    let keeper = shared.keeper.clone();
-    if let Ok(Some(seen)) = shared.tasks.spawn_blocking(move || keeper.pending()).await {
-        sleep(SETTLE_TIME).await;
-        let keeper = shared.keeper.clone();
-        let _ = shared
-            .tasks
-            .spawn_blocking(move || keeper.reload(&seen))
-            .await;
-    }
+fn watch(shared: &Shared) -> Option<Watcher> {
+    let log = |error: &std::io::Error| {
+        tracing::error!(node = %shared.name(), "cannot start the thread that reloads credential files: {error}");
+    };
+    Watcher::start(shared.keeper.clone()).inspect_err(log).ok()
 }
 
 /// `warned` holds the time of the last warning, and whether it reported a defect.

@@ -16,7 +16,7 @@ use crate::storage::writer::StateWriter;
 pub(crate) const RESERVE: u64 = 1024;
 /// How long a change to the address book alone waits, per stored contact. A write costs time in
 /// proportion to them, so this keeps its share of the CPU and disk constant.
-const BOOK_DELAY_PER_CONTACT: Duration = Duration::from_millis(200);
+const BOOK_DELAY_PER_CONTACT: Duration = Duration::from_millis(100);
 const BOOK_DELAY_MIN: Duration = Duration::from_secs(5);
 const BOOK_DELAY_MAX: Duration = Duration::from_secs(300);
 
@@ -35,6 +35,8 @@ pub(crate) struct Checkpointer {
     /// When the address book was changed and not written yet, the moment to write it.
     due: Option<Instant>,
     book_delay: Duration,
+    /// The number of live members above which the address book is written after the shortest delay.
+    outgrown: usize,
 }
 
 impl Checkpointer {
@@ -49,6 +51,7 @@ impl Checkpointer {
             votes: None,
             due: None,
             book_delay: BOOK_DELAY_MIN,
+            outgrown: 0,
         }
     }
 
@@ -93,9 +96,16 @@ impl Checkpointer {
     }
 
     /// Members or addresses changed: schedules a write.
-    pub(crate) fn on_members(&mut self, now: Instant) {
+    pub(crate) fn on_members(&mut self, engine: &Engine, now: Instant) {
         if self.writer.is_kept() {
-            self.due.get_or_insert(now + self.book_delay);
+            let is_outgrown = engine.size() > self.outgrown;
+            let due = now
+                + if is_outgrown {
+                    BOOK_DELAY_MIN
+                } else {
+                    self.book_delay
+                };
+            self.due = Some(self.due.map_or(due, |earlier| earlier.min(due)));
         }
     }
 
@@ -143,6 +153,11 @@ impl Checkpointer {
         let contacts = engine.acquaintances();
         let delay = BOOK_DELAY_PER_CONTACT.mul_f64(contacts.len() as f64);
         self.book_delay = delay.clamp(BOOK_DELAY_MIN, BOOK_DELAY_MAX);
+        // Without a voter set, the stored members decide quorum after a restart.
+        self.outgrown = match engine.quorum_status().epoch() {
+            Some(_) => engine.size() + engine.size() / 2,
+            None => engine.size(),
+        };
         StoredState {
             node: self.node.clone(),
             cluster_name: self.cluster_name.clone(),

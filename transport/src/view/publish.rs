@@ -269,7 +269,7 @@ fn since(event: &Event) -> Option<Instant> {
 fn log_slowdown(node: &NodeName, before: u32, slowdown: u32) {
     match (before > 1, slowdown > 1) {
         (false, true) => {
-            tracing::warn!(%node, slowdown, "overload detected: replies or timers are late, so failure detection and gossip slow down. Check CPU and network saturation")
+            tracing::warn!(%node, slowdown, "overload detected: replies or timers are late, so failure detection and gossip slow down. Check CPU and network saturation");
         }
         (true, false) => tracing::info!(%node, "overload ended"),
         _ => {}

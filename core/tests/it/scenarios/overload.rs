@@ -1,9 +1,9 @@
 //! Saturated hosts and links: the fleet does less work, and recovers by itself.
 
-use convoke_core::Config;
 use convoke_core::sim::report::{Contender, Cut, Net, Params, Resource, Scenario, Setup};
 use convoke_core::sim::{self, Health, Machine};
 use convoke_core::voting::NoQuorum;
+use convoke_core::{Config, Instant};
 
 use super::{World, count_anew, group, ms, s, settled, sum};
 
@@ -116,22 +116,45 @@ fn a_saturated_node_withholds_quorum_and_sends_little_more_than_probes() {
 
 #[test]
 fn a_slowed_minority_loses_quorum_in_time() {
-    for (millis, minority) in [(250, 3), (400, 30), (600, 12), (1500, 30)] {
-        let mut world = settled(millis, 64, Config::lan());
+    let large =
+        [(250, 3), (400, 30), (600, 12), (1500, 30)].map(|(millis, side)| (millis, side, 64));
+    let small = [(2, 5), (2, 11), (5, 11)]
+        .into_iter()
+        .flat_map(|(side, size)| [250, 400, 600, 900].map(|millis| (millis, side, size)));
+    for (millis, minority, size) in large.into_iter().chain(small) {
+        let mut world = settled(millis, size, Config::lan());
         delay(&mut world, millis);
         world.run_for(s(30));
         world
             .network
-            .cut_into(&[group(0, minority), group(minority, 64)]);
+            .cut_into(&[group(0, minority), group(minority, size)]);
         world.run_for(Config::lan().quorum_overlap_max());
         let has_quorum =
             |world: &World| (0..minority).any(|node| world.nodes[node].engine().has_quorum());
         assert_eq!(
             world.run_until(s(60), has_quorum),
             None,
-            "{millis} ms, {minority} nodes"
+            "{millis} ms, {minority} of {size}"
         );
     }
+}
+
+#[test]
+fn a_slowed_survivor_detects_the_crash_of_its_only_peer() {
+    let mut world = settled(1, 2, Config::lan());
+    while world.nodes[0].engine().slowdown() == 1 && world.now.since(Instant::ORIGIN) < s(120) {
+        world.pause(0);
+        world.run_for(ms(900));
+        world.resume(0);
+        world.run_for(ms(10));
+    }
+    assert!(world.nodes[0].engine().slowdown() > 1);
+    world.crash(1);
+    assert!(
+        world
+            .run_until(s(25), |world| world.nodes[0].engine().size() == 1)
+            .is_some()
+    );
 }
 
 #[test]
