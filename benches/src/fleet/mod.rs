@@ -46,6 +46,9 @@ struct Args {
     /// Duration of the idle, churn and starve phases, in seconds
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
     seconds: u64,
+    /// Minimum time between two starts in the boot, in milliseconds
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=60_000))]
+    pace: u64,
     /// Seconds after which the watchdog ends a fleet
     #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     deadline: u64,
@@ -116,6 +119,7 @@ fn inside(args: &Args, subject: Subject, nodes: usize, folder: PathBuf) -> anyho
     phases::run(
         &mut agents,
         nodes,
+        Duration::from_millis(args.pace),
         &args.phases,
         Duration::from_secs(args.seconds),
     )

@@ -45,11 +45,16 @@ pub(super) enum Phase {
 pub(super) fn run(
     agents: &mut Agents,
     nodes: usize,
+    pace: Duration,
     phases: &[Phase],
     duration: Duration,
 ) -> anyhow::Result<()> {
     total("Rolling boot", agents, |agents| {
-        (0..nodes).try_for_each(|number| agents.start(number))?;
+        for number in 0..nodes {
+            let began = Instant::now();
+            agents.start(number)?;
+            sleep(pace.saturating_sub(began.elapsed()));
+        }
         agents.converge();
         Ok(())
     })?;
