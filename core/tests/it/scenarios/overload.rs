@@ -36,7 +36,9 @@ fn expect_recovery(starved: Resource) {
         let run = sim::run_overload(&setup, starved, seed, &mut |_| {});
         assert!(run.converged, "{nodes} nodes: {:?}", run.differences);
         assert_eq!(run.violations, [""; 0]);
-        assert!(run.healed[0] < s(180), "{nodes} nodes: {:?}", run.healed);
+        // Longer starvation also closes connections, which the dial budget reopens slowly.
+        let limit = s(120 + seconds / 2);
+        assert!(run.healed[0] < limit, "{nodes} nodes: {:?}", run.healed);
         assert_eq!(run.false_failed_members, 0, "{nodes} nodes");
     }
 }
