@@ -28,6 +28,8 @@ const REFUTE_WAIT: Duration = Duration::from_secs(2);
 const HEARD_ONE_IN: usize = 4;
 /// Maximum number of heard members gossiped per sweep.
 const HEARD_REPORTS_MAX: usize = 64;
+/// The factor by which the wait before repeating those reports grows.
+const HEARD_REPEAT_BACKOFF: u32 = 4;
 
 /// The result of an assessment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,6 +92,8 @@ pub(crate) struct Classifier {
     heard: BTreeSet<NodeId>,
     /// When the first packet arrived from each of the others.
     packets: BTreeMap<NodeId, Instant>,
+    /// When the heard members were last gossiped again.
+    heard_repeated: Instant,
     /// When live members closed their connection because they consider the local node failed.
     closed: BTreeMap<NodeId, Instant>,
     /// Whether anything changed since the last assessment.
@@ -372,6 +376,24 @@ impl Classifier {
             self.packets.remove(id);
         }
         heard
+    }
+
+    /// The heard members to gossip again, `wait` after a one-way partition last changed and then ever
+    /// less often. Anti-entropy does not compare this flag, and a node drops a report that arrives
+    /// before it has marked the member failed itself.
+    pub(crate) fn repeat_heard(&mut self, wait: Duration, now: Instant) -> Vec<NodeId> {
+        let is_due = |open: &Active| {
+            let backoff = self.heard_repeated.since(open.changed) * HEARD_REPEAT_BACKOFF;
+            open.kind == PartitionKind::OneWay
+                && open.returned.is_none()
+                && now.since(open.changed) >= backoff.max(wait)
+        };
+        if self.is_isolated() || !self.open.as_ref().is_some_and(is_due) {
+            return Vec::new();
+        }
+        self.heard_repeated = now;
+        let heard = self.heard.intersection(&self.lost);
+        heard.take(HEARD_REPORTS_MAX).copied().collect()
     }
 
     /// Records that some member hears a failed one.

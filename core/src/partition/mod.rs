@@ -194,19 +194,13 @@ impl Partitions {
 
     /// Takes the declarations to gossip for failed members that are heard but do not refute.
     pub(crate) fn take_heard(&mut self, cx: &Context<'_>) -> Vec<Failed> {
-        let heard = self
-            .classifier
-            .take_heard(cx.now)
-            .into_iter()
-            .filter_map(|id| {
-                let member = cx.roster.member(id).filter(|member| member.is_failed())?;
-                Some(Failed {
-                    refused: member.refused,
-                    heard: true,
-                    ..Failed::new(id, member.standing.life, cx.me, cx.config.verdict_quorum)
-                })
-            });
-        heard.collect()
+        heard_declarations(cx, self.classifier.take_heard(cx.now))
+    }
+
+    /// Those declarations again, for the members of this side that missed them.
+    pub(crate) fn repeat_heard(&mut self, cx: &Context<'_>) -> Vec<Failed> {
+        let wait = cx.config.suspicion_min;
+        heard_declarations(cx, self.classifier.repeat_heard(wait, cx.now))
     }
 
     /// Distrusts the member list until enough members have answered.
@@ -396,6 +390,18 @@ impl Partitions {
 
 fn share(cx: &Context<'_>, count: usize) -> f64 {
     count as f64 / cx.roster.cluster_size().max(1) as f64
+}
+
+fn heard_declarations(cx: &Context<'_>, ids: Vec<NodeId>) -> Vec<Failed> {
+    let declarations = ids.into_iter().filter_map(|id| {
+        let member = cx.roster.member(id).filter(|member| member.is_failed())?;
+        Some(Failed {
+            refused: member.refused,
+            heard: true,
+            ..Failed::new(id, member.standing.life, cx.me, cx.config.verdict_quorum)
+        })
+    });
+    declarations.collect()
 }
 
 #[cfg(test)]

@@ -271,6 +271,27 @@ fn a_side_that_is_heard_is_known_for_it_however_small_the_one_that_hears_it() {
 }
 
 #[test]
+fn a_node_that_misses_the_first_reports_still_learns_that_its_partition_is_one_way() {
+    for seed in 0..10 {
+        let mut world = settled(seed, 12, Config::lan());
+        let (deaf, heard) = (group(0, 8), group(8, 12));
+        world.network.cut_into_one_way(&[deaf.clone(), heard]);
+        // n11 has no evidence of its own, and receives nothing while the others report theirs.
+        deaf.iter().for_each(|&n| world.network.cut_pair(n, 11));
+        let kind = |world: &World, n: usize| world.nodes[n].engine().partition().map(|it| it.kind);
+        let has_lost_one = |world: &World| (8..11).any(|n| world.nodes[n].engine().size() < 12);
+        assert!(world.run_until(s(20), has_lost_one).is_some());
+        world.network.host_loss.push((11, 1.0, 1.0));
+        world.run_for(s(2));
+        world.network.host_loss.clear();
+
+        world.run_for(s(30));
+        let kinds: Vec<_> = (8..12).map(|n| kind(&world, n)).collect();
+        assert_eq!(kinds, [Some(PartitionKind::OneWay); 4], "seed {seed}");
+    }
+}
+
+#[test]
 fn who_is_heard_by_nobody_knows_it_about_when_the_others_find_it_dead() {
     for seed in 22..30 {
         let mut world = settled(seed, 12, Config::lan());
