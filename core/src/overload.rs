@@ -55,6 +55,8 @@ pub(crate) struct Overload {
     lateness: Duration,
     /// When the last timely ack arrived.
     timely: Option<Instant>,
+    /// When the last ack arrived, or a ping was sent to get one.
+    measured: Instant,
     /// When the last single stall ended.
     stalled: Instant,
     /// When the dial budget is full again.
@@ -80,6 +82,7 @@ impl Default for Overload {
             refuted: None,
             lateness: Duration::ZERO,
             timely: None,
+            measured: Instant::ORIGIN,
             stalled: Instant::ORIGIN,
             dials_refilled: Instant::ORIGIN,
         }
@@ -139,6 +142,16 @@ impl Overload {
         allowed
     }
 
+    /// Whether to send a ping now, only to measure the delay. A node whose neighbors start all
+    /// probes receives no acks, and would not learn that the overload has ended.
+    pub(crate) fn take_measurement(&mut self, now: Instant) -> bool {
+        let is_due = self.is_slowed() && now.since(self.measured) >= HALF_LIFE;
+        if is_due {
+            self.measured = now;
+        }
+        is_due
+    }
+
     /// Records the ack of a ping that was `sent` to a peer with this `usual` round-trip time.
     pub(crate) fn on_ack(
         &mut self,
@@ -157,6 +170,7 @@ impl Overload {
             ended: now,
             delay: now.since(sent).saturating_sub(usual),
         };
+        self.measured = now;
         if sample.delay < late_min(config) {
             self.timely = Some(now);
         }
@@ -385,6 +399,15 @@ mod tests {
             overload.factor()
         });
         assert_eq!(factors, [32, 16]);
+    }
+
+    #[test]
+    fn only_a_slowed_node_without_acks_pings_to_measure() {
+        let mut overload = Overload::default();
+        assert!(!overload.take_measurement(at(10_000)));
+        acks(&mut overload, 0..3, 10_000, 2000);
+        let due = [16_999, 17_000, 21_999, 22_000].map(|now| overload.take_measurement(at(now)));
+        assert_eq!(due, [false, true, false, true]);
     }
 
     #[test]

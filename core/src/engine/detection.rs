@@ -122,7 +122,11 @@ impl Engine {
             }
             reply.push(Message::Rumor(self.shared.local.alive_rumor()));
         }
-        self.shared.at(now).reply(from, class, reply);
+        let cx = &mut self.shared.at(now);
+        cx.reply(from, class, reply);
+        if cx.roster.is_present(from.id()) && cx.overload.take_measurement(now) {
+            self.detector.ping(cx, from.id());
+        }
     }
 
     pub(super) fn on_suspect(&mut self, now: Instant, from: NodeId, suspect: &Suspect) {

@@ -55,6 +55,13 @@ fn a_slow_node_does_not_drown_in_its_own_quorum_queries() {
     }
 }
 
+#[test]
+fn a_node_that_was_blocked_comes_to_rest() {
+    for seed in [199, 920, 934] {
+        assert_eq!(run(&Schedule::draw(seed)).violations, [], "seed {seed}");
+    }
+}
+
 fn force_leave(world: &mut World, by: usize, subject: usize) {
     let name = world.nodes[subject].name.clone();
     let done = world.tell(by, |engine, now| engine.force_leave(now, &name));

@@ -79,6 +79,21 @@ fn crashes_and_partitions_slow_nobody() {
     assert_eq!(world.run_until(s(40), is_slowed), None);
 }
 
+/// While it is blocked, its neighbors take over every probe, so it receives no acks afterwards.
+#[test]
+fn the_slowdown_ends_on_a_node_that_starts_no_probes() {
+    for seed in 1..=12 {
+        let mut world = settled(seed, 5, Config::lan());
+        world.block(0);
+        world.run_for(s(35));
+        world.resume(0);
+        let slowdown = |world: &World| world.nodes[0].engine().slowdown();
+        assert!(world.run_until(s(5), |it| slowdown(it) > 1).is_some());
+        let ended = world.run_until(s(45), |it| slowdown(it) == 1);
+        assert!(ended.is_some(), "seed {seed}: {}", slowdown(&world));
+    }
+}
+
 /// Delays every packet by this many milliseconds from now on.
 fn delay(world: &mut World, millis: u64) {
     world.network.delay = sim::Delay::Uniform(ms(millis), ms(millis));
