@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::context::{Context, Timer};
-use crate::member::{Instance, Profile};
+use crate::member::{Fingerprint, Instance, Profile};
 use crate::message::Failed;
 use crate::name::NodeId;
 use crate::output::{Event, Partition, PartitionKind};
@@ -30,6 +30,9 @@ const ASSESS_DELAY: Duration = Duration::from_millis(500);
 const REASSESS_DELAY: Duration = Duration::from_millis(200);
 /// Interval of the assessments that wait for peers to agree.
 const AGREEMENT_POLL: Duration = Duration::from_millis(100);
+/// Minimum time between two listings of the members that an isolated node cannot reach. It is
+/// assessed on every packet, and sorting 100,000 names takes a tenth of a second.
+const RELIST_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum retention after the first members return, in multiples of `suspicion_max`.
 const RETAIN_SUSPICIONS: u32 = 2;
 
@@ -39,9 +42,14 @@ pub(crate) struct Partitions {
     arrivals: Arrivals,
     /// The partition as published.
     description: Option<Partition>,
+    /// If that lists all members because the local node is isolated: when, and from which roster.
+    listed_all: Option<(Instant, RosterDigest)>,
     /// The members that are exempt from reaping.
     retained: BTreeSet<NodeId>,
 }
+
+/// Changes when a member is added or removed.
+type RosterDigest = (Fingerprint, u32, usize);
 
 /// The result of [`Partitions::assess`], for the steps that follow it.
 #[derive(Debug)]
@@ -295,14 +303,15 @@ impl Partitions {
         assessment: &Assessment,
         quorum: bool,
     ) -> bool {
+        let isolated = self.classifier.is_isolated();
         if assessment.was_dirty || !self.is_described(cx, quorum) {
             let description = self.describe(cx, quorum);
+            self.listed_all = isolated.then(|| (cx.now, roster_digest(cx)));
             if self.description != description {
                 self.description = description;
                 cx.mark_changed(cx.me);
             }
         }
-        let isolated = self.classifier.is_isolated();
         if matches!(
             assessment.transition,
             Transition::Growing | Transition::Detected
@@ -377,15 +386,27 @@ impl Partitions {
 
     /// Whether the description still holds, given that the same members are lost.
     fn is_described(&self, cx: &Context<'_>, quorum: bool) -> bool {
-        self.description
-            .as_ref()
-            .map_or(self.kind().is_none(), |described| {
-                !self.classifier.is_isolated()
-                    && Some(described.kind) == self.kind()
-                    && described.quorum == quorum
-                    && described.share == share(cx, described.unreachable.len())
-            })
+        let Some(described) = &self.description else {
+            return self.kind().is_none();
+        };
+        let lists_them = match (self.classifier.is_isolated(), self.listed_all) {
+            (true, Some((at, digest))) => {
+                digest == roster_digest(cx) || cx.now.since(at) < RELIST_INTERVAL
+            }
+            (false, None) => described.share == share(cx, described.unreachable.len()),
+            _ => false,
+        };
+        lists_them && Some(described.kind) == self.kind() && described.quorum == quorum
     }
+}
+
+fn roster_digest(cx: &Context<'_>) -> RosterDigest {
+    let roster = cx.roster;
+    (
+        roster.fingerprint(),
+        roster.absent_digest(),
+        roster.cluster_size(),
+    )
 }
 
 fn share(cx: &Context<'_>, count: usize) -> f64 {
@@ -407,7 +428,7 @@ fn heard_declarations(cx: &Context<'_>, ids: Vec<NodeId>) -> Vec<Failed> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::context::fixture::{Fixture, failed, id};
+    use crate::context::fixture::{Fixture, at, failed, id, profile};
     use crate::message::Rumor;
 
     /// Fails members 1 and 2 of eight together, and assesses that.
@@ -437,6 +458,24 @@ mod tests {
             node.take().events[..],
             [Event::PartitionHealed { .. }]
         ));
+    }
+
+    #[test]
+    fn an_isolated_node_lists_a_new_member_after_a_second() {
+        let (mut node, mut partitions) = (Fixture::new(8), Partitions::default());
+        let mut listed = |node: &mut Fixture, millis| {
+            node.now = at(millis);
+            let connectivity = Connectivity {
+                silence: Duration::from_secs(10),
+                ..Connectivity::default()
+            };
+            let assessment = partitions.assess(&node.cx(), connectivity, false);
+            partitions.publish(&mut node.cx(), &assessment, false);
+            partitions.description().unwrap().unreachable.len()
+        };
+        assert_eq!(listed(&mut node, 20_000), 7);
+        node.apply(&Rumor::Alive(profile(8)));
+        assert_eq!([20_999, 21_000].map(|now| listed(&mut node, now)), [7, 8]);
     }
 
     #[test]
