@@ -7,6 +7,7 @@ use super::Grant;
 use crate::context::{Context, Purpose, Timer};
 use crate::member::{Fingerprint, Standing};
 use crate::message::Contact;
+use crate::message::limits::RECORDS_MAX;
 use crate::name::NodeId;
 use crate::output::{Change, JoinError, Signal};
 use crate::time::Instant;
@@ -16,6 +17,8 @@ const DELAY_MIN: Duration = Duration::from_millis(25);
 const DELAY_MAX: Duration = Duration::from_millis(500);
 /// Number of consecutive syncs with one member. Each further member costs a handshake.
 const SYNCS_PER_SOURCE: usize = 3;
+/// A sync that adds this many members probably ended at a message limit.
+const LARGE_SYNC: usize = RECORDS_MAX / 4;
 /// Time without a new member after which the list counts as complete, even if churn keeps the
 /// fingerprints from matching.
 const STABLE: Duration = Duration::from_secs(1);
@@ -31,6 +34,9 @@ pub(super) struct CatchUp {
     /// The members to sync with if there are no bootstrap peers.
     sources: Vec<NodeId>,
     syncs: usize,
+    /// When the last sync began, and the number of members added since.
+    synced: Instant,
+    added: usize,
     began: Instant,
     learned: Instant,
     delay: Duration,
@@ -58,6 +64,8 @@ impl CatchUp {
                 .map(|member| member.id())
                 .collect(),
             syncs: 0,
+            synced: now,
+            added: 0,
             began: now,
             learned: now,
             delay: DELAY_MIN.max(reply_time),
@@ -80,10 +88,16 @@ impl CatchUp {
         self.has_all = self.sources.len() >= self.goal_size && all_live;
     }
 
+    /// A large list takes many syncs. The next follows at once if this one was full, or else when its
+    /// records have stopped for as long as they took to arrive.
     pub(super) fn on_member_added(&mut self, cx: &mut Context<'_>) {
         self.learned = cx.now;
-        if self.has_reached_goal(cx) {
+        self.added += 1;
+        if self.added >= RECORDS_MAX || self.has_reached_goal(cx) {
             cx.timers.set(Timer::Join, cx.now);
+        } else if self.added >= LARGE_SYNC {
+            let took = cx.now.since(self.synced).clamp(DELAY_MIN, DELAY_MAX);
+            cx.timers.set(Timer::Join, cx.now + took);
         }
     }
 
@@ -123,6 +137,7 @@ impl CatchUp {
         let sources = peers.unwrap_or(&self.sources);
         let index = self.syncs / SYNCS_PER_SOURCE % sources.len().max(1);
         self.syncs += 1;
+        (self.synced, self.added) = (cx.now, 0);
         sources.get(index).copied().unwrap_or(self.seed.id())
     }
 
@@ -144,6 +159,43 @@ impl CatchUp {
         if self.deadline.is_some() {
             let incomplete = JoinError::Incomplete(cx.config.join_timeout);
             cx.signal(Signal::JoinEnded(complete.then_some(()).ok_or(incomplete)));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::context::fixture::{Fixture, at, contact, life};
+    use crate::message::{ClusterId, JoinGranted};
+
+    #[test]
+    fn a_large_sync_is_followed_by_the_next_without_backoff() {
+        let grant = Grant {
+            message: JoinGranted {
+                seq: Default::default(),
+                cluster: ClusterId(1),
+                admission: life().admission,
+                floor: life().incarnation,
+                size: 100_000,
+                quorum: true,
+                members: Vec::new(),
+            },
+            seed: contact(1),
+            latency: Duration::ZERO,
+            fingerprint: Fingerprint(1),
+            deadline: None,
+        };
+        for (added, next) in [
+            (LARGE_SYNC - 1, None),
+            (LARGE_SYNC, Some(at(200))),
+            (RECORDS_MAX, Some(at(100))),
+        ] {
+            let mut node = Fixture::new(2);
+            let mut catch_up = CatchUp::new(&grant, false, Duration::ZERO, at(0));
+            node.now = at(100);
+            (0..added).for_each(|_| catch_up.on_member_added(&mut node.cx()));
+            assert_eq!(node.shared.timers.next(), next, "{added} members");
         }
     }
 }
