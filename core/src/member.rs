@@ -11,7 +11,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use serde::de::Visitor;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -244,8 +244,11 @@ impl PartialOrd for Standing {
     }
 }
 
-/// Reads a text into its place: as it is, serde would make two copies first.
+/// Reads a version without serde's two intermediate copies. Most members run the local one, and
+/// share its allocation.
 fn shared<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Arc<str>, D::Error> {
+    static LOCAL: LazyLock<Arc<str>> = LazyLock::new(|| env!("CARGO_PKG_VERSION").into());
+
     struct Text;
 
     impl Visitor<'_> for Text {
@@ -256,7 +259,10 @@ fn shared<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Arc<str>, D::Err
         }
 
         fn visit_str<E>(self, text: &str) -> Result<Arc<str>, E> {
-            Ok(text.into())
+            Ok(match text == &**LOCAL {
+                true => LOCAL.clone(),
+                false => text.into(),
+            })
         }
     }
 

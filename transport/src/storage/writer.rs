@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use arc_swap::ArcSwapOption;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
@@ -32,7 +33,8 @@ struct Open {
 #[derive(Clone, Debug, Default)]
 struct Entry {
     number: u64,
-    state: Option<Arc<StoredState>>,
+    /// Emptied once it is written, because it holds a copy of the member list.
+    state: Arc<ArcSwapOption<StoredState>>,
     /// The revision of its vote record, if the engine waits for it.
     votes: Option<u64>,
 }
@@ -87,7 +89,7 @@ impl StateWriter {
             open.newest.send_modify(|newest| {
                 *newest = Entry {
                     number: newest.number + 1,
-                    state: Some(Arc::new(remembered)),
+                    state: Arc::new(ArcSwapOption::from_pointee(remembered)),
                     votes,
                 };
             });
@@ -134,11 +136,14 @@ impl<T> WriteTask<T> {
                 false => entries.changed().await,
             };
             let entry = entries.borrow_and_update().clone();
-            let (Ok(()), Some(state)) = (next, entry.state) else {
+            let (Ok(()), Some(state)) = (next, entry.state.load_full()) else {
                 return;
             };
             let store = self.store.clone();
             let result = attempt(&self.tasks, store.file(), move || store.write(&state)).await;
+            if result.is_ok() {
+                entry.state.store(None);
+            }
             let stored = entry.votes.filter(|_| result.is_ok());
             self.report(entry.number, result);
             if let Some(revision) = stored {
@@ -235,6 +240,8 @@ mod tests {
         let writer = StateWriter::start(store, &tasks, sender, |revision| revision);
         writer.write(remembered(1), None);
         writer.written().await.unwrap();
+        let newest = &writer.0.as_ref().unwrap().newest;
+        assert!(newest.borrow().state.load().is_none(), "it is freed");
         std::fs::rename(&dir, &away).unwrap();
         writer.write(remembered(2), Some(7));
         assert!(matches!(writer.written().await, Err(StoreError::Io { .. })));
