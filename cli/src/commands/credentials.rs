@@ -2,8 +2,7 @@
 
 use std::io::Write;
 
-use super::members::{table, trimmed};
-use super::{Wanted, print_json};
+use super::{Wanted, print_json, table};
 use crate::api::credentials::MemberCredentials;
 use crate::escape;
 
@@ -16,7 +15,7 @@ pub(super) async fn run(json: bool, wanted: &Wanted, out: &mut dyn Write) -> any
     if json {
         return print_json(out, &members);
     }
-    let mut table = table(&[
+    let header = [
         "NAME",
         "MODE",
         "SECRETS",
@@ -24,31 +23,29 @@ pub(super) async fn run(json: bool, wanted: &Wanted, out: &mut dyn Write) -> any
         "EXPIRES",
         "TRUSTED CAS",
         "REVOKED",
-    ]);
-    let mut notes = String::new();
-    for member in members {
-        let reload_error = member
-            .credentials
-            .as_ref()
-            .and_then(|it| it.reload_error.as_ref());
+    ];
+    table::print(out, header, members.iter().map(row))?;
+    for member in &members {
+        let credentials = member.credentials.as_ref();
+        let reload_error = credentials.and_then(|it| it.reload_error.as_ref());
         if let Some(problem) = member.error.as_ref().or(reload_error) {
-            notes += &format!("\n{}: {}", member.name, escape::line(problem));
+            writeln!(out, "{}: {}", member.name, escape::line(problem))?;
         }
-        let cells = member.credentials.map_or_else(Default::default, |it| {
-            let revoked = (!it.authorities.is_empty()).then(|| it.revoked.to_string());
-            [
-                it.mode,
-                it.secrets.join(","),
-                it.issuer.unwrap_or_default(),
-                it.expires.unwrap_or_default(),
-                it.authorities.join(","),
-                revoked.unwrap_or_default(),
-            ]
-        });
-        let cells = cells
-            .iter()
-            .map(|cell| escape::line(if cell.is_empty() { "-" } else { cell }));
-        table.add_row(std::iter::once(member.name.as_str().into()).chain(cells));
     }
-    Ok(writeln!(out, "{}{notes}", trimmed(&table))?)
+    Ok(())
+}
+
+fn row(member: &MemberCredentials) -> [String; 7] {
+    let credentials = member.credentials.as_ref();
+    let has_authorities = credentials.filter(|it| !it.authorities.is_empty());
+    let cells = [
+        Some(member.name.to_string()),
+        credentials.map(|it| it.mode.clone()),
+        credentials.map(|it| it.secrets.join(",")),
+        credentials.and_then(|it| it.issuer.clone()),
+        credentials.and_then(|it| it.expires.clone()),
+        has_authorities.map(|it| it.authorities.join(",")),
+        has_authorities.map(|it| it.revoked.to_string()),
+    ];
+    cells.map(|cell| cell.filter(|text| !text.is_empty()).unwrap_or("-".into()))
 }

@@ -1,15 +1,14 @@
 //! `convoke members`: a table of who is in the cluster, or who was.
 
+use std::borrow::Cow;
 use std::io::Write;
 
-use comfy_table::{Table, presets};
 use convoke::MemberState;
 
-use super::{Wanted, print_json};
+use super::{Wanted, print_json, table};
 use crate::api::filter::Filter;
 use crate::api::model::{Forgotten, Member};
 use crate::args::{MembersArgs, StateArg};
-use crate::escape;
 
 pub(super) async fn run(
     args: &MembersArgs,
@@ -52,62 +51,42 @@ fn filter(args: &MembersArgs) -> Filter {
 }
 
 fn print(out: &mut dyn Write, members: &[Member]) -> anyhow::Result<()> {
-    let mut table = table(&[
+    let header = [
         "NAME", "ADDRESS", "STATE", "SINCE", "RTT", "VERSION", "TAGS",
-    ]);
-    for member in members {
-        let rtt = member
-            .rtt_ms
-            .map_or_else(|| "-".into(), |ms| format!("{ms:.2} ms"));
+    ];
+    let rows = members.iter().map(|member| -> [Cow<'_, str>; _] {
+        let rtt = member.rtt_ms.map(|ms| format!("{ms:.2} ms").into());
         let tags: Vec<String> = member
             .tags
             .iter()
             .map(|(key, value)| format!("{key}={value}"))
             .collect();
-        let cells = [
-            member.name.to_string(),
-            member.address.to_string(),
-            member.state.clone(),
-            member.since.clone(),
-            rtt,
-            member.version.clone(),
-            tags.join(","),
-        ];
-        table.add_row(cells.iter().map(|cell| escape::line(cell)));
-    }
-    Ok(writeln!(out, "{}", trimmed(&table))?)
+        [
+            member.name.as_str().into(),
+            member.address.to_string().into(),
+            member.state.as_str().into(),
+            member.since.as_str().into(),
+            rtt.unwrap_or("-".into()),
+            member.version.as_str().into(),
+            tags.join(",").into(),
+        ]
+    });
+    Ok(table::print(out, header, rows)?)
 }
 
 fn print_forgotten(out: &mut dyn Write, forgotten: &[Forgotten]) -> anyhow::Result<()> {
-    let mut table = table(&["NAME", "INCARNATION", "FORGOTTEN"]);
-    for member in forgotten {
-        table.add_row([
+    let rows = forgotten.iter().map(|member| {
+        [
             member.name.to_string(),
             member.incarnation.to_string(),
             member.at.clone(),
-        ]);
-    }
-    Ok(writeln!(out, "{}", trimmed(&table))?)
-}
-
-/// Columns without lines, for eyes and for `awk`.
-pub(super) fn table(header: &[&str]) -> Table {
-    let mut table = Table::new();
-    table
-        .load_style(presets::NOTHING)
-        .set_header(header.iter().copied());
-    for column in table.column_iter_mut() {
-        column.set_padding((0, 2));
-    }
-    table
-}
-
-pub(super) fn trimmed(table: &Table) -> String {
-    let lines: Vec<String> = table
-        .lines()
-        .map(|line| line.trim_end().to_owned())
-        .collect();
-    lines.join("\n")
+        ]
+    });
+    Ok(table::print(
+        out,
+        ["NAME", "INCARNATION", "FORGOTTEN"],
+        rows,
+    )?)
 }
 
 #[cfg(test)]

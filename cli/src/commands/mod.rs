@@ -21,6 +21,7 @@ mod simulate;
 mod start;
 mod status;
 mod stop;
+mod table;
 mod tags;
 mod top;
 mod why;

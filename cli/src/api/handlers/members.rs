@@ -2,10 +2,11 @@
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::http::{StatusCode, Uri};
+use axum::response::{IntoResponse, Response};
 use convoke::{MemberView, Node};
 use convoke_core::NodeName;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use utoipa::ToSchema;
 
 use super::extract::Name;
@@ -27,6 +28,15 @@ pub(in crate::api) enum ListedMember {
     Forgotten(Forgotten),
 }
 
+/// Serializes items one at a time, so that a large cluster is not copied first.
+struct Array<I>(I);
+
+impl<I: Iterator<Item = ListedMember> + Clone> Serialize for Array<I> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.0.clone())
+    }
+}
+
 /// List members, sorted by name
 #[utoipa::path(get, path = "/v1/members",
     params(
@@ -45,21 +55,21 @@ pub(in crate::api) enum ListedMember {
 pub(in crate::api) async fn members(
     State(service): State<Service>,
     uri: Uri,
-) -> Result<(HeaderMap, Json<Vec<ListedMember>>), Problem> {
+) -> Result<Response, Problem> {
     let query = MembersQuery::parse(&uri)?;
     if query.forgotten {
         let mut members = service.journal.forgotten();
         members.retain(|member| query.filter.matches_name(&member.name));
         let headers = query.paginate(&uri, &mut members, |member| &member.name);
-        let members = members.into_iter().map(ListedMember::Forgotten);
-        return Ok((headers, Json(members.collect())));
+        let members = members.iter().cloned().map(ListedMember::Forgotten);
+        return Ok((headers, Json(Array(members))).into_response());
     }
     let view = service.node.view();
     let mut members: Vec<_> = view.members().collect();
     members.retain(|m| query.filter.matches(&m.name, m.state.as_str(), m.tags()));
     let headers = query.paginate(&uri, &mut members, |member| &member.name);
     let members = members.iter().map(|member| describe(&service.node, member));
-    Ok((headers, Json(members.map(ListedMember::Current).collect())))
+    Ok((headers, Json(Array(members.map(ListedMember::Current)))).into_response())
 }
 
 /// Get one member
