@@ -4,7 +4,6 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
 
 use convoke_core::message::{ClusterId, Message, Rumor};
 use convoke_core::voting::Bootstrap;
@@ -17,11 +16,9 @@ use crate::convergence::ground::Ground;
 
 /// The gossip port of every member.
 pub(super) const PORT: u16 = 4371;
-/// A real node sends or answers a probe this often. Here it sends them all.
-const PROBE_GAP: Duration = Duration::from_millis(800);
-const NEIGHBORS: u32 = 10;
-/// The unit of `Ack::turn`.
-const TURN_UNIT: Duration = Duration::from_millis(10);
+/// The length of a slot of `Ping::taken`, in the unit of `Ack::turn`, and the first one to offer.
+const SLOT_TURNS: u16 = 35;
+const FIRST_SLOT: u32 = 3;
 const CLUSTER_NAME: &str = "convoke";
 
 pub(super) struct Cluster {
@@ -32,8 +29,6 @@ pub(super) struct Cluster {
     next: u32,
     /// The fingerprint in the agent's last packet.
     agent_has: Option<Fingerprint>,
-    /// The agent's latest scheduled probe, since `started`.
-    last_turn: Duration,
 }
 
 impl Cluster {
@@ -66,7 +61,6 @@ impl Cluster {
             oldest: 1,
             next: members,
             agent_has: None,
-            last_turn: Duration::ZERO,
         };
         for number in 1..members {
             cluster.apply(Rumor::Alive(profile(number)));
@@ -96,15 +90,18 @@ impl Cluster {
         class: Class,
         bytes: &[u8],
     ) -> anyhow::Result<Vec<(Class, Vec<u8>)>> {
-        let now = self.now();
+        let (now, mut turn) = (self.now(), 0);
         if let Some(vote) = codec::decode_vote(bytes)? {
             self.engine.handle_vote(now, agent, vote);
         } else {
             let packet = codec::decode(bytes)?;
             self.agent_has = Some(packet.fingerprint);
+            if let Some(Message::Ping(ping)) = packet.messages.first() {
+                turn = next_turn(ping.taken);
+            }
             self.engine.handle_packet(now, agent, class, packet);
         }
-        let mut replies = self.take_packets();
+        let mut replies = self.take_packets(turn);
         replies.retain(|(to, ..)| matches!(to, Target::Node(to) if to.name == agent.name));
         Ok(replies
             .into_iter()
@@ -121,7 +118,7 @@ impl Cluster {
         let packet = self.packet([rumor]);
         self.engine
             .handle_packet(self.now(), &from, Class::Datagram, packet);
-        self.take_packets();
+        self.take_packets(0);
     }
 
     fn packet(&self, rumors: impl IntoIterator<Item = Rumor>) -> Packet {
@@ -132,7 +129,8 @@ impl Cluster {
         }
     }
 
-    fn take_packets(&mut self) -> Vec<(Target, Class, Vec<u8>)> {
+    /// The engine does not see the agent as its neighbor, so acks get their `turn` here.
+    fn take_packets(&mut self, turn: u16) -> Vec<(Target, Class, Vec<u8>)> {
         if let Some(revision) = self.engine.unstored_votes() {
             self.engine.votes_stored(self.now(), revision);
         }
@@ -144,7 +142,7 @@ impl Cluster {
             match self.engine.poll_output() {
                 Output::Transmit(mut it) => {
                     if let Some(Message::Ack(ack)) = it.packet.messages.first_mut() {
-                        ack.turn = self.next_turn();
+                        ack.turn = turn;
                     }
                     packets.push((it.to, it.class, codec::encode(&it.packet)));
                 }
@@ -154,16 +152,18 @@ impl Cluster {
         }
     }
 
-    /// Schedules the agent's next probe of the member that acks, as a real neighbor would.
-    fn next_turn(&mut self) -> u16 {
-        let now = self.started.elapsed();
-        self.last_turn = (self.last_turn.max(now) + PROBE_GAP).min(now + PROBE_GAP * NEIGHBORS * 2);
-        (self.last_turn - now).div_duration_f64(TURN_UNIT) as u16
-    }
-
     /// Time passes a thousand times more slowly here, or the overdue timers would look like a pause.
     fn now(&self) -> Instant {
         Instant::ORIGIN + self.started.elapsed() / 1000
+    }
+}
+
+/// Schedules the agent's next probe as a neighbor would: in the first free slot with a margin.
+fn next_turn(taken: u32) -> u16 {
+    let free = !(taken | taken << 1 | taken >> 1) & u32::MAX << FIRST_SLOT;
+    match taken {
+        0 => 0,
+        _ => free.trailing_zeros() as u16 * SLOT_TURNS,
     }
 }
 

@@ -16,6 +16,7 @@ use super::cluster::{self, Cluster, PORT};
 /// The number of neighbors from which a node receives each update.
 const COPIES: usize = 4;
 
+/// The connections take turns with the one engine, and nothing is awaited under the lock.
 #[derive(Clone)]
 pub(super) struct Peers(Arc<Mutex<State>>);
 

@@ -75,6 +75,11 @@ pub(super) fn run(
         scrapes.cpu * 1e3 / f64::from(SCRAPES),
     )?;
 
+    let log = fs::read_to_string(home.with_extension("log"))?;
+    ensure!(
+        !log.contains("partition detected"),
+        "the agent lost contact with the synthetic members, so the figures are invalid"
+    );
     let stop = Cost::of(|| {
         kill_process(Pid::from_child(&agent), Signal::INT)?;
         ensure!(agent.wait()?.success(), "the agent did not exit cleanly");
