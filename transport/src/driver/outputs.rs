@@ -92,6 +92,7 @@ impl Driver {
                 self.checkpointer.on_members(&self.engine, now);
                 if matches!(event, Event::MemberRemoved(_)) {
                     self.checkpointer.on_removed(now);
+                    self.shared.pool.on_removed(id);
                 }
                 // Most nodes have none to it.
                 if self.shared.pool.knows(id) {

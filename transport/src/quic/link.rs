@@ -121,6 +121,11 @@ impl Link {
         self.cluster.load(Ordering::Relaxed) == u64::from(tag.0)
     }
 
+    /// Makes [`Self::is_in_cluster`] false until the next packet.
+    pub(crate) fn forget_cluster(&self) {
+        self.cluster.store(u64::MAX, Ordering::Relaxed);
+    }
+
     pub(crate) fn is_open(&self) -> bool {
         !self.closed.load(Ordering::Relaxed)
     }

@@ -100,6 +100,14 @@ impl Pool {
         (!link.liveness().is_stale(now)).then(|| link.clone())
     }
 
+    /// Keeps the connections to a removed process from standing in for the next holder of its name.
+    /// It would read about that one before it reads of its own removal, and take the name back.
+    pub(crate) fn on_removed(&self, id: NodeId) {
+        if let Some(links) = self.peers.get(&id) {
+            links.iter().for_each(|link| link.forget_cluster());
+        }
+    }
+
     /// Closes all connections to a peer.
     pub(crate) fn close(&self, id: NodeId, why: Close, reason: &str) {
         for link in self
