@@ -102,6 +102,11 @@ impl Backlog {
         self.queue.fresh_urgencies().all(|urgency| urgency == OWN)
     }
 
+    /// Whether the local node's own profile is fresh.
+    pub(super) fn has_own(&self) -> bool {
+        self.queue.fresh_urgencies().next() == Some(OWN)
+    }
+
     /// Whether nothing is fresh but profiles of live members.
     pub(super) fn has_only_joins(&self) -> bool {
         let first = self.queue.fresh_urgencies().find(|&urgency| urgency != OWN);

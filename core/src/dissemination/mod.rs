@@ -189,7 +189,8 @@ impl Dissemination {
 
     // ---- sending ----
 
-    /// Sends the fresh rumors. A `lossy` network gets one more recipient.
+    /// Sends the fresh rumors. A `lossy` network gets one more recipient, which a slowed node spends
+    /// only on its own refutation.
     pub(crate) fn flush(&mut self, cx: &mut Context<'_>, lossy: bool) {
         cx.timers.stop(Timer::Flush);
         // The seed announces a joiner, so the joiner's own profile can wait.
@@ -200,7 +201,7 @@ impl Dissemination {
         let fanout = cx
             .config
             .fanout
-            .saturating_add((lossy && !cx.overload.is_slowed()).into());
+            .saturating_add((lossy && (!cx.overload.is_slowed() || self.backlog.has_own())).into());
         let only_joins = self.backlog.has_only_joins();
         let bootstrap_peers = only_joins.then(|| self.bootstrap_peers(cx)).flatten();
         let delay_max = self.bootstrap.batching_delay(cx.now);

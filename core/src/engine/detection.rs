@@ -143,11 +143,12 @@ impl Engine {
         // While gossip is batched, it may not reach the reporter within the suspicion timeout.
         let cx = &mut self.shared.at(now);
         if suspect.id == cx.me && !cx.local.is_leaving() && self.dissemination.is_batching(cx) {
-            cx.send(
-                from,
-                Class::Datagram,
-                [Message::Rumor(cx.local.alive_rumor())],
-            );
+            // A report of a closed port leaves no time for a second try.
+            let class = match suspect.refused {
+                true => Class::Reliable,
+                false => Class::Datagram,
+            };
+            cx.send(from, class, [Message::Rumor(cx.local.alive_rumor())]);
         }
     }
 

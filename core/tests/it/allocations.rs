@@ -120,6 +120,8 @@ fn a_ping_is_read_answered_and_written_without_an_allocation() {
 #[test]
 fn news_are_seen_to_allocate() {
     let news = encode(&packet(&engine(), Message::Rumor(Rumor::Alive(member(1)))));
+    // The first profile also allocates the shared version string.
+    drop(decode(&news));
     let allocated = measure(|| drop(decode(&news)));
     assert!(
         allocated.count_total > 0,

@@ -94,6 +94,19 @@ fn the_slowdown_ends_on_a_node_that_starts_no_probes() {
     }
 }
 
+/// Loss slows some nodes, and a forged refusal leaves them only a moment to refute.
+#[test]
+fn a_slowed_node_refutes_forged_refusals_in_time() {
+    for seed in [99, 178, 229, 477, 509, 581] {
+        let mut world = World::empty(seed, Config::lan());
+        world.settle_cluster(16);
+        world.run_for(s(20));
+        (world.network.refusals_forged, world.network.loss) = (true, 0.3);
+        world.run_for(s(60));
+        assert_eq!(world.ledger.false_failed_events, 0, "seed {seed}");
+    }
+}
+
 /// Delays every packet by this many milliseconds from now on.
 fn delay(world: &mut World, millis: u64) {
     world.network.delay = sim::Delay::Uniform(ms(millis), ms(millis));
