@@ -1,11 +1,15 @@
 //! Network namespaces, which go away with the test that made them, or with the next one.
 
-use std::io::Write;
+use std::fs::File;
+use std::io::{self, Write};
+use std::net::{Ipv4Addr, UdpSocket};
+use std::os::fd::AsFd;
 use std::process::{Command, Output, Stdio};
 use std::sync::Once;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
+use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 /// All are named `convoke-<process that made it>-<number>`.
 const PREFIX: &str = "convoke-";
@@ -43,12 +47,28 @@ impl Namespace {
         expect(&["ip", "-n", &self.name, "-batch", "-"], lines);
     }
 
+    /// Runs these lines of `tc` in it.
+    pub(crate) fn tc(&self, lines: &str) {
+        expect(&["tc", "-n", &self.name, "-batch", "-"], lines);
+    }
+
     /// Runs these lines of `nft` in it, all or none.
     pub(crate) fn nft(&self, lines: &str) -> String {
         expect(
             &["ip", "netns", "exec", &self.name, "nft", "-f", "-"],
             lines,
         )
+    }
+
+    /// Binds a UDP socket in it, on any port.
+    pub(crate) fn udp_socket(&self) -> io::Result<UdpSocket> {
+        let namespace = File::open(format!("/run/netns/{}", self.name))?;
+        // Only the calling thread moves, and the socket stays where it was made.
+        let binder = std::thread::spawn(move || {
+            move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))?;
+            UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))
+        });
+        binder.join().expect("binding does not panic")
     }
 
     /// The command that does the same in it.

@@ -8,12 +8,18 @@
 
 use std::fmt::Write;
 use std::net::{Ipv4Addr, Ipv6Addr};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::Duration;
 
 use crate::cut::Cut;
 use crate::fleet::{Fleet, Launch};
 use crate::host::Host;
 use crate::namespace::Namespace;
 use crate::node::Node;
+
+/// Time between two kilobytes of the traffic that congests the links.
+const FLOOD_INTERVAL: Duration = Duration::from_millis(30);
 
 /// Hosts of their own, numbered from 1, each with one address of each family on one network, and a folder for
 /// state, configuration and the secret that all share.
@@ -186,6 +192,34 @@ impl Network {
             "flush chain bridge convoke loss\n{}",
             rule.unwrap_or_default()
         ));
+    }
+
+    /// Runs `work` while other traffic saturates the link to each host: it carries 20 KB/s, and its
+    /// queue of 0.8 s overflows.
+    ///
+    /// # Panics
+    /// If the kernel has no `tbf` queue.
+    pub fn congested(&self, work: impl FnOnce()) {
+        let on_each_link = |verb: &str, queue: &str| {
+            let line = |(n, _)| format!("qdisc {verb} dev h{n} root {queue}\n");
+            self.bridge
+                .tc(&self.numbered().map(line).collect::<String>());
+        };
+        self.bridge.ip("addr replace 10.77.255.254/16 dev br0\n");
+        let socket = self.bridge.udp_socket().expect("a socket on the bridge");
+        socket.set_broadcast(true).expect("it may broadcast");
+        on_each_link("add", "tbf rate 20kbps burst 1600 limit 16000");
+        thread::scope(|scope| {
+            let (_working, done) = mpsc::channel::<()>();
+            scope.spawn(move || {
+                while done.recv_timeout(FLOOD_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                    // A full queue may fail the send.
+                    let _ = socket.send_to(&[0; 1000], "10.77.255.255:9");
+                }
+            });
+            work();
+        });
+        on_each_link("del", "");
     }
 
     /// How many packets it did not carry so far, cut or lost.

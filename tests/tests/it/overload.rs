@@ -42,6 +42,23 @@ fn a_cluster_recovers_from_cpu_starvation() {
 }
 
 #[test]
+fn a_cluster_slows_down_on_congested_links_and_recovers() {
+    let network = Network::new(AGENTS);
+    let nodes = network.start_cluster();
+    network.congested(|| {
+        sleep(STARVATION);
+        for node in &nodes {
+            eventually("the agent slows down", PATIENCE, || {
+                let log = node.log();
+                log.contains("overload detected").then_some(()).ok_or(log)
+            });
+        }
+    });
+    expect_recovery(&nodes);
+}
+
+/// So few packets arrive that this looks like a partition, and no agent slows down.
+#[test]
 fn a_cluster_recovers_from_bandwidth_starvation() {
     let network = Network::new(AGENTS);
     let nodes = network.start_cluster();
