@@ -189,8 +189,8 @@ impl Dissemination {
 
     // ---- sending ----
 
-    /// Sends the fresh rumors. A `lossy` network gets one more recipient, which a slowed node spends
-    /// only on its own refutation.
+    /// Sends the fresh rumors. A `lossy` network gets one more recipient, but on a slowed node only
+    /// if its own profile is among them, since that may be a refutation.
     pub(crate) fn flush(&mut self, cx: &mut Context<'_>, lossy: bool) {
         cx.timers.stop(Timer::Flush);
         // The seed announces a joiner, so the joiner's own profile can wait.

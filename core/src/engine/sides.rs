@@ -263,7 +263,7 @@ impl Engine {
         for failed in self.partitions.take_heard(&self.shared.at(now)) {
             self.merge_failure_details(now, failed.by, &failed);
         }
-        for failed in self.partitions.repeat_heard(&self.shared.at(now)) {
+        for failed in self.partitions.repeat_heard(&mut self.shared.at(now)) {
             self.gossip(now, Rumor::Failed(failed), None, false);
         }
         self.check_reach(now);

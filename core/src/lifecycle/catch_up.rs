@@ -97,7 +97,9 @@ impl CatchUp {
             cx.timers.set(Timer::Join, cx.now);
         } else if self.added >= LARGE_SYNC {
             let took = cx.now.since(self.synced).clamp(DELAY_MIN, DELAY_MAX);
-            cx.timers.set(Timer::Join, cx.now + took);
+            // Members also arrive by gossip, which must not postpone the join's deadline.
+            let latest = self.synced + DELAY_MAX * 2;
+            cx.timers.set(Timer::Join, latest.min(cx.now + took));
         }
     }
 
@@ -186,14 +188,15 @@ mod tests {
             fingerprint: Fingerprint(1),
             deadline: None,
         };
-        for (added, next) in [
-            (LARGE_SYNC - 1, None),
-            (LARGE_SYNC, Some(at(200))),
-            (RECORDS_MAX, Some(at(100))),
+        for (added, now, next) in [
+            (LARGE_SYNC - 1, 100, None),
+            (LARGE_SYNC, 100, Some(at(200))),
+            (LARGE_SYNC, 900, Some(at(1000))),
+            (RECORDS_MAX, 100, Some(at(100))),
         ] {
             let mut node = Fixture::new(2);
             let mut catch_up = CatchUp::new(&grant, false, Duration::ZERO, at(0));
-            node.now = at(100);
+            node.now = at(now);
             (0..added).for_each(|_| catch_up.on_member_added(&mut node.cx()));
             assert_eq!(node.shared.timers.next(), next, "{added} members");
         }

@@ -27,7 +27,7 @@ const REFUTE_WAIT: Duration = Duration::from_secs(2);
 /// stop sending once they declare this side failed.
 const HEARD_ONE_IN: usize = 4;
 /// Maximum number of heard members gossiped per sweep.
-const HEARD_REPORTS_MAX: usize = 64;
+pub(super) const HEARD_REPORTS_MAX: usize = 64;
 /// The factor by which the wait before repeating those reports grows.
 const HEARD_REPEAT_BACKOFF: u32 = 4;
 
@@ -378,22 +378,21 @@ impl Classifier {
         heard
     }
 
-    /// The heard members to gossip again, `wait` after a one-way partition last changed and then ever
+    /// The heard members to gossip again, shortly after a one-way partition last changed and then ever
     /// less often. Anti-entropy does not compare this flag, and a node drops a report that arrives
     /// before it has marked the member failed itself.
-    pub(crate) fn repeat_heard(&mut self, wait: Duration, now: Instant) -> Vec<NodeId> {
+    pub(crate) fn repeat_heard(&mut self, config: &Config, now: Instant) -> Vec<NodeId> {
         let is_due = |open: &Active| {
             let backoff = self.heard_repeated.since(open.changed) * HEARD_REPEAT_BACKOFF;
             open.kind == PartitionKind::OneWay
-                && open.returned.is_none()
-                && now.since(open.changed) >= backoff.max(wait)
+                && now.since(open.changed) >= backoff.max(config.suspicion_min)
         };
-        if self.is_isolated() || !self.open.as_ref().is_some_and(is_due) {
+        let is_healing = self.kind_while_healing(config, now).is_some();
+        if self.is_isolated() || is_healing || !self.open.as_ref().is_some_and(is_due) {
             return Vec::new();
         }
         self.heard_repeated = now;
-        let heard = self.heard.intersection(&self.lost);
-        heard.take(HEARD_REPORTS_MAX).copied().collect()
+        self.heard.intersection(&self.lost).copied().collect()
     }
 
     /// Records that some member hears a failed one.

@@ -20,7 +20,7 @@ use crate::name::NodeId;
 use crate::output::{Event, Partition, PartitionKind};
 use crate::time::Instant;
 use arrivals::Arrivals;
-use classify::{Classifier, Return, Transition};
+use classify::{Classifier, HEARD_REPORTS_MAX, Return, Transition};
 use isolation::REACH_SAMPLE;
 pub(crate) use isolation::{Connectivity, is_deaf};
 
@@ -205,10 +205,12 @@ impl Partitions {
         heard_declarations(cx, self.classifier.take_heard(cx.now))
     }
 
-    /// Those declarations again, for the members of this side that missed them.
-    pub(crate) fn repeat_heard(&mut self, cx: &Context<'_>) -> Vec<Failed> {
-        let wait = cx.config.suspicion_min;
-        heard_declarations(cx, self.classifier.repeat_heard(wait, cx.now))
+    /// A sample of those declarations again, for the members of this side that missed them.
+    pub(crate) fn repeat_heard(&mut self, cx: &mut Context<'_>) -> Vec<Failed> {
+        let mut heard = self.classifier.repeat_heard(cx.config, cx.now);
+        cx.rng.shuffle(&mut heard);
+        heard.truncate(HEARD_REPORTS_MAX);
+        heard_declarations(cx, heard)
     }
 
     /// Distrusts the member list until enough members have answered.
@@ -304,7 +306,7 @@ impl Partitions {
         quorum: bool,
     ) -> bool {
         let isolated = self.classifier.is_isolated();
-        if assessment.was_dirty || !self.is_described(cx, quorum) {
+        if (assessment.was_dirty && !isolated) || !self.is_described(cx, quorum) {
             let description = self.describe(cx, quorum);
             self.listed_all = isolated.then(|| (cx.now, roster_digest(cx)));
             if self.description != description {
@@ -349,7 +351,8 @@ impl Partitions {
     /// Without autoheal, an isolated node declares everyone failed, as they do with it. Otherwise it
     /// would return by itself and merge sides that only an operator may merge.
     pub(crate) fn isolation_failures(&self, cx: &Context<'_>) -> Vec<Failed> {
-        if cx.config.autoheal || self.kind() != Some(PartitionKind::Isolated) {
+        let is_isolated = self.kind() == Some(PartitionKind::Isolated);
+        if cx.config.autoheal || !is_isolated || cx.roster.present() <= 1 {
             return Vec::new();
         }
         let others = cx

@@ -1,9 +1,10 @@
 //! Saturated hosts and links: the fleet does less work, and recovers by itself.
 
+use convoke_core::message::{Message, Suspect};
 use convoke_core::sim::report::{Contender, Cut, Net, Params, Resource, Scenario, Setup};
 use convoke_core::sim::{self, Health, Machine};
 use convoke_core::voting::NoQuorum;
-use convoke_core::{Config, Instant};
+use convoke_core::{Class, Config, Instant, Packet};
 
 use super::{World, count_anew, group, ms, s, settled, sum};
 
@@ -94,19 +95,6 @@ fn the_slowdown_ends_on_a_node_that_starts_no_probes() {
     }
 }
 
-/// Loss slows some nodes, and a forged refusal leaves them only a moment to refute.
-#[test]
-fn a_slowed_node_refutes_forged_refusals_in_time() {
-    for seed in [99, 178, 229, 477, 509, 581] {
-        let mut world = World::empty(seed, Config::lan());
-        world.settle_cluster(16);
-        world.run_for(s(20));
-        (world.network.refusals_forged, world.network.loss) = (true, 0.3);
-        world.run_for(s(60));
-        assert_eq!(world.ledger.false_failed_events, 0, "seed {seed}");
-    }
-}
-
 /// Delays every packet by this many milliseconds from now on.
 fn delay(world: &mut World, millis: u64) {
     world.network.delay = sim::Delay::Uniform(ms(millis), ms(millis));
@@ -125,6 +113,29 @@ fn a_slowed_fleet_keeps_quorum_and_still_detects_a_crash() {
     world.run_for(s(40));
     assert!(world.ledger.news_of(0).unwrap().known_by(1..32).is_some());
     assert_eq!(world.ledger.false_failed_events, 0);
+}
+
+/// A refusal can be forged, and leaves no time to repeat a lost datagram.
+#[test]
+fn a_slowed_node_refutes_a_closed_port_over_a_stream() {
+    for refused in [false, true] {
+        let mut world = settled(1, 16, Config::lan());
+        delay(&mut world, 400);
+        world.run_for(s(30));
+        let (node, before) = (&world.nodes[0], world.nodes[0].sent.reliable);
+        assert!(node.engine().slowdown() > 1);
+        let (id, life) = (node.id(), node.engine().profile().life);
+        let packet = Packet {
+            cluster: node.engine().membership().cluster.tag(),
+            fingerprint: node.engine().fingerprint(),
+            messages: vec![Message::Suspect(Suspect { id, life, refused })].into(),
+        };
+        let reporter = world.nodes[1].contact();
+        world.tell(0, |engine, now| {
+            engine.handle_packet(now, &reporter, Class::Datagram, packet);
+        });
+        assert_eq!(world.nodes[0].sent.reliable - before, u64::from(refused));
+    }
 }
 
 #[test]
