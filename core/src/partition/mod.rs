@@ -205,8 +205,12 @@ impl Partitions {
         heard_declarations(cx, self.classifier.take_heard(cx.now))
     }
 
-    /// A sample of those declarations again, for the members of this side that missed them.
+    /// A sample of those declarations again, for the members of this side that missed them. It waits
+    /// on a busy host, because false failures under overload also look like a one-way partition.
     pub(crate) fn repeat_heard(&mut self, cx: &mut Context<'_>) -> Vec<Failed> {
+        if cx.overload.is_busy() {
+            return Vec::new();
+        }
         let mut heard = self.classifier.repeat_heard(cx.config, cx.now);
         cx.rng.shuffle(&mut heard);
         heard.truncate(HEARD_REPORTS_MAX);
