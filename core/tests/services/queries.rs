@@ -53,6 +53,27 @@ fn the_summary_names_who_is_missing_slow_or_too_old() {
 }
 
 #[test]
+fn a_handler_that_gives_up_at_the_deadline_is_unfinished() {
+    let mut cluster = Cluster::new(1, 1, |_| ());
+    cluster.nodes[0].reply = None;
+    let targets = vec![cluster.nodes[0].name.clone()];
+    let asked = cluster.act(0, |it, now| {
+        it.query(now, "slow", "".into(), targets.clone(), secs(5))
+    });
+    asked.unwrap();
+    // Stops at the deadline, before the sender's timer is handled.
+    cluster.run(secs(5));
+    let query = cluster.nodes[0].asked[0].clone();
+    let failure = QueryReply::Failed("out of time".into());
+    cluster.act(0, |it, now| it.reply(now, &query, failure));
+    cluster.run(secs(1));
+    let [_, QueryUpdate::Finished(summary)] = &cluster.nodes[0].updates[..] else {
+        panic!("{:?}", cluster.nodes[0].updates);
+    };
+    assert_eq!(summary.unfinished, targets);
+}
+
+#[test]
 fn ping_needs_no_handler() {
     let mut cluster = Cluster::new(3, 1, |_| ());
     assert_eq!(query(&mut cluster, "ping", &[]).answered, 3);

@@ -18,7 +18,9 @@ const LINGER: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 enum State {
-    Running,
+    Running {
+        deadline: Instant,
+    },
     Replied(QueryReply),
     /// The reply was sent, but there was no room to keep it.
     Sent,
@@ -38,9 +40,9 @@ impl Serving {
             return send(cx, from, id, Step::Reply(QueryReply::Answer("pong".into())));
         }
         if !self.queries.contains_key(&(from, id)) && self.queries.len() < REMEMBERED_MAX {
-            self.queries.insert((from, id), State::Running);
-            let expires = cx.now.instant + query.timeout + LINGER;
-            self.expiries.insert((expires, from, id));
+            let deadline = cx.now.instant + query.timeout;
+            self.queries.insert((from, id), State::Running { deadline });
+            self.expiries.insert((deadline + LINGER, from, id));
             cx.emit(Output::Query(query));
         }
         self.repeat(cx, from, id);
@@ -50,15 +52,19 @@ impl Serving {
     pub(super) fn repeat(&self, cx: &mut Context, from: NodeId, id: QueryId) {
         match self.queries.get(&(from, id)) {
             Some(State::Replied(reply)) => send(cx, from, id, Step::Reply(reply.clone())),
-            Some(State::Running | State::Sent) => send(cx, from, id, Step::Acknowledge),
+            Some(State::Running { .. } | State::Sent) => send(cx, from, id, Step::Acknowledge),
             None => {}
         }
     }
 
     pub(super) fn reply(&mut self, cx: &mut Context, to: NodeId, id: QueryId, reply: QueryReply) {
-        let Some(state @ State::Running) = self.queries.get_mut(&(to, id)) else {
+        let Some(state @ &mut State::Running { deadline }) = self.queries.get_mut(&(to, id)) else {
             return;
         };
+        // A handler that gives up at the deadline is unfinished, even if the sender's timer is late.
+        if cx.now.instant >= deadline && !matches!(reply, QueryReply::Answer(_)) {
+            return;
+        }
         *state = State::Sent;
         if self.reply_bytes + bytes(&reply) <= REPLY_BYTES_MAX {
             self.reply_bytes += bytes(&reply);

@@ -99,6 +99,8 @@ impl Handlers {
                 Ok(()) => Response::Done(response),
                 Err(error) => Response::Failed(error.to_string()),
             },
+            // A handler that gives up at the deadline can finish before the timer is polled.
+            Ok(Ok(Err(_))) if Instant::now() >= deadline => Response::Timeout,
             Ok(Ok(Err(mut reason))) => {
                 reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));
                 Response::Failed(reason)

@@ -106,6 +106,22 @@ async fn a_deadline_a_dropped_call_and_a_crash_each_end_the_call() {
 }
 
 #[tokio::test]
+async fn a_handler_that_gives_up_at_the_deadline_is_a_timeout() {
+    let nodes = fleet(2, |_| ()).await;
+    let give_up = async |call: convoke::Call| {
+        // Blocks the runtime, so that the error is ready before any timer is seen to expire.
+        std::thread::sleep(call.deadline - tokio::time::Instant::now());
+        Err::<Payload, _>("out of time")
+    };
+    nodes[1].handle_calls("late", give_up).unwrap();
+    let short = Duration::from_millis(200);
+    for caller in &nodes {
+        let ended = caller.call(nodes[1].name(), "late", "", short).await;
+        assert_eq!(ended, Err(CallError::Timeout(short)));
+    }
+}
+
+#[tokio::test]
 async fn callers_wait_at_the_concurrency_limit_and_replication_continues() {
     let nodes = fleet(2, |_| ()).await;
     let running = hang(&nodes[1]);
