@@ -14,7 +14,7 @@ use hyper::{Method, Request, header};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub(crate) use self::channel::Channel;
+pub(crate) use self::channel::{Channel, NoResponse};
 use self::remote::Remote;
 pub(crate) use self::url::Url;
 use crate::api::model::Details;

@@ -127,10 +127,10 @@ impl PortMap for Epmd {
             let at = self.place.of_host(host);
             let deadline = Instant::now() + LOOK_UP_TIMEOUT;
             loop {
-                let left = deadline.saturating_duration_since(Instant::now());
-                match look_up(name.local_part(), at, left.max(LOOK_UP_PAUSE)).await {
+                // Each try has the whole limit, or a late last try would blame a responsive epmd.
+                match look_up(name.local_part(), at, LOOK_UP_TIMEOUT).await {
                     Ok(port) => return Ok(port),
-                    Err(error) if may_come(&error) && left > LOOK_UP_PAUSE => {
+                    Err(error) if may_come(&error) && Instant::now() + LOOK_UP_PAUSE < deadline => {
                         sleep(LOOK_UP_PAUSE).await;
                     }
                     Err(error) => return Err(PortError::Service(not_found(&error).await)),
@@ -180,7 +180,7 @@ fn unregistered(error: &EpmdError) -> String {
 /// What to say of a peer's host that does not tell.
 async fn not_found(error: &EpmdError) -> String {
     match error {
-        EpmdError::Unknown { at, .. } => match names(*at, LOOK_UP_PAUSE).await {
+        EpmdError::Unknown { at, .. } => match names(*at, LOOK_UP_TIMEOUT).await {
             Ok(listed) => format!("{error}. Registered names: {}", known(&listed)),
             Err(_) => error.to_string(),
         },

@@ -29,6 +29,16 @@ const BODY_BYTES_MAX: usize = 512 << 20;
 
 pub(super) type Request = hyper::Request<Full<Bytes>>;
 
+/// A request reached its time limit.
+#[derive(Debug)]
+pub(crate) struct NoResponse(String);
+
+impl fmt::Display for NoResponse {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
 /// The route to a node. Displays as the node's name, or as its URL.
 #[derive(Clone, Debug)]
 pub(crate) enum Channel {
@@ -139,10 +149,9 @@ impl Channel {
             Self::Remote(_) => "the address, the firewall and the node",
         };
         timeout(limit, work).await.map_err(|_| {
-            anyhow!(
-                "{self} did not respond within {} s: check {advice}",
-                limit.as_secs()
-            )
+            let seconds = limit.as_secs();
+            let message = format!("{self} did not respond within {seconds} s: check {advice}");
+            anyhow!(NoResponse(message))
         })
     }
 

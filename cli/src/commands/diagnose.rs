@@ -4,7 +4,6 @@
 mod all;
 
 use std::io::Write;
-use std::time::Duration;
 
 use anyhow::anyhow;
 use convoke::Options;
@@ -65,13 +64,11 @@ pub(super) async fn ask(client: &Client, target: &Target) -> anyhow::Result<Diag
     client.post("/v1/diagnose", &NodeRequest { node }).await
 }
 
-/// What to add to the error of a join: what the diagnosis found, if that is there in time and
-/// explains anything.
+/// Adds a diagnosis to the error of a join, if one of its checks fails.
 pub(super) async fn explain(
     error: anyhow::Error,
     client: &Client,
     target: &Target,
-    left: Duration,
 ) -> anyhow::Error {
     let refused = error
         .downcast_ref::<Exit>()
@@ -79,8 +76,8 @@ pub(super) async fn explain(
     if !refused {
         return error;
     }
-    match tokio::time::timeout(left, ask(client, target)).await {
-        Ok(Ok(diagnosis)) if diagnosis.failed().is_some() => {
+    match ask(client, target).await {
+        Ok(diagnosis) if diagnosis.failed().is_some() => {
             Exit::error(Code::Refused, format!("{error}\n{diagnosis}"))
         }
         _ => error,

@@ -1,7 +1,5 @@
 //! `convoke cluster join`: tries the targets in order until one admits the node.
 
-use std::time::{Duration, Instant};
-
 use convoke_core::output::JoinError;
 
 use super::diagnose;
@@ -11,20 +9,13 @@ use crate::exit::{Code, Exit};
 use crate::logging::print_error;
 use crate::target::Target;
 
-/// Time for joining a single target and diagnosing a failure.
-const JOIN_TIMEOUT: Duration = Duration::from_millis(9500);
-
 pub(super) async fn run(client: &Client, targets: &[Target]) -> anyhow::Result<Done> {
     let [target] = targets else {
         return join_any(client, targets).await;
     };
-    let began = Instant::now();
     match request(client, target).await {
         Ok(done) => Ok(done),
-        Err(error) => {
-            let left = JOIN_TIMEOUT.saturating_sub(began.elapsed());
-            Err(diagnose::explain(error, client, target, left).await)
-        }
+        Err(error) => Err(diagnose::explain(error, client, target).await),
     }
 }
 

@@ -11,7 +11,7 @@ use crate::api::health::Health;
 use crate::api::model::{Details, DiscoveryState, Fingerprints, Status, Trouble};
 use crate::api::voting::Voting;
 use crate::args::StatusArgs;
-use crate::client::Client;
+use crate::client::{Client, NoResponse};
 use crate::escape;
 use crate::exit::{Code, Exit};
 
@@ -183,6 +183,7 @@ async fn wait(args: &StatusArgs, client: &Client) -> anyhow::Result<()> {
         match timeout_at(deadline, look(args, client, &mut seen)).await {
             Ok(Ok(true)) => return Ok(()),
             Ok(Ok(false)) => {}
+            Ok(Err(error)) if error.is::<NoResponse>() => seen = Seen::default(),
             Ok(Err(error)) => return Err(error),
             Err(_) => return Err(too_late(args, &seen)),
         }
