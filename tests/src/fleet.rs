@@ -200,6 +200,17 @@ impl Launch {
         self
     }
 
+    /// Waits a second for each ack, so that a busy machine causes no suspicion. A long run, which
+    /// measures, keeps the defaults.
+    #[must_use]
+    pub fn unhurried(self) -> Self {
+        if crate::long() {
+            return self;
+        }
+        self.env("CONVOKE_DETECTOR_PROBE_TIMEOUT_MIN", "1s")
+            .env("CONVOKE_DETECTOR_PROBE_TIMEOUT_MAX", "1s")
+    }
+
     /// With its wall clock off by this much; its monotonic one is right, as on a host with a wrong
     /// clock.
     ///

@@ -18,6 +18,8 @@ use crate::wait::eventually;
 
 /// How long anything that is not timed by a test may take.
 const PATIENCE: Duration = Duration::from_secs(20);
+/// Time limit for a log line to appear.
+const LOG_WAIT: Duration = Duration::from_secs(60);
 
 /// A real `convoke start` process. Dropping it kills it; when a test has failed, its output is
 /// printed then.
@@ -105,6 +107,20 @@ impl Node {
     /// What it printed and logged so far.
     pub fn log(&self) -> String {
         String::from_utf8_lossy(&std::fs::read(&self.log).unwrap_or_default()).into_owned()
+    }
+
+    /// Waits for a log line with all of these words, and returns the log. A separate thread writes
+    /// the log, so a line can appear later than the state that it describes.
+    #[track_caller]
+    pub fn wait_for_log(&self, words: &[&str]) -> String {
+        eventually(&format!("{} logs {words:?}", self.name), LOG_WAIT, || {
+            let log = self.log();
+            let has_words = |line: &str| words.iter().all(|word| line.contains(word));
+            match log.lines().any(has_words) {
+                true => Ok(log),
+                false => Err(log),
+            }
+        })
     }
 
     /// How much memory it holds, in bytes.

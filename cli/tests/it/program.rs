@@ -155,7 +155,9 @@ fn two_nodes_find_each_other_by_command_and_part_again() {
     assert!(out.starts_with(line), "{out}");
     let (_, err) = home.expect(1, &format!("--node b cluster join {address}"));
     assert_eq!(err, "convoke: already in the cluster\n");
-    let (out, _) = home.expect(0, "--node a members --state alive");
+    let out = await_text(&["a@127.0.0.1", "b@127.0.0.1"], || {
+        home.expect(0, "--node a members --state alive").0
+    });
     assert_eq!(out.lines().count(), 3, "{out}");
     let (out, _) = home.expect(0, "--node b cluster leave");
     let alone = "Cluster status: running_nodes: [b@127.0.0.1], stopped_nodes: []";
@@ -402,7 +404,7 @@ fn events_are_shown_as_they_happen_until_the_node_ends() {
     let (mut first, _second) = (home.start("a", ""), home.start("b", ""));
     let address = first.line("gossip").trim_end_matches(" (udp)").to_owned();
     let mut monitor = home
-        .command("--node a monitor --json")
+        .command("--node a monitor --json --filter member_joined")
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()

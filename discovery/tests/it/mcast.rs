@@ -196,7 +196,8 @@ async fn noise_ends_nothing_and_only_costs_some_reading() {
         let mut rng = fastrand::Rng::with_seed(7);
         let mut buffer = [0; 2000];
         let mut sent: u64 = 0;
-        while began.elapsed() < Duration::from_secs(1) {
+        let sending = Instant::now();
+        while sending.elapsed() < Duration::from_secs(1) {
             rng.fill(&mut buffer);
             let length = rng.usize(..buffer.len());
             if rng.bool() {

@@ -60,11 +60,6 @@ fn wait_for_address(observer: &Node, member: &Node, address: &str) {
     );
 }
 
-#[track_caller]
-fn wait_for_log(node: &Node, text: &str) {
-    wait_for(text, || node.log(), |log| log.contains(text));
-}
-
 #[test]
 fn a_name_on_loopback_is_replaced_or_warned_about() {
     let network = Network::new(3);
@@ -77,9 +72,9 @@ fn a_name_on_loopback_is_replaced_or_warned_about() {
         .args(WILDCARD)
     });
     wait_for_address(&nodes[0], &nodes[1], "10.77.0.2:4370");
-    wait_for_log(&nodes[0], "advertised      10.77.0.1:4370");
+    nodes[0].wait_for_log(&["advertised      10.77.0.1:4370"]);
     let local = named(&network, 3, "127.0.1.1 box3\n").start();
-    wait_for_log(&local, "no other host can reach this node");
+    local.wait_for_log(&["no other host can reach this node"]);
 }
 
 #[test]
@@ -191,7 +186,7 @@ fn a_member_with_a_dead_advertised_address_is_reached_by_its_name_or_its_connect
                 "10.77.0.9",
             ]),
         });
-        wait_for_log(&nodes[0], "a connection to 10.77.0.2:4372 is used");
+        nodes[0].wait_for_log(&["a connection to 10.77.0.2:4372 is used"]);
         wait_for_address(&nodes[0], &nodes[1], "10.77.0.9:4372");
         nodes[0]
             .convoke(&["cluster", "status", "--wait-converged"])

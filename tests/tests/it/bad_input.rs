@@ -162,11 +162,7 @@ fn a_taken_port_is_refused() {
         &[&format!("{}:5372", fleet.address(2)), "is in use"],
     );
     let gave_way = fleet.start(2);
-    assert!(
-        gave_way.log().contains("5372"),
-        "a warning names the port: {}",
-        gave_way.log()
-    );
+    gave_way.wait_for_log(&["5372"]);
     let shown = gave_way.convoke(&["cluster", "status"]);
     assert!(
         shown.expect_code(0).stdout.contains("5372"),

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use convoke::{Identity, NodeName, Secret};
 use convoke_tests::server::epmd::free_port;
-use convoke_tests::{Fleet, Host, Network, Node, Run, deadline, run};
+use convoke_tests::{Fleet, Host, Network, Node, Run, deadline, eventually, run};
 use serde_json::Value;
 
 const SECONDS_10: Duration = Duration::from_secs(10);
@@ -98,6 +98,27 @@ impl Diagnosis {
     }
 }
 
+/// Repeats a diagnosis until it is as expected, because a check can time out on a busy machine.
+#[track_caller]
+fn diagnose_until(node: &Node, target: &str, is_expected: impl Fn(&Value) -> bool) -> Diagnosis {
+    eventually(
+        "the diagnosis is as expected",
+        Duration::from_secs(60),
+        || {
+            let diagnosis = Diagnosis::by(node, target);
+            match is_expected(&diagnosis.json) {
+                true => Ok(diagnosis),
+                false => Err(diagnosis.json.to_string()),
+            }
+        },
+    )
+}
+
+#[track_caller]
+fn verdict(node: &Node, target: &str, expected: &str) -> Diagnosis {
+    diagnose_until(node, target, |json| json["verdict"] == expected)
+}
+
 fn identity(fleet: &Fleet, name: &str) -> Identity {
     let secret =
         Secret::load(&fleet.folder().join("config/convoke/secret")).expect("a node made it");
@@ -110,25 +131,23 @@ fn what_is_well_is_said_to_be() {
     let fleet = Fleet::new();
     let nodes = [fleet.start(1), fleet.start(2)];
     let [one, two] = &nodes;
-    Diagnosis::by(one, &two.name).expect_well("ok");
+    verdict(one, &two.name, "ok").expect_well("ok");
     let at = format!("{}:4372", fleet.address(2));
-    let by_address = Diagnosis::by(one, &at);
+    let by_address = verdict(one, &at, "ok");
     by_address.expect_well("ok");
     assert_eq!(by_address.json["address"], *at);
     one.expect_alone();
     one.join(&two.name);
     for target in [&two.name, &at] {
-        let diagnosis = Diagnosis::by(one, target);
-        diagnosis.expect_well("member");
-        assert_eq!(
-            diagnosis.json["member"]["state"], "alive",
-            "{:#}",
-            diagnosis.json
-        );
+        let is_alive =
+            |json: &Value| json["verdict"] == "member" && json["member"]["state"] == "alive";
+        diagnose_until(one, target, is_alive).expect_well("member");
     }
-    let text = one.convoke(&["diagnose", &two.name]);
-    text.expect_code(0);
-    assert!(text.stdout.contains("is a member, alive since"), "{text:?}");
+    eventually("the text names the member's state", SECONDS_10, || {
+        let text = one.convoke(&["diagnose", &two.name]);
+        let is_right = text.code == Some(0) && text.stdout.contains("is a member, alive since");
+        is_right.then_some(()).ok_or(format!("{text:?}"))
+    });
     let myself = Diagnosis::by(one, &one.name);
     myself.run.expect_code(0);
     assert_eq!(myself.json["verdict"], "myself");
@@ -271,7 +290,7 @@ fn a_member_is_looked_for_where_it_is_and_not_where_its_name_leads() {
         &["check its gossip address"],
     );
     node.join(&at);
-    let member = Diagnosis::by(&node, &moved.name);
+    let member = verdict(&node, &moved.name, "member");
     member.expect_well("member");
     assert_eq!(member.json["address"], *at);
     let found = member.step("name")["detail"].as_str().unwrap_or_default();
@@ -316,7 +335,7 @@ fn silence_is_told_from_silence() {
     let network = Network::new(3);
     let nodes = [network.launch(1).start(), network.launch(2).start()];
     let [looking, target] = &nodes;
-    Diagnosis::by(looking, &target.name).expect_well("ok");
+    verdict(looking, &target.name, "ok").expect_well("ok");
 
     let firewall = |rule: &str| {
         network.host(2).firewall(&format!(
@@ -342,14 +361,19 @@ fn silence_is_told_from_silence() {
 
     firewall("udp dport 4372 meta length > 1000 drop");
     let narrow = ["small datagrams", "1200"];
-    Diagnosis::by(looking, &target.name).expect_failed("udp", &narrow, &["MTU"]);
+    let finding = |text| {
+        diagnose_until(looking, &target.name, |json| {
+            json.to_string().contains(text)
+        })
+    };
+    finding(narrow[0]).expect_failed("udp", &narrow, &["MTU"]);
 
     firewall("udp sport 4371 drop");
     let own = ["responds at", "this node's UDP port 4371"];
-    Diagnosis::by(looking, &target.name).expect_failed("udp", &own, &["port 4371"]);
+    finding(own[1]).expect_failed("udp", &own, &["port 4371"]);
 
     firewall("udp dport 4372 accept");
-    Diagnosis::by(looking, &target.name).expect_well("ok");
+    verdict(looking, &target.name, "ok").expect_well("ok");
 
     // As one that lets in nothing but answers.
     network.host(1).firewall(
@@ -417,7 +441,7 @@ fn in_epmd_mode_the_port_is_looked_up() {
     };
     let port = free_port();
     let (one, two) = (launch(1, port).start(), launch(2, port).start());
-    let well = Diagnosis::by(&one, &two.name);
+    let well = verdict(&one, &two.name, "ok");
     well.expect_well("ok");
     let detail = well.step("port")["detail"].as_str().unwrap_or_default();
     assert!(

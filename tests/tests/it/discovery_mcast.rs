@@ -81,7 +81,7 @@ fn clusters_of_other_names_and_secrets_on_one_group_never_meet_and_say_so_once()
         .collect();
     never_meet(&clusters, lasting(5, 30));
     for node in clusters.iter().flatten() {
-        let log = node.log();
+        let log = node.wait_for_log(&["different cluster name or secret"]);
         let told = log.matches("different cluster name or secret").count();
         assert_eq!(told, 1, "{log}");
         assert!(!log.contains("refused"), "they did not even dial: {log}");
@@ -207,6 +207,15 @@ fn without_the_loop_nodes_of_one_host_meet_by_way_of_another_host_alone() {
     start_another(&mut nodes, of(3, 2, "true"));
 }
 
+/// Sets a flag when it is dropped, so that a failed assertion also ends a scoped thread.
+struct SetOnDrop<'a>(&'a AtomicBool);
+
+impl Drop for SetOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Relaxed);
+    }
+}
+
 /// Memory that a node may hold more than before: what the system's allocator keeps.
 const MORE_BYTES_MAX: u64 = 8 << 20;
 
@@ -221,6 +230,7 @@ fn noise_and_floods_on_the_port_harm_nobody() {
     let over = AtomicBool::new(false);
     let sent = std::thread::scope(|scope| {
         let noise = scope.spawn(|| flood((Ipv4Addr::new(239, 192, 0, 1), port).into(), &over));
+        let stop_noise = SetOnDrop(&over);
         throughout("they serve, and are one cluster", lasting(5, 30), || {
             for node in &nodes {
                 let asked = Instant::now();
@@ -233,7 +243,7 @@ fn noise_and_floods_on_the_port_harm_nobody() {
             }
             Ok(())
         });
-        over.store(true, Relaxed);
+        drop(stop_noise);
         noise.join().expect("it sends and nothing else")
     });
     assert!(sent > 10_000, "only {sent} packets were sent");

@@ -226,6 +226,14 @@ fn a_name_that_is_taken_at_our_own_is_refused() {
     a_taken_name(Server::Ours);
 }
 
+#[track_caller]
+fn wait_for_status(node: &Node, text: &str) {
+    eventually(text, SECONDS_5, || {
+        let status = node.convoke(&["cluster", "status"]).stdout;
+        status.contains(text).then_some(()).ok_or(status)
+    });
+}
+
 #[test]
 fn a_node_without_an_epmd_says_so_and_is_registered_when_there_is_one() {
     let mut ground = Ground::new(Server::Erlangs);
@@ -233,7 +241,7 @@ fn a_node_without_an_epmd_says_so_and_is_registered_when_there_is_one() {
     epmd.kill();
     let node = ground.launch(&ground.fleet.name(1)).start();
     for word in ["epmd -daemon", "node.epmd_embedded"] {
-        assert!(node.log().contains(word), "{}", node.log());
+        node.wait_for_log(&[word]);
         let status = node.convoke(&["cluster", "status"]);
         assert!(status.stdout.contains(word), "{status:?}");
     }
@@ -243,11 +251,7 @@ fn a_node_without_an_epmd_says_so_and_is_registered_when_there_is_one() {
     joined.expect_code(1).expect_complaint(&["epmd", &at]);
     ground.epmd.as_mut().expect("it is Erlang's").restart();
     ground.wait_for_names(&[("convoke1", 6369), ("convoke2", 6369)], SECONDS_5);
-    let status = node.convoke(&["cluster", "status"]);
-    assert!(
-        status.stdout.contains(&format!("registered at {at}")),
-        "{status:?}"
-    );
+    wait_for_status(&node, &format!("registered at {at}"));
     other.join(&node.name);
 }
 
@@ -295,14 +299,16 @@ fn floods_and_garbage_leave_a_node_that_serves_as_it_was() {
     Node::wait_until_one(&[&serving, &other]);
     let at = ("127.0.0.1", ground.port);
     flood(at, 500);
-    let (before, events) = (serving.resident(), serving.events().len());
+    let before = serving.resident();
     for _ in 0..4 {
         flood(at, 2000);
         ground.wait_for_names(&[("convoke1", 6369), ("convoke2", 6369)], PATIENCE);
     }
     let grown = serving.resident().saturating_sub(before);
     assert!(grown < 8 << 20, "{grown} bytes more");
-    assert_eq!(serving.events().len(), events, "{:?}", serving.events());
+    for (node, peer) in [(&serving, &other), (&other, &serving)] {
+        assert_eq!(node.events_of("member_failed", &peer.name).len(), 0);
+    }
     assert!(!serving.log().contains("panicked"), "{}", serving.log());
     let late = ground.launch_seeded(3).start();
     Node::wait_until_one(&[&serving, &other, &late]);
@@ -384,11 +390,7 @@ fn a_port_where_something_else_answers_is_told() {
         }
     });
     let node = ground.launch(&ground.fleet.name(1)).start();
-    let status = node.convoke(&["cluster", "status"]);
-    assert!(
-        status.stdout.contains("invalid epmd response"),
-        "{status:?}"
-    );
+    wait_for_status(&node, "invalid epmd response");
     let joined = node.convoke(&["cluster", "join", &ground.fleet.name(2)]);
     joined
         .expect_code(1)

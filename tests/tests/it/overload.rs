@@ -33,7 +33,7 @@ fn a_cluster_recovers_from_cpu_starvation() {
     }
     nodes.iter().for_each(Node::thaw);
     for node in &nodes {
-        assert!(node.log().contains("overload detected"), "{}", node.log());
+        node.wait_for_log(&["overload detected"]);
     }
     expect_recovery(&nodes);
     for node in &nodes {

@@ -5,21 +5,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use convoke::{Identity, NodeName, Secret};
-use convoke_tests::{Fleet, Node, deadline, eventually};
+use convoke_tests::{Fleet, Node, deadline};
 
 const SECONDS_10: Duration = Duration::from_secs(10);
-
-/// Waits until the node's log says all of this in one line.
-#[track_caller]
-fn wait_for_log(node: &Node, words: &[&str]) {
-    eventually(&format!("{} logs {words:?}", node.name), SECONDS_10, || {
-        let log = node.log().to_lowercase();
-        let said = log
-            .lines()
-            .any(|line| words.iter().all(|word| line.contains(&word.to_lowercase())));
-        if said { Ok(()) } else { Err(log) }
-    });
-}
 
 /// Neither is in the other's view, in any state, and no event ever spoke of it.
 #[track_caller]
@@ -57,11 +45,8 @@ fn another_secret_gets_no_further_than_the_handshake() {
     let joined = stranger.convoke(&["cluster", "join", &members[0].name]);
     joined.expect_code(1).expect_complaint(&["secret"]);
     assert!(joined.took < deadline(SECONDS_10), "{joined:?}");
-    wait_for_log(
-        &stranger,
-        &["secret", &format!("{}:4371", fleet.address(1))],
-    );
-    wait_for_log(&members[0], &["secret", &fleet.address(3).to_string()]);
+    stranger.wait_for_log(&["secret", &format!("{}:4371", fleet.address(1))]);
+    members[0].wait_for_log(&["secret", &fleet.address(3).to_string()]);
 
     expect_strangers(&[&members[0], &members[1]], &stranger);
     assert_eq!(
@@ -87,8 +72,8 @@ fn another_cluster_name_is_refused_on_both_sides() {
         .expect_code(1)
         .expect_complaint(&["convoke", "orchestra", "cluster.name"]);
     assert!(joined.took < deadline(SECONDS_10), "{joined:?}");
-    wait_for_log(&members[0], &["orchestra", &stranger.name]);
-    wait_for_log(&stranger, &["orchestra", "\"convoke\""]);
+    members[0].wait_for_log(&["orchestra", &stranger.name]);
+    stranger.wait_for_log(&["orchestra", "\"convoke\""]);
 
     expect_strangers(&[&members[0], &members[1]], &stranger);
     assert_eq!(
@@ -127,7 +112,7 @@ async fn a_caller_of_another_version_is_refused_and_logged() {
         error.contains("120") || error.to_lowercase().contains("protocol"),
         "{error}"
     );
-    wait_for_log(&node, &["version", &fleet.address(9).to_string()]);
+    node.wait_for_log(&["version", &fleet.address(9).to_string()]);
     node.expect_alone();
 }
 
@@ -151,7 +136,7 @@ async fn a_target_of_another_version_is_told_in_plain_words() {
         .expect_code(1)
         .expect_complaint(&["version", &listen.to_string()]);
     assert!(joined.took < deadline(SECONDS_10), "{joined:?}");
-    wait_for_log(&node, &["version", &listen.to_string()]);
+    node.wait_for_log(&["version", &listen.to_string()]);
     assert_eq!(node.view().cluster.id, before.cluster.id);
     node.expect_alone();
     accepting.abort();

@@ -57,11 +57,7 @@ fn wait_until_apart(node: &Node, cluster: &str) {
             Err(format!("{seen:#?}"))
         }
     });
-    assert!(
-        node.log().contains("removed from its cluster"),
-        "it is told why: {}",
-        node.log()
-    );
+    node.wait_for_log(&["removed from its cluster"]);
 }
 
 #[test]
@@ -162,7 +158,8 @@ fn expect_heir_stays(members: &[Node], place: &str, cluster: &str) {
     throughout("the heir keeps the name", Duration::from_secs(4), || {
         for member in members {
             let seen = member.status()?;
-            let held = seen.member(&heir.name).filter(|held| held.state == "alive");
+            let held = seen.member(&heir.name);
+            let held = held.filter(|held| seen.running_nodes.contains(&held.name));
             if held.is_none_or(|held| held.address != place) || seen.cluster.id != cluster {
                 return Err(format!("{seen:#?}"));
             }

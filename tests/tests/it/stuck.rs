@@ -109,3 +109,26 @@ fn commands_fail_while_the_state_file_cannot_be_written() {
     node.convoke(&["cluster", "leave"]).expect_code(0);
     assert!(state.is_file());
 }
+
+#[test]
+fn a_wait_for_a_paused_node_lasts_until_its_own_timeout() {
+    let fleet = Fleet::new();
+    let node = fleet.start(1);
+    node.freeze();
+    // Longer than the time limit of one request.
+    node.convoke(&["cluster", "status", "--wait-size", "1", "--timeout", "12s"])
+        .expect_code(4)
+        .expect_complaint(&["timed out after 12s: the node did not respond"]);
+}
+
+#[test]
+fn a_failed_join_is_diagnosed_although_the_node_was_paused() {
+    let fleet = Fleet::new();
+    let node = fleet.start(1);
+    let join = node.convoke_in_background(&["cluster", "join", &fleet.name(2)]);
+    node.freeze();
+    std::thread::sleep(Duration::from_secs(3));
+    node.thaw();
+    let stderr = String::from_utf8(join.wait_with_output().unwrap().stderr).unwrap();
+    assert!(stderr.contains("nothing is listening"), "{stderr}");
+}

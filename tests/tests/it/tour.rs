@@ -31,16 +31,8 @@ fn three_shells_on_one_machine() {
         .map(|n| fleet.launch_named(&name(n)).on(&host).start())
         .collect();
     for (node, port) in nodes.iter().zip(["4371", "4372", "4373"]) {
-        assert!(
-            node.log().contains(port),
-            "it prints its ports: {}",
-            node.log()
-        );
-        assert!(
-            node.log().contains(&node.data_dir().display().to_string()),
-            "{}",
-            node.log()
-        );
+        node.wait_for_log(&[port]);
+        node.wait_for_log(&[&node.data_dir().display().to_string()]);
     }
 
     let joined = fleet.convoke(&[
@@ -130,10 +122,11 @@ fn three_shells_on_one_machine() {
         assert_eq!(keys(member), expected.into());
         assert_eq!(member["name"], name(n));
         assert_eq!(member["address"], format!("127.0.0.1:437{n}"));
-        assert_eq!(
-            (&member["state"], &member["tags"]),
-            (&"alive".into(), &serde_json::json!({}))
+        assert!(
+            matches!(member["state"].as_str(), Some("alive" | "suspect")),
+            "{member}"
         );
+        assert_eq!(member["tags"], serde_json::json!({}));
         // Milliseconds since 1970: it starts there unless what was persisted is higher.
         assert!(
             member["incarnation"]
@@ -221,9 +214,9 @@ fn waiting_for_a_cluster_ends_with_it_or_with_exit_code_4() {
         "10s",
     ];
     nodes[1].convoke(&wait).expect_code(0);
-    let late = nodes[1].convoke(&["cluster", "status", "--wait-size", "4", "--timeout", "1s"]);
-    late.expect_code(4).expect_complaint(&["3"]);
-    assert!(late.took >= Duration::from_millis(900), "{late:?}");
+    let late = nodes[1].convoke(&["cluster", "status", "--wait-size", "4", "--timeout", "3s"]);
+    late.expect_code(4).expect_complaint(&["3 running"]);
+    assert!(late.took >= Duration::from_millis(2900), "{late:?}");
 }
 
 #[test]

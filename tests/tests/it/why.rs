@@ -44,13 +44,18 @@ fn a_killed_node_is_accounted_for_from_the_accusation_to_the_verdict() {
     }
 
     for asked in &members {
-        let told = account(&dead.name, asked);
+        let told = eventually("every witness answers", DETECTED, || {
+            let told = account(&dead.name, asked);
+            match texts(&told["asked"], "error").is_empty() {
+                true => Ok(told),
+                false => Err(format!("{told:#}")),
+            }
+        });
         assert_eq!(told["member"]["state"], "failed");
         let mut witnesses = texts(&told["asked"], "name");
         assert_eq!(witnesses[0], asked.name);
         witnesses.sort_unstable();
         assert_eq!(witnesses, names, "all are asked, the dead one is not");
-        assert_eq!(texts(&told["asked"], "error"), [""; 0]);
         assert!(texts(&told["findings"], "at").is_sorted(), "{told:#}");
 
         // Somebody probed it, and every accuser whom a verdict names has said how it found out.
@@ -70,16 +75,18 @@ fn a_killed_node_is_accounted_for_from_the_accusation_to_the_verdict() {
         }
     }
 
-    let words = members[0].convoke(&["why", &dead.name]);
-    words.expect_code(0);
     let first = format!("{} has been failed since ", dead.name);
-    assert!(words.stdout.starts_with(&first), "{words:#?}");
-    for said in [
+    let findings = [
         "suspected it: no response to datagram and stream probes",
         "declared it failed: suspected by",
-    ] {
-        assert!(words.stdout.contains(said), "no {said:?} in {words:#?}");
-    }
+    ];
+    eventually("the text has every finding", DETECTED, || {
+        let words = members[0].convoke(&["why", &dead.name]);
+        words.expect_code(0);
+        assert!(words.stdout.starts_with(&first), "{words:#?}");
+        let is_complete = findings.iter().all(|said| words.stdout.contains(said));
+        is_complete.then_some(()).ok_or(words.stdout)
+    });
 
     // What is no member any more is accounted for as well, as long as somebody remembers.
     members[1]
@@ -124,7 +131,8 @@ fn a_node_that_was_accused_and_lives_says_so_itself() {
 #[test]
 fn of_a_name_that_nobody_knows_there_is_no_account() {
     let fleet = Fleet::new();
-    let members = fleet.start_cluster(2);
+    let members = [1, 2].map(|n| fleet.launch(n).unhurried().start());
+    members[1].join(&members[0].name);
     let unknown = fleet.name(77);
     members[0]
         .convoke(&["why", &unknown])

@@ -173,12 +173,17 @@ mod tests {
         let local = IpAddr::from(Ipv4Addr::LOCALHOST);
         let held = UdpSocket::bind((local, 0)).await.unwrap();
         let at = held.local_addr().unwrap();
-        let asked = tokio::spawn(is_refused(local, at));
+        // Without the time limit, which a busy machine could reach first.
+        let asked = tokio::spawn(async move { send_and_wait(local, at, &mut None).await });
         for _ in 0..3 {
             held.recv_from(&mut [0; 8]).await.unwrap();
         }
         drop(held);
-        assert!(asked.await.unwrap(), "the repetition is refused");
+        let state = asked.await.unwrap().unwrap();
+        assert!(
+            matches!(state, PortState::Refused { proven: true }),
+            "{state:?}"
+        );
     }
 
     #[tokio::test]

@@ -20,7 +20,12 @@ fn client() -> Endpoint {
 }
 
 async fn start(text: &str, secret: &Secret, limits: Limits) -> Node {
-    let engine = EngineConfig::lan();
+    // Long enough that a busy test machine causes no suspicion.
+    let engine = EngineConfig {
+        probe_timeout_min: Duration::from_secs(1),
+        probe_timeout_max: Duration::from_secs(1),
+        ..EngineConfig::lan()
+    };
     Node::start(Options {
         limits,
         engine,

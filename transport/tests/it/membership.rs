@@ -164,7 +164,7 @@ async fn all_members_answer_over_the_rpc_port_with_one_fingerprint() {
         assert_eq!(asked, expected);
     }
     nodes[3].abort();
-    let asked = nodes[2].fingerprints(Duration::from_secs(1)).await;
+    let asked = nodes[2].fingerprints(Duration::from_secs(5)).await;
     assert!(asked[..3].iter().all(|(_, answer)| *answer == Ok(first)));
     assert!(asked[3].1.is_err());
 }

@@ -1,23 +1,8 @@
 //! Faults in routes, host names and advertised addresses.
 
-use std::time::Duration;
+use convoke_tests::{Network, Node};
 
-use convoke_tests::{Network, Node, eventually};
-
-use super::Diagnosis;
-
-const DEADLINE: Duration = Duration::from_secs(60);
-
-/// Retries, because a handshake can time out on a loaded machine.
-fn verdict(node: &Node, target: &str, expected: &str) -> Diagnosis {
-    eventually(expected, DEADLINE, || {
-        let diagnosis = Diagnosis::by(node, target);
-        match diagnosis.json["verdict"] == expected {
-            true => Ok(diagnosis),
-            false => Err(diagnosis.json.to_string()),
-        }
-    })
-}
+use super::{Diagnosis, verdict};
 
 #[test]
 fn a_wrong_family_and_a_small_mtu_are_named() {

@@ -2,7 +2,7 @@
 
 use convoke_tests::{Fleet, Node};
 
-use super::{config, wait_for_log, write};
+use super::{config, write};
 
 #[track_caller]
 fn expect_no_controls(text: &str) {
@@ -41,6 +41,6 @@ fn errors_and_both_log_formats_are_escaped() {
             r#"cluster.etcd.ssl.keyfile = "$a\u001b\u009b\nsecond""#,
         );
         let node = fleet.launch(1).args(&["--log-format", format]).start();
-        expect_no_controls(&wait_for_log(&node, "write the full path"));
+        expect_no_controls(&node.wait_for_log(&["write the full path"]));
     }
 }

@@ -2,7 +2,7 @@
 
 use convoke_tests::{Fleet, Run};
 
-use super::{config, expect_values, wait_for_log, write};
+use super::{config, expect_values, write};
 
 fn show(content: impl AsRef<[u8]>) -> Run {
     config(&["show", "--config"], content)
@@ -170,11 +170,11 @@ fn a_node_starts_despite_warnings_and_logs_them() {
         "[cluster]\nautoclean = '1,800s'\nstatic.seeds = ['a']",
     );
     let node = fleet.start(1);
-    wait_for_log(&node, "is ambiguous");
-    wait_for_log(&node, "cluster.static.seeds: has no effect");
+    node.wait_for_log(&["is ambiguous"]);
+    node.wait_for_log(&["cluster.static.seeds: has no effect"]);
     write(&fleet, "convoke.toml", "security.ca = 'ca.pem'");
     node.reload();
-    wait_for_log(&node, "security.ca: has no effect");
+    node.wait_for_log(&["security.ca: has no effect"]);
 }
 
 #[test]

@@ -9,7 +9,7 @@ mod targets;
 
 use std::time::Duration;
 
-use convoke_tests::{Fleet, Node, Run, eventually};
+use convoke_tests::{Fleet, Run};
 
 const WAIT: Duration = Duration::from_secs(60);
 
@@ -35,16 +35,4 @@ fn expect_values(shown: &Run, expected: &[&str]) {
             shown.stdout
         );
     }
-}
-
-/// Returns the log once it contains `text`.
-fn wait_for_log(node: &Node, text: &str) -> String {
-    eventually(text, WAIT, || {
-        let log = node.log();
-        if log.contains(text) {
-            Ok(log)
-        } else {
-            Err(log)
-        }
-    })
 }

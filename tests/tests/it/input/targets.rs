@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 
 use convoke_tests::{Fleet, Launch, Node, eventually};
 
-use super::{WAIT, wait_for_log};
+use super::WAIT;
 
 /// Node `n` on port 4370. The host `web0N` has an unused address first, then that of node `N`.
 fn launch(fleet: &Fleet, n: u8) -> Launch {
@@ -44,7 +44,7 @@ fn hosts_as_seeds_count_once_for_each_node_that_they_may_stand_for() {
             other => Err(format!("{other:?}")),
         });
         if seeds.contains("gone") {
-            wait_for_log(&first, "cannot resolve gone.invalid");
+            first.wait_for_log(&["cannot resolve gone.invalid"]);
         }
         Node::wait_until_voters(&[first, start(b)]);
     }

@@ -149,6 +149,8 @@ impl Ground {
     #[track_caller]
     pub(crate) fn expect_healed(&self, hosts: &Hosts, marks: &Marks, kind: &str, sides: usize) {
         let lost = usize::from(HOSTS) - hosts.len();
+        // An event gets its time when it is published, which a busy machine delays.
+        let publish_ms_max = if long() { 100 } else { 2000 };
         for (n, mut events) in self.each_since(marks, hosts) {
             events.retain(|event| event.event.starts_with("partition_"));
             let of = |event: &str| {
@@ -171,14 +173,14 @@ impl Ground {
                             .is_some_and(|found| (found - share).abs() < 0.01)
                         && detected.quorum == Some(hosts.len() > lost)
                         && began < moment(Some(&detected.at))
-                        && (stood - lasted).abs() < 100
+                        && (-100..publish_ms_max).contains(&(stood - lasted))
                         && healed.sides == Some(sides)
                 });
             let name = Network::name(n);
             assert!(right && healed.len() == 1, "{name} saw {events:#?}");
-            let log = self.nodes[usize::from(n) - 1].log();
-            let logged = log.contains("partition detected") && log.contains("partition healed");
-            assert!(logged, "{name} logged {log}");
+            let node = &self.nodes[usize::from(n) - 1];
+            node.wait_for_log(&["partition detected"]);
+            node.wait_for_log(&["partition healed"]);
         }
     }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use convoke_tests::{Cut, Launch, Network, throughout};
 
 use super::figures;
-use super::ground::{Ground, HEALED, HOSTS, Marks, lasting, long, rounds};
+use super::ground::{Ground, HEALED, HOSTS, Marks, lasting, rounds};
 use super::splits;
 
 /// Asserts that nobody was suspected of anything anywhere since.
@@ -13,16 +13,6 @@ fn expect_no_suspicion(ground: &Ground, marks: &Marks) {
     for (n, events) in ground.each_since(marks, &(1..=HOSTS)) {
         assert!(events.is_empty(), "{} saw {events:?}", Network::name(n));
     }
-}
-
-/// Waits a second for an answer, so that a process that is slow on a machine that does much else
-/// is not taken for one that is not reached. Where figures are wanted: as it ships.
-fn unhurried(launch: Launch) -> Launch {
-    if long() {
-        return launch;
-    }
-    let launch = launch.env("CONVOKE_DETECTOR_PROBE_TIMEOUT_MIN", "1s");
-    launch.env("CONVOKE_DETECTOR_PROBE_TIMEOUT_MAX", "1s")
 }
 
 fn suspects_nobody(ground: &Ground, cut: &Cut) {
@@ -45,7 +35,7 @@ fn suspects_nobody(ground: &Ground, cut: &Cut) {
 
 #[test]
 fn a_single_pair_that_does_not_meet_makes_nobody_suspect() {
-    let ground = Ground::start_as(unhurried);
+    let ground = Ground::start_as(Launch::unhurried);
     suspects_nobody(&ground, &Cut::between(&(1..=1), &(2..=2)));
     // Some observe each other, whatever their places on the rings.
     let pairs = (1..HOSTS).step_by(2);

@@ -55,8 +55,7 @@ fn the_smaller_side_is_down_until_the_network_is_whole() {
         })
     });
     for node in lost {
-        let log = node.log();
-        assert!(log.contains("ERROR") && log.contains("down"), "{log}");
+        node.wait_for_log(&["ERROR", "down"]);
     }
     network.mend();
     wait_until_up(&nodes);

@@ -5,9 +5,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 
 use convoke_tests::Fleet;
 
-use super::{
-    convoke, credentials, in_pki_mode, metric, read, replace, wait_for_credentials, wait_for_log,
-};
+use super::{convoke, credentials, in_pki_mode, metric, read, replace, wait_for_credentials};
 
 #[test]
 fn each_unusable_file_is_named_with_its_fix_and_never_quoted() {
@@ -77,7 +75,7 @@ fn a_symlink_swap_is_followed_and_a_broken_update_changes_nothing() {
     let first = credentials(&node)["expires"].take();
 
     mount("v2");
-    wait_for_log(&node, &["keeping the current ones", "does not belong"]);
+    node.wait_for_log(&["keeping the current ones", "does not belong"]);
     wait_for_credentials(&node, |found| {
         found["reload_error"].is_string() && found["expires"] == first
     });

@@ -35,18 +35,6 @@ pub(crate) fn wait_for_credentials(node: &Node, holds: impl Fn(&Value) -> bool) 
     });
 }
 
-/// Waits for a line with all these words.
-#[track_caller]
-fn wait_for_log(node: &Node, words: &[&str]) {
-    eventually(&format!("{} logs {words:?}", node.name), DEADLINE, || {
-        let log = node.log();
-        let found = log
-            .lines()
-            .any(|line| words.iter().all(|word| line.contains(word)));
-        found.then_some(()).ok_or(log)
-    });
-}
-
 fn metric(node: &Node, name: &str) -> f64 {
     let page = convoke_tests::web::Request::get("/metrics")
         .send(node.http_address())

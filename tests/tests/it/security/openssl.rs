@@ -4,7 +4,7 @@ use std::process::Command;
 
 use convoke_tests::{Fleet, Node, run};
 
-use super::{DEADLINE, convoke, in_pki_mode, wait_for_log};
+use super::{DEADLINE, convoke, in_pki_mode};
 
 const FUNCTIONS: &str = r#"
     set -e; umask 077
@@ -68,7 +68,7 @@ fn openssl_certificates_work_until_their_intermediate_is_revoked() {
     }
 
     shell(&fleet, "revoke middle ca/ca");
-    wait_for_log(&nodes[0], &["its certificate is revoked"]);
+    nodes[0].wait_for_log(&["its certificate is revoked"]);
     nodes[0].wait_for_state(&three, "failed", DEADLINE);
     nodes[0].wait_for_state(&two, "alive", DEADLINE);
 }

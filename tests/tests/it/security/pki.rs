@@ -2,9 +2,7 @@
 
 use convoke_tests::{Fleet, Host, Node};
 
-use super::{
-    DEADLINE, convoke, in_pki_mode, metric, read, replace, wait_for_credentials, wait_for_log,
-};
+use super::{DEADLINE, convoke, in_pki_mode, metric, read, replace, wait_for_credentials};
 
 fn fleet_with_certificates(nodes: u8) -> Fleet {
     let fleet = Fleet::new();
@@ -30,11 +28,8 @@ fn a_revoked_member_loses_its_connections_and_returns_with_a_new_certificate() {
     let revoke = format!("ca revoke --dir ca {}", revoked.name);
     assert!(convoke(&fleet, &revoke).contains("Revoked 1 certificate"));
     assert!(convoke(&fleet, &revoke).contains("Already revoked"));
-    wait_for_log(member, &[&revoked.name, "its certificate is revoked"]);
-    wait_for_log(
-        revoked,
-        &["refused this node's certificate, which is revoked"],
-    );
+    member.wait_for_log(&[&revoked.name, "its certificate is revoked"]);
+    revoked.wait_for_log(&["refused this node's certificate, which is revoked"]);
     member.convoke(&call).expect_code(1);
     member.wait_for_state(&revoked.name, "failed", DEADLINE);
     assert!(metric(member, "connections_revoked_total") >= 1.0);
@@ -70,15 +65,12 @@ fn an_expiring_certificate_is_announced_and_then_cut_off() {
             expiring.name
         ),
     );
-    wait_for_log(&expiring, &["expires in", "renew it"]);
+    expiring.wait_for_log(&["expires in", "renew it"]);
     assert_eq!(metric(&expiring, "certificate_expiring"), 1.0);
     assert!(metric(&expiring, "certificate_expiry_timestamp_seconds") < before);
-    wait_for_log(&member, &[&expiring.name, "its certificate has expired"]);
-    wait_for_log(
-        &expiring,
-        &["refused this node's certificate, which has expired"],
-    );
-    wait_for_log(&expiring, &["this node's certificate has expired"]);
+    member.wait_for_log(&[&expiring.name, "its certificate has expired"]);
+    expiring.wait_for_log(&["refused this node's certificate, which has expired"]);
+    expiring.wait_for_log(&["this node's certificate has expired"]);
     member.wait_for_state(&expiring.name, "failed", DEADLINE);
 }
 
@@ -101,7 +93,7 @@ fn another_ca_another_mode_and_another_name_are_refused_with_the_reason_on_both_
         let stranger = stranger.start();
         let join = stranger.convoke(&["cluster", "join", &member.name]);
         join.expect_code(1).expect_complaint(&[reason]);
-        wait_for_log(&member, &[reason]);
+        member.wait_for_log(&[reason]);
     }
     member.expect_alone();
 
@@ -159,5 +151,5 @@ fn force_leave_is_refused_on_a_node_that_is_not_listed() {
     admin
         .convoke(&["cluster", "force-leave", &other.name])
         .expect_code(0);
-    wait_for_log(&other, &["was removed from its cluster"]);
+    other.wait_for_log(&["was removed from its cluster"]);
 }

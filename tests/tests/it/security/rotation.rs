@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
-use convoke_tests::{Fleet, Node, run};
+use convoke_tests::{Fleet, Node, eventually, run};
 use serde_json::json;
 
-use super::{DEADLINE, convoke, credentials, read, replace, wait_for_credentials, wait_for_log};
+use super::{DEADLINE, convoke, credentials, read, replace, wait_for_credentials};
 
 /// Nodes that each have their own copy of the secret, and the paths of the copies.
 fn cluster<const N: usize>(fleet: &Fleet) -> ([Node; N], [PathBuf; N]) {
@@ -62,7 +62,7 @@ fn a_removed_node_is_locked_out_and_no_secret_is_ever_printed() {
     refused
         .expect_code(1)
         .expect_complaint(&["different secret", "rotated"]);
-    wait_for_log(member, &["missed a rotation"]);
+    member.wait_for_log(&["missed a rotation"]);
     let mut printed = vec![format!("{rotated:?}{refused:?}")];
     for line in ["credentials", "config show", "cluster status --json"] {
         printed.push(member.convoke(&line.split(' ').collect::<Vec<_>>()).stdout);
@@ -103,7 +103,7 @@ fn a_failed_member_blocks_the_rotation_and_force_locks_it_out() {
         diagnosis.expect_code(1).stdout.contains("retired secret"),
         "{diagnosis:?}"
     );
-    wait_for_log(&nodes[2], &["refused", "secret"]);
+    nodes[2].wait_for_log(&["refused", "secret"]);
     replace(&files[2], read(&files[0]));
     Node::wait_until_one_within(&nodes.each_ref(), DEADLINE);
 }
@@ -120,9 +120,10 @@ fn three_edits_of_the_file_rotate_the_secret_while_nodes_lag_behind() {
             wait_for_credentials(node, |found| found["secrets"] != before["secrets"]);
             // A diagnosis opens a new connection and ends with a reset probe.
             for [from, to] in [[0, 1], [1, 0]] {
-                nodes[from]
-                    .convoke(&["diagnose", &nodes[to].name])
-                    .expect_code(0);
+                eventually("the diagnosis passes", DEADLINE, || {
+                    let run = nodes[from].convoke(&["diagnose", &nodes[to].name]);
+                    (run.code == Some(0)).then_some(()).ok_or(run.stdout)
+                });
             }
         }
     }

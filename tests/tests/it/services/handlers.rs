@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use convoke_tests::{Fleet, Node, artifact, eventually};
+use convoke_tests::{Fleet, artifact, eventually};
 
 use super::{Background, DEADLINE, cluster, output, quick, wait_for_output, wait_for_text};
 
@@ -11,15 +11,6 @@ fn script(fleet: &Fleet, name: &str, text: &str) -> String {
     let (folder, path) = (fleet.folder().display(), fleet.folder().join(name));
     fs::write(&path, format!("cd {folder}\n{text}\n")).expect("the folder is writable");
     format!("sh {}", path.display())
-}
-
-fn wait_for_log(node: &Node, expected: &str) {
-    eventually(expected, DEADLINE, || {
-        node.log()
-            .contains(expected)
-            .then_some(())
-            .ok_or(node.log())
-    });
 }
 
 #[test]
@@ -92,8 +83,8 @@ fn a_slow_handler_is_killed_with_its_children_and_the_next_event_runs() {
     output(&node, &["event", "next"]);
     let pid = wait_for_text(&fleet.folder().join("pid"), "\n");
     wait_for_text(&fleet.folder().join("next"), "done");
-    wait_for_log(&node, "killed after 2.0s");
-    wait_for_log(&node, "cannot run /no/such/program");
+    node.wait_for_log(&["killed after 2.0s"]);
+    node.wait_for_log(&["cannot run /no/such/program"]);
     eventually("the child has ended", DEADLINE, || {
         let stat = fs::read_to_string(format!("/proc/{}/stat", pid.trim())).unwrap_or_default();
         (stat.is_empty() || stat.contains(") Z "))

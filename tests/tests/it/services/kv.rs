@@ -156,5 +156,5 @@ fn writes_on_both_sides_of_a_cut_merge_and_the_overwritten_value_is_reported() {
         ];
         assert_eq!(json!(values), json!(["earlier", "later", null]));
     }
-    assert!(left.log().contains("a concurrent write overwrote a value"));
+    left.wait_for_log(&["a concurrent write overwrote a value"]);
 }
