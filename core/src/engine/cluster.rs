@@ -136,6 +136,8 @@ impl Engine {
             leave::notify_lost(cx, self.partitions.reachability().lost);
         }
         self.reset(now);
+        // The grant is the cluster's first packet. Earlier silence would look like isolation.
+        self.detector.on_packet(now);
         let granted = &grant.message;
         if !granted.quorum {
             self.partitions.begin_verification(now);

@@ -173,8 +173,8 @@ impl Services {
         self.queries.cancel(id);
     }
 
-    /// Replies to an [`Output::Query`]. Only the first reply counts, and after the query's timeout
-    /// only an answer.
+    /// Replies to an [`Output::Query`]. Only the first reply counts. After the query's timeout, any
+    /// reply other than an answer is ignored.
     pub fn reply(&mut self, now: Now, query: &Query, reply: QueryReply) {
         self.cx.now = now;
         self.queries.reply(&mut self.cx, query, reply);

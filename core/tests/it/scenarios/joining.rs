@@ -5,8 +5,9 @@ use convoke_core::output::{Change, JoinError};
 use convoke_core::{ClusterId, Signal, Target};
 
 use super::World;
-use super::{ms, s};
+use super::{ms, partitions_detected, s};
 use convoke_core::sim::Health;
+use convoke_core::sim::report::Net;
 
 #[test]
 fn a_joiner_knows_everyone_when_its_join_ends_and_everyone_soon_knows_it() {
@@ -29,6 +30,32 @@ fn a_joiner_knows_everyone_when_its_join_ends_and_everyone_soon_knows_it() {
     );
     let known = world.run_until(ms(200), World::is_converged);
     assert!(known.is_some(), "{}", world.describe());
+}
+
+/// Over long paths, an assessment often falls between a grant and the cluster's first packet.
+#[test]
+fn time_spent_alone_before_a_join_is_not_isolation() {
+    for seed in 0..60 {
+        let mut world = World::new(seed);
+        world.config.autoheal = seed % 2 == 0;
+        world.network.travel(Net::Wan);
+        world.add_many(6);
+        world.run_for(s(30));
+        let since = world.now;
+        // Several join a lone seed at once, and the others join that cluster.
+        (1..4).for_each(|joiner| world.begin_join(joiner, 0));
+        for joiner in 4..6 {
+            world.run_for(s(5));
+            assert_eq!(world.join(joiner, 0), Ok(()), "seed {seed}");
+        }
+        world.run_for(s(5));
+        let alarms = (
+            partitions_detected(&world, since),
+            world.count("failed", since),
+        );
+        assert_eq!(alarms, (0, 0), "seed {seed}: {}", world.describe());
+        assert!(world.is_converged(), "seed {seed}: {}", world.describe());
+    }
 }
 
 #[test]

@@ -66,6 +66,15 @@ fn count_anew(world: &mut World) {
     }
 }
 
+/// The number of partitions that all nodes have reported since a moment.
+fn partitions_detected(world: &World, since: Instant) -> usize {
+    let events = world.nodes.iter().flat_map(|node| &node.events);
+    let recent = events.filter(|(at, _)| *at >= since);
+    recent
+        .filter(|(_, event)| matches!(event, convoke_core::Event::PartitionDetected(_)))
+        .count()
+}
+
 /// What all nodes sent, or dropped, together.
 fn sum(world: &World, of: impl Fn(&(Sent, Dropped)) -> u64) -> u64 {
     let nodes = world.nodes.iter();

@@ -75,7 +75,7 @@ fn parts_that_do_not_meet_are_kept_in_by_a_rest_that_meets_both() {
         let since = world.now;
         world.run_for(s(60));
         assert_eq!(world.count("failed", since), 0, "of {size}");
-        assert_eq!(world.count("partition detected", since), 0, "of {size}");
+        assert_eq!(super::partitions_detected(&world, since), 0, "of {size}");
     }
 }
 
