@@ -52,12 +52,7 @@ impl Client {
     pub(crate) async fn new(channel: Channel) -> anyhow::Result<Self> {
         let name = match &channel {
             Channel::Local { name, .. } => name.clone(),
-            Channel::Remote(_) => {
-                channel
-                    .json::<Details>(channel::get("/v1/node")?)
-                    .await?
-                    .name
-            }
+            Channel::Remote(_) => channel.get::<Details>("/v1/node").await?.name,
         };
         Ok(Self { name, channel })
     }
@@ -71,7 +66,7 @@ impl Client {
     }
 
     pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> anyhow::Result<T> {
-        self.channel.json(channel::get(path)?).await
+        self.channel.get(path).await
     }
 
     pub(crate) async fn post<B: Serialize, T: DeserializeOwned>(

@@ -19,11 +19,13 @@ use crate::api::model::EpmdState;
 use crate::config::{Environment, PortMapping, Settings};
 use crate::exit::{Code, Exit};
 
-/// How long a look-up may take: as long as a dial. Nodes that start together find each other
+/// How long a look-up is retried: as long as a dial. Nodes that start together find each other
 /// within that time, though one asks before the other is registered.
 const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Between two tries of one.
 const LOOK_UP_PAUSE: Duration = Duration::from_millis(100);
+/// Shortest time limit of a request. With less, a busy host would blame a responsive epmd.
+const REQUEST_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 /// Names that an error lists.
 const NAMES_SHOWN: usize = 10;
 
@@ -127,10 +129,10 @@ impl PortMap for Epmd {
             let at = self.place.of_host(host);
             let deadline = Instant::now() + LOOK_UP_TIMEOUT;
             loop {
-                // Each try has the whole limit, or a late last try would blame a responsive epmd.
-                match look_up(name.local_part(), at, LOOK_UP_TIMEOUT).await {
+                let left = deadline.saturating_duration_since(Instant::now());
+                match look_up(name.local_part(), at, left.max(REQUEST_TIMEOUT_MIN)).await {
                     Ok(port) => return Ok(port),
-                    Err(error) if may_come(&error) && Instant::now() + LOOK_UP_PAUSE < deadline => {
+                    Err(error) if may_come(&error) && left > LOOK_UP_PAUSE => {
                         sleep(LOOK_UP_PAUSE).await;
                     }
                     Err(error) => return Err(PortError::Service(not_found(&error).await)),
@@ -180,7 +182,7 @@ fn unregistered(error: &EpmdError) -> String {
 /// What to say of a peer's host that does not tell.
 async fn not_found(error: &EpmdError) -> String {
     match error {
-        EpmdError::Unknown { at, .. } => match names(*at, LOOK_UP_TIMEOUT).await {
+        EpmdError::Unknown { at, .. } => match names(*at, REQUEST_TIMEOUT_MIN).await {
             Ok(listed) => format!("{error}. Registered names: {}", known(&listed)),
             Err(_) => error.to_string(),
         },

@@ -53,6 +53,11 @@ impl Channel {
         Ok(String::from_utf8_lossy(&body).into_owned())
     }
 
+    /// The parsed body of a successful `GET`.
+    pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> anyhow::Result<T> {
+        self.json(get(path)?).await
+    }
+
     pub(crate) async fn is_listening(&self) -> bool {
         self.connect().await.is_ok()
     }

@@ -15,19 +15,21 @@ pub(super) async fn run(
     wanted: &Wanted,
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
-    let client = wanted.client().await?;
     match command {
         ClusterCommand::Join { targets } => {
+            let client = wanted.client().await?;
             let done = join::run(&client, targets).await?;
             report(&client, out, &done, "Join the cluster successfully.").await
         }
         ClusterCommand::Leave => {
+            let client = wanted.client().await?;
             let done = client
                 .post("/v1/cluster/leave", &serde_json::json!({}))
                 .await?;
             report(&client, out, &done, "Leave the cluster successfully.").await
         }
         ClusterCommand::ForceLeave { target } => {
+            let client = wanted.client().await?;
             let done = client
                 .post(
                     "/v1/cluster/force-leave",
@@ -44,8 +46,10 @@ pub(super) async fn run(
             )
             .await
         }
-        ClusterCommand::Status(args) => status::run(args, &client, out).await,
-        ClusterCommand::Discovery { action } => discovery(*action, &client, out).await,
+        ClusterCommand::Status(args) => status::run(args, &wanted.channel().await?, out).await,
+        ClusterCommand::Discovery { action } => {
+            discovery(*action, &wanted.client().await?, out).await
+        }
     }
 }
 

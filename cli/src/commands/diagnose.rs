@@ -64,26 +64,6 @@ pub(super) async fn ask(client: &Client, target: &Target) -> anyhow::Result<Diag
     client.post("/v1/diagnose", &NodeRequest { node }).await
 }
 
-/// Adds a diagnosis to the error of a join, if one of its checks fails.
-pub(super) async fn explain(
-    error: anyhow::Error,
-    client: &Client,
-    target: &Target,
-) -> anyhow::Error {
-    let refused = error
-        .downcast_ref::<Exit>()
-        .is_some_and(|exit| exit.code == Code::Refused);
-    if !refused {
-        return error;
-    }
-    match ask(client, target).await {
-        Ok(diagnosis) if diagnosis.failed().is_some() => {
-            Exit::error(Code::Refused, format!("{error}\n{diagnosis}"))
-        }
-        _ => error,
-    }
-}
-
 fn is_nobody(error: &anyhow::Error) -> bool {
     let exit = error.downcast_ref::<Exit>();
     exit.is_some_and(|exit| exit.code == Code::NoNode)

@@ -1,21 +1,53 @@
 //! `convoke cluster join`: tries the targets in order until one admits the node.
 
+use std::future::pending;
+use std::pin::pin;
+use std::time::Duration;
+
 use convoke_core::output::JoinError;
+use futures_util::future::maybe_done;
+use tokio::time::sleep;
 
 use super::diagnose;
+use crate::api::diagnosis::Diagnosis;
 use crate::api::model::{Done, NodeRequest};
 use crate::client::Client;
 use crate::exit::{Code, Exit};
 use crate::logging::print_error;
 use crate::target::Target;
 
+/// A join that takes this long is diagnosed while it continues, so that a failure is explained
+/// within 10 s.
+const DIAGNOSE_AFTER: Duration = Duration::from_secs(5);
+
 pub(super) async fn run(client: &Client, targets: &[Target]) -> anyhow::Result<Done> {
     let [target] = targets else {
         return join_any(client, targets).await;
     };
-    match request(client, target).await {
-        Ok(done) => Ok(done),
-        Err(error) => Err(diagnose::explain(error, client, target).await),
+    let mut diagnosis = pin!(maybe_done(diagnose::ask(client, target)));
+    let diagnose_early = async {
+        sleep(DIAGNOSE_AFTER).await;
+        diagnosis.as_mut().await;
+        pending().await
+    };
+    let outcome = tokio::select! {
+        outcome = request(client, target) => outcome,
+        never = diagnose_early => never,
+    };
+    match outcome {
+        Err(error) if refusal(&error).is_some() => {
+            diagnosis.as_mut().await;
+            Err(explain(error, diagnosis.take_output().and_then(Result::ok)))
+        }
+        outcome => outcome,
+    }
+}
+
+/// Adds the diagnosis to the error of a join, if one of its checks failed.
+fn explain(error: anyhow::Error, diagnosis: Option<Diagnosis>) -> anyhow::Error {
+    match diagnosis.filter(|diagnosis| diagnosis.failed().is_some()) {
+        Some(diagnosis) => Exit::error(Code::Refused, format!("{error}\n{diagnosis}")),
+        None => error,
     }
 }
 
@@ -54,6 +86,11 @@ async fn request(client: &Client, target: &Target) -> anyhow::Result<Done> {
 /// A target that is already a member ends the search: a later one could be in another cluster.
 fn is_failed_attempt(error: &anyhow::Error) -> bool {
     let member = JoinError::AlreadyInCluster.to_string();
+    refusal(error).is_some_and(|exit| !exit.message.contains(&member))
+}
+
+/// The error, if the local node responded with it.
+fn refusal(error: &anyhow::Error) -> Option<&Exit> {
     let exit = error.downcast_ref::<Exit>();
-    exit.is_some_and(|exit| exit.code == Code::Refused && !exit.message.contains(&member))
+    exit.filter(|exit| exit.code == Code::Refused)
 }

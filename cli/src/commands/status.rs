@@ -11,7 +11,7 @@ use crate::api::health::Health;
 use crate::api::model::{Details, DiscoveryState, Fingerprints, Status, Trouble};
 use crate::api::voting::Voting;
 use crate::args::StatusArgs;
-use crate::client::{Client, NoResponse};
+use crate::client::{Channel, NoResponse};
 use crate::escape;
 use crate::exit::{Code, Exit};
 
@@ -22,17 +22,17 @@ const NAMED_MAX: usize = 8;
 
 pub(super) async fn run(
     args: &StatusArgs,
-    client: &Client,
+    node: &Channel,
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
     if args.wait_size.is_some() || args.wait_converged {
-        wait(args, client).await?;
+        wait(args, node).await?;
     }
-    let status: Status = client.get("/v1/status").await?;
+    let status: Status = node.get("/v1/status").await?;
     if args.json {
         return print_json(out, &status);
     }
-    let details: Details = client.get("/v1/node").await?;
+    let details: Details = node.get("/v1/node").await?;
     print(out, &status, &details)
 }
 
@@ -175,12 +175,12 @@ struct Seen {
 }
 
 /// Returns when what is waited for was seen.
-async fn wait(args: &StatusArgs, client: &Client) -> anyhow::Result<()> {
+async fn wait(args: &StatusArgs, node: &Channel) -> anyhow::Result<()> {
     let deadline = Instant::now() + args.timeout;
     let mut seen = Seen::default();
     loop {
         // A look that is under way at the deadline is too late.
-        match timeout_at(deadline, look(args, client, &mut seen)).await {
+        match timeout_at(deadline, look(args, node, &mut seen)).await {
             Ok(Ok(true)) => return Ok(()),
             Ok(Ok(false)) => {}
             Ok(Err(error)) if error.is::<NoResponse>() => seen = Seen::default(),
@@ -194,8 +194,8 @@ async fn wait(args: &StatusArgs, client: &Client) -> anyhow::Result<()> {
     }
 }
 
-async fn look(args: &StatusArgs, client: &Client, seen: &mut Seen) -> anyhow::Result<bool> {
-    let status: Status = client.get("/v1/status").await?;
+async fn look(args: &StatusArgs, node: &Channel, seen: &mut Seen) -> anyhow::Result<bool> {
+    let status: Status = node.get("/v1/status").await?;
     seen.size = Some(status.cluster.size);
     if args
         .wait_size
@@ -206,7 +206,7 @@ async fn look(args: &StatusArgs, client: &Client, seen: &mut Seen) -> anyhow::Re
     if !args.wait_converged {
         return Ok(true);
     }
-    let answers: Fingerprints = client.get("/v1/cluster/fingerprints").await?;
+    let answers: Fingerprints = node.get("/v1/cluster/fingerprints").await?;
     let converged = answers.converged;
     seen.differing = (!converged).then_some(answers);
     Ok(converged)
