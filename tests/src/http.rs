@@ -29,7 +29,7 @@ pub(crate) fn get_until_quiet(
         stream.read_exact(&mut response)?;
         loop {
             read_for(&mut stream, quiet, &mut response)?;
-            // A node that was not scheduled is quiet too. One that serves another request has run.
+            // A stalled node is quiet too. A response to a second request proves that it has run.
             let _ = get(socket, "/v1/node");
             if read_for(&mut stream, Duration::from_millis(1), &mut response)? == 0 {
                 return Ok(response);

@@ -349,11 +349,13 @@ fn silence_is_told_from_silence() {
         &["no UDP response", "the host is up"],
         &open,
     );
-    let joined = looking.convoke(&["cluster", "join", &target.name]);
-    joined
-        .expect_code(1)
-        .expect_complaint(&["udp", "the host is up", open[0]]);
-    assert!(joined.took < deadline(SECONDS_10), "{joined:?}");
+    for silent in [&target.name, &format!("{}:4372", Network::address(2))] {
+        let joined = looking.convoke(&["cluster", "join", silent]);
+        joined
+            .expect_code(1)
+            .expect_complaint(&["udp", "the host is up", open[0]]);
+        assert!(joined.took < deadline(SECONDS_10), "{joined:?}");
+    }
 
     firewall("ip saddr 10.77.0.1 drop");
     let all = ["or its host", "firewall", "down", "the address is wrong"];

@@ -218,6 +218,8 @@ impl Drop for SetOnDrop<'_> {
 
 /// Memory that a node may hold more than before: what the system's allocator keeps.
 const MORE_BYTES_MAX: u64 = 8 << 20;
+/// Minimum number of packets to send.
+const PACKETS_MIN: u64 = 10_000;
 
 #[test]
 fn noise_and_floods_on_the_port_harm_nobody() {
@@ -246,7 +248,7 @@ fn noise_and_floods_on_the_port_harm_nobody() {
         drop(stop_noise);
         noise.join().expect("it sends and nothing else")
     });
-    assert!(sent > 10_000, "only {sent} packets were sent");
+    assert!(sent >= PACKETS_MIN, "only {sent} packets were sent");
     for (node, before) in nodes.iter().zip(before) {
         let after = node.resident();
         assert!(after < before + MORE_BYTES_MAX, "{before} → {after} bytes");
@@ -274,7 +276,9 @@ fn flood(to: SocketAddr, over: &AtomicBool) -> u64 {
     loopback.expect("the loopback interface is there");
     let mut rng = fastrand::Rng::with_seed(20);
     let (mut buffer, mut sent) = ([0; 1400], 0);
-    while !over.load(Relaxed) {
+    // A slow machine keeps sending until the minimum is reached.
+    let limit = Instant::now() + Duration::from_secs(60);
+    while !over.load(Relaxed) || (sent < PACKETS_MIN && Instant::now() < limit) {
         rng.fill(&mut buffer);
         match rng.u8(..4) {
             0 => {}

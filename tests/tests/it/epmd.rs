@@ -294,21 +294,18 @@ fn nodes_of_several_hosts_ask_the_epmd_of_each() {
 #[test]
 fn floods_and_garbage_leave_a_node_that_serves_as_it_was() {
     let ground = Ground::new(Server::Ours);
-    let serving = ground.launch_seeded(1).start();
-    let other = ground.launch_seeded(2).start();
+    let [serving, other] = [1, 2].map(|n| ground.launch_seeded(n).unhurried().start());
     Node::wait_until_one(&[&serving, &other]);
     let at = ("127.0.0.1", ground.port);
     flood(at, 500);
-    let before = serving.resident();
+    let (before, events) = (serving.resident(), serving.events().len());
     for _ in 0..4 {
         flood(at, 2000);
         ground.wait_for_names(&[("convoke1", 6369), ("convoke2", 6369)], PATIENCE);
     }
     let grown = serving.resident().saturating_sub(before);
     assert!(grown < 8 << 20, "{grown} bytes more");
-    for (node, peer) in [(&serving, &other), (&other, &serving)] {
-        assert_eq!(node.events_of("member_failed", &peer.name).len(), 0);
-    }
+    assert_eq!(serving.events().len(), events, "{:?}", serving.events());
     assert!(!serving.log().contains("panicked"), "{}", serving.log());
     let late = ground.launch_seeded(3).start();
     Node::wait_until_one(&[&serving, &other, &late]);

@@ -48,7 +48,7 @@ fn a_killed_process_is_failed_in_the_eyes_of_all_seven_others() {
         assert_eq!(seen.stopped_nodes, [victim.as_str()]);
         assert_eq!(seen.running_nodes.len(), 7);
         assert!(
-            seen.cluster.quorum && seen.cluster.partition.is_none(),
+            seen.cluster.has_quorum_if(true) && seen.cluster.partition.is_none(),
             "a failure, no partition: {seen:#?}"
         );
     }

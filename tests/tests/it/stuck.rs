@@ -114,11 +114,19 @@ fn commands_fail_while_the_state_file_cannot_be_written() {
 fn a_wait_for_a_paused_node_lasts_until_its_own_timeout() {
     let fleet = Fleet::new();
     let node = fleet.start(1);
+    let url = node.http_address().to_string();
     node.freeze();
     // Longer than the time limit of one request.
-    node.convoke(&["cluster", "status", "--wait-size", "1", "--timeout", "12s"])
-        .expect_code(4)
-        .expect_complaint(&["timed out after 12s: the node did not respond"]);
+    let wait = ["cluster", "status", "--wait-size", "1", "--timeout", "12s"];
+    let expect_timeout = |target: [&str; 2]| {
+        (fleet.convoke(&[&wait[..], &target].concat()))
+            .expect_code(4)
+            .expect_complaint(&["timed out after 12s: the node did not respond"]);
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| expect_timeout(["--node", &node.name]));
+        expect_timeout(["--url", &url]);
+    });
 }
 
 #[test]
@@ -127,8 +135,10 @@ fn a_failed_join_is_diagnosed_although_the_node_was_paused() {
     let node = fleet.start(1);
     let join = node.convoke_in_background(&["cluster", "join", &fleet.name(2)]);
     node.freeze();
-    std::thread::sleep(Duration::from_secs(3));
+    std::thread::sleep(Duration::from_secs(5));
     node.thaw();
-    let stderr = String::from_utf8(join.wait_with_output().unwrap().stderr).unwrap();
+    let output = join.wait_with_output().unwrap();
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(1), "{stderr}");
     assert!(stderr.contains("nothing is listening"), "{stderr}");
 }

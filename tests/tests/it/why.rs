@@ -133,6 +133,7 @@ fn of_a_name_that_nobody_knows_there_is_no_account() {
     let fleet = Fleet::new();
     let members = [1, 2].map(|n| fleet.launch(n).unhurried().start());
     members[1].join(&members[0].name);
+    Node::wait_until_one(&members.each_ref());
     let unknown = fleet.name(77);
     members[0]
         .convoke(&["why", &unknown])

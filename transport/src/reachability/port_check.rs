@@ -179,7 +179,8 @@ mod tests {
             held.recv_from(&mut [0; 8]).await.unwrap();
         }
         drop(held);
-        let state = asked.await.unwrap().unwrap();
+        let ended = tokio::time::timeout(Duration::from_secs(60), asked).await;
+        let state = ended.unwrap().unwrap().unwrap();
         assert!(
             matches!(state, PortState::Refused { proven: true }),
             "{state:?}"

@@ -19,7 +19,7 @@ fn check(seen: &Status, side: &Hosts, lost: &Hosts, quorum: bool) -> Result<(), 
     let partition = seen.cluster.partition.as_ref();
     let cut = partition.is_some_and(|found| found.kind == "cut" && found.unreachable == lost);
     let members = seen.running_nodes == own && seen.stopped_nodes == lost;
-    (members && cut && seen.cluster.quorum == quorum)
+    (members && cut && seen.cluster.has_quorum_if(quorum))
         .then_some(())
         .ok_or_else(|| format!("{seen:#?}"))
 }

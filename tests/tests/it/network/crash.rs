@@ -46,7 +46,7 @@ fn four_killed_at_once_are_a_crash_and_no_partition() {
         let (living, dead) = (names(1..=8), names(9..=12));
         let never_a_partition = |seen: &Status| {
             assert!(
-                seen.cluster.partition.is_none() && seen.cluster.quorum,
+                seen.cluster.partition.is_none() && seen.cluster.has_quorum_if(true),
                 "{seen:#?}"
             );
         };

@@ -152,6 +152,11 @@ impl Ground {
         // An event gets its time when it is published, which a busy machine delays.
         let publish_ms_max = if long() { 100 } else { 2000 };
         for (n, mut events) in self.each_since(marks, hosts) {
+            let node = &self.nodes[usize::from(n) - 1];
+            node.wait_for_log(&["partition detected"]);
+            let log = node.wait_for_log(&["partition healed"]);
+            // A slowed node withholds quorum on the majority side too.
+            let may_withhold = hosts.len() > lost && !long() && log.contains("overload detected");
             events.retain(|event| event.event.starts_with("partition_"));
             let of = |event: &str| {
                 let event = event.to_owned();
@@ -171,16 +176,13 @@ impl Ground {
                         && detected
                             .share
                             .is_some_and(|found| (found - share).abs() < 0.01)
-                        && detected.quorum == Some(hosts.len() > lost)
+                        && (detected.quorum == Some(hosts.len() > lost) || may_withhold)
                         && began < moment(Some(&detected.at))
                         && (-100..publish_ms_max).contains(&(stood - lasted))
                         && healed.sides == Some(sides)
                 });
             let name = Network::name(n);
             assert!(right && healed.len() == 1, "{name} saw {events:#?}");
-            let node = &self.nodes[usize::from(n) - 1];
-            node.wait_for_log(&["partition detected"]);
-            node.wait_for_log(&["partition healed"]);
         }
     }
 

@@ -12,7 +12,7 @@ const LAST: u8 = HOSTS;
 /// What the others must show of the last host, which they don't hear or which doesn't hear them.
 fn check_others(seen: &Status) -> Result<(), String> {
     let lost = seen.stopped_nodes == names([LAST]) && seen.running_nodes == names(1..LAST);
-    (lost && seen.cluster.quorum)
+    (lost && seen.cluster.has_quorum_if(true))
         .then_some(())
         .ok_or_else(|| format!("{} shows {seen:#?}", seen.local))
 }
@@ -90,7 +90,7 @@ fn play_sides(what: &str, sides: &[Hosts; 2]) {
         let partition = seen.cluster.partition.as_ref();
         let partition = partition.filter(|partition| partition.kind == kind);
         let unreachable = partition.map(|partition| &partition.unreachable);
-        let quorum = seen.cluster.quorum == (own.len() > lost.len());
+        let quorum = seen.cluster.has_quorum_if(own.len() > lost.len());
         let right = members && quorum && unreachable == Some(&lost);
         right.then_some(()).ok_or_else(|| format!("{seen:#?}"))
     };

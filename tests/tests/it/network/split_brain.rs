@@ -81,7 +81,7 @@ fn a_side_that_gives_up_can_end_with_a_code_of_its_own_and_comes_back_when_it_is
     assert!(!nodes[3].view().cluster.quorum, "{:#?}", nodes[3].view());
     for node in &nodes[..3] {
         let seen = node.view();
-        let goes_on = seen.cluster.quorum && seen.cluster.down.is_none();
+        let goes_on = seen.cluster.has_quorum_if(true) && seen.cluster.down.is_none();
         assert!(goes_on && count(node, "downed") == 0, "{seen:#?}");
     }
     network.mend();

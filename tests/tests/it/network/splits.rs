@@ -13,7 +13,9 @@ pub(crate) fn check(seen: &Status, side: &Hosts) -> Result<(), String> {
     let own = names(side.clone());
     let alone = own.len() == 1;
     let members = alone || (seen.running_nodes == own && seen.stopped_nodes == lost);
-    let quorum = seen.cluster.quorum == (own.len() * 2 > usize::from(HOSTS));
+    let quorum = seen
+        .cluster
+        .has_quorum_if(own.len() * 2 > usize::from(HOSTS));
     let partition = match &seen.cluster.partition {
         Some(partition) if alone => partition.kind == "isolated",
         Some(partition) => partition.kind == "cut" && partition.unreachable == lost,
