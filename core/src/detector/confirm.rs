@@ -122,6 +122,22 @@ impl Confirmations {
         }
     }
 
+    /// Extends the verification of a declaration to half of the shortest suspicion timeout, unless
+    /// the port is closed. Returns whether it has time left.
+    pub(super) fn prolong(&self, cx: &mut Context<'_>, seen: &Observations, id: NodeId) -> bool {
+        let Some(running) = self.running.get(&id) else {
+            return false;
+        };
+        let end = running.started + cx.config.suspicion_min / 2;
+        let has_time = matches!(running.reason, Reason::Declaration { .. })
+            && !seen.ports.is_refused(id, running.started)
+            && cx.now < end;
+        if has_time {
+            cx.timers.set(Timer::Confirm(id), end);
+        }
+        has_time
+    }
+
     /// Advances a confirmation probe. Returns it once it has failed.
     pub(super) fn on_timer(
         &mut self,

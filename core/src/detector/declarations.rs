@@ -23,7 +23,7 @@ use crate::time::Instant;
 /// The grace period is the gossip interval divided by this: 0.1 s on a LAN, twice the time that a
 /// declaration and its refutation take.
 const GRACE_DIVISOR: u32 = 2;
-/// For this long after one declaration was refuted, others are verified by a probe.
+/// For this long after a sign that sides are merging, declarations are verified by a probe.
 const CONTESTED_FOR: Duration = Duration::from_secs(1);
 /// Maximum number of recently returned members recorded.
 const RETURNED_MAX: usize = 16_384;
@@ -31,7 +31,7 @@ const RETURNED_MAX: usize = 16_384;
 #[derive(Debug, Default)]
 pub(super) struct Declarations {
     pending: BTreeMap<NodeId, Pending>,
-    /// When a declaration was last refuted.
+    /// When a declaration, or a long suspicion among several, was last refuted.
     refuted: Option<Instant>,
     /// When recently failed members came back.
     returned: BTreeMap<NodeId, Instant>,
@@ -127,14 +127,22 @@ impl Declarations {
         if !cx.roster.is_present(id) || (distrusted && forwarded) {
             return None;
         }
-        let contested = self
-            .refuted
-            .is_some_and(|at| cx.now.since(at) < CONTESTED_FOR);
+        let contested = self.is_contested(cx.now);
         let remote = self.may_be_remote(cx, suspects, &[failed.by, from]);
         Some(match contested || remote || !forwarded {
             true => Released::Verify(failed),
             false => Released::Apply { failed, from },
         })
+    }
+
+    /// Whether there was a sign of merging sides shortly before `at` or later.
+    pub(super) fn is_contested(&self, at: Instant) -> bool {
+        (self.refuted).is_some_and(|refuted| at.since(refuted) < CONTESTED_FOR)
+    }
+
+    /// Records that one of several suspects was reached again after a long silence.
+    pub(super) fn on_reconnected(&mut self, now: Instant) {
+        self.refuted = Some(now);
     }
 
     pub(super) fn contains(&self, id: NodeId) -> bool {

@@ -243,6 +243,14 @@ impl Detector {
     }
 
     fn on_confirm_timeout(&mut self, cx: &mut Context<'_>, id: NodeId) -> Option<Decision> {
+        // While sides merge, declarations are often stale and hosts are busy.
+        if self
+            .declarations
+            .is_contested(self.confirmations.started(id)?)
+            && self.confirmations.prolong(cx, &self.seen, id)
+        {
+            return None;
+        }
         let failed = self
             .confirmations
             .on_timer(cx, &mut self.seen, &mut self.suspects, id)?;
@@ -596,6 +604,10 @@ impl Detector {
             return Some(Decision::Duplicate { failed, from });
         }
         if let Some(suspicion) = self.suspects.reported_by(id, cx.me) {
+            // While sides merge, a stale record must not cut a new suspicion short.
+            if !refused && !suspicion.is_long(cx.now) && self.declarations.is_contested(cx.now) {
+                return None;
+            }
             let what = What::Believed {
                 by: None,
                 via: Some(sender.name.clone()),
@@ -657,6 +669,10 @@ impl Detector {
                     self.prober.stop_scan();
                     cx.overload.on_suspicions_refuted(cx.config, cx.now);
                 }
+            }
+            let is_long = |held: &suspicion::Suspicion| held.is_long(cx.now);
+            if !restarted && self.suspects.len() > 1 && self.suspects.get(id).is_some_and(is_long) {
+                self.declarations.on_reconnected(cx.now);
             }
             self.end_suspicion(cx, id);
             self.start_queued(cx);

@@ -26,6 +26,8 @@ const CONFIRMATIONS_MAX: usize = 3;
 const FLAP_STRETCH_MAX: u32 = 3;
 /// A packet this long after the suspicion began cannot have been in flight before it.
 const SPOKE_AFTER: Duration = Duration::from_secs(1);
+/// A member that can be reached refutes a suspicion sooner than this.
+const LONG_AFTER: Duration = Duration::from_secs(1);
 /// With a closed port the timeout is `probe_timeout_min` divided by this. It is not zero because a
 /// refusal can be forged.
 const REFUSED_TIMEOUT_DIVISOR: u32 = 2;
@@ -124,6 +126,11 @@ impl Suspicion {
 
     pub(super) fn since(&self) -> Instant {
         self.started
+    }
+
+    /// Whether it has outlasted a lost packet or a short stall.
+    pub(super) fn is_long(&self, now: Instant) -> bool {
+        now.since(self.started) >= LONG_AFTER
     }
 
     /// Records a packet from the suspect, which does not clear the suspicion.

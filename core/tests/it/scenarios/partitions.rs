@@ -6,7 +6,7 @@ use convoke_core::{Config, Event};
 
 use super::World;
 use super::verdicts::none_failed_by_its_own;
-use super::{group, s, settled};
+use super::{group, ms, s, settled};
 
 fn checked(seed: u64, size: usize) -> World {
     let mut world = settled(seed, size, Config::lan());
@@ -57,6 +57,31 @@ fn two_cuts_that_cross_heal_one_after_the_other() {
     world.run_for(s(20));
     assert_eq!(world.count("failed", since), 0, "no late verdicts");
     assert_eq!(world.checked.violations, []);
+}
+
+/// The other side's declarations arrive with the heal, when hosts are busiest.
+#[test]
+fn a_short_stall_while_halves_merge_fails_nobody_on_its_own_side() {
+    let halves = [group(0, 6), group(6, 12)];
+    for seed in 0..100 {
+        let mut world = settled(seed, 12, Config::lan());
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let since = world.now;
+        world.network.cut_into(&halves);
+        // Most cuts end while the first members are being declared failed.
+        let cut_ms_max = if seed % 3 == 0 { 12_000 } else { 5500 };
+        world.run_for(ms(rng.u64(3500..cut_ms_max)));
+        world.network.mend();
+        for _ in 0..3 {
+            let stalled = [rng.usize(..12), rng.usize(..12)];
+            stalled.iter().for_each(|&node| world.pause(node));
+            world.run_for(ms(rng.u64(300..700)));
+            stalled.iter().for_each(|&node| world.resume(node));
+            world.run_for(ms(rng.u64(..100)));
+        }
+        world.run_for(s(3));
+        none_failed_by_its_own(&world, &halves, since);
+    }
 }
 
 /// Of `size` members the first `part` and the next `part` do not meet, and the rest meets both.
