@@ -36,6 +36,8 @@ pub(crate) struct Exit {
     pub(crate) code: Code,
     /// What failed, why, and what to do.
     pub(crate) message: String,
+    /// The last part of the problem type, if a node responded with this error.
+    pub(crate) problem: Option<String>,
 }
 
 impl Exit {
@@ -44,6 +46,7 @@ impl Exit {
         Self {
             code,
             message: message.into(),
+            problem: None,
         }
     }
 

@@ -108,7 +108,8 @@ impl Channel {
         }
         let problem: Problem = serde_json::from_slice(&self.read(body).await?)
             .map_err(|_| anyhow!("{self} answered {status}: check that it is a Convoke node"))?;
-        let message = match problem.kind.rsplit(':').next() {
+        let kind = problem.kind.rsplit(':').next();
+        let message = match kind {
             Some("missing-token") => format!(
                 "{}; pass it with --token-file or CONVOKE_TOKEN",
                 problem.detail
@@ -116,7 +117,12 @@ impl Channel {
             Some("no-such-path") => format!("{self} runs a version without this command"),
             _ => problem.detail,
         };
-        Err(Exit::error(Code::Refused, message))
+        let problem = kind.map(str::to_owned);
+        Err(Exit {
+            problem,
+            ..Exit::new(Code::Refused, message)
+        }
+        .into())
     }
 
     async fn send(&self, mut request: Request) -> anyhow::Result<Response<Incoming>> {

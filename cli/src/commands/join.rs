@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use convoke_core::output::JoinError;
 use futures_util::future::maybe_done;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::diagnose;
 use crate::api::diagnosis::Diagnosis;
@@ -16,9 +16,11 @@ use crate::exit::{Code, Exit};
 use crate::logging::print_error;
 use crate::target::Target;
 
-/// A join that takes this long is diagnosed while it continues, so that a failure is explained
-/// within 10 s.
+/// A join that takes this long is diagnosed while it continues, so that a silent target is
+/// explained within 10 s.
 const DIAGNOSE_AFTER: Duration = Duration::from_secs(5);
+/// How long the error of a join waits for the diagnosis, which usually takes at most 3 s.
+const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(client: &Client, targets: &[Target]) -> anyhow::Result<Done> {
     let [target] = targets else {
@@ -34,13 +36,18 @@ pub(super) async fn run(client: &Client, targets: &[Target]) -> anyhow::Result<D
         outcome = request(client, target) => outcome,
         never = diagnose_early => never,
     };
-    match outcome {
-        Err(error) if refusal(&error).is_some() => {
-            diagnosis.as_mut().await;
-            Err(explain(error, diagnosis.take_output().and_then(Result::ok)))
-        }
-        outcome => outcome,
+    let Err(error) = outcome else {
+        return outcome;
+    };
+    match refusal(&error).map(|exit| exit.problem.as_deref()) {
+        // The local node did not respond, or the join took effect.
+        None | Some(Some("incomplete" | "not-persisted")) => return Err(error),
+        Some(Some("unreachable" | "timeout")) => {}
+        // The target may have been silent when the early diagnosis ran.
+        Some(_) => diagnosis.set(maybe_done(diagnose::ask(client, target))),
     }
+    let _ = timeout(DIAGNOSIS_TIMEOUT, diagnosis.as_mut()).await;
+    Err(explain(error, diagnosis.take_output().and_then(Result::ok)))
 }
 
 /// Adds the diagnosis to the error of a join, if one of its checks failed.
@@ -74,11 +81,11 @@ async fn join_any(client: &Client, targets: &[Target]) -> anyhow::Result<Done> {
 async fn request(client: &Client, target: &Target) -> anyhow::Result<Done> {
     let node = target.to_string();
     let result = client.post("/v1/cluster/join", &NodeRequest { node }).await;
-    result.map_err(|error| match target {
-        Target::Word(local) if is_failed_attempt(&error) => Exit::error(
-            Code::Refused,
-            format!("{error}\n{target} means the node {local} if it runs, otherwise the host {target} if it resolves"),
-        ),
+    result.map_err(|error| match (target, refusal(&error)) {
+        (Target::Word(local), Some(exit)) if is_failed_attempt(&error) => {
+            let message = format!("{error}\n{target} means the node {local} if it runs, otherwise the host {target} if it resolves");
+            Exit { message, ..exit.clone() }.into()
+        }
         _ => error,
     })
 }
