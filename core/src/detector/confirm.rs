@@ -123,7 +123,7 @@ impl Confirmations {
     }
 
     /// Extends the verification of a declaration to half of the shortest suspicion timeout, unless
-    /// the port is closed. Returns whether it has time left.
+    /// the port is already known to be closed. Returns whether it has time left.
     pub(super) fn prolong(&self, cx: &mut Context<'_>, seen: &Observations, id: NodeId) -> bool {
         let Some(running) = self.running.get(&id) else {
             return false;

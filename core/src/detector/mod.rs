@@ -671,7 +671,9 @@ impl Detector {
                 }
             }
             let is_long = |held: &suspicion::Suspicion| held.is_long(cx.now);
-            if !restarted && self.suspects.len() > 1 && self.suspects.get(id).is_some_and(is_long) {
+            // Under overload, refutations are late without a partition.
+            let may_be_merge = !restarted && self.suspects.len() > 1 && !cx.overload.is_slowed();
+            if may_be_merge && self.suspects.get(id).is_some_and(is_long) {
                 self.declarations.on_reconnected(cx.now);
             }
             self.end_suspicion(cx, id);

@@ -66,7 +66,6 @@ fn a_short_stall_while_halves_merge_fails_nobody_on_its_own_side() {
     for seed in 0..100 {
         let mut world = settled(seed, 12, Config::lan());
         let mut rng = fastrand::Rng::with_seed(seed);
-        let since = world.now;
         world.network.cut_into(&halves);
         // Most cuts end while the first members are being declared failed.
         let cut_ms_max = if seed % 3 == 0 { 12_000 } else { 5500 };
@@ -80,7 +79,18 @@ fn a_short_stall_while_halves_merge_fails_nobody_on_its_own_side() {
             world.run_for(ms(rng.u64(..100)));
         }
         world.run_for(s(3));
-        none_failed_by_its_own(&world, &halves, since);
+        // By events, because a failure of a paused node does not count as a wrong one.
+        for half in &halves {
+            let own = half.iter().map(|&node| &world.nodes[node]);
+            let names: Vec<_> = own
+                .clone()
+                .map(|node| &node.engine().profile().name)
+                .collect();
+            let wrong = own.flat_map(|node| &node.events).find(|(_, event)| {
+                matches!(event, Event::MemberFailed { member, .. } if names.contains(&&member.name))
+            });
+            assert_eq!(wrong, None, "seed {seed}");
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use convoke_tests::{rounds, throughout};
+use convoke_tests::{Launch, rounds, throughout};
 
 use super::ground::{Ground, HOSTS};
 use super::loss::fails_nobody;
@@ -42,7 +42,8 @@ fn expect_forged(ground: &Ground) {
 /// of everybody. The loss makes them knock.
 #[test]
 fn forged_refusals_fail_nobody() {
-    let ground = Ground::new();
+    // With these refusals, a process that stalls for 0.4 s cannot be told from a crashed one.
+    let ground = Ground::start_as(Launch::unhurried);
     forge(&ground, "");
     fails_nobody(&ground, 20);
     expect_forged(&ground);
