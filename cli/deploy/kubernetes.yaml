@@ -132,7 +132,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: convoke
-          image: convoke:0.1.1
+          image: convoke:0.1.2
           args: ["start", "--config", "/etc/convoke/convoke.toml"]
           env:
             - name: POD_NAME
