@@ -225,9 +225,16 @@ impl Launch {
             Path::new(&library).exists(),
             "{library} is missing: install libfaketime, which shifts the clock of one process"
         );
-        self.env("LD_PRELOAD", library)
+        self.preload(&library)
             .env("FAKETIME", format!("{offset_secs:+}s"))
             .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
+    }
+
+    /// Adds a library to `LD_PRELOAD`.
+    pub(crate) fn preload(mut self, library: &str) -> Self {
+        let libraries = self.env.entry("LD_PRELOAD".to_owned()).or_default();
+        *libraries = format!("{libraries} {library}").trim_start().to_owned();
+        self
     }
 
     /// On a host of its own, where every address and port is free.

@@ -6,7 +6,7 @@
 //! over their control socket and through the `convoke` command, as an operator would.
 //!
 //! A [`Network`] is many machines: hosts of their own, joined by a bridge that cuts and loses what
-//! a test tells it to.
+//! a test tells it to. A [`Disk`] makes the flushes of a node slow, hang or fail.
 //!
 //! What discovery asks is started by [`server`]; what every strategy is put through is
 //! [`discovering`].
@@ -18,6 +18,7 @@ mod block;
 mod curl;
 mod cut;
 pub mod discovering;
+mod disk;
 pub mod figures;
 mod fleet;
 mod host;
@@ -34,6 +35,7 @@ pub mod web;
 
 pub use curl::curl;
 pub use cut::{Cut, Hosts};
+pub use disk::Disk;
 pub use fleet::{Fleet, Launch};
 pub use host::Host;
 pub use long::{lasting, long, rounds};

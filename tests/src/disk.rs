@@ -1,0 +1,108 @@
+//! A disk whose flushes can be made slow, hang or fail while a node runs.
+//!
+//! A preloaded library replaces `fsync` and `fdatasync`. It reads the disk's condition from a file
+//! on every call, so a change also applies to a flush that is already waiting.
+
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tempfile::TempDir;
+
+use crate::fleet::Launch;
+use crate::program::run;
+
+/// The file `CONDITION` holds the delay of a flush in milliseconds, or -1 for an I/O error.
+const SHIM: &str = r#"
+#define _GNU_SOURCE
+#include <errno.h>
+#include <stdio.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+static long delay_ms(void) {
+    long ms = 0;
+    FILE *file = fopen(CONDITION, "re");
+    if (!file) return 0;
+    if (fscanf(file, "%ld", &ms) != 1) ms = 0;
+    fclose(file);
+    return ms;
+}
+
+static int flush(long call, int fd) {
+    long ms;
+    for (long waited = 0; waited < (ms = delay_ms()); waited += 20) usleep(20000);
+    if (ms >= 0) return syscall(call, fd);
+    errno = EIO;
+    return -1;
+}
+
+int fsync(int fd) { return flush(SYS_fsync, fd); }
+int fdatasync(int fd) { return flush(SYS_fdatasync, fd); }
+"#;
+
+/// Controls the flushes of every node that was launched [`Launch::on_disk`]. Clones share the disk.
+#[derive(Clone, Debug)]
+pub struct Disk {
+    folder: Arc<TempDir>,
+}
+
+impl Disk {
+    /// A healthy disk. Keep it for as long as its nodes run.
+    ///
+    /// # Panics
+    /// If `cc` cannot build the library.
+    #[expect(clippy::new_without_default, reason = "a disk runs the compiler")]
+    pub fn new() -> Self {
+        let folder = tempfile::tempdir().expect("the temporary folder is writable");
+        let disk = Self {
+            folder: Arc::new(folder),
+        };
+        std::fs::write(disk.file("shim.c"), SHIM).expect("a fresh folder is writable");
+        let mut cc = Command::new("cc");
+        cc.current_dir(disk.folder.path())
+            .arg(format!("-DCONDITION={:?}", disk.file("condition")))
+            .args(["-shared", "-fPIC", "shim.c", "-o", "shim.so"]);
+        run(&mut cc).expect_code(0);
+        disk
+    }
+
+    /// Delays every flush by `delay`, rounded up to 20 ms.
+    pub fn slow(&self, delay: Duration) {
+        self.set(&delay.as_millis().to_string());
+    }
+
+    /// Blocks every flush until the condition changes.
+    pub fn hang(&self) {
+        self.set(&i32::MAX.to_string());
+    }
+
+    /// Fails every flush with an I/O error.
+    pub fn fail(&self) {
+        self.set("-1");
+    }
+
+    /// Lets flushes complete normally, including those that are waiting.
+    pub fn heal(&self) {
+        self.set("0");
+    }
+
+    fn set(&self, condition: &str) {
+        // Renamed into place, so that a waiting flush never reads an empty file.
+        std::fs::write(self.file("next"), condition)
+            .and_then(|()| std::fs::rename(self.file("next"), self.file("condition")))
+            .expect("the disk's folder is writable");
+    }
+
+    fn file(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+}
+
+impl Launch {
+    /// With its flushes controlled by `disk`.
+    pub fn on_disk(self, disk: &Disk) -> Self {
+        self.preload(&disk.file("shim.so").display().to_string())
+    }
+}
