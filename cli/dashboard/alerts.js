@@ -47,6 +47,7 @@ export function renderAlerts({ cluster, health }, { discovery }, members) {
   render(
     "alerts",
     health.reason && banner("This node is unhealthy", health.reason),
+    health.storage && banner("This node cannot write to its disk", health.storage),
     down &&
       banner(
         "This node is downed",

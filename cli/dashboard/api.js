@@ -27,7 +27,7 @@
  * @property {Cluster} cluster
  * @property {string} local
  * @property {Member[]} members
- * @property {{reason: string | null}} health
+ * @property {{reason: string | null, storage?: string | null}} health
  *
  * @typedef {object} NodeDetails
  * @property {string} version

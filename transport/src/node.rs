@@ -170,6 +170,13 @@ impl Node {
         shared.heartbeat.health(shared.now())
     }
 
+    /// Why the node cannot write to its data directory, with the fix: the last write to one of its
+    /// files failed, or a write has been in progress for 5 s. The node keeps trying, and this returns
+    /// `None` again once it succeeds. Never waits for the disk.
+    pub fn storage_problem(&self) -> Option<String> {
+        self.0.started.shared.disk.problem()
+    }
+
     /// What happens from now on.
     pub fn subscribe(&self) -> Subscription {
         self.0.started.published.subscriptions.subscribe()
@@ -373,7 +380,7 @@ impl Node {
             bytes_received: started.traffic.received(),
             inputs_queued: (shared.inputs.max_capacity() - shared.inputs.capacity()) as u64,
             stream_buffer_bytes: shared.stream_buffer_bytes() as u64,
-            storage_failing: started.writer.is_failing() || services.storage_failing,
+            storage_failing: self.storage_problem().is_some(),
             services,
             ..NodeStats::clone(&started.published.stats.load())
         })

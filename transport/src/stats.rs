@@ -58,7 +58,8 @@ pub struct NodeStats {
     pub dials_queued: u64,
     /// Unacknowledged stream data.
     pub stream_buffer_bytes: u64,
-    /// Whether the last write to the data directory failed.
+    /// Whether writes to the data directory fail or hang: see
+    /// [`Node::storage_problem`](crate::Node::storage_problem).
     pub storage_failing: bool,
     /// The key-value state, user events, queries and calls.
     pub services: ServiceStats,

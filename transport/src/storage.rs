@@ -7,6 +7,7 @@
 pub(crate) mod checkpoint;
 mod data_dir;
 pub(crate) mod file;
+pub(crate) mod health;
 pub(crate) mod kv_backup;
 pub(crate) mod kv_log;
 pub(crate) mod tags;

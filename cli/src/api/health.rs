@@ -12,6 +12,9 @@ pub(crate) struct Health {
     pub(crate) engine: String,
     /// What is wrong with the engine; null while it is running.
     pub(crate) reason: Option<String>,
+    /// Why the node cannot write to its data directory; null while it can.
+    #[serde(default)]
+    pub(crate) storage: Option<String>,
     pub(crate) log_lines_dropped: u64,
 }
 
@@ -34,6 +37,7 @@ impl Health {
         Self {
             engine: engine.to_owned(),
             reason,
+            storage: node.storage_problem(),
             log_lines_dropped: logging::dropped_lines(),
         }
     }

@@ -124,8 +124,8 @@ fn write_voting(voting: &Voting, out: &mut dyn Write) -> io::Result<()> {
 }
 
 fn write_health(health: &Health, out: &mut dyn Write) -> io::Result<()> {
-    if let Some(reason) = &health.reason {
-        writeln!(out, "UNHEALTHY:   {reason}")?;
+    for reason in health.reason.iter().chain(&health.storage) {
+        writeln!(out, "UNHEALTHY:   {}", escape::line(reason))?;
     }
     match health.log_lines_dropped {
         0 => Ok(()),

@@ -28,7 +28,7 @@ pub(super) fn all(node: Option<&Node>, out: &mut Writer<'_>) -> fmt::Result {
     out.info("node_info", "The node's name and cluster", &identity)?;
     out.gauge(
         "storage_failing",
-        "1 if the last write to the data directory failed",
+        "1 if writes to the data directory fail or hang",
         stats.storage_failing.into(),
     )?;
     super::security::all(&node.credentials(), &stats, out)?;

@@ -112,6 +112,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
         checkpointer.keep(StateWriter::start(
             store,
             &shared.tasks,
+            shared.disk.clone(),
             shared.inputs.clone(),
             Input::VotesStored,
         ));

@@ -6,9 +6,11 @@ use convoke_core::member::TAGS_BYTES_MAX;
 use convoke_core::services::Rejected;
 use tokio::sync::oneshot;
 
-use super::{Node, answer_or_end};
+use super::{Node, WeakNode, answer_or_end};
 use crate::services::ServiceError;
-use crate::storage::tags::{Changes, apply};
+use crate::storage::health::DataFile;
+use crate::storage::tags::{Changes, StoredTags, apply};
+use crate::storage::writer::RETRY_INTERVAL;
 
 type Tags = BTreeMap<String, String>;
 
@@ -53,15 +55,42 @@ impl Node {
         let (tags, next) = (apply(self.tags(), changes), stored.with(changes));
         check_size(&tags)?;
         check_size(&next.tags())?;
-        let tasks = &self.0.started.shared.tasks;
-        let written = tasks.spawn_blocking(move || next.write().map(|()| next));
-        let written = written.await.or(Err(ServiceError::Stopped))?;
-        *stored = written.map_err(|error| ServiceError::Storage(error.to_string()))?;
+        let shared = &self.0.started.shared;
+        let is_retrying = shared.disk.problem_of(DataFile::Tags).is_some();
+        let written = self.write_tags(next.clone()).await;
+        if written.is_err() && !is_retrying {
+            shared.tasks.spawn(rewrite(self.downgrade()));
+        }
+        written?;
+        *stored = next;
         if tags != self.tags() {
             let set = self.set_tags(tags.clone()).await;
             set.or(Err(ServiceError::Stopped))?;
         }
         Ok(tags)
+    }
+
+    /// The caller holds the lock of the stored tags.
+    async fn write_tags(&self, tags: StoredTags) -> Result<(), ServiceError> {
+        let shared = &self.0.started.shared;
+        let write = shared.disk.begin(&shared.tasks, DataFile::Tags);
+        let written = shared.tasks.spawn_blocking(move || tags.write()).await;
+        let written = written.or(Err(ServiceError::Stopped))?;
+        write.end(&written);
+        written.map_err(|error| ServiceError::Storage(error.to_string()))
+    }
+}
+
+/// Writes the current tags until that succeeds. This ends the storage problem, and undoes a refused
+/// change that reached the file.
+async fn rewrite(node: WeakNode) {
+    loop {
+        tokio::time::sleep(RETRY_INTERVAL).await;
+        let Some(node) = node.upgrade() else { return };
+        let stored = node.0.started.tags.lock().await;
+        if node.write_tags(stored.clone()).await.is_ok() {
+            return;
+        }
     }
 }
 

@@ -24,6 +24,7 @@ use crate::runtime::clock::Clock;
 use crate::runtime::tasks::Tasks;
 use crate::security::Limits;
 use crate::stats::Counters;
+use crate::storage::health::DiskHealth;
 
 /// Kilobytes that may be on their way out on streams at a time, each packet's rounded up. More are
 /// dropped and counted. A thousand that join one host at once are answered at once.
@@ -46,6 +47,7 @@ pub(crate) struct Shared {
     pub(crate) counters: Counters,
     pub(crate) tasks: Tasks,
     pub(crate) heartbeat: Heartbeat,
+    pub(crate) disk: DiskHealth,
     pub(crate) seed_failures: SeedFailures,
     pub(crate) streams: Arc<Semaphore>,
     /// Room for hellos.
@@ -92,6 +94,7 @@ impl Shared {
             counters: Counters::default(),
             tasks,
             heartbeat: Heartbeat::default(),
+            disk: DiskHealth::default(),
             seed_failures: SeedFailures::default(),
             streams: Arc::new(Semaphore::new(STREAMS_KILOBYTES_MAX)),
             hellos: Semaphore::new(HELLOS_MAX),

@@ -14,6 +14,7 @@ use tokio::task::JoinHandle;
 use super::error::ServiceError;
 use crate::error::StoreError;
 use crate::quic::shared::Shared;
+use crate::storage::health::DataFile;
 use crate::storage::kv_backup::BACKUPS_MAX;
 use crate::storage::kv_log::KvLog;
 
@@ -111,8 +112,10 @@ impl Disk {
         };
         self.not_before = now + BATCH_INTERVAL;
         let backups = std::mem::take(&mut self.backups);
+        let write = shared.disk.begin(&shared.tasks, DataFile::Keys);
         self.state = State::Writing(shared.tasks.spawn_blocking(move || {
             let result = log.write(cluster, backups, &record);
+            write.end(&result);
             (log, result)
         }));
     }
@@ -128,14 +131,6 @@ impl Disk {
             return;
         };
         self.state = State::Idle(log);
-        let node = shared.name();
-        match (&result, self.is_failing()) {
-            (Err(error), false) => {
-                tracing::error!(%node, "cannot store the key-value state: {error}");
-            }
-            (Ok(()), true) => tracing::info!(%node, "the key-value state is stored again"),
-            _ => {}
-        }
         if result.is_err() {
             self.not_before = shared.now() + RETRY_INTERVAL;
         }

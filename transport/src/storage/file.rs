@@ -16,10 +16,11 @@ use serde_json::value::RawValue;
 
 use crate::error::{StoreError, failed};
 use crate::storage::data_dir::{lock, make_private};
+use crate::storage::health::DataFile;
 use crate::storage::whole_file;
 
 const FORMAT: u32 = 1;
-const FILE: &str = "state.json";
+const FILE: &str = DataFile::State.name();
 /// The limit for reading and writing alike. A member takes less than 700 bytes.
 const FILE_BYTES_MAX: u64 = 1 << 30;
 

@@ -17,10 +17,11 @@ use convoke_core::ClusterId;
 use convoke_core::services::Record;
 use ring::digest;
 
+use super::health::DataFile;
 use super::{kv_backup, whole_file};
 use crate::error::{StoreError, failed};
 
-const FILE: &str = "kv.log";
+const FILE: &str = DataFile::Keys.name();
 const DAMAGED_FILE: &str = "kv.log.damaged";
 const MAGIC: &[u8] = b"convoke-kv\n";
 const FORMAT: u32 = 1;

@@ -6,10 +6,11 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use super::health::DataFile;
 use super::whole_file;
 use crate::error::StoreError;
 
-const FILE: &str = "tags.json";
+const FILE: &str = DataFile::Tags.name();
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 type Tags = BTreeMap<String, String>;

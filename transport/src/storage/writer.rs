@@ -15,9 +15,10 @@ use tokio::time::timeout;
 use crate::error::{StoreError, failed};
 use crate::runtime::tasks::Tasks;
 use crate::storage::file::{Store, StoredState};
+use crate::storage::health::{DataFile, DiskHealth};
 
 /// Time between two tries to write to a disk that fails.
-const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+pub(crate) const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Where states go to be written. Without a store, nowhere.
 #[derive(Clone, Debug)]
@@ -57,6 +58,7 @@ impl StateWriter {
     pub(crate) fn start<T: Send + 'static>(
         store: Store,
         tasks: &Tasks,
+        health: DiskHealth,
         inputs: mpsc::Sender<T>,
         votes_stored: fn(u64) -> T,
     ) -> Self {
@@ -65,6 +67,7 @@ impl StateWriter {
         let task = WriteTask {
             store: Arc::new(store),
             tasks: tasks.clone(),
+            health,
             progress: report,
             inputs,
             votes_stored,
@@ -75,12 +78,6 @@ impl StateWriter {
 
     pub(crate) fn is_kept(&self) -> bool {
         self.0.is_some()
-    }
-
-    /// Whether the last write failed.
-    pub(crate) fn is_failing(&self) -> bool {
-        let open = self.0.as_ref();
-        open.is_some_and(|open| open.progress.borrow().error.is_some())
     }
 
     /// Has a state written soon. `votes` is the revision of its vote record, if that is not stored.
@@ -120,6 +117,7 @@ impl StateWriter {
 struct WriteTask<T> {
     store: Arc<Store>,
     tasks: Tasks,
+    health: DiskHealth,
     progress: watch::Sender<Progress>,
     inputs: mpsc::Sender<T>,
     votes_stored: fn(u64) -> T,
@@ -140,7 +138,9 @@ impl<T> WriteTask<T> {
                 return;
             };
             let store = self.store.clone();
+            let write = self.health.begin(&self.tasks, DataFile::State);
             let result = attempt(&self.tasks, store.file(), move || store.write(&state)).await;
+            write.end(&result);
             if result.is_ok() {
                 entry.state.store(None);
             }
@@ -157,13 +157,6 @@ impl<T> WriteTask<T> {
     }
 
     fn report(&self, number: u64, result: Result<(), StoreError>) {
-        match (&result, self.is_failing()) {
-            (Ok(()), true) => tracing::info!("the data directory is writable again"),
-            (Err(error), false) => {
-                tracing::error!("{error}. The node keeps running and will retry");
-            }
-            _ => {}
-        }
         self.progress.send_modify(|progress| {
             if result.is_ok() {
                 progress.written = number;
@@ -237,7 +230,9 @@ mod tests {
         let (store, _) = Store::open(&dir, &name, "convoke").unwrap();
         let tasks = Tasks::new();
         let (sender, mut inputs) = mpsc::channel(1);
-        let writer = StateWriter::start(store, &tasks, sender, |revision| revision);
+        let writer = StateWriter::start(store, &tasks, DiskHealth::default(), sender, |revision| {
+            revision
+        });
         writer.write(remembered(1), None);
         writer.written().await.unwrap();
         let newest = &writer.0.as_ref().unwrap().newest;

@@ -59,6 +59,7 @@ fn not_ready(service: &Service) -> Option<String> {
         return Some("the node is joining or leaving a cluster".into());
     }
     let (view, mut reasons) = (service.node.view(), Vec::new());
+    reasons.extend(service.node.storage_problem());
     if view.down().is_some() {
         reasons.push(
             "this node is down: cluster.split_brain downed its side of a partition".to_owned(),

@@ -1,0 +1,162 @@
+//! Whether the data directory accepts writes.
+//!
+//! A write to a hung disk never returns, so it cannot report itself. Each writer therefore records
+//! when its write began, and readers compare that with the clock. Nothing runs between writes.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use crate::error::StoreError;
+use crate::runtime::tasks::Tasks;
+use crate::services::lock;
+
+/// How long a write may take before the disk counts as hung. Callers give up after the same time.
+const OVERDUE_AFTER: Duration = Duration::from_secs(5);
+
+/// The files that a running node writes. Each has at most one write in progress.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum DataFile {
+    State,
+    Keys,
+    Tags,
+}
+
+/// The state of the writes to each [`DataFile`]. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct DiskHealth(Arc<Mutex<[Writes; 3]>>);
+
+#[derive(Debug, Default)]
+struct Writes {
+    /// When the write in progress began.
+    began: Option<Instant>,
+    /// Why the last write failed.
+    failure: Option<String>,
+    /// Whether a problem was logged, and its end was not.
+    is_logged: bool,
+}
+
+/// A write in progress. Dropping it, as a panic does, counts as a failure.
+pub(crate) struct Write {
+    health: DiskHealth,
+    file: DataFile,
+    failure: Option<String>,
+    _timer: DropGuard,
+}
+
+impl DataFile {
+    const ALL: [Self; 3] = [Self::State, Self::Keys, Self::Tags];
+
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::State => "state.json",
+            Self::Keys => "kv.log",
+            Self::Tags => "tags.json",
+        }
+    }
+}
+
+impl DiskHealth {
+    /// Records the start of a write. Its writer must retry after a failure, which is a problem
+    /// until a write to the same file succeeds.
+    pub(crate) fn begin(&self, tasks: &Tasks, file: DataFile) -> Write {
+        lock(&self.0)[file as usize].began = Some(Instant::now());
+        let (health, ended) = (self.clone(), CancellationToken::new());
+        let timer = ended.clone().drop_guard();
+        tasks.spawn(async move {
+            tokio::select! {
+                () = ended.cancelled() => {}
+                () = sleep(OVERDUE_AFTER) => lock(&health.0)[file as usize].log_change(file),
+            }
+        });
+        Write {
+            health: self.clone(),
+            file,
+            failure: Some(format!("a write to {} was interrupted", file.name())),
+            _timer: timer,
+        }
+    }
+
+    /// What is wrong with the first file that has a problem, and the fix.
+    pub(crate) fn problem(&self) -> Option<String> {
+        let problem = |file| self.problem_of(file);
+        DataFile::ALL.into_iter().find_map(problem)
+    }
+
+    pub(crate) fn problem_of(&self, file: DataFile) -> Option<String> {
+        lock(&self.0)[file as usize].problem(file)
+    }
+}
+
+impl Writes {
+    fn problem(&self, file: DataFile) -> Option<String> {
+        match self.began.map(|began| began.elapsed()) {
+            Some(waited) if waited >= OVERDUE_AFTER => Some(format!(
+                "a write to {} has not finished after {} s: check the disk that holds node.data_dir",
+                file.name(),
+                waited.as_secs()
+            )),
+            _ => self.failure.clone(),
+        }
+    }
+
+    fn log_change(&mut self, file: DataFile) {
+        let problem = self.problem(file);
+        match (&problem, self.is_logged) {
+            (Some(problem), false) => {
+                tracing::error!("{problem}. The node keeps running and trying to write");
+            }
+            (None, true) => tracing::info!("{} is writable again", file.name()),
+            _ => {}
+        }
+        self.is_logged = problem.is_some();
+    }
+}
+
+impl Write {
+    pub(crate) fn end(mut self, result: &Result<(), StoreError>) {
+        self.failure = result.as_ref().err().map(ToString::to_string);
+    }
+}
+
+impl Drop for Write {
+    fn drop(&mut self) {
+        let writes = &mut lock(&self.health.0)[self.file as usize];
+        (writes.began, writes.failure) = (None, self.failure.take());
+        writes.log_change(self.file);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_write_is_a_problem_from_its_deadline_until_it_ends() {
+        let (health, tasks) = (DiskHealth::default(), Tasks::new());
+        for file in DataFile::ALL {
+            let write = health.begin(&tasks, file);
+            advance(OVERDUE_AFTER / 2).await;
+            assert_eq!(health.problem(), None);
+            advance(OVERDUE_AFTER / 2).await;
+            assert!(health.problem().unwrap().contains(file.name()));
+            write.end(&Ok(()));
+            assert_eq!(health.problem(), None);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_failure_lasts_until_the_same_file_is_written() {
+        let (health, tasks) = (DiskHealth::default(), Tasks::new());
+        drop(health.begin(&tasks, DataFile::Keys));
+        health.begin(&tasks, DataFile::State).end(&Ok(()));
+        let retry = health.begin(&tasks, DataFile::Keys);
+        assert!(health.problem().unwrap().contains("kv.log"));
+        retry.end(&Ok(()));
+        assert_eq!(health.problem(), None);
+    }
+}
