@@ -175,9 +175,10 @@ pub enum StoreError {
         /// The one that is configured.
         wanted: String,
     },
-    /// What is remembered is damaged.
+    /// Its state file is unreadable, and nothing shows that a node wrote it. A node sets its own
+    /// damaged files aside instead.
     #[error(
-        "the state file {} is corrupt ({cause}): restore it from a backup, or remove it to start with empty state and then rejoin the cluster", file.display()
+        "the state file {} is corrupt ({cause}): remove it to start with empty state, or use an empty or new directory if another program wrote it", file.display()
     )]
     Corrupt {
         /// The file.

@@ -5,6 +5,7 @@
 //! reused after a crash, and a vote is sent only once it is durable.
 
 pub(crate) mod checkpoint;
+mod damaged;
 mod data_dir;
 pub(crate) mod file;
 pub(crate) mod health;

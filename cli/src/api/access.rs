@@ -52,9 +52,13 @@ pub(super) struct Policy {
 }
 
 impl Policy {
-    pub(super) fn load(settings: &Http, data_dir: &Path) -> anyhow::Result<Self> {
-        let open = |key: &str, configured: Option<&Path>, default: &str| match configured {
-            None => TokenFile::open_or_create(data_dir, default),
+    pub(super) fn load(
+        settings: &Http,
+        data_dir: &Path,
+        warnings: &mut Vec<String>,
+    ) -> anyhow::Result<Self> {
+        let mut open = |key: &str, configured: Option<&Path>, default: &str| match configured {
+            None => TokenFile::open_or_create(data_dir, default, warnings),
             Some(path) => TokenFile::open(path.into()).map_err(|error| {
                 anyhow!(
                     "{key}: {error:#}: create a token with `convoke secret generate --out FILE`"

@@ -49,7 +49,7 @@ impl Endpoint {
                 .and_then(|port| bind_configured((ip, port).into())),
             None => bind_default(name, warnings),
         };
-        match listener.and_then(|listener| Self::new(listener, settings, data_dir)) {
+        match listener.and_then(|listener| Self::new(listener, settings, data_dir, warnings)) {
             Ok(endpoint) => Ok(Some(endpoint)),
             Err(error) if *settings == Http::default() => {
                 warnings.push(format!("HTTP is off: {error:#}"));
@@ -60,13 +60,18 @@ impl Endpoint {
         }
     }
 
-    fn new(listener: TcpListener, settings: &Http, data_dir: &Path) -> anyhow::Result<Self> {
+    fn new(
+        listener: TcpListener,
+        settings: &Http,
+        data_dir: &Path,
+        warnings: &mut Vec<String>,
+    ) -> anyhow::Result<Self> {
         let address = listener.local_addr()?;
         Ok(Self {
             listener,
             address,
             advertised: settings.advertise.map_or(address, |advertise| advertise.0),
-            policy: Policy::load(settings, data_dir)?,
+            policy: Policy::load(settings, data_dir, warnings)?,
         })
     }
 

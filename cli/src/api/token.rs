@@ -83,10 +83,23 @@ impl TokenFile {
         Ok(Self { path, cache })
     }
 
-    /// Generates the file, with mode 0600, if it is missing or a power loss left it empty.
-    pub(super) fn open_or_create(directory: &Path, name: &str) -> anyhow::Result<Self> {
+    /// Generates the file, with mode 0600, if it is missing. One that holds no token is set aside first.
+    pub(super) fn open_or_create(
+        directory: &Path,
+        name: &str,
+        warnings: &mut Vec<String>,
+    ) -> anyhow::Result<Self> {
         let path = directory.join(name);
-        if !fs::metadata(&path).is_ok_and(|file| file.len() > 0) {
+        // An error of the file system says nothing about the content.
+        if path.is_file() && Token::read(&path).is_err_and(|error| !error.is::<io::Error>()) {
+            let aside = set_aside(directory, name)
+                .with_context(|| format!("cannot set aside {}", path.display()))?;
+            warnings.push(format!(
+                "{} held no valid token and was renamed to {aside}: give the new token to its clients",
+                path.display()
+            ));
+        }
+        if !path.exists() {
             generate(directory, &path)
                 .with_context(|| format!("cannot write {}", path.display()))?;
         }
@@ -137,9 +150,21 @@ fn read_regular(path: &Path) -> anyhow::Result<Token> {
     Token::read(path)
 }
 
+/// Renames a file as the library does with its damaged files. Returns the new name.
+fn set_aside(directory: &Path, name: &str) -> io::Result<String> {
+    let (mut aside, mut number) = (format!("{name}.damaged"), 1_u64);
+    while directory.join(&aside).try_exists()? {
+        number += 1;
+        aside = format!("{name}.damaged.{number}");
+    }
+    fs::rename(directory.join(name), directory.join(&aside))?;
+    Ok(aside)
+}
+
 fn generate(directory: &Path, path: &Path) -> io::Result<()> {
     let mut draft = tempfile::NamedTempFile::new_in(directory)?;
     writeln!(draft, "{}", Secret::generate().to_text().trim())?;
+    draft.as_file().sync_all()?;
     draft.persist(path)?;
     Ok(())
 }

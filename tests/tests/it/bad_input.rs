@@ -210,7 +210,7 @@ fn a_full_disk_is_refused() {
 }
 
 #[test]
-fn a_corrupt_data_directory_is_refused_and_says_the_way_out() {
+fn a_corrupt_state_file_is_set_aside_and_a_newer_one_is_refused() {
     let fleet = Fleet::new();
     let mut node = fleet.start(1);
     assert_eq!(node.terminate().0, Some(0));
@@ -229,23 +229,23 @@ fn a_corrupt_data_directory_is_refused_and_says_the_way_out() {
         .expect("it holds numbers");
     let mut late = good.clone();
     late[last_digit] = if late[last_digit] == b'7' { b'8' } else { b'7' };
-    for bad in [
-        &b"not json"[..],
-        &good[..good.len() / 2],
-        b"",
-        b"{}",
-        &flipped,
-        &late,
-    ] {
+    let damaged = [&b"not json"[..], &good[..good.len() / 2], b"", b"{}", &late];
+    let copies = ["", ".2", ".3", ".4", ".5"].map(|number| format!("state.json.damaged{number}"));
+    for (bad, copy) in damaged.iter().zip(&copies) {
         std::fs::write(&state, bad).expect("the state file is ours");
-        let refused = fleet.launch(1).run_to_end();
-        expect_refusal(&refused, &[&state.display().to_string()]);
-        assert_eq!(
-            std::fs::read(&state).expect("the state file"),
-            bad,
-            "nothing was overwritten"
-        );
+        node.restart();
+        node.wait_for_log(&[&state.display().to_string(), &format!("{copy}:")]);
+        node.kill();
     }
+    for (bad, copy) in damaged.iter().zip(&copies) {
+        let kept = std::fs::read(node.data_dir().join(copy)).expect("the copy");
+        assert_eq!(kept, *bad, "nothing was overwritten");
+    }
+    // The first digit is the format.
+    std::fs::write(&state, &flipped).expect("the state file is ours");
+    let refused = fleet.launch(1).run_to_end();
+    expect_refusal(&refused, &[&state.display().to_string(), "format 7"]);
+    assert_eq!(std::fs::read(&state).expect("the state file"), flipped);
     std::fs::write(&state, good).expect("the state file is ours");
     node.restart();
 }

@@ -71,8 +71,9 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
         return Err(TagsError::from(output::TagsError).into());
     }
     let keeper = credentials::open(&options).await?;
-    let (store, remembered) = open_store(&options).await?;
+    let (mut store, remembered) = open_store(&options).await?;
     let (tags, kv, mut warnings) = open_service_files(&options).await?;
+    warnings.extend(store.as_mut().and_then(|store| store.warning.take()));
     options.tags = tags.tags();
     let traffic = Arc::<Traffic>::default();
     options.network = Arc::new(Metered {
@@ -199,9 +200,10 @@ async fn open_service_files(
 ) -> Result<(StoredTags, Option<Opened>, Vec<String>), StartError> {
     let (dir, configured) = (options.data_dir.clone(), options.tags.clone());
     let open = move || {
-        let mut tags = StoredTags::open(dir.as_deref(), configured)?;
+        let (mut tags, warning) = StoredTags::open(dir.as_deref(), configured)?;
         let mut kv = dir.as_deref().map(KvLog::open).transpose()?;
         let mut warnings = Vec::from_iter(kv.as_mut().and_then(|kv| kv.warning.take()));
+        warnings.extend(warning);
         if !tags_fit(&tags.tags()) {
             warnings.push(tags.discard_as_too_large());
         }

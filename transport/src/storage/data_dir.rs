@@ -9,6 +9,16 @@ use crate::error::{StoreError, failed};
 
 const LOCK: &str = "lock";
 const LOCK_BYTES_MAX: u64 = 16;
+/// How the names of a node's other files begin.
+const OWN_PREFIXES: [&str; 7] = [
+    "state.json",
+    "kv.log",
+    "kv-backup-",
+    "tags.json",
+    "http.token",
+    "http.read-token",
+    "control.sock",
+];
 
 /// Creates the directory with mode 0700. An existing one is given that mode only if it is empty or
 /// a node has used it. File names do not prove that: `/run` has an entry named `lock`.
@@ -34,21 +44,34 @@ pub(crate) fn make_private(
     fs::set_permissions(dir, Permissions::from_mode(0o700)).map_err(failed())
 }
 
-/// Whether a directory without a state file is empty, or has a lock file as [`lock`] leaves it.
-/// The lock's group permissions are ignored, because container runtimes add them to volumes.
+/// Whether a directory without a readable state file is empty, has a lock file as [`lock`] writes it,
+/// or has only a node's files and a lock file that a full disk left empty. The lock's group
+/// permissions are ignored, because container runtimes add them to volumes.
 fn is_unshared(dir: &Path) -> io::Result<bool> {
-    let (entries, path) = (fs::read_dir(dir)?.take(2).count(), dir.join(LOCK));
+    let (mut entries, path) = (fs::read_dir(dir)?, dir.join(LOCK));
     if !is_pid_file(&path) {
-        return Ok(entries == 0);
+        return Ok(entries.next().is_none());
     }
+    let is_own = |entry: fs::DirEntry| {
+        let name = entry.file_name();
+        let name = name.to_string_lossy();
+        name == LOCK || OWN_PREFIXES.iter().any(|own| name.starts_with(own))
+    };
     let lock = fs::metadata(path)?;
-    Ok(entries == 1 || (lock.len() > 0 && lock.permissions().mode() & 0o007 == 0))
+    let is_written = lock.len() > 0 && lock.permissions().mode() & 0o007 == 0;
+    Ok(is_written || entries.all(|entry| entry.is_ok_and(is_own)))
 }
 
-/// Whether this is a regular file that is empty or holds only a process id.
+/// Whether this is a regular file that holds at most a process id, or the zeros of a power loss.
 fn is_pid_file(path: &Path) -> bool {
+    let is_expected = |byte: &u8| byte.is_ascii_digit() || *byte == 0;
     fs::symlink_metadata(path).is_ok_and(|file| file.is_file() && file.len() <= LOCK_BYTES_MAX)
-        && fs::read(path).is_ok_and(|text| text.trim_ascii_end().iter().all(u8::is_ascii_digit))
+        && fs::read(path).is_ok_and(|text| text.trim_ascii_end().iter().all(is_expected))
+}
+
+/// Whether the directory has a lock file. A node creates it before any other file.
+pub(crate) fn has_lock(dir: &Path) -> bool {
+    dir.join(LOCK).is_file()
 }
 
 /// The lock belongs to the open file: it ends with the process, however that ends.

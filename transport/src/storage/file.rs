@@ -2,6 +2,9 @@
 //!
 //! The file is replaced atomically (write, fsync, rename, fsync the directory) and carries a
 //! checksum. The directory stays locked for as long as the [`Store`] exists.
+//!
+//! Nothing is salvaged from a damaged file: an outdated vote record could break the quorum guarantee,
+//! whereas voting allows for a node that has none.
 
 use std::borrow::Cow;
 use std::fs::File;
@@ -15,9 +18,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::error::{StoreError, failed};
-use crate::storage::data_dir::{lock, make_private};
+use crate::storage::data_dir::{has_lock, lock, make_private};
 use crate::storage::health::DataFile;
-use crate::storage::whole_file;
+use crate::storage::{damaged, whole_file};
 
 const FORMAT: u32 = 1;
 const FILE: &str = DataFile::State.name();
@@ -49,23 +52,41 @@ pub(crate) struct Store {
     dir: PathBuf,
     /// Holds the lock until it is dropped.
     _lock: File,
+    /// Set if the file was damaged.
+    pub(crate) warning: Option<String>,
 }
 
 impl Store {
     /// Takes the directory (made if missing) for the node of this name, and reads what is
-    /// remembered there, if anything.
+    /// remembered there, if anything. A damaged file is set aside.
     pub(crate) fn open(
         dir: &Path,
         name: &NodeName,
         cluster_name: &str,
     ) -> Result<(Self, Option<StoredState>), StoreError> {
-        make_private(dir, || Ok(Self::read(dir)?.is_some()))?;
-        let store = Self {
+        make_private(dir, || Ok(matches!(Self::read(dir)?, Found::State(_))))?;
+        // No node has used this directory, so the file may belong to another program.
+        if !has_lock(dir)
+            && let Found::Damaged { cause, .. } = Self::read(dir)?
+        {
+            let file = dir.join(FILE);
+            return Err(StoreError::Corrupt { file, cause });
+        }
+        let mut store = Self {
             dir: dir.to_owned(),
             _lock: lock(dir)?,
+            warning: None,
         };
-        let Some(remembered) = Self::read(dir)? else {
-            return Ok((store, None));
+        let remembered = match Self::read(dir)? {
+            Found::State(remembered) => *remembered,
+            Found::Nothing => return Ok((store, None)),
+            Found::Damaged { bytes, cause } => {
+                let done = damaged::set_aside(dir, FILE, &bytes, &cause)?;
+                store.warning = Some(format!(
+                    "{done}: the node starts without its cluster, as after a lost disk. Unless discovery finds the cluster, run `convoke cluster join`"
+                ));
+                return Ok((store, None));
+            }
         };
         if remembered.node != *name {
             let (dir, wanted) = (dir.to_owned(), name.clone());
@@ -103,22 +124,27 @@ impl Store {
         whole_file::replace(&self.dir, FILE, &[text.as_bytes()]).map(drop)
     }
 
-    fn read(dir: &Path) -> Result<Option<StoredState>, StoreError> {
+    fn read(dir: &Path) -> Result<Found, StoreError> {
         let file = dir.join(FILE);
         let Some(bytes) = whole_file::read(&file, FILE_BYTES_MAX)? else {
-            return Ok(None);
+            return Ok(Found::Nothing);
         };
-        from_bytes(&bytes)
-            .map(Some)
-            .map_err(|unreadable| match unreadable {
-                Unreadable::Damaged(cause) => StoreError::Corrupt { file, cause },
-                Unreadable::Newer(found) => StoreError::Newer {
-                    file,
-                    found,
-                    known: FORMAT,
-                },
-            })
+        match from_bytes(&bytes) {
+            Ok(state) => Ok(Found::State(Box::new(state))),
+            Err(Unreadable::Damaged(cause)) => Ok(Found::Damaged { bytes, cause }),
+            Err(Unreadable::Newer(found)) => Err(StoreError::Newer {
+                file,
+                found,
+                known: FORMAT,
+            }),
+        }
     }
+}
+
+enum Found {
+    Nothing,
+    State(Box<StoredState>),
+    Damaged { bytes: Vec<u8>, cause: String },
 }
 
 /// The file: a frame that says how to read the rest, and the rest as text, which the checksum is
@@ -362,8 +388,9 @@ mod tests {
         let whole = fs::read(&file).unwrap();
         for length in (0..whole.len() - 2).step_by(13) {
             fs::write(&file, &whole[..length]).unwrap();
+            let (store, state) = open(dir.path()).unwrap();
             assert!(
-                matches!(open(dir.path()), Err(StoreError::Corrupt { .. })),
+                state.is_none() && store.warning.is_some() && !file.exists(),
                 "{length}"
             );
         }
@@ -379,22 +406,45 @@ mod tests {
             fs::write(&file, &flipped).unwrap();
             // Layout outside of what the checksum covers may change harmlessly.
             match open(dir.path()) {
+                Ok((store, None)) => assert!(store.warning.is_some(), "{at}"),
                 Ok((_, read)) => assert_eq!(read, Some(remembered()), "{at}"),
-                Err(StoreError::Corrupt { .. } | StoreError::Newer { .. }) => {}
+                Err(StoreError::Newer { .. }) => {}
                 Err(error) => panic!("{at}: {error}"),
             }
         }
     }
 
     #[test]
-    fn damage_and_a_newer_format_each_have_a_sentence_with_the_way_out() {
+    fn a_file_that_no_node_wrote_is_left_alone() {
+        for mode in [0o700, 0o755] {
+            let dir = tempfile::tempdir().unwrap();
+            fs::set_permissions(&dir, fs::Permissions::from_mode(mode)).unwrap();
+            fs::write(dir.path().join(FILE), "{}").unwrap();
+            let error = open(dir.path()).unwrap_err().to_string();
+            assert!(error.contains("use an empty or new directory"), "{error}");
+            assert_eq!(fs::read_dir(&dir).unwrap().count(), 1);
+            assert_eq!(fs::read(dir.path().join(FILE)).unwrap(), b"{}");
+        }
+    }
+
+    #[test]
+    fn empty_leftovers_do_not_block_a_volume_that_was_opened_to_its_group() {
+        for lock in [&b""[..], b"\0\0\0\0"] {
+            let dir = tempfile::tempdir().unwrap();
+            for name in [FILE, "state.json.new", "http.token"] {
+                fs::write(dir.path().join(name), "").unwrap();
+            }
+            fs::write(dir.path().join("lock"), lock).unwrap();
+            fs::set_permissions(&dir, fs::Permissions::from_mode(0o770)).unwrap();
+            let (store, _) = open(dir.path()).unwrap();
+            assert!(store.warning.as_ref().unwrap().contains("was empty"));
+            store.write(&remembered()).unwrap();
+        }
+    }
+
+    #[test]
+    fn a_newer_format_is_refused_with_the_way_out() {
         let (dir, file) = written();
-        fs::write(&file, b"\0\0\0").unwrap();
-        let error = open(dir.path()).unwrap_err().to_string();
-        assert!(
-            error.contains("corrupt") && error.contains("remove it"),
-            "{error}"
-        );
         fs::write(&file, r#"{"format": 2, "else": true}"#).unwrap();
         let error = open(dir.path()).unwrap_err().to_string();
         assert!(

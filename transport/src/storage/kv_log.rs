@@ -18,11 +18,10 @@ use convoke_core::services::Record;
 use ring::digest;
 
 use super::health::DataFile;
-use super::{kv_backup, whole_file};
+use super::{damaged, kv_backup, whole_file};
 use crate::error::{StoreError, failed};
 
 const FILE: &str = DataFile::Keys.name();
-const DAMAGED_FILE: &str = "kv.log.damaged";
 const MAGIC: &[u8] = b"convoke-kv\n";
 const FORMAT: u32 = 1;
 const FILE_BYTES_MAX: u64 = 4 << 30;
@@ -50,21 +49,28 @@ pub(crate) struct Opened {
 }
 
 impl KvLog {
-    /// Reads the log of a locked data directory, up to the first damaged record. Blocks.
+    /// Reads the log of a locked data directory, up to the first damaged record. A file without
+    /// any intact record is set aside. Blocks.
     pub(crate) fn open(dir: &Path) -> Result<Opened, StoreError> {
         let path = dir.join(FILE);
         let (mut cluster, mut records, mut warning) = (None, Vec::new(), None);
         if let Some(bytes) = whole_file::read(&path, FILE_BYTES_MAX)? {
-            let (found, mut rest) = read_header(&path, &bytes)?;
-            cluster = Some(found);
-            while let Some((record, after)) = read_record(rest) {
+            let (found, mut rest) = read_header(&path, &bytes)?.unzip();
+            while let Some((record, after)) = rest.and_then(read_record) {
                 records.push(record);
-                rest = after;
+                rest = Some(after);
             }
-            if records.is_empty() || !is_unfinished_append(rest) {
-                whole_file::replace(dir, DAMAGED_FILE, &[&bytes])?;
+            let rest = rest.unwrap_or_default();
+            cluster = found.filter(|_| !records.is_empty());
+            if records.is_empty() {
+                let done = damaged::set_aside(dir, FILE, &bytes, "no record is intact")?;
                 warning = Some(format!(
-                    "{} is damaged at byte {}: later changes are restored from other members if they have them. The file was copied to {DAMAGED_FILE}",
+                    "{done}: the keys are restored from other members if they have them"
+                ));
+            } else if !is_unfinished_append(rest) {
+                let copy = damaged::copy(dir, FILE, &bytes)?;
+                warning = Some(format!(
+                    "{} is damaged at byte {}: later changes are restored from other members if they have them. The file was copied to {copy}",
                     path.display(),
                     bytes.len() - rest.len(),
                 ));
@@ -131,20 +137,24 @@ impl KvLog {
     }
 }
 
-fn read_header<'a>(path: &Path, bytes: &'a [u8]) -> Result<(ClusterId, &'a [u8]), StoreError> {
-    let corrupt = || StoreError::Corrupt {
-        file: path.to_owned(),
-        cause: "it is not a key-value log".into(),
+/// The cluster and the bytes after the header, or `None` if the header is damaged.
+fn read_header<'a>(
+    path: &Path,
+    bytes: &'a [u8],
+) -> Result<Option<(ClusterId, &'a [u8])>, StoreError> {
+    let Some((format, rest)) = bytes
+        .strip_prefix(MAGIC)
+        .and_then(<[u8]>::split_first_chunk)
+    else {
+        return Ok(None);
     };
-    let rest = bytes.strip_prefix(MAGIC).ok_or_else(corrupt)?;
-    let (format, rest) = rest.split_first_chunk().ok_or_else(corrupt)?;
     let found = u32::from_le_bytes(*format);
     if found > FORMAT {
         let (file, known) = (path.to_owned(), FORMAT);
         return Err(StoreError::Newer { file, found, known });
     }
-    let (cluster, rest) = rest.split_first_chunk().ok_or_else(corrupt)?;
-    Ok((ClusterId(u128::from_le_bytes(*cluster)), rest))
+    let cluster = rest.split_first_chunk();
+    Ok(cluster.map(|(id, rest)| (ClusterId(u128::from_le_bytes(*id)), rest)))
 }
 
 fn frame(body: &[u8]) -> Vec<u8> {
@@ -218,16 +228,34 @@ mod tests {
             let whole = ends.iter().filter(|end| **end <= cut).count();
             assert_eq!((opened.records.len(), opened.warning), (whole, None));
         }
-        for at in [ends[0] + 1, ends[1] - 1] {
+        for (at, copy) in [
+            (ends[0] + 1, "kv.log.damaged"),
+            (ends[1] - 1, "kv.log.damaged.2"),
+        ] {
             let mut damaged = bytes.clone();
             damaged[at] ^= 1;
             std::fs::write(&path, &damaged).unwrap();
             let opened = KvLog::open(dir).unwrap();
             assert!(opened.records.len() == 1 && opened.warning.is_some());
-            assert_eq!(std::fs::read(dir.join(DAMAGED_FILE)).unwrap(), damaged);
+            assert_eq!(std::fs::read(dir.join(copy)).unwrap(), damaged);
         }
         std::fs::write(&path, [MAGIC, &[2, 0, 0, 0]].concat()).unwrap();
         assert!(matches!(KvLog::open(dir), Err(StoreError::Newer { .. })));
+    }
+
+    #[test]
+    fn a_log_without_an_intact_record_is_set_aside() {
+        let dir = tempfile::tempdir().unwrap();
+        let (dir, path) = (dir.path(), dir.path().join(FILE));
+        write_log(dir, [vec![1]].into_iter());
+        let bytes = std::fs::read(&path).unwrap();
+        let cuts = (0..bytes.len()).map(|cut| bytes[..cut].to_vec());
+        for damaged in cuts.chain([vec![0; bytes.len()]]) {
+            std::fs::write(&path, &damaged).unwrap();
+            let opened = KvLog::open(dir).unwrap();
+            assert!(opened.records.is_empty() && opened.warning.is_some());
+            assert!(opened.log.cluster().is_none() && !path.exists());
+        }
     }
 
     #[test]

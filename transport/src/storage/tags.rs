@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::health::DataFile;
-use super::whole_file;
+use super::{damaged, whole_file};
 use crate::error::StoreError;
 
 const FILE: &str = DataFile::Tags.name();
@@ -25,22 +25,31 @@ pub(crate) struct StoredTags {
 }
 
 impl StoredTags {
-    /// Blocks.
-    pub(crate) fn open(dir: Option<&Path>, configured: Tags) -> Result<Self, StoreError> {
-        let mut changes = Changes::new();
-        if let Some(file) = dir.map(|dir| dir.join(FILE))
-            && let Some(bytes) = whole_file::read(&file, FILE_BYTES_MAX)?
+    /// Sets a damaged file aside, and then also returns a warning. Blocks.
+    pub(crate) fn open(
+        dir: Option<&Path>,
+        configured: Tags,
+    ) -> Result<(Self, Option<String>), StoreError> {
+        let (mut changes, mut warning) = (Changes::new(), None);
+        if let Some(dir) = dir
+            && let Some(bytes) = whole_file::read(&dir.join(FILE), FILE_BYTES_MAX)?
         {
-            changes = serde_json::from_slice(&bytes).map_err(|error| StoreError::Corrupt {
-                file,
-                cause: error.to_string(),
-            })?;
+            match serde_json::from_slice(&bytes) {
+                Ok(stored) => changes = stored,
+                Err(cause) => {
+                    let done = damaged::set_aside(dir, FILE, &bytes, &cause.to_string())?;
+                    warning = Some(format!(
+                        "{done}: the node has only its configured tags. Set any others again"
+                    ));
+                }
+            }
         }
-        Ok(Self {
+        let tags = Self {
             dir: dir.map(Path::to_owned),
             configured,
             changes,
-        })
+        };
+        Ok((tags, warning))
     }
 
     /// The tags that the node has after a start.

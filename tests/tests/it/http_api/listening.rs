@@ -64,9 +64,15 @@ fn the_default_listener_never_prevents_a_start() {
         .start();
     Api::of(&node).expect(200, &Request::get("/v1/node"));
     node.kill();
-    fs::write(node.data_dir().join("http.token"), "damaged").unwrap();
+    let token = node.data_dir().join("http.token");
+    fs::remove_file(&token).unwrap();
+    fs::create_dir(&token).unwrap();
     node.restart();
-    assert!(status(&node).contains("HTTP is off: cannot read a token"));
+    let status = status(&node);
+    assert!(
+        status.contains("HTTP is off") && status.contains("not a regular file"),
+        "{status}"
+    );
 }
 
 #[test]
