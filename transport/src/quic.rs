@@ -10,6 +10,7 @@ pub(crate) mod checker;
 mod config;
 pub(crate) mod datagrams;
 pub(crate) mod dial;
+pub(crate) mod drain;
 pub(crate) mod errors;
 pub(crate) mod gate;
 pub(crate) mod hello;

@@ -19,7 +19,7 @@ use crate::security::{CredentialError, CredentialStatus, NotPermitted, Security}
 
 /// Time between two checks of certificates for expiry.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(2);
-/// The time over which connections are replaced after the node's certificate has changed.
+/// The time over which connections begin to drain after the node's certificate has changed.
 pub(super) const RENEW_SPREAD: Duration = Duration::from_secs(2);
 /// Time between two repetitions of a warning about the node's certificate.
 const WARNING_INTERVAL: Duration = Duration::from_secs(3600);
@@ -156,7 +156,7 @@ pub(super) async fn maintain(shared: Arc<Shared>) {
         let previous = std::mem::replace(&mut current, shared.identity.credentials());
         let has_changed = previous.generation != current.generation;
         if !current.presents_same(&previous) {
-            shared.tasks.spawn(shared.peers.renew(RENEW_SPREAD));
+            shared.peers.renew(&shared.tasks, &previous, RENEW_SPREAD);
         }
         if has_changed || current.pki.is_some() {
             let peers = shared.peers.clone();

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use convoke_core::NodeName;
 use futures_util::{StreamExt, stream};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::Node;
 use super::credentials::{ASKED_MAX, RENEW_SPREAD};
@@ -29,6 +29,8 @@ const ROUNDS_MAX: u32 = 4;
 /// How often the members are asked until their member lists agree.
 const SURVEYS_MAX: u32 = 20;
 const SURVEY_DELAY: Duration = Duration::from_millis(500);
+/// How long calls in progress may delay the retirement of a secret, which may have leaked.
+const DRAIN_WAIT: Duration = Duration::from_secs(60);
 /// A reason may quote a member.
 const REASON_CHARS_MAX: usize = 400;
 
@@ -44,7 +46,8 @@ struct Rotation<'a, F> {
 
 impl Node {
     /// Replaces the shared secret on every member with a new random one, without interrupting
-    /// membership. Calls in progress fail when their connection is replaced. Every member needs [`Secrets::File`](crate::security::Secrets::File), in a writable
+    /// membership. Calls in progress get 60 s to finish before the former secret is retired. Every
+    /// member needs [`Secrets::File`](crate::security::Secrets::File), in a writable
     /// directory. `report` is called as members complete each stage.
     ///
     /// With `force`, members that are down, unreachable, too old or unable to store the secret are
@@ -81,6 +84,23 @@ impl Node {
             skipped: BTreeMap::new(),
         };
         rotation.run().await
+    }
+
+    /// Waits for the connections that still use the former secret, because retiring it cuts them.
+    async fn wait_until_drained(&self, survey: &Survey) {
+        sleep(RENEW_SPREAD + RETRY_DELAY).await;
+        let view = &self.view();
+        let members: Vec<_> = survey.iter().map(|(member, _)| member.clone()).collect();
+        let drained = stream::iter(members).for_each_concurrent(ASKED_MAX, |member| async move {
+            let ask = || self.0.rpc.is_draining(view, &member, REQUEST_TIMEOUT);
+            // The next survey reports a member that does not answer.
+            while self.ask_member(&member, ask).await == Ok(true) {
+                sleep(RETRY_DELAY).await;
+            }
+        });
+        if timeout(DRAIN_WAIT, drained).await.is_err() {
+            tracing::warn!(node = %self.name(), "calls still use the former secret after {DRAIN_WAIT:?}: retiring it will interrupt them");
+        }
     }
 
     /// Repeats a request while it fails for a reason that may pass.
@@ -166,8 +186,7 @@ impl<F: FnMut(Progress)> Rotation<'_, F> {
             }
             self.send(stage, step, pending, survey.len()).await?;
             if stage == Stage::Switch {
-                // Retiring would cut the connections that members have not replaced yet.
-                sleep(RENEW_SPREAD + RETRY_DELAY).await;
+                self.node.wait_until_drained(&survey).await;
             }
             survey = self.survey(stage).await?;
         }

@@ -54,7 +54,7 @@ pub(crate) async fn authenticate(
     port: Port,
     on_failure: impl Fn(),
 ) -> Option<Admitted> {
-    let address = arrival.address;
+    let (address, before) = (arrival.address, shared.identity.credentials());
     let handshake = arrival.handshake(shared.slowdown(), |error| {
         on_failure();
         if let Some(error) = error.filter(errors::is_refusal) {
@@ -66,7 +66,9 @@ pub(crate) async fn authenticate(
         on_failure();
         shared.log_limited(address, || words);
     };
-    admitted.map_err(refused).ok()
+    let connection = admitted.map_err(refused).ok()?;
+    shared.peers.renew_late(&shared.tasks, &before, &connection);
+    Some(connection)
 }
 
 /// Enters a connection into the pool and reads it until it ends. `dialed` is whom this node

@@ -194,7 +194,7 @@ impl Link {
         shared.counters.streams_sent.add();
         let (link, task_shared) = (self.clone(), shared.clone());
         shared.tasks.spawn(async move {
-            let _permit = permit;
+            let _held = (permit, link.connection.work());
             let cause =
                 match timeout(STREAM_TIMEOUT * task_shared.slowdown(), link.write(&bytes)).await {
                     Ok(Ok(())) => return,
@@ -268,7 +268,7 @@ impl Link {
     fn receive_stream(self: Arc<Self>, shared: &Arc<Shared>, mut stream: RecvStream) {
         let task_shared = shared.clone();
         shared.tasks.spawn(async move {
-            let shared = task_shared;
+            let (shared, _work) = (task_shared, self.connection.work());
             let whole = stream.read_to_end(codec::PACKET_BYTES_MAX);
             let Ok(Ok(bytes)) = timeout(STREAM_TIMEOUT * shared.slowdown(), whole).await else {
                 return;

@@ -1,8 +1,8 @@
 //! Every authenticated connection of a node, on both ports and in both directions.
 //!
 //! TLS checks a certificate once. This table checks it again when the node's credentials change and
-//! when it expires, and closes the connection with the reason. It also holds each peer's message
-//! budget.
+//! when it expires, and closes the connection with the reason. When the node's own certificate changes, it
+//! drains the connections that carry the former one. It also holds each peer's message budget.
 
 use std::ops::Deref;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -17,9 +17,11 @@ use rustls::pki_types::UnixTime;
 use crate::identity::credentials::Credentials;
 use crate::identity::rejection::Rejection;
 use crate::identity::{self, Identity};
+use crate::quic::drain::{self, Drain, Work};
 use crate::quic::gate::{Gate, Place};
 use crate::quic::link::Close;
 use crate::quic::{canonical, errors};
+use crate::runtime::tasks::Tasks;
 use crate::security::Limits;
 use crate::stats::Counter;
 
@@ -56,6 +58,7 @@ struct Entry {
     expires: AtomicU64,
     /// When the peer's budget is whole again, in nanoseconds of the node's clock.
     budget: Arc<AtomicU64>,
+    drain: Drain,
     _place: Option<Place>,
 }
 
@@ -104,6 +107,7 @@ impl Peers {
             name,
             expires: u64::MAX.into(),
             budget,
+            drain: Drain::default(),
             _place: place,
         });
         self.open
@@ -135,24 +139,36 @@ impl Peers {
         }
     }
 
-    /// Closes the open connections one by one within `spread`, so that their replacements carry this
-    /// node's new certificate.
-    pub(crate) fn renew(&self, spread: Duration) -> impl Future<Output = ()> + use<> {
+    /// Begins to drain the open connections, one by one within `spread`, so that their replacements
+    /// carry this node's new certificate instead of the `former` one.
+    pub(crate) fn renew(&self, tasks: &Tasks, former: &Credentials, spread: Duration) {
         let open: Vec<_> = self.open.iter().map(|entry| entry.clone()).collect();
         let pause = spread / u32::try_from(open.len() + 1).unwrap_or(u32::MAX);
-        async move {
+        let (spawner, expires) = (tasks.clone(), drain::expiry(former));
+        tasks.spawn(async move {
             let mut due = tokio::time::Instant::now();
             for entry in open {
                 due += pause;
                 tokio::time::sleep_until(due).await;
                 if let Some(entry) = entry.upgrade() {
-                    entry.connection.close(
-                        VarInt::from_u32(Close::Renewed as u32),
-                        b"reconnect: the node has new credentials",
-                    );
+                    spawner.spawn(Admitted(entry).drain(expires));
                 }
             }
+        });
+    }
+
+    /// Drains a new connection that [`Self::renew`] may have missed, because the certificate changed
+    /// during its handshake. `before` are the credentials from before the handshake.
+    pub(crate) fn renew_late(&self, tasks: &Tasks, before: &Credentials, connection: &Admitted) {
+        if !self.identity.credentials().presents_same(before) {
+            tasks.spawn(connection.clone().drain(drain::expiry(before)));
         }
+    }
+
+    /// The number of open connections that are draining.
+    pub(crate) fn draining(&self) -> usize {
+        let is_draining = |it: &&Admitted| it.is_draining() && it.close_reason().is_none();
+        self.snapshot().iter().filter(is_draining).count()
     }
 
     fn snapshot(&self) -> Vec<Admitted> {
@@ -167,6 +183,31 @@ impl Admitted {
     /// The name in the peer's certificate.
     pub(crate) fn peer(&self) -> &NodeName {
         &self.0.name
+    }
+
+    /// Marks an exchange that a drain waits for.
+    pub(crate) fn work(&self) -> Work {
+        self.0.drain.work()
+    }
+
+    /// Whether new work must use another connection.
+    pub(crate) fn is_draining(&self) -> bool {
+        self.0.drain.has_begun()
+    }
+
+    /// Completes once [`Self::is_draining`]. Cancel safe.
+    pub(crate) async fn draining(&self) {
+        self.0.drain.begun().await;
+    }
+
+    async fn drain(self, expires: Option<u64>) {
+        tokio::select! {
+            () = self.0.drain.run(self.0.port, expires) => self.close(
+                VarInt::from_u32(Close::Renewed as u32),
+                b"reconnect: the node has new credentials",
+            ),
+            _ = self.closed() => {}
+        }
     }
 
     /// Whether one more message is within the peer's budget. A refusal is counted.

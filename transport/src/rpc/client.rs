@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 use convoke_core::{Fingerprint, NodeId, NodeName};
 use dashmap::DashMap;
 use futures_util::{StreamExt, stream};
-use quinn::{ClientConfig, Connection, VarInt};
+use quinn::{ClientConfig, VarInt};
 use tokio::time::timeout;
 
 use super::wire::{MESSAGE_BYTES_MAX, Request, Response};
@@ -163,7 +163,9 @@ impl RpcClient {
     ) -> Result<Response, RpcError> {
         let kept = self.kept.get(&name.id()).map(|kept| kept.clone());
         let kept = kept.filter(|kept| {
-            kept.close_reason().is_none() && canonical(kept.remote_address()) == address
+            kept.close_reason().is_none()
+                && !kept.is_draining()
+                && canonical(kept.remote_address()) == address
         });
         if let Some(kept) = kept
             && let Ok(response) = exchange(&kept, address, request).await
@@ -201,6 +203,7 @@ pub(crate) async fn connect(
         .local_addr()
         .map_err(|error| unreachable(error.to_string()))?;
     let to = as_family_of(local, address);
+    let before = shared.identity.credentials();
     let connecting = endpoint.connect_with(config.clone(), to, &server_name(name.id()));
     let connecting = connecting.map_err(|error| unreachable(error.to_string()))?;
     let connection = connecting
@@ -217,6 +220,7 @@ pub(crate) async fn connect(
             "it is another node ({found}), not {name}"
         )));
     }
+    shared.peers.renew_late(&shared.tasks, &before, &connection);
     Ok(connection)
 }
 
@@ -227,11 +231,12 @@ pub(super) fn malformed(member: &MemberView) -> RpcError {
 }
 
 async fn exchange(
-    connection: &Connection,
+    connection: &Admitted,
     address: SocketAddr,
     request: &Request,
 ) -> Result<Response, RpcError> {
     let unreachable = |cause: String| RpcError::Unreachable { address, cause };
+    let _work = connection.work();
     let (mut send, mut receive) = connection
         .open_bi()
         .await

@@ -36,6 +36,24 @@ impl RpcClient {
         }
     }
 
+    /// Whether a member has connections that are draining. Release 0.1.1 never has.
+    pub(crate) async fn is_draining(
+        &self,
+        view: &View,
+        member: &MemberView,
+        limit: Duration,
+    ) -> Result<bool, RpcError> {
+        let response = match member.name == *view.local() {
+            true => draining(&self.shared, view),
+            false => self.ask(view, member, &Request::Draining, limit).await?,
+        };
+        match response {
+            Response::Draining { connections, .. } => Ok(connections > 0),
+            Response::Unknown => Ok(false),
+            _ => Err(malformed(member)),
+        }
+    }
+
     pub(crate) async fn rotate(
         &self,
         view: &View,
@@ -64,6 +82,13 @@ pub(super) fn status(shared: &Shared, view: &View) -> Response {
         cluster: view.cluster_id(),
         running: running_digest(view),
         status: Box::new(CredentialStatus::clone(&shared.keeper.status())),
+    }
+}
+
+pub(super) fn draining(shared: &Shared, view: &View) -> Response {
+    Response::Draining {
+        cluster: view.cluster_id(),
+        connections: shared.peers.draining() as u64,
     }
 }
 

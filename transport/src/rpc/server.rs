@@ -67,7 +67,13 @@ async fn attend(
     published: &Arc<Published>,
     calls: &Arc<Semaphore>,
 ) {
-    while let Ok(Ok((send, receive))) = timeout(CALLER_IDLE_MAX, connection.accept_bi()).await {
+    while let Ok(Ok((mut send, receive))) = timeout(CALLER_IDLE_MAX, connection.accept_bi()).await {
+        // A client repeats a request on a new connection, unless it has just dialed this one.
+        if connection.is_draining() && send.id().index() > 0 {
+            let _ = send.reset(VarInt::from_u32(0));
+            continue;
+        }
+        let work = connection.work();
         connection.pace(|| shared.now()).await;
         let permit = calls
             .clone()
@@ -79,7 +85,7 @@ async fn attend(
         shared.tasks.spawn(async move {
             let answer = respond(send, receive, &peer, &task_shared, &published);
             let _ = timeout(REQUEST_TIMEOUT, answer).await;
-            drop(permit);
+            drop((permit, work));
         });
     }
 }
@@ -113,6 +119,7 @@ async fn respond(
         Ok(Request::Rotate { cluster, step }) => {
             credentials::rotate(shared, &view, peer, cluster, step).await
         }
+        Ok(Request::Draining) => credentials::draining(shared, &view),
         Err(_) => Response::Unknown,
     };
     let bytes = postcard::to_stdvec(&response).expect("a response is plain data");

@@ -26,6 +26,8 @@ pub(super) enum Request {
     Credentials,
     /// A step of a secret rotation in this cluster. Since 0.1.1.
     Rotate { cluster: ClusterId, step: Step },
+    /// Whether the node still has connections with a former certificate. Since 0.1.2.
+    Draining,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,6 +61,11 @@ pub(super) enum Response {
         cluster: ClusterId,
         result: Result<(), StepError>,
     },
+    /// The answer to [`Request::Draining`].
+    Draining {
+        cluster: ClusterId,
+        connections: u64,
+    },
 }
 
 impl Response {
@@ -69,6 +76,7 @@ impl Response {
             Self::Fingerprint { cluster, .. }
             | Self::Credentials { cluster, .. }
             | Self::Rotate { cluster, .. }
+            | Self::Draining { cluster, .. }
             | Self::Why { cluster, .. }
             | Self::Service { cluster, .. } => Some(*cluster),
         }
@@ -109,6 +117,10 @@ pub(crate) fn fuzz_seeds() -> Vec<Vec<u8>> {
             status,
         },
         Response::Rotate { cluster, result },
+        Response::Draining {
+            cluster,
+            connections: 1,
+        },
     ];
     let responses = responses.iter().map(postcard::to_stdvec);
     requests.into_iter().chain(responses).flatten().collect()

@@ -3,17 +3,22 @@
 //! The first byte of a bidirectional stream gives its kind. Each side opens one message stream, and
 //! one more stream for each call. A message is framed as `length u32 | cluster id u128 | body`, little
 //! endian, where the length counts only the body. Streams of an unknown kind are ignored.
+//!
+//! A node sends on the connection that it opened or accepted last, and finishes its message stream on
+//! the others. To drain a connection it is therefore enough to dial a new one, also with release 0.1.1.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use convoke_core::ClusterId;
 use convoke_core::services::{MESSAGE_BYTES_MAX, Message};
+use convoke_core::{ClusterId, Instance};
 use quinn::{RecvStream, SendStream, VarInt};
-use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
+use tokio::sync::{Notify, OwnedSemaphorePermit, mpsc, watch};
+use tokio::time::{sleep, timeout};
 
 use super::links::Links;
 use super::task::Input;
-use super::{call, lock};
+use super::{CALL_TIMEOUT_MAX, call, lock};
 use crate::quic::peers::Admitted;
 
 const MESSAGE_STREAM: u8 = 0;
@@ -22,6 +27,11 @@ pub(super) const CALL_STREAM: u8 = 1;
 pub(super) const NOT_A_MEMBER: VarInt = VarInt::from_u32(1);
 /// Calls that one peer may have in progress. QUIC makes further callers wait.
 const CALLS_MAX: u32 = 64;
+/// How long both sides have to finish their messages on a draining connection. The state machine
+/// repairs the loss of the rest.
+const HAND_OVER_MAX: Duration = Duration::from_secs(10);
+/// How long a connection may stay silent after its member has restarted.
+const RESTART_SILENCE_MAX: Duration = Duration::from_secs(2);
 
 /// `None` until the handshake has ended.
 pub(super) type Connected = Option<Result<Admitted, String>>;
@@ -38,6 +48,13 @@ pub(super) struct Outgoing {
     pub(super) connected: watch::Sender<Connected>,
 }
 
+/// The process of a member that a connection was made for.
+pub(super) struct Process {
+    pub(super) instance: Instance,
+    /// The member's process in the current view. `None` while it is not running.
+    pub(super) current: watch::Receiver<Option<Instance>>,
+}
+
 pub(super) fn encode(cluster: ClusterId, message: &Message) -> Vec<u8> {
     let header = [&[0; 4][..], &cluster.0.to_le_bytes()].concat();
     let header_bytes = header.len();
@@ -48,19 +65,46 @@ pub(super) fn encode(cluster: ClusterId, message: &Message) -> Vec<u8> {
 }
 
 /// Serves a connection until it closes.
-pub(super) async fn serve(links: &Arc<Links>, connection: Admitted, outgoing: Outgoing) {
+pub(super) async fn serve(
+    links: &Arc<Links>,
+    connection: Admitted,
+    outgoing: Outgoing,
+    process: Process,
+) {
     connection.set_max_concurrent_bi_streams(VarInt::from_u32(CALLS_MAX + 1));
+    let peer_finished = Arc::new(Notify::new());
     let accept = async {
         while let Ok((send, receive)) = connection.accept_bi().await {
             connection.pace(|| links.shared.now()).await;
-            let stream = serve_stream(links.clone(), connection.clone(), send, receive);
+            let stream = serve_stream(
+                links.clone(),
+                connection.clone(),
+                peer_finished.clone(),
+                send,
+                receive,
+            );
             links.shared.tasks.spawn(stream);
         }
     };
     // Datagrams only keep the connection alive during long calls.
     let discard = async { while connection.read_datagram().await.is_ok() {} };
     let write = async {
-        write_messages(&connection, outgoing).await;
+        let work = connection.work();
+        let finished = async {
+            tokio::join!(
+                write_messages(&connection, outgoing),
+                peer_finished.notified()
+            )
+        };
+        let hand_over = async {
+            connection.draining().await;
+            links.replace(connection.peer());
+            sleep(HAND_OVER_MAX).await;
+        };
+        tokio::select! {
+            _ = finished => drop(work),
+            () = hand_over => drop(work),
+        }
         // A replaced link still carries the peer's messages and the calls in progress.
         std::future::pending::<()>().await;
     };
@@ -68,6 +112,27 @@ pub(super) async fn serve(links: &Arc<Links>, connection: Admitted, outgoing: Ou
         () = accept => {}
         () = discard => {}
         () = write => {}
+        () = outlive(&connection, process) => connection.close(NOT_A_MEMBER, b"not a member"),
+    }
+}
+
+/// Completes when the process at the other end is no longer a running member.
+async fn outlive(connection: &Admitted, mut process: Process) {
+    loop {
+        let known = Some(process.instance);
+        let changed = process.current.wait_for(|current| *current != known);
+        let Ok(Some(successor)) = changed.await.map(|current| *current) else {
+            return;
+        };
+        // The successor may have connected before it appeared in the view, and then acknowledges this.
+        let arrivals = || connection.stats().udp_rx.datagrams;
+        let before = arrivals();
+        let _ = connection.send_datagram(vec![0].into());
+        sleep(RESTART_SILENCE_MAX).await;
+        if arrivals() == before {
+            return;
+        }
+        process.instance = successor;
     }
 }
 
@@ -79,15 +144,17 @@ async fn write_messages(connection: &Admitted, mut outgoing: Outgoing) -> Option
         .send_replace(Some(Ok(connection.clone())));
     let (mut stream, _) = opened.ok()?;
     stream.write_all(&[MESSAGE_STREAM]).await.ok()?;
-    loop {
-        let frame = outgoing.frames.recv().await?;
+    while let Some(frame) = outgoing.frames.recv().await {
         stream.write_all(&frame.bytes).await.ok()?;
     }
+    stream.finish().ok()?;
+    stream.stopped().await.ok().map(drop)
 }
 
 async fn serve_stream(
     links: Arc<Links>,
     connection: Admitted,
+    peer_finished: Arc<Notify>,
     send: SendStream,
     mut receive: RecvStream,
 ) {
@@ -95,10 +162,14 @@ async fn serve_stream(
         Some([MESSAGE_STREAM]) => {
             drop(send);
             read_messages(&links, &connection, receive).await;
+            peer_finished.notify_one();
         }
         Some([CALL_STREAM]) => {
-            let peer = connection.peer().clone();
+            let (peer, _work) = (connection.peer().clone(), connection.work());
+            // Closing the connection would discard a response that is not acknowledged.
+            let delivered = send.stopped();
             Box::pin(call::serve(&links, peer, send, receive)).await;
+            let _ = timeout(CALL_TIMEOUT_MAX, delivered).await;
         }
         _ => {}
     }

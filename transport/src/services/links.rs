@@ -1,24 +1,27 @@
 //! The connections of the services: one for each peer in use, opened on demand by either side.
 //!
 //! Sending never waits. A message that exceeds a queue's budget is dropped, and the state machine
-//! repairs the loss. QUIC closes a connection that has been idle for 30 s.
+//! repairs the loss. QUIC closes a connection that has been idle for 30 s. One whose peer is no longer
+//! running is closed at once, which releases its slot and its queue.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use convoke_core::services::Message;
 use convoke_core::{ClusterId, Instance, Instant, NodeId, NodeName};
 use quinn::ClientConfig;
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::{sleep, timeout};
 
 use super::call::Handlers;
-use super::link::{self, Connected, Frame, NOT_A_MEMBER, Outgoing};
+use super::link::{self, Connected, Frame, NOT_A_MEMBER, Outgoing, Process};
 use super::lock;
 use super::task::Input;
 use crate::error::RpcError;
 use crate::identity::SERVICES_ALPN;
+use crate::quic::canonical;
 use crate::quic::peers::Admitted;
 use crate::quic::shared::Shared;
 use crate::rpc;
@@ -60,6 +63,8 @@ pub(super) struct Links {
     pub(super) stats: Mutex<ServiceStats>,
     /// Shared by the services task, callers and connections; never held across an await.
     table: Mutex<BTreeMap<NodeId, Link>>,
+    /// The running process of each peer that has a connection or a dial, even if it is not in `table`.
+    processes: Mutex<BTreeMap<NodeId, watch::Sender<Option<Instance>>>>,
     room: Arc<Semaphore>,
     connections: Arc<Semaphore>,
     dials: Semaphore,
@@ -79,6 +84,7 @@ impl Links {
             handlers: Handlers::new(),
             stats: Mutex::default(),
             table: Mutex::default(),
+            processes: Mutex::default(),
             room: Arc::new(Semaphore::new(QUEUED_BYTES_MAX)),
             connections: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
             dials: Semaphore::new(DIALS_MAX),
@@ -102,9 +108,21 @@ impl Links {
         let bytes = link::encode(cluster, message);
         let size = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
         let queue = || {
-            let link = self.link(self.view().members.by_id(to)?)?;
-            let reserve = |room: Arc<Semaphore>| room.try_acquire_many_owned(size).ok();
-            let room = [reserve(link.room)?, reserve(self.room.clone())?];
+            let view = self.view();
+            let member = view.members.by_id(to)?;
+            let link = self.link(member)?;
+            let reserve = |room: Arc<Semaphore>, limit: usize, scope: &str| {
+                let full = |_: &_| {
+                    self.shared.log_limited(member.rpc_address, || {
+                    format!("({}) misses service messages, because {} MiB are queued for {scope}: they are sent again later", member.name, limit >> 20)
+                })
+                };
+                room.try_acquire_many_owned(size).inspect_err(full).ok()
+            };
+            let room = [
+                reserve(link.room, PEER_BYTES_MAX, "it")?,
+                reserve(self.room.clone(), QUEUED_BYTES_MAX, "all members")?,
+            ];
             link.frames.send(Frame { bytes, _room: room }).ok()
         };
         let is_queued = queue().is_some();
@@ -121,7 +139,7 @@ impl Links {
         member: &MemberView,
     ) -> Result<Admitted, String> {
         let link = self.link(member);
-        let mut link = link.ok_or("this node has too many open connections")?;
+        let mut link = link.ok_or_else(|| format!("this node {}", at_limit()))?;
         let connected = link.connected.wait_for(Option::is_some).await;
         let connected = connected.ok().and_then(|connected| connected.clone());
         connected.unwrap_or_else(|| Err("the connection was closed".into()))
@@ -129,8 +147,9 @@ impl Links {
 
     /// Serves a connection that a peer opened, if that peer is or soon becomes a member.
     pub(super) fn accept(self: &Arc<Self>, connection: Admitted, peer: NodeName) {
-        let Ok(slot) = self.connections.clone().try_acquire_owned() else {
-            return connection.close(0_u32.into(), b"too many connections");
+        let Some(slot) = self.slot(canonical(connection.remote_address())) else {
+            let reason = format!("the member {}", at_limit());
+            return connection.close(0_u32.into(), reason.as_bytes());
         };
         let links = self.clone();
         self.shared.tasks.spawn(async move {
@@ -141,21 +160,33 @@ impl Links {
             };
             let (link, outgoing) = links.new_link(&member);
             links.insert(peer.id(), link);
-            link::serve(&links, connection, outgoing).await;
+            link::serve(&links, connection, outgoing, links.follow(&member)).await;
             links.forget_closed();
         });
     }
 
-    /// Stops using the connections to processes that are no longer running members.
-    pub(super) fn retire(&self, view: &View) {
-        lock(&self.table).retain(|id, link| {
-            let member = view.members.by_id(*id);
-            let member = member.filter(|member| member.state.is_running());
-            if let (None, Some(Ok(connection))) = (member, &*link.connected.borrow()) {
-                connection.close(NOT_A_MEMBER, b"not a member");
-            }
-            member.is_some_and(|member| member.profile().instance == link.instance)
-        });
+    /// Ends the connections to processes that are no longer running members.
+    pub(super) fn retire(&self) {
+        let processes = lock(&self.processes);
+        // Read under the lock, so that an older view never follows a newer one.
+        let view = self.view();
+        for (id, current) in &*processes {
+            publish_process(current, &view, *id);
+        }
+        drop(processes);
+        lock(&self.table).retain(|id, link| running_process(&view, *id) == Some(link.instance));
+    }
+
+    /// Dials a peer whose connection is draining, unless it has a newer one. The peer then switches too.
+    pub(super) fn replace(self: &Arc<Self>, peer: &NodeName) {
+        let (view, now) = (self.view(), self.shared.now());
+        let Some(member) = view.running_member(peer) else {
+            return;
+        };
+        let is_usable = |link: &Link| link.is_usable(member, now);
+        if !lock(&self.table).get(&peer.id()).is_some_and(is_usable) {
+            self.link(member);
+        }
     }
 
     /// Releases the socket, and the handlers, which may hold the node.
@@ -173,15 +204,23 @@ impl Links {
             link.used = now;
             return Some(link.clone());
         }
-        let slot = self.connections.clone().try_acquire_owned().ok()?;
+        let slot = self.slot(member.rpc_address)?;
         let (link, outgoing) = self.new_link(member);
         table.insert(member.name.id(), link.clone());
         drop(table);
         let (links, member) = (self.clone(), member.clone());
         self.shared.tasks.spawn(async move {
             let _slot = slot;
-            match links.dial(&member).await {
-                Ok(connection) => link::serve(&links, connection, outgoing).await,
+            let mut process = links.follow(&member);
+            let dialed = tokio::select! {
+                biased;
+                _ = process.current.wait_for(Option::is_none) => {
+                    Err(format!("{} is no longer running", member.name))
+                }
+                dialed = links.dial(&member) => dialed,
+            };
+            match dialed {
+                Ok(connection) => link::serve(&links, connection, outgoing, process).await,
                 Err(cause) => {
                     tracing::debug!(node = %links.shared.name(), member = %member.name, "{cause}");
                     lock(&links.stats).dials_failed += 1;
@@ -193,6 +232,25 @@ impl Links {
             links.forget_closed();
         });
         Some(link)
+    }
+
+    fn slot(&self, peer: SocketAddr) -> Option<OwnedSemaphorePermit> {
+        let slot = self.connections.clone().try_acquire_owned().ok();
+        if slot.is_none() && !self.connections.is_closed() {
+            let words = || format!("gets no connection, because this node {}", at_limit());
+            self.shared.log_limited(peer, words);
+        }
+        slot
+    }
+
+    fn follow(&self, member: &MemberView) -> Process {
+        let (id, mut processes) = (member.name.id(), lock(&self.processes));
+        let current = processes.entry(id).or_default();
+        publish_process(current, &self.view(), id);
+        Process {
+            instance: member.profile().instance,
+            current: current.subscribe(),
+        }
     }
 
     async fn dial(&self, member: &MemberView) -> Result<Admitted, String> {
@@ -233,13 +291,30 @@ impl Links {
 
     fn forget_closed(&self) {
         lock(&self.table).retain(|_, link| !link.frames.is_closed());
+        lock(&self.processes).retain(|_, current| !current.is_closed());
     }
 }
 
 impl Link {
     fn is_usable(&self, member: &MemberView, now: Instant) -> bool {
+        let is_draining = matches!(&*self.connected.borrow(), Some(Ok(it)) if it.is_draining());
         !self.frames.is_closed()
+            && !is_draining
             && self.instance == member.profile().instance
             && now - self.used < UNUSED_MAX
     }
+}
+
+fn running_process(view: &View, id: NodeId) -> Option<Instance> {
+    let member = view.members.by_id(id)?;
+    member.state.is_running().then(|| member.profile().instance)
+}
+
+fn publish_process(current: &watch::Sender<Option<Instance>>, view: &View, id: NodeId) {
+    let found = running_process(view, id);
+    current.send_if_modified(|current| std::mem::replace(current, found) != found);
+}
+
+fn at_limit() -> String {
+    format!("has reached its limit of {CONNECTIONS_MAX} service connections")
 }

@@ -179,7 +179,7 @@ impl Task {
             (self.cluster, self.manual_joins) = (view.cluster_id(), view.manual_joins);
             self.disk.flush();
         }
-        self.links.retire(&view);
+        self.links.retire();
         if with_members {
             let peers = view.serving();
             let peers = peers.map(|peer| (peer.name.id(), peer.state == MemberState::Suspect));

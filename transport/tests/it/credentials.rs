@@ -8,7 +8,9 @@ use convoke::ca::Authority;
 use convoke::identity::{GOSSIP_ALPN, RPC_ALPN, server_name};
 use convoke::secret::Keyring;
 use convoke::security::{PkiFiles, RotationError, Secrets, Security, Stage};
-use convoke::{Identity, MemberState, Node, Options, Secret};
+use convoke::{CallError, Identity, MemberState, Node, Options, Payload, Secret};
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use crate::common::{
@@ -126,6 +128,147 @@ async fn a_retired_secret_also_loses_its_connections_to_the_services() {
     nodes[0].set_security(only_new).await.unwrap();
     let reason = timeout(PATIENCE, connection.closed()).await.unwrap();
     assert!(reason.to_string().contains("retired secret"), "{reason}");
+}
+
+/// Calls in both directions between two nodes, whose handlers wait to be released.
+struct HeldCalls {
+    release: watch::Sender<bool>,
+    calls: Vec<JoinHandle<Result<Payload, CallError>>>,
+}
+
+impl HeldCalls {
+    async fn start(nodes: &[Node]) -> Self {
+        let (release, mut calls) = (watch::Sender::new(false), Vec::new());
+        for (from, to) in [(0, 1), (1, 0)] {
+            let (caller, server, gate) = (nodes[from].clone(), &nodes[to], release.clone());
+            let handler = move |_| {
+                let mut gate = gate.subscribe();
+                async move { gate.wait_for(|it| *it).await.map(|_| Self::response()) }
+            };
+            server.handle_calls("held", handler).unwrap();
+            let name = server.name().clone();
+            calls.push(tokio::spawn(async move {
+                caller.call(&name, "held", "", 10 * PATIENCE).await
+            }));
+            until("the handler runs", || {
+                (release.receiver_count() < calls.len()).then(String::new)
+            })
+            .await;
+        }
+        Self { release, calls }
+    }
+
+    /// Large enough to be in transit for several round trips.
+    fn response() -> Payload {
+        vec![7; 1 << 20].into()
+    }
+
+    async fn finish(self) {
+        self.release.send_replace(true);
+        for call in self.calls {
+            let response = timeout(PATIENCE, call).await.unwrap().unwrap();
+            assert!(response.unwrap() == Self::response());
+        }
+    }
+}
+
+async fn until_connections(node: &Node, wanted: impl Fn(u64) -> bool) {
+    until("the node has so many service connections", || {
+        let open = node.stats().services.connections;
+        (!wanted(open)).then(|| open.to_string())
+    })
+    .await;
+}
+
+/// Calls and asks in both directions, for longer than an idle connection takes to drain.
+async fn keep_busy(nodes: &[Node]) {
+    let began = tokio::time::Instant::now();
+    while began.elapsed() < Duration::from_secs(5) {
+        for (from, to) in [(0, 1), (1, 0)] {
+            let call = nodes[from].call(nodes[to].name(), "ping", "", PATIENCE);
+            call.await.unwrap();
+            for (_, answer) in nodes[from].fingerprints(PATIENCE).await {
+                answer.unwrap();
+            }
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+#[tokio::test]
+async fn a_renewal_lets_calls_finish_and_then_closes_their_connection() {
+    let directory = tempfile::tempdir().unwrap();
+    let nodes = fleet(2, |options| {
+        options.security = certified(directory.path(), options.name.as_str());
+        options.engine = convoke::EngineConfig::lan();
+    })
+    .await;
+    let held = HeldCalls::start(&nodes).await;
+    let renewed = certified(directory.path(), nodes[0].name().as_str());
+    nodes[0].set_security(renewed).await.unwrap();
+    keep_busy(&nodes).await;
+    until_connections(&nodes[1], |open| open >= 2).await;
+    held.finish().await;
+    // Work that had stayed on the old connection would keep it open.
+    tokio::select! {
+        () = until_connections(&nodes[1], |open| open == 1) => {}
+        () = async { loop { keep_busy(&nodes).await; } } => {}
+    }
+}
+
+#[tokio::test]
+async fn a_rotation_waits_for_calls_in_progress() {
+    let directory = tempfile::tempdir().unwrap();
+    let nodes = fleet_with_files(3, directory.path()).await;
+    let held = HeldCalls::start(&nodes).await;
+    let former = nodes[0].credentials().secrets;
+    let work = async {
+        until("the secret is switched", || {
+            (nodes[0].credentials().secrets[0] == former[0]).then(String::new)
+        })
+        .await;
+        keep_busy(&nodes).await;
+        assert!(nodes[0].credentials().secrets.contains(&former[0]));
+        held.finish().await;
+    };
+    let (rotated, ()) = tokio::join!(nodes[2].rotate_secret(false, drop), work);
+    assert_eq!(
+        nodes[0].credentials().secrets,
+        [rotated.unwrap().fingerprint]
+    );
+    keep_busy(&nodes).await;
+    for node in &nodes {
+        assert_eq!(node.stats().connections_revoked, 0, "{node:?}");
+    }
+}
+
+#[tokio::test]
+async fn retiring_a_secret_cuts_a_connection_that_is_draining() {
+    let [old, new] = [(); 2].map(|()| Secret::generate());
+    let keyring = |first: &Secret, second: &Secret| {
+        with_secrets(Secrets::Fixed(
+            Keyring::new(first.clone(), [second.clone()]).unwrap(),
+        ))
+    };
+    let nodes = fleet(2, |options| {
+        options.security = keyring(&old, &new);
+        options.engine = convoke::EngineConfig::lan();
+    })
+    .await;
+    let held = HeldCalls::start(&nodes).await;
+    nodes[0].set_security(keyring(&new, &old)).await.unwrap();
+    until_connections(&nodes[1], |open| open >= 2).await;
+    nodes[1]
+        .set_security(with_secrets(Secrets::Fixed(new.into())))
+        .await
+        .unwrap();
+    for call in held.calls {
+        let ended = timeout(PATIENCE, call).await.unwrap().unwrap();
+        assert!(
+            matches!(ended, Err(CallError::Disconnected(_))),
+            "{ended:?}"
+        );
+    }
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@
 mod handlers;
 mod kv;
 mod messaging;
+mod storage;
 mod tags;
 
 use std::fs::{self, File};

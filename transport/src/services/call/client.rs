@@ -77,6 +77,7 @@ async fn call_remote(
 ) -> Result<Response, CallError> {
     let connection = links.connection(member).await;
     let connection = connection.map_err(CallError::Unreachable)?;
+    let _work = connection.work();
     let keep_alive = async {
         loop {
             sleep(KEEP_ALIVE).await;

@@ -10,7 +10,7 @@ use convoke::{CallError, Identity, Node, Payload, Secret};
 use tokio::sync::Semaphore;
 
 use super::in_time;
-use crate::common::{PATIENCE, fleet, name, options, until};
+use crate::common::{PATIENCE, address, fleet, name, options, until};
 
 #[tokio::test]
 async fn a_call_returns_the_response_or_a_typed_error() {
@@ -153,4 +153,53 @@ async fn a_holder_of_the_secret_that_is_not_a_member_is_turned_away() {
     let connecting = endpoint.connect_with(config, node.rpc_address(), &server_name);
     let closed = in_time(connecting.unwrap().await.unwrap().closed()).await;
     assert!(closed.to_string().contains("not a member"), "{closed}");
+}
+
+#[tokio::test]
+async fn a_restarted_or_removed_member_releases_all_its_connections() {
+    let (secret, dir) = (Secret::generate(), tempfile::tempdir().unwrap());
+    // Neither a failure declaration nor a stateless reset may end the connection instead.
+    let mut settings = options("b@127.0.0.1", &secret);
+    (settings.engine, settings.data_dir) = (convoke::EngineConfig::lan(), Some(dir.path().into()));
+    let mut own = options("a@127.0.0.1", &secret);
+    own.engine = convoke::EngineConfig::lan();
+    let node = Node::start(own).await.unwrap();
+    let member = Node::start(settings.clone()).await.unwrap();
+    member.join(&address(&node)).await.unwrap();
+    let open = || usize::try_from(node.stats().services.connections).unwrap();
+    let endpoint = quinn::Endpoint::client("127.0.0.1:0".parse().unwrap()).unwrap();
+    let connect = async || {
+        let identity = Identity::new(member.name(), &secret).unwrap();
+        let config = identity.client_config(b"convoke-services/1");
+        let server_name = convoke::identity::server_name(node.name().id());
+        let connecting = endpoint.connect_with(config, node.rpc_address(), &server_name);
+        let connection = connecting.unwrap().await.unwrap();
+        let messages = connection.accept_bi().await.unwrap();
+        (connection, messages)
+    };
+    node.call(member.name(), "ping", "", PATIENCE)
+        .await
+        .unwrap();
+    // These two answer, like a successor that has connected before it appeared in the view.
+    let early = [in_time(connect()).await, in_time(connect()).await];
+    member.halt().await;
+    settings.listen = Some(member.gossip_address());
+    let successor = Node::start(settings).await.unwrap();
+    successor.wait_for(|view| view.size() == 2).await;
+    until("only the connections that answer remain", || {
+        let is_closed = early.iter().any(|it| it.0.close_reason().is_some());
+        assert!(!is_closed);
+        (open() != 2).then(|| open().to_string())
+    })
+    .await;
+
+    node.force_leave(member.name()).await.unwrap();
+    for (connection, _) in &early {
+        let closed = in_time(connection.closed()).await;
+        assert!(closed.to_string().contains("not a member"), "{closed}");
+    }
+    until("no connection remains", || {
+        (open() != 0).then(|| open().to_string())
+    })
+    .await;
 }

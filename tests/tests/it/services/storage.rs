@@ -1,0 +1,141 @@
+//! Disks that hang or fail, and damaged files in the data directory.
+
+use std::fs;
+
+use convoke_tests::web::Request;
+use convoke_tests::{Disk, Fleet, Node, eventually};
+
+use super::{DEADLINE, cluster, json, output, wait_for_output};
+
+/// Waits until every report names the file, or none does.
+#[track_caller]
+fn wait_for_problem(node: &Node, file: Option<&str>) {
+    eventually(&format!("the problem is {file:?}"), DEADLINE, || {
+        let [ready, status] = [&["health"][..], &["cluster", "status"]].map(|it| node.convoke(it));
+        let document = node.convoke(&["cluster", "status", "--json"]).stdout;
+        let document: serde_json::Value = serde_json::from_str(&document).expect("JSON");
+        let storage = document["health"]["storage"].as_str();
+        let is_shown = match file {
+            Some(file) => [storage.unwrap_or_default(), &ready.stderr, &status.stdout]
+                .iter()
+                .all(|text| text.contains(file)),
+            None => storage.is_none() && node.ready().is_ok(),
+        };
+        is_shown
+            .then_some(())
+            .ok_or(format!("{ready:?} {status:?}"))
+    });
+    let metrics = Request::get("/metrics").send(node.http_address()).body;
+    let gauge = format!("convoke_storage_failing {}", u8::from(file.is_some()));
+    assert!(metrics.contains(&gauge), "{metrics}");
+    output(node, &["health", "--live"]);
+}
+
+/// Breaks the disk under a write to each file in turn.
+fn each_file_shows_the_problem_until_it_ends(spoil: fn(&Disk)) {
+    let (fleet, disk) = (Fleet::new(), Disk::new());
+    let node = fleet.launch(1).on_disk(&disk).start();
+    let mut peer = fleet.start(2);
+    node.join(&peer.name);
+    Node::wait_until_one(&[&node, &peer]);
+    peer.terminate();
+    for (file, write) in [
+        ("state.json", &["cluster", "force-leave", &peer.name][..]),
+        ("kv.log", &["kv", "put", "key", "value"]),
+        ("tags.json", &["tags", "set", "a=1"]),
+    ] {
+        wait_for_problem(&node, None);
+        let logged = node.log().len();
+        spoil(&disk);
+        let mut command = node.convoke_in_background(write);
+        wait_for_problem(&node, Some(file));
+        node.wait_for_log(&["ERROR", file]);
+        disk.heal();
+        command.wait().expect("the child is ours");
+        wait_for_problem(&node, None);
+        let log = node.wait_for_log(&[file, "is writable again"]);
+        let errors = log[logged..]
+            .lines()
+            .filter(|line| line.contains("ERROR") && line.contains(file));
+        assert_eq!(errors.count(), 1, "{log}");
+    }
+}
+
+#[test]
+fn a_hung_disk_shows_until_it_recovers() {
+    each_file_shows_the_problem_until_it_ends(Disk::hang);
+}
+
+#[test]
+fn a_failing_disk_shows_until_it_recovers() {
+    each_file_shows_the_problem_until_it_ends(Disk::fail);
+}
+
+#[test]
+fn a_node_with_a_hung_disk_stops() {
+    let (fleet, disk) = (Fleet::new(), Disk::new());
+    let mut nodes = cluster(&fleet, 3, |n, launch| match n {
+        1 => launch.on_disk(&disk),
+        _ => launch,
+    });
+    Node::wait_until_voters(&nodes);
+    disk.hang();
+    nodes[0]
+        .convoke(&["kv", "put", "key", "value"])
+        .expect_code(1);
+    nodes[0].signal(rustix::process::Signal::TERM);
+    assert_eq!(nodes[0].wait_until_ended(DEADLINE), Some(0));
+    wait_for_output(&nodes[1], &["kv", "get", "key"], "value\n");
+}
+
+#[test]
+fn a_node_recovers_from_each_empty_or_damaged_file() {
+    let fleet = Fleet::new();
+    let seeds = [1, 2, 3].map(|n| fleet.name(n));
+    let mut nodes = Node::start_all((1..=3).map(|n| {
+        let seeded = |launch: convoke_tests::Launch, seed: &String| launch.args(&["--seed", seed]);
+        seeds.iter().fold(fleet.launch(n), seeded)
+    }));
+    Node::wait_until_voters(&nodes);
+    output(&nodes[0], &["kv", "put", "key", "value"]);
+    for node in &nodes {
+        wait_for_output(node, &["kv", "get", "key"], "value\n");
+    }
+    let dir = nodes[0].data_dir();
+    for (content, suffix) in [("", "damaged"), ("\0\0garbage", "damaged.2")] {
+        for file in ["state.json", "kv.log", "tags.json", "http.token", "lock"] {
+            nodes[0].kill();
+            fs::write(dir.join(file), content).expect("our directory");
+            nodes[0].restart();
+            let (status, copy) = (
+                output(&nodes[0], &["cluster", "status"]),
+                format!("{file}.{suffix}"),
+            );
+            if file != "lock" {
+                assert!(status.contains(&format!("renamed to {copy}:")), "{status}");
+                assert_eq!(
+                    fs::read_to_string(dir.join(copy)).expect("the copy"),
+                    content
+                );
+            }
+            assert!(!status.contains("HTTP is off"), "{status}");
+            Node::wait_until_one_within(&nodes.iter().collect::<Vec<_>>(), DEADLINE);
+            eventually("the node is ready", DEADLINE, || nodes[0].ready());
+            wait_for_output(&nodes[0], &["kv", "get", "key"], "value\n");
+        }
+    }
+}
+
+#[test]
+fn keys_that_outlive_their_state_file_are_backed_up() {
+    let fleet = Fleet::new();
+    let mut node = fleet.start(1);
+    output(&node, &["kv", "put", "key", "value"]);
+    node.kill();
+    fs::write(node.data_dir().join("state.json"), "").expect("our directory");
+    node.restart();
+    node.wait_for_log(&["kv-backup-1.json"]);
+    let backup = node.data_dir().join("kv-backup-1.json");
+    output(&node, &["kv", "import", &backup.display().to_string()]);
+    assert_eq!(json(&node, &["kv", "list", "--json"])[0]["value"], "value");
+}
