@@ -175,6 +175,15 @@ impl Engine {
         self.edit_profile(now, |profile| profile.address = address);
     }
 
+    /// Replaces the version in this node's profile, and tells the other members.
+    ///
+    /// # Panics
+    /// If it is longer than 64 bytes.
+    pub fn set_version(&mut self, now: Instant, version: &str) {
+        assert!(version.len() <= 64, "a version has at most 64 bytes");
+        self.edit_profile(now, |profile| profile.version = version.into());
+    }
+
     fn edit_profile(&mut self, now: Instant, edit: impl FnOnce(&mut Profile)) {
         let mut profile = (**self.profile()).clone();
         edit(&mut profile);

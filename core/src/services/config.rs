@@ -30,6 +30,9 @@ pub struct ServicesConfig {
     pub event_window: Duration,
     /// Time between two digests. Shorter repairs a loss sooner and sends more. Default 1 s.
     pub sync_interval: Duration,
+    /// How long a graceful stop may take to hand off writes and events, and to finish queries and
+    /// calls. At most 1 hour. Default 15 s.
+    pub drain_timeout: Duration,
 }
 
 /// A field of [`ServicesConfig`] is out of range.
@@ -53,6 +56,7 @@ impl Default for ServicesConfig {
             orphan_grace: Duration::from_secs(3600),
             event_window: Duration::from_secs(60),
             sync_interval: Duration::from_secs(1),
+            drain_timeout: Duration::from_secs(15),
         }
     }
 }
@@ -78,6 +82,8 @@ impl ServicesConfig {
         check(writers, "writers_max", "from 1 to 65,536")?;
         let window = (1..=3600).contains(&self.event_window.as_secs());
         check(window, "event_window", "from 1 s to 1 h")?;
+        let drain = self.drain_timeout.as_secs() <= 3600;
+        check(drain, "drain_timeout", "at most 1 h")?;
         let interval = (10..=60_000).contains(&self.sync_interval.as_millis());
         check(interval, "sync_interval", "from 10 ms to 1 min")
     }

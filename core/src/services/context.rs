@@ -1,6 +1,6 @@
 //! What every service needs: the time, the peers, randomness and a way to send.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -37,12 +37,21 @@ impl RunId {
     }
 }
 
+/// A version vector: the last write or event that a node has seen of each run.
+pub(crate) type Seen = BTreeMap<RunId, u64>;
+
+pub(super) fn covers(seen: &Seen, run: RunId, sequence: u64) -> bool {
+    sequence <= seen.get(&run).copied().unwrap_or(0)
+}
+
 #[derive(Debug)]
 pub(crate) struct Context {
     pub(super) config: ServicesConfig,
     pub(super) me: NodeName,
     pub(super) peers: Peers,
     pub(super) now: Now,
+    /// Whether the node is stopping, and refuses new work.
+    pub(super) is_draining: bool,
     pub(super) rng: fastrand::Rng,
     pub(super) outputs: VecDeque<Output>,
     /// Messages from this node to itself, handled before the current input returns.

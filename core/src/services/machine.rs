@@ -6,11 +6,15 @@ use std::time::Duration;
 
 use super::config::ServicesConfig;
 use super::context::{Context, Now};
+use super::handoff::Handoff;
+use super::inventory::{self, Inventory};
 use super::kv::{Entry, Key, KvUsage, Record, Replica};
+use super::lifecycle::{Lifecycle, Outstanding, Phase};
 use super::output::{Output, Rejected};
 use super::payload::Payload;
-use super::peers::Peers;
+use super::peers::{Peer, Peers};
 use super::query::{Queries, Query, QueryId, QueryReply};
+use super::readiness::Readiness;
 use super::user_event::Events;
 use super::wire::{Body, Digest, Item, Message, batches};
 use crate::name::{NodeId, NodeName};
@@ -18,6 +22,12 @@ use crate::time::Instant;
 
 /// How long an out-of-order broadcast waits for its predecessors before they are fetched.
 const REORDER_WAIT: Duration = Duration::from_millis(200);
+/// Sync intervals without agreement with any peer after which the keys are out of sync. Each node
+/// receives a digest at least every 22.
+const OUT_OF_SYNC_INTERVALS: u32 = 30;
+/// Sync intervals for which a node still announces keys after the last one was deleted. Every change
+/// of the announcement is gossiped to all members.
+const HOLDER_TICKS: u32 = 30;
 
 /// One node's key-value replica, user events and queries.
 ///
@@ -29,6 +39,12 @@ pub struct Services {
     kv: Replica,
     events: Events,
     queries: Queries,
+    readiness: Readiness,
+    handoff: Option<Handoff>,
+    /// The node announces keys while this is above zero.
+    holder_ticks: u32,
+    /// Since when the node has had keys to compare, and has not agreed with a peer.
+    unconfirmed_since: Option<Instant>,
     /// When the next digest is due. `None` while this node holds nothing.
     tick_at: Option<Instant>,
     ticks: usize,
@@ -51,14 +67,20 @@ impl Services {
             peers: Peers::new(me.id(), []),
             me,
             now,
+            is_draining: false,
             rng: fastrand::Rng::with_seed(seed),
             outputs: VecDeque::new(),
             loopback: VecDeque::new(),
             unsent: Vec::new(),
         };
+        let kv = Replica::restore(stored);
         Self {
             cx,
-            kv: Replica::restore(stored),
+            holder_ticks: if kv.usage().keys > 0 { HOLDER_TICKS } else { 0 },
+            kv,
+            readiness: Readiness::default(),
+            handoff: None,
+            unconfirmed_since: None,
             events: Events::new(now.instant),
             queries: Queries::default(),
             tick_at: None,
@@ -67,14 +89,28 @@ impl Services {
         }
     }
 
-    /// Sets the running members that [support](super::is_supported_by) the services, each with
-    /// whether it is suspected. While there is no [deadline](Services::deadline), this call can be
-    /// put off until the next input.
+    /// Takes the keys that this node owns from its peers, because its stored state was damaged.
+    /// Otherwise a node without stored state deletes them.
+    pub fn recover_owned_keys(&mut self) {
+        self.kv.recover_owned_keys();
+    }
+
+    /// Like [`Services::set_peers`], from ids and whether each member is suspected. Without their
+    /// profiles, the node uses only the messages of release 0.1.1, and counts as synchronized.
     pub fn set_members(&mut self, now: Now, members: impl IntoIterator<Item = (NodeId, bool)>) {
+        self.readiness.assume();
+        self.set_peers(now, members.into_iter().map(Peer::unknown), true);
+    }
+
+    /// Sets the running members, including this node. Without quorum, the node does not conclude
+    /// from their profiles that the cluster has no keys.
+    pub fn set_peers(&mut self, now: Now, peers: impl IntoIterator<Item = Peer>, has_quorum: bool) {
         self.cx.now = now;
-        let peers = Peers::new(self.cx.me.id(), members);
+        let peers = Peers::new(self.cx.me.id(), peers);
         let before = std::mem::replace(&mut self.cx.peers, peers);
         self.kv.on_members(&mut self.cx, &before);
+        self.queries.on_members(&self.cx);
+        self.readiness.on_members(&self.cx, &before, has_quorum);
         // Every new member is some node's new successor, and has no other way to learn of the data.
         if let Some(&successor) = self.cx.peers.neighbours().first()
             && before.neighbours().first() != Some(&successor)
@@ -87,7 +123,8 @@ impl Services {
     /// kept, to merge with that cluster's. Set the new members next.
     pub fn change_cluster(&mut self, now: Now) {
         self.cx.unsent.clear();
-        self.set_members(now, []);
+        self.set_peers(now, [], false);
+        self.readiness = Readiness::default();
         self.events = Events::new(now.instant);
         self.repair = None;
     }
@@ -96,7 +133,73 @@ impl Services {
     /// unless it had no values.
     pub fn clear_kv(&mut self, now: Now) -> Option<Record> {
         self.cx.now = now;
+        self.holder_ticks = 0;
         self.kv.clear(&mut self.cx)
+    }
+
+    /// The node's phase and the state of its keys, as of the last [`Services::poll_output`].
+    pub fn lifecycle(&self) -> Lifecycle {
+        let is_synchronized = self.readiness.is_synchronized();
+        let phase = match self.readiness.deadline() {
+            _ if self.cx.is_draining => Phase::Draining,
+            _ if is_synchronized => Phase::Ready,
+            Some(_) => Phase::Synchronizing,
+            None => Phase::Starting,
+        };
+        let (keys_received, bytes_received) = self.kv.staged();
+        let limit = self.cx.config.sync_interval * OUT_OF_SYNC_INTERVALS;
+        let unconfirmed = self
+            .unconfirmed_since
+            .map(|since| self.cx.now.instant - since);
+        let out_of_sync = unconfirmed.filter(|span| *span >= limit);
+        Lifecycle {
+            phase,
+            is_synchronized,
+            keys_received,
+            bytes_received,
+            keys_expected: self.readiness.keys_expected(),
+            out_of_sync: out_of_sync.map(|span| Duration::from_secs(span.as_secs())),
+        }
+    }
+
+    /// Whether this node's profile should [announce](super::announced_version) keys.
+    pub fn holds_keys(&self) -> bool {
+        self.holder_ticks > 0
+    }
+
+    /// Refuses new writes, events and queries from now on, and [hands off](Services::hand_off). The
+    /// node may leave when nothing is [outstanding](Services::outstanding).
+    pub fn drain(&mut self, now: Now) {
+        if !std::mem::replace(&mut self.cx.is_draining, true) {
+            self.hand_off(now);
+        }
+    }
+
+    /// Has another member confirm that it holds all keys and events that this node holds now.
+    pub fn hand_off(&mut self, now: Now) {
+        self.cx.now = now;
+        let (writes, events) = (
+            self.kv.version_vector(),
+            self.events.active_heads(now.instant),
+        );
+        self.handoff = Some(Handoff::new(writes, events, now.instant));
+    }
+
+    /// Stops asking for a confirmation, unless the node is draining.
+    pub fn cancel_handoff(&mut self) {
+        self.handoff.take_if(|_| !self.cx.is_draining);
+    }
+
+    /// The work that this node has accepted and not finished.
+    pub fn outstanding(&self) -> Outstanding {
+        let handoff = self.handoff.as_ref();
+        Outstanding {
+            writes: self.kv.unreplicated(),
+            events: self.events.unreplicated(),
+            queries: self.queries.in_progress(self.cx.now.instant),
+            is_replicated: handoff.is_some_and(Handoff::is_confirmed),
+            is_handing_off: handoff.is_some_and(|handoff| !handoff.is_finished(&self.cx)),
+        }
     }
 
     /// Fetches a peer's key-value state, unless a fetch is under way. [`Output::Synced`] follows.
@@ -108,9 +211,10 @@ impl Services {
     /// Sets a key, or deletes it if `value` is `None`. Returns whether the key had a value.
     ///
     /// # Errors
-    /// If the key is invalid or belongs to another node, or a size limit would be exceeded.
+    /// If the key is invalid or belongs to another node, a size limit would be exceeded, or the node
+    /// is draining.
     pub fn write(&mut self, now: Now, key: Key, value: Option<Payload>) -> Result<bool, Rejected> {
-        self.cx.now = now;
+        self.admit(now)?;
         self.kv.write(&mut self.cx, key, value)
     }
 
@@ -131,8 +235,15 @@ impl Services {
 
     /// The key-value changes since the last call, for the driver to store. The first record is
     /// [complete](Record::is_complete). A driver without a disk never calls this.
+    ///
+    /// It first finishes a [merge](Services::is_merging), in one step.
     pub fn take_record(&mut self) -> Option<Record> {
-        self.kv.take_record()
+        self.kv.take_record(&mut self.cx)
+    }
+
+    /// Whether a large fetch is being applied, one step in each [`Services::handle_timeout`].
+    pub fn is_merging(&self) -> bool {
+        self.kv.is_merging()
     }
 
     /// Makes the next [`Services::take_record`] return the complete state.
@@ -143,9 +254,9 @@ impl Services {
     /// Sends a user event to every member, including this node. Returns its sequence number.
     ///
     /// # Errors
-    /// If the name or the payload is invalid, or this node has used its budget for now.
+    /// If the name or the payload is invalid, or this node is draining or has used its budget for now.
     pub fn send_event(&mut self, now: Now, name: &str, payload: Payload) -> Result<u64, Rejected> {
-        self.cx.now = now;
+        self.admit(now)?;
         self.events.send(&mut self.cx, name, payload)
     }
 
@@ -154,7 +265,8 @@ impl Services {
     /// unsupported.
     ///
     /// # Errors
-    /// If the name, the payload or the timeout is invalid, or too many queries are in progress.
+    /// If the name, the payload or the timeout is invalid, too many queries are in progress, or the
+    /// node is draining.
     pub fn query(
         &mut self,
         now: Now,
@@ -163,7 +275,7 @@ impl Services {
         targets: Vec<NodeName>,
         timeout: Duration,
     ) -> Result<QueryId, Rejected> {
-        self.cx.now = now;
+        self.admit(now)?;
         self.queries
             .ask(&mut self.cx, name, payload, targets, timeout)
     }
@@ -214,11 +326,18 @@ impl Services {
         for items in batches(std::mem::take(&mut self.cx.unsent), Item::bytes) {
             self.cx.broadcast(&items, self.cx.me.id());
         }
-        if self.tick_at.is_none() && !(self.kv.is_empty() && self.events.is_empty()) {
+        if self.cx.outputs.is_empty() {
+            self.advance_lifecycle();
+        }
+        let is_used = !self.kv.is_empty() || !self.events.is_empty() || self.cx.peers.has_holder();
+        if self.tick_at.is_none() && (is_used || self.holds_keys()) {
             let jitter = 0.75 + self.cx.rng.f64() / 2.0;
             self.tick_at = Some(self.cx.now.instant + self.cx.config.sync_interval.mul_f64(jitter));
         }
         let output = self.cx.outputs.pop_front();
+        if matches!(output, Some(Output::Synced)) {
+            self.unconfirmed_since = None;
+        }
         if output.is_none() {
             self.cx.outputs.shrink_to(64);
         }
@@ -233,17 +352,70 @@ impl Services {
             repair,
             self.kv.deadline(),
             self.queries.deadline(),
+            self.readiness.deadline(),
+            (self.handoff.as_ref()).and_then(|handoff| handoff.deadline(&self.cx)),
         ];
         timers.into_iter().flatten().min()
     }
 
+    fn admit(&mut self, now: Now) -> Result<(), Rejected> {
+        self.cx.now = now;
+        (!self.cx.is_draining)
+            .then_some(())
+            .ok_or(Rejected::Draining)
+    }
+
+    fn advance_lifecycle(&mut self) {
+        self.readiness.poll(&mut self.cx, &self.kv);
+        let has_keys = self.kv.usage().keys > 0;
+        if has_keys && (self.holds_keys() || self.readiness.is_synchronized()) {
+            self.holder_ticks = HOLDER_TICKS;
+        }
+        let compares = self.cx.peers.has_holder() || (has_keys && !self.cx.peers.is_empty());
+        let since = self.unconfirmed_since.unwrap_or(self.cx.now.instant);
+        self.unconfirmed_since = compares.then_some(since);
+        let asked = self.handoff.as_mut().map(|handoff| handoff.poll(&self.cx));
+        for peer in asked.into_iter().flatten() {
+            inventory::request(&mut self.cx, peer);
+            self.send_digest(peer, true);
+        }
+    }
+
     fn dispatch(&mut self, from: &NodeName, body: Body) {
+        if !self.cx.peers.is_current(from.id())
+            && let Some(inventory) = Inventory::of_pull(&body)
+        {
+            self.on_inventory(from.id(), &inventory);
+        }
         match body {
             Body::Broadcast { until, items } => self.on_broadcast(from.id(), until, items),
             Body::Digest { digest, is_reply } => self.on_digest(from.id(), digest, is_reply),
             Body::Sync(message) => self.kv.on_sync(&mut self.cx, from.id(), message),
             Body::Repair(message) => self.events.on_repair(&mut self.cx, from.id(), message),
-            Body::Query(message) => self.queries.on_message(&mut self.cx, from, message),
+            Body::Query(message) => self.queries.on_message(&mut self.cx, from, None, message),
+            Body::Routed(routed) => self.queries.on_routed(&mut self.cx, from.id(), routed),
+            Body::InventoryRequest => self.send_inventory(from.id()),
+            Body::Inventory(inventory) => self.on_inventory(from.id(), &inventory),
+        }
+    }
+
+    fn send_inventory(&mut self, to: NodeId) {
+        let inventory = Inventory {
+            writes: (!self.kv.is_merging()).then(|| self.kv.version_vector()),
+            events: Some(self.events.heads()),
+            key_count: Some(self.kv.usage().keys),
+            is_synchronized: self.readiness.is_synchronized() && self.holds_keys(),
+            is_draining: self.cx.is_draining,
+        };
+        self.cx.send(to, Body::Inventory(inventory));
+    }
+
+    fn on_inventory(&mut self, from: NodeId, inventory: &Inventory) {
+        (inventory.writes.iter()).for_each(|seen| self.kv.on_inventory(seen));
+        (inventory.events.iter()).for_each(|seen| self.events.on_inventory(seen));
+        (self.readiness).on_inventory(&mut self.cx, &mut self.kv, from, inventory);
+        if let Some(handoff) = &mut self.handoff {
+            handoff.on_inventory(from, inventory);
         }
     }
 
@@ -266,15 +438,11 @@ impl Services {
     }
 
     fn on_digest(&mut self, from: NodeId, theirs: Digest, is_reply: bool) {
-        let ours = self.digest();
-        if theirs == ours {
-            return;
+        if self.kv.on_digest(&mut self.cx, from, theirs.kv) {
+            self.unconfirmed_since = None;
         }
-        self.kv.on_digest(&mut self.cx, from, theirs.kv);
-        if theirs.events != ours.events && theirs.events != 0 {
-            self.events.pull(&mut self.cx, from);
-        }
-        if !is_reply {
+        self.events.on_digest(&mut self.cx, from, theirs.events);
+        if !is_reply && theirs != self.digest() {
             self.send_digest(from, true);
         }
     }
@@ -282,6 +450,7 @@ impl Services {
     fn tick(&mut self) {
         self.kv.on_tick(&mut self.cx);
         self.events.on_tick(&mut self.cx);
+        self.holder_ticks = self.holder_ticks.saturating_sub(1);
         self.ticks = self.ticks.wrapping_add(1);
         let neighbours = self.cx.peers.neighbours();
         if let Some(turn) = self.ticks.checked_rem(neighbours.len()) {

@@ -7,29 +7,36 @@
 //! A write or an event is broadcast once along a spanning tree. Nodes that hold data also exchange
 //! a digest with one neighbour per [`ServicesConfig::sync_interval`], and fetch what they missed.
 //! Messages may be lost, duplicated or reordered.
+//!
+//! The state machine also owns the node's [`Phase`], which every service follows.
 
 mod config;
 mod context;
+mod handoff;
+mod inventory;
 mod kv;
+mod lifecycle;
 mod machine;
 mod output;
 mod ownership;
 mod payload;
 mod peers;
 mod query;
+mod readiness;
 mod user_event;
 mod wire;
 
 pub use config::{ServicesConfig, ServicesConfigError};
 pub use context::Now;
 pub use kv::{Conflict, Entry, Key, KvChange, KvUsage, Record, Stamp};
+pub use lifecycle::{Lifecycle, Outstanding, Phase};
 pub use machine::Services;
 pub use output::{Output, Rejected};
 pub use ownership::{ZONE_TAG, owners};
 pub use payload::{
     KEY_BYTES_MAX, NAME_BYTES_MAX, PAYLOAD_BYTES_MAX, Payload, VALUE_BYTES_MAX, check_name,
 };
-pub use peers::is_supported_by;
+pub use peers::{Peer, announced_version, is_supported_by, release_of};
 pub use query::{QUERY_TIMEOUT_MAX, Query, QueryId, QueryReply, QuerySummary, QueryUpdate};
 pub use user_event::{Gap, UserEvent};
 pub use wire::{MESSAGE_BYTES_MAX, Malformed, Message};

@@ -81,4 +81,7 @@ pub enum Rejected {
         /// When a retry is likely to succeed.
         retry_after: Duration,
     },
+    /// This node is stopping.
+    #[error("this node is stopping: retry on another member, or after it has restarted")]
+    Draining,
 }

@@ -7,58 +7,160 @@
 //!
 //! Source: El-Ansary et al., "Efficient Broadcast in Structured P2P Networks".
 
+use crate::member::Instance;
 use crate::name::NodeId;
 
 /// Up to this many peers are all neighbours, so no message depends on a relay.
 const DIRECT_MAX: usize = 8;
+/// Build metadata that a node appends to its version while it holds keys. A profile has no room for
+/// a new field, and older releases relay the version intact.
+const HOLDS_KEYS: &str = "+keys";
 
 /// Whether a member with this [`Profile::version`](crate::Profile::version) runs the services.
 /// Release 0.1.0 does not, and an unknown version is assumed not to.
 pub fn is_supported_by(version: &str) -> bool {
-    let mut numbers = version.split(['.', '-', '+']).map(str::parse::<u64>);
-    match (numbers.next(), numbers.next(), numbers.next()) {
-        (Some(Ok(major)), Some(Ok(minor)), Some(Ok(patch))) => (major, minor, patch) >= (0, 1, 1),
-        _ => false,
+    Release::of(version).is_some()
+}
+
+/// The [`Profile::version`](crate::Profile::version) of a node that runs `release`, given
+/// [`Services::holds_keys`](super::Services::holds_keys).
+pub fn announced_version(release: &str, holds_keys: bool) -> String {
+    [release, if holds_keys { HOLDS_KEYS } else { "" }].concat()
+}
+
+/// The release in an [announced version](announced_version).
+pub fn release_of(version: &str) -> &str {
+    version.strip_suffix(HOLDS_KEYS).unwrap_or(version)
+}
+
+/// A running member, as the services see it.
+#[derive(Clone, Copy, Debug)]
+pub struct Peer {
+    pub(super) id: NodeId,
+    pub(super) release: Release,
+    instance: Instance,
+    is_suspect: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Release {
+    /// 0.1.1.
+    Old,
+    Current {
+        holds_keys: bool,
+    },
+}
+
+impl Peer {
+    /// Takes the fields of the member's [`Profile`](crate::Profile). `None` if its version does not
+    /// [support](is_supported_by) the services.
+    pub fn new(id: NodeId, instance: Instance, version: &str, is_suspect: bool) -> Option<Self> {
+        Some(Self {
+            id,
+            release: Release::of(version)?,
+            instance,
+            is_suspect,
+        })
+    }
+
+    /// A member whose profile is not known.
+    pub(super) fn unknown((id, is_suspect): (NodeId, bool)) -> Self {
+        Self {
+            id,
+            release: Release::Old,
+            instance: Instance::UNKNOWN,
+            is_suspect,
+        }
+    }
+}
+
+impl Release {
+    fn of(version: &str) -> Option<Self> {
+        let mut numbers = version.split(['.', '-', '+']).map(|it| it.parse().ok());
+        let numbers: (u64, u64, u64) = (numbers.next()??, numbers.next()??, numbers.next()??);
+        let holds_keys = version.ends_with(HOLDS_KEYS);
+        match numbers {
+            (0, 0, _) | (0, 1, 0) => None,
+            (0, 1, 1) => Some(Self::Old),
+            _ => Some(Self::Current { holds_keys }),
+        }
     }
 }
 
 #[derive(Debug)]
 pub(crate) struct Peers {
-    me: NodeId,
-    /// Sorted, without this node.
-    all: Vec<NodeId>,
-    /// Nearest first.
+    me: Peer,
+    /// Sorted by id, without this node.
+    all: Vec<Peer>,
+    /// Nearest first. Suspects are not used as relays.
     neighbours: Vec<NodeId>,
+    has_holder: bool,
 }
 
 impl Peers {
-    /// Each member comes with whether it is suspected. Suspects are not used as relays.
-    pub(super) fn new(me: NodeId, members: impl IntoIterator<Item = (NodeId, bool)>) -> Self {
-        let distance = |id: NodeId| id.0.wrapping_sub(me.0);
-        let mut members: Vec<_> = members.into_iter().filter(|(id, _)| *id != me).collect();
-        members.sort_unstable_by_key(|(id, _)| distance(*id));
-        let mut all: Vec<_> = members.iter().map(|(id, _)| *id).collect();
-        if members.len() > DIRECT_MAX {
-            members.retain(|(_, suspected)| !suspected);
-            members.dedup_by_key(|(id, _)| distance(*id).ilog2());
+    /// `members` may include this node.
+    pub(super) fn new(id: NodeId, members: impl IntoIterator<Item = Peer>) -> Self {
+        let mut all: Vec<_> = members.into_iter().collect();
+        all.sort_unstable_by_key(|peer| peer.id);
+        let place = all.partition_point(|peer| peer.id < id);
+        let me = match all.get(place).is_some_and(|peer| peer.id == id) {
+            true => all.remove(place),
+            false => Peer::unknown((id, false)),
+        };
+        let is_small = all.len() <= DIRECT_MAX;
+        let ring = all[place..].iter().chain(&all[..place]);
+        let relays = ring.filter(|peer| is_small || !peer.is_suspect);
+        let mut neighbours: Vec<_> = relays.map(|peer| peer.id).collect();
+        if !is_small {
+            neighbours.dedup_by_key(|peer| peer.0.wrapping_sub(id.0).ilog2());
+            neighbours.shrink_to_fit();
         }
-        all.sort_unstable();
-        let neighbours = members.into_iter().map(|(id, _)| id).collect();
+        let holder = Release::Current { holds_keys: true };
         Self {
+            has_holder: all.iter().any(|peer| peer.release == holder),
             me,
             all,
             neighbours,
         }
     }
 
+    /// The peers, without this node.
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Peer> {
+        self.all.iter()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
+    /// Whether a peer announces keys.
+    pub(super) fn has_holder(&self) -> bool {
+        self.has_holder
+    }
+
     /// Whether this is a peer or the local node.
     pub(super) fn contains(&self, id: NodeId) -> bool {
-        id == self.me || self.all.binary_search(&id).is_ok()
+        self.get(id).is_some()
+    }
+
+    /// The process that runs a member.
+    pub(super) fn instance(&self, id: NodeId) -> Option<Instance> {
+        self.get(id).map(|peer| peer.instance)
+    }
+
+    /// Whether a member understands the messages that release 0.1.2 added.
+    pub(super) fn is_current(&self, id: NodeId) -> bool {
+        (self.get(id)).is_some_and(|peer| peer.release != Release::Old)
     }
 
     /// Whether the local node has the lowest id, and so does the chores that one node should do.
     pub(super) fn is_first(&self) -> bool {
-        self.all.first().is_none_or(|first| self.me < *first)
+        self.all.first().is_none_or(|first| self.me.id < first.id)
+    }
+
+    fn get(&self, id: NodeId) -> Option<&Peer> {
+        let place = self.all.binary_search_by_key(&id, |peer| peer.id);
+        (place.ok().map(|place| &self.all[place])).or((id == self.me.id).then_some(&self.me))
     }
 
     pub(super) fn neighbours(&self) -> &[NodeId] {
@@ -68,7 +170,7 @@ impl Peers {
     /// The neighbours before `until`, each with the end of its arc. `until == me` is the whole ring.
     /// The farthest comes first, because it has the most to relay.
     pub(super) fn branches(&self, until: NodeId) -> Vec<(NodeId, NodeId)> {
-        let position = |id: NodeId| id.0.wrapping_sub(self.me.0).wrapping_sub(1);
+        let position = |id: NodeId| id.0.wrapping_sub(self.me.id.0).wrapping_sub(1);
         let within = |id: &&NodeId| position(**id) < position(until);
         let mut end = until;
         let farthest_first = self.neighbours.iter().rev().filter(within);
@@ -89,7 +191,7 @@ mod tests {
             let mut ids: Vec<_> = (0..size).map(|_| NodeId(rng.u64(..))).collect();
             let (mut reached, mut queue) = (Vec::new(), vec![(ids[0], ids[0], 0)]);
             while let Some((node, until, hops)) = queue.pop() {
-                let peers = Peers::new(node, ids.iter().map(|&id| (id, false)));
+                let peers = Peers::new(node, ids.iter().map(|&id| Peer::unknown((id, false))));
                 assert!(hops <= 14 && peers.neighbours().len() <= 16);
                 reached.push(node);
                 let branches = peers.branches(until).into_iter();

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use super::inventory::Inventory;
 use super::kv::{Entry, KvDigest, SyncMessage};
-use super::query::QueryMessage;
+use super::query::{QueryMessage, Routed};
 use super::user_event::{AgedEvent, RepairMessage};
 use crate::name::NodeId;
 
@@ -42,6 +43,10 @@ pub(super) enum Body {
     Sync(SyncMessage),
     Repair(RepairMessage),
     Query(QueryMessage),
+    /// This and the following variants are sent only to release 0.1.2 and later.
+    Routed(Routed),
+    InventoryRequest,
+    Inventory(Inventory),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -74,10 +79,11 @@ impl Message {
         let body: Body = postcard::from_bytes(bytes).map_err(|_| Malformed)?;
         let is_valid = match &body {
             Body::Broadcast { items, .. } => items.iter().all(Item::is_valid),
-            Body::Digest { .. } => true,
+            Body::Digest { .. } | Body::InventoryRequest | Body::Inventory(_) => true,
             Body::Sync(message) => message.is_valid(),
             Body::Repair(message) => message.is_valid(),
             Body::Query(message) => message.is_valid(),
+            Body::Routed(routed) => routed.message.is_valid(),
         };
         is_valid.then_some(Self(body)).ok_or(Malformed)
     }

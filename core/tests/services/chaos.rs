@@ -24,6 +24,10 @@ struct History {
 
 #[test]
 fn maps_converge_and_nothing_returns_or_repeats() {
+    for_each_seed(run);
+}
+
+pub(crate) fn for_each_seed(run: fn(u64)) {
     let seeds = std::env::var("SERVICES_SEEDS").map_or(150, |seeds| seeds.parse().unwrap());
     for seed in 0..seeds {
         let result = std::panic::catch_unwind(|| run(seed));

@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use convoke_core::services::{
-    Conflict, Gap, Key, KvChange, Message, Now, Output, Payload, Query, QueryReply, QueryUpdate,
-    Record, Services, ServicesConfig, UserEvent,
+    Conflict, Gap, Key, KvChange, Message, Now, Output, Payload, Peer, Phase, Query, QueryReply,
+    QueryUpdate, Record, Services, ServicesConfig, UserEvent, announced_version,
 };
-use convoke_core::{Instant, NodeName};
+use convoke_core::{Instance, Instant, NodeName};
 
 const START: Instant = Instant::from_micros(1_800_000_000_000_000);
 const DETECTION_MS_MAX: u64 = 3000;
@@ -28,6 +28,14 @@ pub(crate) struct Node {
     /// Nodes reach each other only within one side.
     side: u8,
     pub(crate) skew_ms: i64,
+    /// Announces release 0.1.1, and uses only its messages.
+    pub(crate) is_old: bool,
+    /// Bytes per second that it can receive, if its link is narrow.
+    pub(crate) rate: Option<u64>,
+    link_free_at: Instant,
+    pub(crate) bytes_received: usize,
+    instance: Instance,
+    announces_keys: bool,
     pub(crate) disk: Vec<Vec<u8>>,
     /// The state as a watcher that applies every change sees it.
     watched: Map,
@@ -53,6 +61,10 @@ pub(crate) struct Cluster {
     pub(crate) loss: f64,
     /// Nodes that stay members but receive nothing.
     pub(crate) paused: BTreeSet<usize>,
+    /// Pairs of members between which no message passes.
+    pub(crate) broken: Vec<[usize; 2]>,
+    /// Holds back the timers of a node that is between two steps of a merge.
+    pub(crate) pauses_merges: bool,
     pub(crate) bytes_sent: usize,
     config: ServicesConfig,
     now: Instant,
@@ -70,6 +82,12 @@ impl Cluster {
             services: None,
             side: 0,
             skew_ms: 0,
+            is_old: false,
+            rate: None,
+            link_free_at: START,
+            bytes_received: 0,
+            instance: Instance::new(0, 0),
+            announces_keys: false,
             disk: Vec::new(),
             watched: Map::new(),
             conflicts: Vec::new(),
@@ -84,6 +102,8 @@ impl Cluster {
             rng: fastrand::Rng::with_seed(seed),
             loss: 0.0,
             paused: BTreeSet::new(),
+            broken: Vec::new(),
+            pauses_merges: false,
             bytes_sent: 0,
             config,
             now: START,
@@ -106,6 +126,7 @@ impl Cluster {
         let stored = node.disk.iter().map(|bytes| Record::decode(bytes).unwrap());
         let services = Services::new(self.config.clone(), node.name.clone(), stored, seed, now);
         node.watched = visible(&services);
+        node.instance = Instance::new(now.wall_ms, seed);
         node.services = Some(services);
         self.act(index, |_, _| ());
         self.detect();
@@ -114,6 +135,42 @@ impl Cluster {
     pub(crate) fn kill(&mut self, node: usize) {
         self.nodes[node].services = None;
         self.detect();
+    }
+
+    /// Stops a node gracefully. Returns whether a member that keeps running has all that it held.
+    pub(crate) fn stop(&mut self, node: usize) -> bool {
+        self.act(node, Services::drain);
+        self.run_until(self.config.drain_timeout, |cluster| {
+            let work = cluster.services(node).outstanding();
+            !work.is_handing_off && work.queries == 0
+        });
+        let is_replicated = self.services(node).outstanding().is_replicated;
+        self.kill(node);
+        is_replicated
+    }
+
+    /// Starts a stopped node with an empty disk.
+    pub(crate) fn replace(&mut self, node: usize) {
+        self.nodes[node].disk.clear();
+        self.start(node);
+    }
+
+    pub(crate) fn phase(&self, node: usize) -> Phase {
+        self.services(node).lifecycle().phase
+    }
+
+    /// Returns whether the node became ready within the limit.
+    pub(crate) fn await_ready(&mut self, node: usize, limit: Duration) -> bool {
+        self.run_until(limit, |cluster| cluster.phase(node) == Phase::Ready)
+    }
+
+    /// Returns whether the condition came true within the limit.
+    pub(crate) fn run_until(&mut self, limit: Duration, is_met: impl Fn(&Self) -> bool) -> bool {
+        let end = self.now + limit;
+        while !is_met(self) && self.now < end {
+            self.run(Duration::from_millis(5));
+        }
+        is_met(self)
     }
 
     /// Cuts these nodes off from the others. An empty list heals the cluster.
@@ -168,7 +225,13 @@ impl Cluster {
             }
             self.execute(node, output);
         }
-        if let Some(record) = services.take_record() {
+        let holds_keys = services.holds_keys();
+        if std::mem::replace(&mut self.nodes[node].announces_keys, holds_keys) != holds_keys {
+            self.detect();
+        }
+        if !services.is_merging()
+            && let Some(record) = services.take_record()
+        {
             if record.is_complete() {
                 self.nodes[node].disk.clear();
             }
@@ -182,7 +245,9 @@ impl Cluster {
         let end = self.now + duration;
         loop {
             let timers = self.nodes.iter().enumerate();
+            let is_held = |it: &Services| self.pauses_merges && it.is_merging();
             let timer = timers
+                .filter(|(_, node)| !node.services.as_ref().is_some_and(is_held))
                 .filter_map(|(index, node)| Some((node.services.as_ref()?.deadline()?, index)))
                 .min();
             let queued = self.queue.keys().next().map_or(end, |(at, _)| end.min(*at));
@@ -208,11 +273,19 @@ impl Cluster {
             Due::Detection => {
                 let reachable = |peer: &&Node| peer.services.is_some() && peer.side == side;
                 let members = self.nodes.iter().filter(reachable);
-                let members: Vec<_> = members.map(|peer| (peer.name.id(), false)).collect();
-                self.act(node, |it, now| it.set_members(now, members));
+                let ids: Vec<_> = members.clone().map(|it| (it.name.id(), false)).collect();
+                let peers: Vec<_> = members.map(Node::as_peer).collect();
+                let has_quorum = 2 * peers.len() > self.nodes.len();
+                match self.nodes[node].is_old {
+                    true => self.act(node, |it, now| it.set_members(now, ids)),
+                    false => self.act(node, |it, now| it.set_peers(now, peers, has_quorum)),
+                }
             }
             Due::Message { from, bytes } => {
-                if self.nodes[from].side == side && !self.paused.contains(&node) {
+                let is_broken = |pair| self.broken.contains(&pair);
+                let is_cut = is_broken([from, node]) || is_broken([node, from]);
+                if self.nodes[from].side == side && !is_cut && !self.paused.contains(&node) {
+                    self.nodes[node].bytes_received += bytes.len();
                     let (from, message) = (self.nodes[from].name.clone(), Message::decode(&bytes));
                     self.act(node, |it, now| {
                         it.handle_message(now, &from, message.unwrap());
@@ -258,7 +331,13 @@ impl Cluster {
     }
 
     fn schedule(&mut self, delay_ms_max: u64, node: usize, due: Due) {
-        let at = self.now + Duration::from_micros(self.rng.u64(1..=delay_ms_max * 1000));
+        let mut at = self.now + Duration::from_micros(self.rng.u64(1..=delay_ms_max * 1000));
+        let receiver = &mut self.nodes[node];
+        if let (Due::Message { bytes, .. }, Some(rate)) = (&due, receiver.rate) {
+            let transit = Duration::from_micros(bytes.len() as u64 * 1_000_000 / rate);
+            at = at.max(receiver.link_free_at) + transit;
+            receiver.link_free_at = at;
+        }
         self.scheduled += 1;
         self.queue.insert((at, self.scheduled), (node, due));
     }
@@ -269,6 +348,16 @@ impl Cluster {
             instant: self.now,
             wall_ms: wall_ms.saturating_add_signed(self.nodes[node].skew_ms),
         }
+    }
+}
+
+impl Node {
+    fn as_peer(&self) -> Peer {
+        let version = match self.is_old {
+            true => "0.1.1".into(),
+            false => announced_version("0.1.2", self.announces_keys),
+        };
+        Peer::new(self.name.id(), self.instance, &version, false).unwrap()
     }
 }
 

@@ -200,3 +200,65 @@ fn the_version_vector_stays_bounded_across_restarts() {
     cluster.act(2, |it, _| it.request_snapshot());
     assert!(cluster.nodes[2].disk[0].len() < 400);
 }
+
+#[test]
+fn writes_to_a_key_are_ordered_by_time_again_after_a_wrong_clock() {
+    let mut cluster = Cluster::new(3, 10, |_| ());
+    for _ in 0..3 {
+        cluster.nodes[2].skew_ms += 365 * 24 * 3_600_000;
+        for (node, value) in [(2, "future"), (0, "rewritten")] {
+            cluster.put(node, "key", value);
+            cluster.run(secs(10));
+        }
+        cluster.cut(&[0]);
+        (0..3).for_each(|_| cluster.put(0, "key", "early"));
+        cluster.run(secs(5));
+        cluster.put(1, "key", "late");
+        cluster.cut(&[]);
+        cluster.run(secs(10));
+        assert_eq!(cluster.converged(), map([("key".into(), "late")]));
+        let stamp = cluster.services(0).get(&"key".into()).unwrap().stamp();
+        assert!(stamp.millis() < 1_800_001_000_000, "{stamp:?}");
+    }
+}
+
+#[test]
+fn an_owner_recovers_the_writes_that_its_log_has_lost() {
+    for records_kept in 0..=2 {
+        let mut cluster = Cluster::new(3, 11, |_| ());
+        let name = cluster.nodes[0].name.clone();
+        let key = |key| Key::owned(&name, key);
+        for (name, value) in [("changed", "old"), ("deleted", "old"), ("changed", "new")] {
+            cluster.put(0, key(name), value);
+        }
+        cluster.delete(0, key("deleted"));
+        cluster.put(0, key("added"), "new");
+        cluster.run(secs(1));
+        cluster.kill(0);
+        cluster.nodes[0].disk.truncate(records_kept);
+        cluster.start(0);
+        if records_kept == 0 {
+            cluster.act(0, |it, _| it.recover_owned_keys());
+        }
+        cluster.run(secs(10));
+        let expected = map([(key("added"), "new"), (key("changed"), "new")]);
+        assert_eq!(cluster.converged(), expected);
+    }
+}
+
+#[test]
+fn the_hidden_keys_of_an_absent_owner_give_way_to_new_writes() {
+    let mut cluster = Cluster::new(3, 12, |config| config.kv_bytes_max = 2000);
+    let owned = Key::owned(&cluster.nodes[0].name, "big");
+    cluster.put(0, owned.clone(), vec![0; 1500]);
+    cluster.run(secs(1));
+    cluster.kill(0);
+    cluster.run(secs(4));
+    cluster.put(1, "new", vec![0; 1500]);
+    cluster.start(0);
+    cluster.run(secs(10));
+    assert_eq!(
+        Vec::from_iter(cluster.converged().into_keys()),
+        [owned, "new".into()]
+    );
+}

@@ -7,5 +7,8 @@ mod cluster;
 mod events;
 mod format;
 mod kv;
+mod lifecycle;
 mod ownership;
 mod queries;
+mod replacement;
+mod sync;

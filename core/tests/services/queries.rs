@@ -79,3 +79,67 @@ fn ping_needs_no_handler() {
     assert_eq!(query(&mut cluster, "ping", &[]).answered, 3);
     assert!(cluster.nodes.iter().all(|node| node.asked.is_empty()));
 }
+
+#[test]
+fn a_query_crosses_a_broken_link_through_a_relay() {
+    for size in [3, 30] {
+        let mut cluster = Cluster::new(size, 2, |_| ());
+        cluster.broken = vec![[0, 1]];
+        cluster.nodes[1].reply = Some(QueryReply::Answer("far".into()));
+        let summary = query(&mut cluster, "work", &[]);
+        assert_eq!((summary.answered, summary.missing), (1, vec![]));
+        let [asked] = &cluster.nodes[1].asked[..] else {
+            panic!("it did not run once");
+        };
+        assert_eq!(asked.from, cluster.nodes[0].name);
+    }
+}
+
+fn ask_second(cluster: &mut Cluster, timeout_s: u64) {
+    let targets = vec![cluster.nodes[1].name.clone()];
+    let asked = cluster.act(0, |it, now| {
+        it.query(now, "once", vec![0; 1000].into(), targets, secs(timeout_s))
+    });
+    asked.unwrap();
+}
+
+#[test]
+fn a_member_that_restarts_does_not_run_a_query_again() {
+    for seed in 0..20 {
+        let mut cluster = Cluster::new(2, seed, |_| ());
+        cluster.paused.insert(0);
+        ask_second(&mut cluster, 15);
+        cluster.run(secs(1));
+        cluster.kill(1);
+        cluster.start(1);
+        cluster.paused.clear();
+        cluster.run(secs(20));
+        assert_eq!(cluster.nodes[1].asked.len(), 1, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_copy_that_arrives_after_the_query_was_forgotten_does_not_run() {
+    let mut cluster = Cluster::new(2, 3, |_| ());
+    cluster.nodes[1].rate = Some(100);
+    ask_second(&mut cluster, 1);
+    cluster.run(secs(200));
+    assert!(cluster.nodes[1].bytes_received > 5000);
+    assert_eq!(cluster.nodes[1].asked.len(), 1);
+}
+
+#[test]
+fn finished_queries_make_room_for_new_ones() {
+    let mut cluster = Cluster::new(2, 4, |_| ());
+    cluster.nodes[1].reply = Some(QueryReply::Answer(vec![0; 1000].into()));
+    for _ in 0..200 {
+        (0..100).for_each(|_| ask_second(&mut cluster, 600));
+        cluster.run(secs(1) / 10);
+    }
+    let is_answer = |update: &&QueryUpdate| matches!(update, QueryUpdate::Answered(..));
+    let answers = cluster.nodes[0].updates.iter().filter(is_answer);
+    assert_eq!(
+        (answers.count(), cluster.nodes[1].asked.len()),
+        (20_000, 20_000)
+    );
+}

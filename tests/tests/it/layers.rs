@@ -32,8 +32,8 @@ const CRATES: &[(&str, &[&[&str]])] = &[
         "core",
         &[
             &["config", "limit", "name", "stats", "time"],
-            &["id_map", "member", "overload", "services"],
-            &["case", "message"],
+            &["id_map", "member", "overload"],
+            &["case", "message", "services"],
             &["output", "reconcile"],
             &["local", "members"],
             &["context", "voting"],

@@ -1,36 +1,58 @@
 //! The hybrid logical clock that orders writes.
 //!
 //! The clock follows the wall clock and the timestamps of peers, but never one that is far ahead, so
-//! a wrong clock does not spread. A write is also stamped above the entry that it replaces, so a
-//! timestamp in the future cannot pin its key.
+//! a wrong clock does not spread. A write is also stamped above the entry that it replaces. If that
+//! entry's time is far ahead, the write begins a new era, which outranks every timestamp of earlier
+//! eras and carries the true time. Later writes to the key are then ordered by time again.
+//!
+//! ```text
+//! era 0       0 | milliseconds (47 bits) | counter (16 bits)
+//! later eras  1 | era - 1 (17 bits) | milliseconds (42 bits) | counter (4 bits)
+//! ```
+//!
+//! Release 0.1.1 has no eras, but compares timestamps as numbers, so it keeps the same writes.
 //!
 //! Source: Kulkarni et al., "Logical Physical Clocks".
 
 use serde::{Deserialize, Serialize};
 
 const COUNTER_BITS: u32 = 16;
-/// Later readings of the wall clock are clamped, which leaves half of the range for counting.
-const WALL_MS_MAX: u64 = u64::MAX >> (COUNTER_BITS + 1);
+const ERA_ONE: u64 = 1 << 63;
+const ERA_COUNTER_BITS: u32 = 4;
+const ERA_MS_MAX: u64 = (1 << 42) - 1;
+/// The distance between two eras.
+const ERA: u64 = (ERA_MS_MAX + 1) << ERA_COUNTER_BITS;
+/// Later readings of the wall clock are clamped.
+const WALL_MS_MAX: u64 = (ERA_ONE - 1) >> COUNTER_BITS;
 /// How far ahead of the wall clock the logical clock may run.
 const DRIFT_MS_MAX: u64 = 60_000;
 
-/// A hybrid logical timestamp: milliseconds since 1970, then a counter.
+/// A hybrid logical timestamp. It orders the writes to one key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Stamp(u64);
 
 impl Stamp {
     /// The wall-clock part, in milliseconds since 1970.
     pub fn millis(self) -> u64 {
-        self.0 >> COUNTER_BITS
+        match self.era() {
+            None => self.0 >> COUNTER_BITS,
+            Some(era) => (self.0 - era) >> ERA_COUNTER_BITS,
+        }
     }
 
     /// Orders the writes of one millisecond.
     pub fn counter(self) -> u16 {
-        self.0 as u16
+        let bits = self.era().map_or(COUNTER_BITS, |_| ERA_COUNTER_BITS);
+        (self.0 % (1 << bits)) as u16
     }
 
     fn at(wall_ms: u64) -> Self {
         Self(wall_ms.min(WALL_MS_MAX) << COUNTER_BITS)
+    }
+
+    /// The first timestamp of this one's era, unless that is era 0.
+    fn era(self) -> Option<u64> {
+        (self.0 >= ERA_ONE).then_some(self.0 - self.0 % ERA)
     }
 
     fn next(self) -> Self {
@@ -44,13 +66,15 @@ impl Stamp {
 
 #[derive(Debug, Default)]
 pub(super) struct Clock {
+    /// Always in era 0.
     last: Stamp,
 }
 
 impl Clock {
     pub(super) fn observe(&mut self, stamp: Stamp, wall_ms: u64) {
         if stamp.is_plausible(wall_ms) {
-            self.last = self.last.max(stamp);
+            let time = stamp.era().map_or(stamp, |_| Stamp::at(stamp.millis()));
+            self.last = self.last.max(time);
         }
     }
 
@@ -61,6 +85,34 @@ impl Clock {
             self.last = Stamp::default();
         }
         self.last = self.last.next().max(Stamp::at(wall_ms));
-        self.last.max(replaced.next())
+        let era = match (replaced.era(), replaced.is_plausible(wall_ms)) {
+            (era, true) => era,
+            (None, false) => Some(ERA_ONE),
+            (Some(era), false) => Some(era.checked_add(ERA).unwrap_or(era)),
+        };
+        let time = self.last.millis().min(ERA_MS_MAX) << ERA_COUNTER_BITS;
+        let stamp = era.map_or(self.last, |era| Stamp(era + time));
+        stamp.max(replaced.next())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_write_outranks_what_it_replaces_and_shows_its_own_time() {
+        const NOW: u64 = 1_800_000_000_000;
+        let mut rng = fastrand::Rng::with_seed(1);
+        let mut held = Stamp::default();
+        for step in 0..10_000 {
+            let wall_ms = [NOW + step, NOW * 2, NOW / 2, 0, u64::MAX][rng.usize(..5)];
+            let stamp = Clock::default().stamp(held, wall_ms);
+            assert!(stamp > held, "{stamp:?} replaces {held:?}");
+            if wall_ms != u64::MAX {
+                assert_eq!(stamp.millis(), wall_ms);
+            }
+            held = stamp;
+        }
     }
 }

@@ -5,17 +5,19 @@
 //! recognised as old however long it was away.
 //!
 //! A node is the authority for the keys that it owns. If replication changes one of them, the node
-//! writes its own value again.
+//! writes its own value again. The exception is a later write of its own that its disk has lost.
 //!
 //! Source: Almeida et al., "Delta State Replicated Data Types" (causal contexts).
 
 mod clock;
 mod entry;
+mod fetch;
 mod pending;
 mod record;
 mod replica;
 mod store;
 mod sync;
+mod transfer;
 
 use std::sync::Arc;
 

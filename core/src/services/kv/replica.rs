@@ -1,17 +1,22 @@
 //! One node's replica: makes local writes, merges remote ones and reports the visible changes.
 
+mod merge;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use self::merge::Merging;
+use super::KvChange;
 use super::clock::Clock;
 use super::entry::{Dot, Entry, Key};
+use super::fetch::Fetcher;
 use super::pending::Pending;
 use super::record::Record;
 use super::store::{KvDigest, KvUsage, Store};
-use super::sync::{Part, Summary, Sync, SyncMessage};
-use super::{Conflict, KvChange};
+use super::sync::{Step, SyncMessage};
+use super::transfer::Transfers;
 use crate::name::{NodeId, NodeName};
-use crate::services::context::Context;
+use crate::services::context::{Context, Seen};
 use crate::services::output::{Output, Rejected};
 use crate::services::payload::Payload;
 use crate::services::peers::Peers;
@@ -25,20 +30,31 @@ const ORPHANS_PER_TICK_MAX: usize = 1024;
 pub(crate) struct Replica {
     store: Store,
     clock: Clock,
-    /// This process's last write.
+    /// This process's last write, and the last one that a peer is known to have.
     last_write: Option<Dot>,
+    replicated: u64,
     pending: Pending,
-    sync: Sync,
+    fetcher: Fetcher,
+    transfers: Transfers,
+    merging: Option<Merging>,
+    /// Whether the node had stored keys, so that those which it owns and lacks were lost.
+    recovers_owned: bool,
     /// Since when each owner of stored keys has not been running.
     absent: BTreeMap<NodeName, Instant>,
 }
 
 impl Replica {
     pub(crate) fn restore(records: impl IntoIterator<Item = Record>) -> Self {
+        let store = Store::restore(records);
         Self {
-            store: Store::restore(records),
+            recovers_owned: !store.runs().is_empty(),
+            store,
             ..Self::default()
         }
+    }
+
+    pub(crate) fn recover_owned_keys(&mut self) {
+        self.recovers_owned = true;
     }
 
     pub(crate) fn get(&self, cx: &Context, key: &Key) -> Option<&Arc<Entry>> {
@@ -71,11 +87,47 @@ impl Replica {
         !self.pending.is_empty()
     }
 
-    pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.sync.deadline()
+    pub(crate) fn version_vector(&self) -> Seen {
+        self.store.version_vector()
     }
 
-    pub(crate) fn take_record(&mut self) -> Option<Record> {
+    /// Whether this node has applied everything in a peer's version vector.
+    pub(crate) fn covers_all(&self, seen: &Seen) -> bool {
+        !self.is_merging() && self.store.covers_all(seen)
+    }
+
+    /// While this holds, the store is not a valid state, and must not be sent or stored.
+    pub(crate) fn is_merging(&self) -> bool {
+        self.merging.is_some()
+    }
+
+    pub(crate) fn is_fetching(&self) -> bool {
+        self.is_merging() || self.fetcher.deadline().is_some()
+    }
+
+    /// The number and size of the entries that were fetched and are not all applied.
+    pub(crate) fn staged(&self) -> (usize, usize) {
+        (self.merging.as_ref()).map_or(self.fetcher.staged(), |merging| merging.size)
+    }
+
+    /// The number of this process's writes that no peer is known to have.
+    pub(crate) fn unreplicated(&self) -> u64 {
+        let written = self.last_write.map_or(0, |last| last.sequence);
+        written.saturating_sub(self.replicated)
+    }
+
+    pub(crate) fn on_inventory(&mut self, seen: &Seen) {
+        let last = self.last_write.and_then(|last| seen.get(&last.run));
+        self.replicated = self.replicated.max(last.copied().unwrap_or(0));
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        let step = self.is_merging().then_some(Instant::ORIGIN);
+        step.or(self.fetcher.deadline())
+    }
+
+    pub(crate) fn take_record(&mut self, cx: &mut Context) -> Option<Record> {
+        self.finish_merge(cx);
         self.store.take_record()
     }
 
@@ -98,7 +150,7 @@ impl Replica {
             value.check("value", cx.config.value_bytes_max)?;
             let after = key.bytes_with(Some(value));
             let (bytes, limit) = (self.usage().bytes - before + after, cx.config.kv_bytes_max);
-            if after > before && bytes > limit {
+            if after > before && bytes > limit && !self.reclaim(cx, bytes - limit) {
                 return Err(Rejected::Full { bytes, limit });
             }
         }
@@ -109,6 +161,7 @@ impl Replica {
     }
 
     pub(crate) fn clear(&mut self, cx: &mut Context) -> Option<Record> {
+        self.finish_merge(cx);
         let was_empty = self.store.runs().is_empty();
         let former = std::mem::take(self).store.snapshot();
         if !was_empty {
@@ -127,15 +180,25 @@ impl Replica {
     }
 
     pub(crate) fn pull(&mut self, cx: &mut Context, peer: NodeId, list_held: bool) {
-        self.sync.pull(cx, &self.store, peer, list_held);
+        if !self.is_merging() {
+            self.fetcher.pull(cx, &self.store, peer, list_held);
+        }
     }
 
-    pub(crate) fn on_digest(&mut self, cx: &mut Context, from: NodeId, theirs: KvDigest) {
+    /// Returns whether the peer has the same keys.
+    pub(crate) fn on_digest(&mut self, cx: &mut Context, from: NodeId, theirs: KvDigest) -> bool {
         let ours = self.digest();
-        if theirs != ours && theirs != KvDigest::default() {
+        if theirs == KvDigest::default() {
+            return false;
+        }
+        if theirs == ours {
+            self.replicated = self.last_write.map_or(0, |last| last.sequence);
+            self.fetcher.release();
+        } else {
             // The same writes but other values: one side has dropped a value that the other holds.
             self.pull(cx, from, theirs.seen == ours.seen);
         }
+        theirs == ours
     }
 
     pub(crate) fn on_write(&mut self, cx: &mut Context, entry: Arc<Entry>) {
@@ -146,33 +209,28 @@ impl Replica {
     }
 
     pub(crate) fn on_sync(&mut self, cx: &mut Context, from: NodeId, message: SyncMessage) {
-        let Some((parts, summary)) = self.sync.on_message(cx, &self.store, from, message) else {
-            return;
-        };
-        let unseen = parts.iter().filter_map(Part::entry);
-        let unseen: Vec<_> = unseen
-            .filter(|entry| !self.store.covers(entry.dot))
-            .collect();
-        if !self.has_room(cx, unseen.iter().copied()) {
-            return;
+        let (store, id) = (&self.store, (from, message.id));
+        match message.step {
+            // The peer asks again.
+            Step::Pull(_) | Step::Resume(..) if self.is_merging() => {}
+            Step::Pull(request) => self.transfers.on_pull(cx, store, id, &request, None),
+            Step::Resume(request, cursor) => {
+                (self.transfers).on_pull(cx, store, id, &request, Some(&cursor));
+            }
+            Step::More(index) => self.transfers.on_more(cx, id, index),
+            Step::CannotResume => self.fetcher.on_refusal(cx, store, id),
+            Step::Page(page) => {
+                if let Some(difference) = self.fetcher.on_page(cx, id, page) {
+                    self.begin_merge(cx, difference);
+                }
+            }
         }
-        self.store.raise_floor(summary.floor);
-        for (run, progress) in &summary.runs {
-            self.store.advance(*run, *progress);
-        }
-        for entry in unseen {
-            self.merge(cx, entry);
-        }
-        if summary.lists_held {
-            self.drop_deleted(cx, &parts, &summary);
-        }
-        self.apply_pending(cx);
-        cx.emit(Output::Synced);
     }
 
     /// Hides the keys of owners that stopped running, and shows those of owners that returned.
     pub(crate) fn on_members(&mut self, cx: &mut Context, before: &Peers) {
-        self.sync.on_members(cx);
+        self.fetcher.on_members(cx);
+        self.transfers.expire(cx);
         let owners = self.store.owners();
         let changed: BTreeSet<_> = owners
             .filter(|owner| before.contains(owner.id()) != cx.peers.contains(owner.id()))
@@ -186,12 +244,14 @@ impl Replica {
     }
 
     pub(crate) fn on_timeout(&mut self, cx: &mut Context) {
-        self.sync.on_timeout(cx);
+        self.fetcher.on_timeout(cx);
+        self.step_merge(cx);
     }
 
     /// Deletes the keys of owners that have been absent for the grace period.
     pub(crate) fn on_tick(&mut self, cx: &mut Context) {
         self.pending.on_tick();
+        self.transfers.expire(cx);
         let now = cx.now.instant;
         let since = |owner: &NodeName| self.absent.get(owner).copied().unwrap_or(now);
         let owners = self.store.owners();
@@ -209,6 +269,24 @@ impl Replica {
             self.commit(cx, key, None);
         }
         self.store.collect(&cx.config);
+    }
+
+    /// Deletes hidden keys early, if that frees `bytes`. An owner that returns writes them again.
+    fn reclaim(&mut self, cx: &mut Context, bytes: usize) -> bool {
+        let owners = self.store.owners();
+        let gone: BTreeSet<_> = owners.filter(|it| !cx.peers.contains(it.id())).collect();
+        let (mut keys, mut freed) = (Vec::new(), 0);
+        for entry in owned_by(&self.store, &gone) {
+            keys.push(entry.key.clone());
+            freed += entry.bytes();
+            if freed >= bytes {
+                break;
+            }
+        }
+        for key in keys.into_iter().filter(|_| freed >= bytes) {
+            self.commit(cx, key, None);
+        }
+        freed >= bytes
     }
 
     /// Makes a write that outranks everything that this node has seen for the key.
@@ -233,72 +311,6 @@ impl Replica {
         self.store.insert(entry.clone());
         cx.unsent.push(Item::Write(entry.clone()));
         entry
-    }
-
-    fn apply_pending(&mut self, cx: &mut Context) {
-        while let Some(entry) = self.pending.pop_ready(&self.store) {
-            if !self.store.covers(entry.dot) {
-                self.merge(cx, &entry);
-            }
-        }
-        self.store.collect(&cx.config);
-    }
-
-    /// Applies a remote write that this node has not seen before.
-    fn merge(&mut self, cx: &mut Context, entry: &Arc<Entry>) {
-        self.clock.observe(entry.stamp, cx.now.wall_ms);
-        self.store.cover(entry.dot);
-        let held = self.store.get(&entry.key).cloned();
-        if let Some(held) = held.as_ref().filter(|held| held.rank() > entry.rank()) {
-            return report_conflict(cx, entry, held);
-        }
-        self.store.insert(entry.clone());
-        let before = held.as_ref().and_then(|held| held.value.clone());
-        if !is_own(cx, &entry.key) {
-            report(cx, entry, before.is_some());
-        } else if entry.value != before {
-            self.commit(cx, entry.key.clone(), before);
-        }
-        if let Some(held) = &held {
-            report_conflict(cx, held, entry);
-        }
-    }
-
-    /// Drops the values that the peer has seen and no longer holds.
-    fn drop_deleted(&mut self, cx: &mut Context, parts: &[Part], summary: &Summary) {
-        let held: BTreeSet<_> = parts.iter().map(Part::dot).collect();
-        let is_deleted = |dot: &Dot| {
-            let seen = summary.runs.get(&dot.run).map_or(0, |run| run.seen);
-            dot.sequence <= seen && !held.contains(dot)
-        };
-        let deleted = self.store.values("").filter(|entry| is_deleted(&entry.dot));
-        for entry in deleted.cloned().collect::<Vec<_>>() {
-            self.store.remove(&entry.key);
-            if is_own(cx, &entry.key) {
-                self.commit(cx, entry.key.clone(), entry.value.clone());
-            } else if is_visible(cx, &entry.key) {
-                cx.emit(Output::Kv(KvChange::Deleted(entry.key.clone())));
-            }
-        }
-    }
-
-    fn has_room<'a>(
-        &self,
-        cx: &mut Context,
-        entries: impl Iterator<Item = &'a Arc<Entry>>,
-    ) -> bool {
-        let (added, replaced) = entries.fold((0, 0), |(added, replaced), entry| {
-            (
-                added + entry.live_bytes(),
-                replaced + self.live_bytes(&entry.key),
-            )
-        });
-        let fits = added <= replaced
-            || self.usage().bytes + (added - replaced) <= cx.config.kv_bytes_hard_max();
-        if !fits {
-            cx.emit(Output::Overflow);
-        }
-        fits
     }
 
     fn live_bytes(&self, key: &Key) -> usize {
@@ -331,13 +343,5 @@ fn report(cx: &mut Context, entry: &Arc<Entry>, had_value: bool) {
         cx.emit(Output::Kv(KvChange::Put(entry.clone())));
     } else if had_value {
         cx.emit(Output::Kv(KvChange::Deleted(entry.key.clone())));
-    }
-}
-
-fn report_conflict(cx: &mut Context, lost: &Arc<Entry>, kept: &Arc<Entry>) {
-    let is_overwritten = !lost.is_deletion() && lost.value != kept.value;
-    if lost.key.owner.is_none() && is_overwritten && kept.is_unaware_of(lost) {
-        let (lost, kept) = (lost.clone(), kept.clone());
-        cx.emit(Output::Kv(KvChange::Conflict(Conflict { lost, kept })));
     }
 }

@@ -13,7 +13,7 @@ use super::entry::{Dot, Entry, Key};
 use super::record::{Changes, Record};
 use crate::name::NodeName;
 use crate::services::config::ServicesConfig;
-use crate::services::context::RunId;
+use crate::services::context::{RunId, Seen};
 
 /// What a replica knows of one run's writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +29,14 @@ pub(super) struct Progress {
 pub(crate) struct KvDigest {
     pub(super) seen: u64,
     pub(super) values: u64,
+}
+
+impl KvDigest {
+    /// Differs from that of any replica.
+    pub(crate) const UNMATCHED: Self = Self {
+        seen: u64::MAX,
+        values: u64::MAX,
+    };
 }
 
 /// The size of a replica.
@@ -51,6 +59,8 @@ pub(super) struct Store {
     runs: BTreeMap<RunId, Progress>,
     /// The highest timestamp of a collected tombstone. New keys are stamped above it.
     floor: Stamp,
+    /// The newest run that this process has forgotten.
+    forgotten: Option<RunId>,
     values_by_run: BTreeMap<RunId, usize>,
     values_by_owner: BTreeMap<NodeName, usize>,
     bytes: usize,
@@ -90,6 +100,18 @@ impl Store {
 
     pub(super) fn covers(&self, dot: Dot) -> bool {
         dot.sequence <= self.seen(dot.run)
+    }
+
+    /// Whether it has seen everything in a peer's version vector, apart from forgotten runs.
+    pub(super) fn covers_all(&self, seen: &Seen) -> bool {
+        seen.iter().all(|(run, last)| match self.runs.get(run) {
+            Some(progress) => *last <= progress.seen,
+            None => Some(*run) <= self.forgotten,
+        })
+    }
+
+    pub(super) fn version_vector(&self) -> Seen {
+        self.runs.iter().map(|(run, at)| (*run, at.seen)).collect()
     }
 
     pub(super) fn floor(&self) -> Stamp {
@@ -193,6 +215,7 @@ impl Store {
             self.raise_floor(stamp);
         }
         for run in forgotten {
+            self.forgotten = self.forgotten.max(Some(run));
             self.set_progress(run, Progress::default());
         }
     }

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{QueryId, QueryReply, QuerySummary, QueryUpdate, Step, send};
-use crate::name::NodeName;
+use super::{QueryId, QueryReply, QuerySummary, QueryUpdate, Route, Step, send};
+use crate::member::Instance;
+use crate::name::{NodeId, NodeName};
 use crate::services::context::Context;
 use crate::services::output::{Output, Rejected};
 use crate::services::payload::Payload;
@@ -19,7 +20,10 @@ const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
-pub(super) struct Asking(BTreeMap<QueryId, Open>);
+pub(super) struct Asking {
+    open: BTreeMap<QueryId, Open>,
+    last_id: Option<QueryId>,
+}
 
 #[derive(Debug)]
 struct Open {
@@ -28,9 +32,19 @@ struct Open {
     deadline: Instant,
     retry: Duration,
     retry_at: Instant,
-    /// The targets that have not replied, and whether each has acknowledged.
-    waiting: BTreeMap<NodeName, bool>,
+    /// The targets that have not replied.
+    waiting: BTreeMap<NodeName, Target>,
     summary: QuerySummary,
+}
+
+#[derive(Debug)]
+struct Target {
+    /// The process that ran the member when the query began. No other is asked.
+    instance: Option<Instance>,
+    via: NodeId,
+    /// Whether the last attempt has had no response.
+    is_silent: bool,
+    has_acknowledged: bool,
 }
 
 impl Asking {
@@ -42,14 +56,23 @@ impl Asking {
         targets: Vec<NodeName>,
         timeout: Duration,
     ) -> Result<QueryId, Rejected> {
-        if self.0.len() >= OPEN_MAX {
+        if self.open.len() >= OPEN_MAX {
             let retry_after = RETRY_MAX;
             return Err(Rejected::Busy { retry_after });
         }
         let (asked, mut unsupported): (Vec<_>, Vec<_>) =
             (targets.into_iter()).partition(|target| cx.peers.contains(target.id()));
         unsupported.sort_unstable();
-        let waiting: BTreeMap<_, _> = asked.into_iter().map(|name| (name, false)).collect();
+        let target = |name: NodeName| {
+            let target = Target {
+                instance: cx.peers.instance(name.id()),
+                via: name.id(),
+                is_silent: false,
+                has_acknowledged: false,
+            };
+            (name, target)
+        };
+        let waiting: BTreeMap<_, _> = asked.into_iter().map(target).collect();
         let mut open = Open {
             name: name.into(),
             payload,
@@ -63,14 +86,19 @@ impl Asking {
             },
             waiting,
         };
-        let id = QueryId(cx.rng.u64(..));
+        let next = self.last_id.map(|last| last.0.wrapping_add(1));
+        let id = *(self.last_id).insert(QueryId(next.unwrap_or_else(|| cx.rng.u64(..))));
         open.transmit(cx, id);
         self.keep_or_finish(cx, id, open);
         Ok(id)
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.open.len()
+    }
+
     pub(super) fn cancel(&mut self, id: QueryId) {
-        self.0.remove(&id);
+        self.open.remove(&id);
     }
 
     /// Handles an acknowledgement, or a reply, which implies one.
@@ -78,17 +106,19 @@ impl Asking {
         &mut self,
         cx: &mut Context,
         from: &NodeName,
+        via: NodeId,
         id: QueryId,
         reply: Option<QueryReply>,
     ) {
-        let Some(mut open) = self.0.remove(&id) else {
+        let Some(mut open) = self.open.remove(&id) else {
             return;
         };
         let mut report = |update| cx.emit(Output::Progress(id, update));
-        if let Some(acknowledged) = open.waiting.get_mut(from)
-            && !std::mem::replace(acknowledged, true)
-        {
-            report(QueryUpdate::Acknowledged(from.clone()));
+        if let Some(target) = open.waiting.get_mut(from) {
+            (target.via, target.is_silent) = (via, false);
+            if !std::mem::replace(&mut target.has_acknowledged, true) {
+                report(QueryUpdate::Acknowledged(from.clone()));
+            }
         }
         match reply.filter(|_| open.waiting.remove(from).is_some()) {
             Some(QueryReply::Answer(answer)) => {
@@ -106,7 +136,7 @@ impl Asking {
 
     pub(super) fn on_timeout(&mut self, cx: &mut Context) {
         let now = cx.now.instant;
-        for (id, mut open) in std::mem::take(&mut self.0) {
+        for (id, mut open) in std::mem::take(&mut self.open) {
             if open.deadline <= now {
                 open.finish(cx, id);
                 continue;
@@ -114,12 +144,15 @@ impl Asking {
             if open.retry_at <= now {
                 open.transmit(cx, id);
             }
-            self.0.insert(id, open);
+            self.open.insert(id, open);
         }
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
-        let timers = self.0.values().map(|open| open.deadline.min(open.retry_at));
+        let timers = self
+            .open
+            .values()
+            .map(|open| open.deadline.min(open.retry_at));
         timers.min()
     }
 
@@ -127,7 +160,7 @@ impl Asking {
         if open.waiting.is_empty() {
             open.finish(cx, id);
         } else {
-            self.0.insert(id, open);
+            self.open.insert(id, open);
         }
     }
 }
@@ -135,8 +168,16 @@ impl Asking {
 impl Open {
     fn transmit(&mut self, cx: &mut Context, id: QueryId) {
         self.retry_at = cx.now.instant + self.retry;
-        for (target, &acknowledged) in &self.waiting {
-            let step = match acknowledged {
+        for (name, target) in &mut self.waiting {
+            let peer = name.id();
+            if cx.peers.instance(peer) != target.instance {
+                continue;
+            }
+            if std::mem::replace(&mut target.is_silent, true) {
+                let relay = (target.via == peer).then(|| relay(cx, peer)).flatten();
+                target.via = relay.unwrap_or(peer);
+            }
+            let step = match target.has_acknowledged {
                 true => Step::Poll,
                 false => Step::Request {
                     name: self.name.clone(),
@@ -144,17 +185,25 @@ impl Open {
                     timeout: self.deadline - cx.now.instant,
                 },
             };
-            send(cx, target.id(), id, step);
+            let via = target.via;
+            send(cx, Route { peer, via }, id, step);
         }
     }
 
     fn finish(mut self, cx: &mut Context, id: QueryId) {
-        for (target, acknowledged) in self.waiting {
-            match acknowledged {
-                true => self.summary.unfinished.push(target),
-                false => self.summary.missing.push(target),
+        for (name, target) in self.waiting {
+            match target.has_acknowledged {
+                true => self.summary.unfinished.push(name),
+                false => self.summary.missing.push(name),
             }
         }
         cx.emit(Output::Progress(id, QueryUpdate::Finished(self.summary)));
     }
+}
+
+/// A random neighbour that can relay to the target.
+fn relay(cx: &mut Context, target: NodeId) -> Option<NodeId> {
+    let mut relays = cx.peers.neighbours().to_vec();
+    relays.retain(|relay| *relay != target && cx.peers.is_current(*relay));
+    cx.rng.choice(relays)
 }

@@ -7,7 +7,9 @@
 //!         ◀── Reply
 //! ```
 //!
-//! Each target is contacted directly, so an unresponsive member never hides another one.
+//! Each target is contacted directly, so an unresponsive member never hides another one. While a
+//! target is silent, attempts alternate between the direct path and a relay. A message names the
+//! process that it is for, so a target that restarts does not run the query again.
 
 mod asking;
 mod serving;
@@ -23,6 +25,7 @@ use super::context::Context;
 use super::output::Rejected;
 use super::payload::{PAYLOAD_BYTES_MAX, Payload, check_name};
 use super::wire::Body;
+use crate::member::Instance;
 use crate::name::{NodeId, NodeName};
 use crate::time::Instant;
 
@@ -99,6 +102,21 @@ pub(super) struct QueryMessage {
     step: Step,
 }
 
+/// A message between two processes, which another member may relay.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Routed {
+    from: (NodeName, Instance),
+    to: (NodeId, Instance),
+    pub(super) message: QueryMessage,
+}
+
+/// A peer and the first hop towards it, which is the peer itself on the direct path.
+#[derive(Clone, Copy, Debug)]
+struct Route {
+    peer: NodeId,
+    via: NodeId,
+}
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum Step {
     Request {
@@ -149,8 +167,39 @@ impl Queries {
         self.serving.reply(cx, query.from.id(), query.id, reply);
     }
 
-    pub(super) fn on_message(&mut self, cx: &mut Context, from: &NodeName, message: QueryMessage) {
-        let id = message.id;
+    /// The number of queries that this node is asking or answering.
+    pub(super) fn in_progress(&self, now: Instant) -> usize {
+        self.asking.len() + self.serving.running(now)
+    }
+
+    pub(super) fn on_members(&mut self, cx: &Context) {
+        self.serving.on_members(cx);
+    }
+
+    pub(super) fn on_routed(&mut self, cx: &mut Context, via: NodeId, routed: Routed) {
+        let (from, to) = ((routed.from.0.id(), routed.from.1), routed.to);
+        let is_running = |(id, instance)| cx.peers.instance(id) == Some(instance);
+        if !is_running(from) || !is_running(to) {
+            return;
+        }
+        if to.0 == cx.me.id() {
+            self.on_message(cx, &routed.from.0, Some((via, from.1)), routed.message);
+        } else if via == from.0 {
+            cx.send(to.0, Body::Routed(routed));
+        }
+    }
+
+    /// `routed` has the last hop and the sender's process, unless the sender runs release 0.1.1.
+    pub(super) fn on_message(
+        &mut self,
+        cx: &mut Context,
+        from: &NodeName,
+        routed: Option<(NodeId, Instance)>,
+        message: QueryMessage,
+    ) {
+        let (id, peer, (via, sender)) = (message.id, from.id(), routed.unzip());
+        let via = via.unwrap_or(peer);
+        let route = Route { peer, via };
         match message.step {
             Step::Request {
                 name,
@@ -164,11 +213,11 @@ impl Queries {
                     timeout,
                     id,
                 };
-                self.serving.on_request(cx, query);
+                self.serving.on_request(cx, route, sender, query);
             }
-            Step::Poll => self.serving.repeat(cx, from.id(), id),
-            Step::Acknowledge => self.asking.on_response(cx, from, id, None),
-            Step::Reply(reply) => self.asking.on_response(cx, from, id, Some(reply)),
+            Step::Poll => self.serving.on_poll(cx, route, id),
+            Step::Acknowledge => self.asking.on_response(cx, from, via, id, None),
+            Step::Reply(reply) => self.asking.on_response(cx, from, via, id, Some(reply)),
         }
     }
 
@@ -208,6 +257,17 @@ fn check_request(name: &str, payload: &Payload, timeout: Duration) -> Result<(),
     Ok(())
 }
 
-fn send(cx: &mut Context, to: NodeId, id: QueryId, step: Step) {
-    cx.send(to, Body::Query(QueryMessage { id, step }));
+fn send(cx: &mut Context, route: Route, id: QueryId, step: Step) {
+    let message = QueryMessage { id, step };
+    let (from, to) = (cx.peers.instance(cx.me.id()), cx.peers.instance(route.peer));
+    let Some((from, to)) = from.zip(to) else {
+        return;
+    };
+    if !cx.peers.is_current(route.peer) {
+        return cx.send(route.peer, Body::Query(message));
+    }
+    let (from, to) = ((cx.me.clone(), from), (route.peer, to));
+    let via = Some(route.via).filter(|via| cx.peers.is_current(*via));
+    let routed = Routed { from, to, message };
+    cx.send(via.unwrap_or(route.peer), Body::Routed(routed));
 }

@@ -1,90 +1,179 @@
-//! The queries that this node was asked. Each is remembered past its deadline, so it runs only once.
+//! The queries that this node was asked. Each runs at most once.
+//!
+//! A query is remembered until shortly after its deadline, or until the table needs the room. A
+//! sender numbers its queries, so a late copy of a forgotten one is recognised by its number.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use super::{Query, QueryId, QueryReply, Step, send};
+use super::{QUERY_TIMEOUT_MAX, Query, QueryId, QueryReply, Route, Step, send};
+use crate::member::Instance;
 use crate::name::NodeId;
 use crate::services::context::Context;
 use crate::services::output::Output;
 use crate::time::Instant;
 
-/// Queries that are remembered. Further ones are not acknowledged until there is room.
+/// Queries that are remembered. Beyond that, a finished one is forgotten early or the new one fails.
 const REMEMBERED_MAX: usize = 16_384;
-/// Bytes of replies that are kept for retransmission. Further replies are sent only once.
+/// Bytes of replies that are kept for retransmission. Beyond that, the oldest are dropped.
 const REPLY_BYTES_MAX: usize = 8 << 20;
-/// How long after its deadline a delayed copy of a query is still recognised.
+/// How long after its deadline a query is remembered.
 const LINGER: Duration = Duration::from_secs(10);
+const FORGOTTEN: &str = "the member no longer has its reply; the query may have run";
+
+type Id = (NodeId, QueryId);
 
 #[derive(Debug)]
-enum State {
-    Running {
-        deadline: Instant,
-    },
-    Replied(QueryReply),
-    /// The reply was sent, but there was no room to keep it.
-    Sent,
+struct Served {
+    deadline: Instant,
+    /// The way back, as of the sender's latest message.
+    route: Route,
+    /// The sender's process, if it numbers its queries. Release 0.1.1 does not.
+    sender: Option<Instance>,
+    reply: Option<QueryReply>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Serving {
-    queries: BTreeMap<(NodeId, QueryId), State>,
-    expiries: BTreeSet<(Instant, NodeId, QueryId)>,
+    queries: BTreeMap<Id, Served>,
+    deadlines: BTreeSet<(Instant, Id)>,
+    /// The queries that have a reply, oldest first. Some may have expired.
+    finished: VecDeque<Id>,
     reply_bytes: usize,
+    /// The highest forgotten query of each sender process, and when it was forgotten.
+    forgotten: BTreeMap<(NodeId, Instance), (QueryId, Instant)>,
 }
 
 impl Serving {
-    pub(super) fn on_request(&mut self, cx: &mut Context, query: Query) {
-        let (from, id) = (query.from.id(), query.id);
-        if &*query.name == "ping" {
-            return send(cx, from, id, Step::Reply(QueryReply::Answer("pong".into())));
+    pub(super) fn on_request(
+        &mut self,
+        cx: &mut Context,
+        route: Route,
+        sender: Option<Instance>,
+        query: Query,
+    ) {
+        let id = query.id;
+        if self.queries.contains_key(&(route.peer, id)) || self.is_forgotten(route.peer, sender, id)
+        {
+            return self.on_poll(cx, route, id);
         }
-        if !self.queries.contains_key(&(from, id)) && self.queries.len() < REMEMBERED_MAX {
-            let deadline = cx.now.instant + query.timeout;
-            self.queries.insert((from, id), State::Running { deadline });
-            self.expiries.insert((deadline + LINGER, from, id));
-            cx.emit(Output::Query(query));
+        while self.queries.len() >= REMEMBERED_MAX && self.forget_oldest(cx.now.instant) {}
+        let refusal = |reason: &str| Some(QueryReply::Failed(reason.into()));
+        let reply = match &*query.name {
+            "ping" => Some(QueryReply::Answer("pong".into())),
+            _ if cx.is_draining => refusal("the member is stopping: retry later"),
+            _ if self.queries.len() >= REMEMBERED_MAX => {
+                refusal("the member has too many queries in progress: retry later")
+            }
+            _ => None,
+        };
+        if let Some(reply) = reply {
+            return send(cx, route, id, Step::Reply(reply));
         }
-        self.repeat(cx, from, id);
+        let deadline = cx.now.instant + query.timeout;
+        let served = Served {
+            deadline,
+            route,
+            sender,
+            reply: None,
+        };
+        self.queries.insert((route.peer, id), served);
+        self.deadlines.insert((deadline, (route.peer, id)));
+        cx.emit(Output::Query(query));
+        send(cx, route, id, Step::Acknowledge);
     }
 
     /// Tells the sender how far its query has got.
-    pub(super) fn repeat(&self, cx: &mut Context, from: NodeId, id: QueryId) {
-        match self.queries.get(&(from, id)) {
-            Some(State::Replied(reply)) => send(cx, from, id, Step::Reply(reply.clone())),
-            Some(State::Running { .. } | State::Sent) => send(cx, from, id, Step::Acknowledge),
-            None => {}
-        }
+    pub(super) fn on_poll(&mut self, cx: &mut Context, route: Route, id: QueryId) {
+        let step = match self.queries.get_mut(&(route.peer, id)) {
+            Some(served) => {
+                served.route = route;
+                served.reply.clone().map_or(Step::Acknowledge, Step::Reply)
+            }
+            None => Step::Reply(QueryReply::Failed(FORGOTTEN.into())),
+        };
+        send(cx, route, id, step);
     }
 
     pub(super) fn reply(&mut self, cx: &mut Context, to: NodeId, id: QueryId, reply: QueryReply) {
-        let Some(state @ &mut State::Running { deadline }) = self.queries.get_mut(&(to, id)) else {
+        let served = self.queries.get_mut(&(to, id));
+        let Some(served) = served.filter(|served| served.reply.is_none()) else {
             return;
         };
         // A handler that gives up at the deadline is unfinished, even if the sender's timer is late.
-        if cx.now.instant >= deadline && !matches!(reply, QueryReply::Answer(_)) {
+        if cx.now.instant >= served.deadline && !matches!(reply, QueryReply::Answer(_)) {
             return;
         }
-        *state = State::Sent;
-        if self.reply_bytes + bytes(&reply) <= REPLY_BYTES_MAX {
-            self.reply_bytes += bytes(&reply);
-            *state = State::Replied(reply.clone());
-        }
-        send(cx, to, id, Step::Reply(reply));
+        self.reply_bytes += bytes(&reply);
+        served.reply = Some(reply.clone());
+        send(cx, served.route, id, Step::Reply(reply));
+        self.finished.push_back((to, id));
+        while self.reply_bytes > REPLY_BYTES_MAX && self.forget_oldest(cx.now.instant) {}
+    }
+
+    /// The number of queries whose handler may still reply.
+    pub(super) fn running(&self, now: Instant) -> usize {
+        let is_running = |served: &&Served| served.reply.is_none() && now < served.deadline;
+        self.queries.values().filter(is_running).count()
+    }
+
+    pub(super) fn on_members(&mut self, cx: &Context) {
+        (self.forgotten).retain(|(peer, sender), (_, at)| match cx.peers.instance(*peer) {
+            Some(running) => running == *sender,
+            None => cx.now.instant - *at < QUERY_TIMEOUT_MAX,
+        });
     }
 
     pub(super) fn expire(&mut self, now: Instant) {
-        while self.deadline().is_some_and(|at| at <= now)
-            && let Some((_, from, id)) = self.expiries.pop_first()
+        while let Some(&(deadline, id)) = self.deadlines.first()
+            && deadline + LINGER <= now
         {
-            if let Some(State::Replied(reply)) = self.queries.remove(&(from, id)) {
-                self.reply_bytes -= bytes(&reply);
-            }
+            self.forget(id, now);
+        }
+        while (self.finished.front()).is_some_and(|id| !self.queries.contains_key(id)) {
+            self.finished.pop_front();
+        }
+        if self.finished.len() > 2 * REMEMBERED_MAX {
+            self.finished.retain(|id| self.queries.contains_key(id));
         }
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.expiries.first().map(|(at, ..)| *at)
+        self.deadlines.first().map(|(at, _)| *at + LINGER)
+    }
+
+    fn is_forgotten(&self, peer: NodeId, sender: Option<Instance>, id: QueryId) -> bool {
+        let forgotten = sender.and_then(|sender| self.forgotten.get(&(peer, sender)));
+        forgotten.is_some_and(|(highest, _)| id <= *highest)
+    }
+
+    /// Releases the oldest reply. Returns whether there was one.
+    fn forget_oldest(&mut self, now: Instant) -> bool {
+        let Some(id) = self.finished.pop_front() else {
+            return false;
+        };
+        match self.queries.get_mut(&id) {
+            // Without a number, only its entry keeps it from running again.
+            Some(served) if served.sender.is_none() => {
+                let dropped = served.reply.replace(QueryReply::Failed(FORGOTTEN.into()));
+                self.reply_bytes -= dropped.as_ref().map_or(0, bytes);
+                self.reply_bytes += FORGOTTEN.len();
+            }
+            _ => self.forget(id, now),
+        }
+        true
+    }
+
+    fn forget(&mut self, id: Id, now: Instant) {
+        let Some(served) = self.queries.remove(&id) else {
+            return;
+        };
+        self.deadlines.remove(&(served.deadline, id));
+        self.reply_bytes -= served.reply.as_ref().map_or(0, bytes);
+        if let Some(sender) = served.sender {
+            let forgotten = self.forgotten.entry((id.0, sender)).or_insert((id.1, now));
+            *forgotten = (forgotten.0.max(id.1), now);
+        }
     }
 }
 

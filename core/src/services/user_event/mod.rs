@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use self::budget::Budget;
 use self::stream::Stream;
-use super::context::{Context, RunId};
+use super::context::{Context, RunId, Seen};
 use super::output::Rejected;
 use super::payload::{PAYLOAD_BYTES_MAX, Payload, check_name};
 use super::wire::{BATCH_BYTES, Body, Item};
@@ -34,6 +34,9 @@ const STREAMS_MAX: usize = 4096;
 /// How long after its last event a sender is compared with peers, so that gaps are still found. It is
 /// remembered for twice as long, so that no peer can present it as new.
 const ACTIVE_FOR: Duration = Duration::from_secs(24 * 3600);
+/// After a full batch, how long to wait for the next one before other pulls are sent. On a narrow
+/// link, a pull for every digest would fill the link with copies of one batch.
+const BATCH_WAIT: Duration = Duration::from_secs(3);
 
 /// An event that an application sent to the whole cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,7 +73,7 @@ pub(super) struct AgedEvent {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum RepairMessage {
     /// The last event that the requester has of each stream.
-    Pull(BTreeMap<RunId, u64>),
+    Pull(Seen),
     /// What follows those, up to one batch.
     Events {
         expired: Vec<Expired>,
@@ -92,6 +95,9 @@ pub(super) struct Expired {
 pub(super) struct Events {
     joined: Instant,
     own: Option<RunId>,
+    /// The last event of `own` that a peer is known to have.
+    replicated: u64,
+    next_pull: Instant,
     budget: Budget,
     streams: BTreeMap<RunId, Stream>,
     with_gap: BTreeSet<RunId>,
@@ -103,6 +109,8 @@ impl Events {
         Self {
             joined,
             own: None,
+            replicated: 0,
+            next_pull: Instant::ORIGIN,
             budget: Budget::default(),
             streams: BTreeMap::new(),
             with_gap: BTreeSet::new(),
@@ -123,6 +131,35 @@ impl Events {
         shares.fold(0, u64::wrapping_add)
     }
 
+    /// The last event of each stream that is compared with peers.
+    pub(super) fn active_heads(&self, now: Instant) -> Seen {
+        let streams = self.active(now);
+        streams.map(|(run, at)| (*run, at.delivered())).collect()
+    }
+
+    pub(super) fn heads(&self) -> Seen {
+        let streams = self.streams.iter();
+        streams.map(|(run, at)| (*run, at.delivered())).collect()
+    }
+
+    /// The number of this process's events that no peer is known to have.
+    pub(super) fn unreplicated(&self) -> u64 {
+        self.sent().saturating_sub(self.replicated)
+    }
+
+    pub(super) fn on_inventory(&mut self, heads: &Seen) {
+        let last = self.own.and_then(|run| heads.get(&run));
+        self.replicated = self.replicated.max(last.copied().unwrap_or(0));
+    }
+
+    pub(super) fn on_digest(&mut self, cx: &mut Context, from: NodeId, theirs: u64) {
+        if theirs == self.digest(cx.now.instant) {
+            self.replicated = self.sent();
+        } else if theirs != 0 {
+            self.pull(cx, from);
+        }
+    }
+
     pub(super) fn send(
         &mut self,
         cx: &mut Context,
@@ -137,7 +174,10 @@ impl Events {
         let own = self.own.and_then(|run| self.streams.get_key_value(&run));
         let (run, sequence) = match own.filter(|(_, stream)| is_active(stream, now)) {
             Some((run, stream)) => (*run, stream.delivered().saturating_add(1)),
-            None => (*self.own.insert(cx.new_run()), 1),
+            None => {
+                self.replicated = 0;
+                (*self.own.insert(cx.new_run()), 1)
+            }
         };
         let event = Arc::new(UserEvent {
             sender: cx.me.clone(),
@@ -167,8 +207,9 @@ impl Events {
     }
 
     pub(super) fn pull(&self, cx: &mut Context, peer: NodeId) {
-        let heads = self.streams.iter().map(|(run, at)| (*run, at.delivered()));
-        cx.send(peer, Body::Repair(RepairMessage::Pull(heads.collect())));
+        if self.next_pull <= cx.now.instant {
+            cx.send(peer, Body::Repair(RepairMessage::Pull(self.heads())));
+        }
     }
 
     pub(super) fn on_repair(&mut self, cx: &mut Context, from: NodeId, message: RepairMessage) {
@@ -191,8 +232,14 @@ impl Events {
             self.on_event(cx, event);
         }
         // A batch of duplicates means that another peer is already serving this node.
-        if has_more && self.digest(cx.now.instant) != before {
-            self.pull(cx, from);
+        if self.digest(cx.now.instant) != before {
+            self.next_pull = Instant::ORIGIN;
+            if has_more {
+                self.pull(cx, from);
+                self.next_pull = cx.now.instant + BATCH_WAIT;
+            }
+        } else if has_more && cx.now.instant < self.next_pull {
+            self.next_pull = cx.now.instant + BATCH_WAIT;
         }
     }
 
@@ -214,7 +261,7 @@ impl Events {
         }
     }
 
-    fn answer_pull(&self, cx: &mut Context, to: NodeId, heads: &BTreeMap<RunId, u64>) {
+    fn answer_pull(&self, cx: &mut Context, to: NodeId, heads: &Seen) {
         let now = cx.now.instant;
         let (mut expired, mut events, mut bytes) = (Vec::new(), Vec::new(), 0);
         for (&run, stream) in self.active(now) {
@@ -245,6 +292,11 @@ impl Events {
             };
             cx.send(to, Body::Repair(message));
         }
+    }
+
+    fn sent(&self) -> u64 {
+        let own = self.own.and_then(|run| self.streams.get(&run));
+        own.map_or(0, Stream::delivered)
     }
 
     fn active(&self, now: Instant) -> impl Iterator<Item = (&RunId, &Stream)> {
@@ -304,6 +356,14 @@ impl UserEvent {
 }
 
 impl RepairMessage {
+    /// The last events that the sender has, if this is a pull.
+    pub(super) fn seen(&self) -> Option<&Seen> {
+        match self {
+            Self::Pull(heads) => Some(heads),
+            Self::Events { .. } => None,
+        }
+    }
+
     pub(super) fn is_valid(&self) -> bool {
         match self {
             Self::Pull(heads) => heads.len() <= STREAMS_MAX,

@@ -1,0 +1,110 @@
+//! Makes sure that another member has everything that this node holds.
+//!
+//! The node asks a few peers at a time for their inventory, which also makes them fetch what they
+//! lack. The goal is all of its state, not only its own writes, because it may be the only member
+//! that an earlier node handed its writes to. A peer that is stopping too counts only if no other
+//! peer does.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::context::{Context, Seen, covers};
+use super::inventory::Inventory;
+use crate::name::NodeId;
+use crate::time::Instant;
+
+/// Peers that are asked in each round after the first, which asks one.
+const FANOUT: usize = 3;
+/// The time to the next round doubles between these bounds.
+const RETRY_MIN: Duration = Duration::from_millis(25);
+const RETRY_MAX: Duration = Duration::from_millis(800);
+/// Confirmations by stopping peers after which the whole cluster is taken to be stopping.
+const STOPPING_MAX: usize = 8;
+
+#[derive(Debug)]
+pub(super) struct Handoff {
+    writes: Seen,
+    events: Seen,
+    receipts: BTreeMap<NodeId, Receipt>,
+    asked: usize,
+    retry: Duration,
+    retry_at: Instant,
+}
+
+#[derive(Debug, Default)]
+struct Receipt {
+    has_writes: bool,
+    has_events: bool,
+    is_draining: bool,
+}
+
+impl Handoff {
+    pub(super) fn new(writes: Seen, events: Seen, now: Instant) -> Self {
+        Self {
+            writes,
+            events,
+            receipts: BTreeMap::new(),
+            asked: 0,
+            retry: RETRY_MIN,
+            retry_at: now,
+        }
+    }
+
+    pub(super) fn on_inventory(&mut self, from: NodeId, inventory: &Inventory) {
+        let has_all = |theirs: &Option<Seen>, ours: &Seen| {
+            let has_all = |theirs| ours.iter().all(|(run, last)| covers(theirs, *run, *last));
+            theirs.as_ref().is_some_and(has_all)
+        };
+        let receipt = self.receipts.entry(from).or_default();
+        receipt.has_writes |= has_all(&inventory.writes, &self.writes);
+        receipt.has_events |= has_all(&inventory.events, &self.events);
+        receipt.is_draining |= inventory.is_draining;
+    }
+
+    /// Whether a member that keeps running has everything, or there is nothing to hand off.
+    pub(super) fn is_confirmed(&self) -> bool {
+        let is_safe = |receipt: &Receipt| receipt.is_complete() && !receipt.is_draining;
+        (self.writes.is_empty() && self.events.is_empty()) || self.receipts.values().any(is_safe)
+    }
+
+    /// Whether there is no point in asking further.
+    pub(super) fn is_finished(&self, cx: &Context) -> bool {
+        let complete = self.receipts.values().filter(|it| it.is_complete());
+        self.is_confirmed()
+            || complete.count() >= STOPPING_MAX
+            || cx.peers.iter().all(|peer| self.has_receipt(peer.id))
+    }
+
+    pub(super) fn deadline(&self, cx: &Context) -> Option<Instant> {
+        (!self.is_finished(cx)).then_some(self.retry_at)
+    }
+
+    /// The peers to ask now: the neighbours first, and then all others in turn.
+    pub(super) fn poll(&mut self, cx: &Context) -> Vec<NodeId> {
+        if self.deadline(cx).is_none_or(|at| cx.now.instant < at) {
+            return Vec::new();
+        }
+        let neighbours = cx.peers.neighbours();
+        let others = cx.peers.iter().map(|peer| peer.id);
+        let others = others.filter(|peer| !neighbours.contains(peer));
+        let mut peers: Vec<_> = neighbours.iter().copied().chain(others).collect();
+        peers.retain(|peer| !self.has_receipt(*peer));
+        let start = self.asked % peers.len();
+        peers.rotate_left(start);
+        peers.truncate(if self.asked == 0 { 1 } else { FANOUT });
+        self.asked += peers.len();
+        self.retry_at = cx.now.instant + self.retry;
+        self.retry = (self.retry * 2).min(RETRY_MAX);
+        peers
+    }
+
+    fn has_receipt(&self, peer: NodeId) -> bool {
+        self.receipts.get(&peer).is_some_and(Receipt::is_complete)
+    }
+}
+
+impl Receipt {
+    fn is_complete(&self) -> bool {
+        self.has_writes && self.has_events
+    }
+}

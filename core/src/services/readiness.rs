@@ -1,0 +1,197 @@
+//! Decides when a node holds the cluster's keys.
+//!
+//! Members announce in their profile whether they hold keys, so a cluster without any needs no
+//! message. Otherwise the node asks holders for their inventory. It is synchronized once it has seen
+//! every write of a holder that is synchronized itself. If none is, as after a restart of the whole
+//! cluster, it needs quorum and the writes of all holders, or of [`HOLDERS_MAX`] of them.
+//!
+//! Members of release 0.1.1 announce nothing, so each counts as a holder until it has answered or
+//! [`OLD_RELEASE_WAIT`] has passed. After that time, the keys of one such member are enough.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::context::Context;
+use super::inventory::{self, Inventory};
+use super::kv::Replica;
+use super::peers::{Peers, Release};
+use crate::name::NodeId;
+use crate::time::Instant;
+
+const HOLDERS_MAX: usize = 8;
+const ASK_INTERVAL: Duration = Duration::from_millis(250);
+/// Lets a node become ready beside older members whose RPC port is blocked.
+const OLD_RELEASE_WAIT: Duration = Duration::from_secs(10);
+
+#[derive(Debug, Default)]
+pub(super) struct Readiness {
+    state: State,
+    has_quorum: bool,
+    /// Whether the node has been synchronized while it had peers.
+    had_peers: bool,
+}
+
+#[derive(Debug)]
+enum State {
+    Searching(Search),
+    /// No holder that the node knows has more. It searches again if it meets another.
+    Provisional,
+    Synchronized,
+}
+
+impl Default for State {
+    fn default() -> Self {
+        Self::Searching(Search::default())
+    }
+}
+
+#[derive(Debug, Default)]
+struct Search {
+    /// Holders that have answered, and whose writes this node has not all seen yet.
+    awaited: BTreeMap<NodeId, Inventory>,
+    /// Holders whose writes this node has, but which were not synchronized.
+    merged: BTreeSet<NodeId>,
+    /// Whether one of them runs release 0.1.1 and had keys.
+    has_old_copy: bool,
+    /// When the search found its first holder.
+    since: Option<Instant>,
+    /// `None` while there is no holder to ask.
+    ask_at: Option<Instant>,
+}
+
+impl Readiness {
+    /// For a driver that does not say which members hold keys.
+    pub(super) fn assume(&mut self) {
+        self.state = State::Synchronized;
+    }
+
+    pub(super) fn is_synchronized(&self) -> bool {
+        !matches!(self.state, State::Searching(_))
+    }
+
+    /// When to ask a holder next. `None` unless the node is waiting for one.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.search()?.ask_at
+    }
+
+    /// The number of keys of the largest holder that has answered.
+    pub(super) fn keys_expected(&self) -> Option<usize> {
+        let awaited = self.search()?.awaited.values();
+        awaited.filter_map(|inventory| inventory.key_count).max()
+    }
+
+    pub(super) fn on_members(&mut self, cx: &Context, before: &Peers, has_quorum: bool) {
+        self.has_quorum = has_quorum;
+        let is_new = |id: NodeId| before.instance(id) != cx.peers.instance(id);
+        if matches!(self.state, State::Provisional)
+            && holders(&cx.peers, !self.had_peers).any(is_new)
+        {
+            self.state = State::default();
+        }
+    }
+
+    pub(super) fn on_inventory(
+        &mut self,
+        cx: &mut Context,
+        kv: &mut Replica,
+        from: NodeId,
+        inventory: &Inventory,
+    ) {
+        let (State::Searching(search), Some(writes)) = (&mut self.state, &inventory.writes) else {
+            return;
+        };
+        if !kv.covers_all(writes) {
+            kv.pull(cx, from, false);
+        }
+        // The first answer is the goal: later ones would move it for as long as writes continue.
+        let is_waiting_for_more =
+            |awaited: &Inventory| awaited.is_synchronized == inventory.is_synchronized;
+        if !search.awaited.get(&from).is_some_and(is_waiting_for_more) {
+            search.awaited.insert(from, inventory.clone());
+        }
+    }
+
+    /// Advances the state after any input.
+    pub(super) fn poll(&mut self, cx: &mut Context, kv: &Replica) {
+        if let State::Searching(search) = &mut self.state {
+            if search.take_stock(cx, kv) {
+                self.state = State::Synchronized;
+            } else if search.ask(cx, kv, !self.had_peers) && self.has_quorum {
+                self.state = State::Provisional;
+            }
+        }
+        if self.is_synchronized() && !cx.peers.is_empty() {
+            self.had_peers = true;
+            if kv.usage().keys > 0 {
+                self.state = State::Synchronized;
+            }
+        }
+    }
+
+    fn search(&self) -> Option<&Search> {
+        match &self.state {
+            State::Searching(search) => Some(search),
+            _ => None,
+        }
+    }
+}
+
+impl Search {
+    /// Returns whether this node has every write of a synchronized holder.
+    fn take_stock(&mut self, cx: &Context, kv: &Replica) -> bool {
+        self.awaited.retain(|peer, _| cx.peers.contains(*peer));
+        let is_covered = |_: &NodeId, inventory: &mut Inventory| {
+            inventory.writes.iter().all(|writes| kv.covers_all(writes))
+        };
+        for (peer, inventory) in self.awaited.extract_if(.., is_covered) {
+            if inventory.is_synchronized {
+                return true;
+            }
+            let has_keys = inventory.writes.is_some_and(|writes| !writes.is_empty());
+            self.has_old_copy |= has_keys && !cx.peers.is_current(peer);
+            if self.merged.insert(peer) {
+                self.ask_at = None;
+            }
+        }
+        false
+    }
+
+    /// Asks a holder if that is due. Returns whether there is none left to wait for.
+    fn ask(&mut self, cx: &mut Context, kv: &Replica, with_old: bool) -> bool {
+        let now = cx.now.instant;
+        let is_late = (self.since).is_some_and(|since| now - since >= OLD_RELEASE_WAIT);
+        let with_old = with_old && !is_late;
+        let is_open = |peer: &NodeId| !self.merged.contains(peer);
+        let has_enough = self.merged.len() >= HOLDERS_MAX
+            || (is_late && self.has_old_copy)
+            || !holders(&cx.peers, with_old).any(|peer| is_open(&peer));
+        if has_enough && self.awaited.is_empty() {
+            self.ask_at = None;
+            return true;
+        }
+        self.since.get_or_insert(now);
+        if self.ask_at.is_some_and(|at| now < at) {
+            return false;
+        }
+        // A retry may also go to a merged holder, which may have become synchronized since.
+        let is_retry = self.ask_at.replace(now + ASK_INTERVAL).is_some();
+        if !kv.is_fetching() {
+            let holders = holders(&cx.peers, with_old).filter(|peer| is_retry || is_open(peer));
+            let candidates: Vec<_> = holders.chain(self.awaited.keys().copied()).collect();
+            if let Some(peer) = cx.rng.choice(candidates) {
+                inventory::request(cx, peer);
+            }
+        }
+        false
+    }
+}
+
+/// The peers that hold keys and, if `with_old`, those that do not say.
+fn holders(peers: &Peers, with_old: bool) -> impl Iterator<Item = NodeId> {
+    let is_holder = move |release| match release {
+        Release::Current { holds_keys } => holds_keys,
+        Release::Old => with_old,
+    };
+    let holders = peers.iter().filter(move |peer| is_holder(peer.release));
+    holders.map(|peer| peer.id)
+}

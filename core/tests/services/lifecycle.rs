@@ -1,0 +1,199 @@
+//! When a node becomes ready, and what a graceful stop does.
+
+use convoke_core::services::{Phase, QueryReply, QueryUpdate, Rejected};
+
+use crate::cluster::{Cluster, secs};
+
+/// A cluster in which every node holds `count` keys of 1 kB.
+pub(crate) fn with_keys(size: usize, seed: u64, count: usize) -> Cluster {
+    let mut cluster = Cluster::new(size, seed, |_| ());
+    (0..count).for_each(|n| cluster.put(0, format!("k{n}"), vec![7; 1000]));
+    cluster.run(secs(10));
+    cluster
+}
+
+#[test]
+fn a_cluster_without_keys_is_ready_with_quorum_and_without_a_message() {
+    let mut cluster = Cluster::new(3, 1, |_| ());
+    (0..3).for_each(|node| assert!(cluster.stop(node)));
+    cluster.start(0);
+    assert!(!cluster.await_ready(0, secs(60)));
+    assert_eq!(cluster.phase(0), Phase::Starting);
+    cluster.start(1);
+    assert!(cluster.await_ready(0, secs(4)) && cluster.await_ready(1, secs(4)));
+    assert_eq!(cluster.bytes_sent, 0);
+}
+
+#[test]
+fn the_first_write_takes_readiness_from_nobody_and_a_blocked_node_reports_it() {
+    let mut cluster = Cluster::new(5, 2, |_| ());
+    cluster.broken = (0..4).map(|node| [node, 4]).collect();
+    cluster.put(0, "first", "");
+    let is_unready = |cluster: &Cluster| (0..5).any(|node| cluster.phase(node) != Phase::Ready);
+    assert!(!cluster.run_until(secs(40), is_unready));
+    let out_of_sync = |cluster: &Cluster| -> Vec<_> {
+        let is_out = |node: &usize| cluster.services(*node).lifecycle().out_of_sync.is_some();
+        (0..5).filter(is_out).collect()
+    };
+    assert_eq!(out_of_sync(&cluster), [4]);
+    cluster.broken.clear();
+    cluster.run(secs(10));
+    assert_eq!(out_of_sync(&cluster), [0; 0]);
+}
+
+#[test]
+fn a_node_that_cannot_reach_the_holders_is_not_ready() {
+    let mut cluster = with_keys(3, 3, 1);
+    cluster.broken = vec![[0, 2], [1, 2]];
+    cluster.kill(2);
+    cluster.replace(2);
+    assert!(!cluster.await_ready(2, secs(600)));
+    assert_eq!(cluster.phase(2), Phase::Synchronizing);
+    cluster.broken.pop();
+    assert!(cluster.await_ready(2, secs(10)));
+    assert_eq!(cluster.services(2).usage().keys, 1);
+}
+
+#[test]
+fn many_new_nodes_do_not_take_each_other_for_the_cluster() {
+    let mut cluster = with_keys(40, 4, 200);
+    (1..40).for_each(|node| cluster.kill(node));
+    for node in 1..40 {
+        cluster.replace(node);
+        cluster.put(node, format!("early{node}"), "");
+    }
+    let has_keys = |cluster: &Cluster, node| cluster.services(node).get(&"k199".into()).is_some();
+    let all_ready = cluster.run_until(secs(60), |cluster| {
+        let ready = (0..40).filter(|node| cluster.phase(*node) == Phase::Ready);
+        ready
+            .inspect(|node| assert!(has_keys(cluster, *node)))
+            .count()
+            == 40
+    });
+    assert!(all_ready);
+}
+
+#[test]
+fn after_a_restart_of_all_nodes_each_is_ready_with_the_writes_of_all() {
+    for seed in 0..20 {
+        let mut cluster = with_keys(3, seed, 1);
+        for node in 0..3 {
+            cluster.cut(&[node]);
+            cluster.put(node, format!("only{node}"), "");
+            cluster.kill(node);
+        }
+        cluster.cut(&[]);
+        (0..3).for_each(|node| cluster.start(node));
+        for node in 0..3 {
+            assert!(cluster.await_ready(node, secs(10)), "seed {seed}");
+            assert_eq!(cluster.services(node).usage().keys, 4, "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn nodes_are_ready_without_the_last_holder_and_synchronize_if_it_returns() {
+    let mut cluster = with_keys(3, 5, 100);
+    (0..3).for_each(|node| cluster.kill(node));
+    (1..3).for_each(|node| cluster.replace(node));
+    assert!(cluster.await_ready(1, secs(4)) && cluster.await_ready(2, secs(4)));
+    cluster.nodes[1].rate = Some(10_000);
+    cluster.start(0);
+    assert!(cluster.run_until(secs(4), |it| it.phase(1) == Phase::Synchronizing));
+    assert!(cluster.await_ready(1, secs(60)));
+    assert_eq!(cluster.services(1).usage().keys, 100);
+}
+
+#[test]
+fn members_of_the_previous_release_give_and_take_keys_and_cannot_block_readiness() {
+    let mut cluster = Cluster::new(3, 6, |_| ());
+    for node in 0..2 {
+        cluster.kill(node);
+        cluster.nodes[node].is_old = true;
+        cluster.start(node);
+    }
+    cluster.run(secs(4));
+    cluster.broken = vec![[0, 2], [1, 2]];
+    cluster.kill(2);
+    cluster.start(2);
+    assert!(cluster.await_ready(2, secs(15)), "the RPC port is blocked");
+    cluster.put(2, "key", "");
+    cluster.send_event(2, "");
+    cluster.broken.clear();
+    assert!(cluster.stop(2));
+    cluster.run(secs(10));
+    cluster.replace(2);
+    assert!(cluster.await_ready(2, secs(5)));
+    assert_eq!(cluster.services(2).usage().keys, 1);
+    assert!(cluster.nodes.iter().all(|node| node.events.len() == 1));
+}
+
+#[test]
+fn a_draining_node_refuses_new_work_and_finishes_its_queries() {
+    let mut cluster = Cluster::new(2, 7, |_| ());
+    let targets = vec![cluster.nodes[1].name.clone()];
+    let ask = |cluster: &mut Cluster, node| {
+        cluster.act(node, |it, now| {
+            it.query(now, "work", "".into(), targets.clone(), secs(10))
+        })
+    };
+    cluster.nodes[1].reply = None;
+    ask(&mut cluster, 0).unwrap();
+    cluster.run(secs(1));
+    let refusals = cluster.act(1, |it, now| {
+        it.drain(now);
+        let write = it.write(now, "key".into(), None).err();
+        [write, it.send_event(now, "event", "".into()).err()]
+    });
+    assert_eq!(refusals, [const { Some(Rejected::Draining) }; 2]);
+    assert_eq!(ask(&mut cluster, 1), Err(Rejected::Draining));
+    ask(&mut cluster, 0).unwrap();
+    cluster.run(secs(1));
+    let is_refusal = |it: &_| matches!(it, QueryUpdate::Failed(_, why) if why.contains("stopping"));
+    assert!(cluster.nodes[0].updates.iter().any(is_refusal));
+    assert_eq!(cluster.services(1).outstanding().queries, 1);
+    let [query] = &cluster.nodes[1].asked.clone()[..] else {
+        panic!("the refused query ran");
+    };
+    cluster.act(1, |it, now| it.reply(now, query, QueryReply::None));
+    assert_eq!(cluster.services(1).outstanding().queries, 0);
+}
+
+#[test]
+fn nodes_that_stop_together_hand_off_to_one_that_stays() {
+    let mut cluster = Cluster::new(3, 8, |_| ());
+    cluster.broken = vec![[0, 2], [1, 2]];
+    cluster.put(0, "key", "");
+    cluster.send_event(0, "");
+    (0..2).for_each(|node| cluster.act(node, |it, now| it.drain(now)));
+    cluster.run(secs(5));
+    assert!(cluster.services(0).outstanding().is_handing_off);
+    cluster.broken.clear();
+    assert!(cluster.stop(0));
+    assert_eq!(cluster.services(2).usage().keys, 1);
+    assert_eq!(cluster.nodes[2].events.len(), 1);
+}
+
+#[test]
+fn a_whole_cluster_stops_without_waiting_for_the_limit() {
+    let mut cluster = with_keys(30, 9, 1);
+    (0..30).for_each(|node| cluster.act(node, |it, now| it.drain(now)));
+    let is_done = |cluster: &Cluster, node| !cluster.services(node).outstanding().is_handing_off;
+    assert!(cluster.run_until(secs(2), |it| (0..30).all(|node| is_done(it, node))));
+}
+
+#[test]
+fn a_stop_counts_what_no_member_received() {
+    let mut cluster = with_keys(2, 10, 5);
+    cluster.broken = vec![[0, 1]];
+    cluster.delete(0, "k0");
+    cluster.delete(0, "k1");
+    cluster.send_event(0, "");
+    cluster.act(0, |it, now| it.drain(now));
+    cluster.run(secs(15));
+    let work = cluster.services(0).outstanding();
+    assert_eq!(
+        (work.writes, work.events, work.is_replicated),
+        (2, 1, false)
+    );
+}
