@@ -35,6 +35,8 @@ pub(crate) enum Command {
     SetBootstrap(Bootstrap, Reply<()>),
     /// Advertise another gossip address.
     SetAddress(SocketAddr),
+    /// Announce whether this node holds keys.
+    AnnounceKeys(bool),
     /// Give up the name to the process that answers at the advertised address.
     ConcedeName,
     /// Discovery found an address.

@@ -97,7 +97,8 @@ pub use peer::{Peer, ResolveError};
 pub use port_map::{PortError, PortMap, PortRule};
 pub use secret::{Secret, SecretError};
 pub use services::{
-    Call, CallError, Key, KvChange, Payload, QueryOptions, QueryUpdate, ServiceError, UserEvent,
+    Call, CallError, Key, KvChange, Lifecycle, Payload, Phase, QueryOptions, QueryUpdate,
+    ServiceError, UserEvent,
 };
 pub use stats::NodeStats;
 #[doc(hidden)]

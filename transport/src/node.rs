@@ -5,6 +5,7 @@
 mod bind;
 mod credentials;
 pub(crate) mod discovery;
+mod lifecycle;
 mod messaging;
 mod monitor;
 mod rotation;
@@ -36,26 +37,14 @@ use crate::node::start::{Started, start};
 use crate::options::Options;
 use crate::peer::{Peer, ResolveError};
 use crate::quic::input::Input;
-use crate::quic::link::Close;
 use crate::quic::peers::Port;
 use crate::rpc::RpcClient;
 use crate::stats::NodeStats;
 use crate::view::View;
 use crate::why::{self, Witness};
 
-/// How long a shutdown waits for the engine beyond its own deadline.
-const LEAVE_MARGIN: Duration = Duration::from_secs(1);
-/// How long a shutdown waits for discovery to withdraw its registrations.
-const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a shutdown waits for its last streams, and how often it checks them.
-const SENDING_TIMEOUT: Duration = Duration::from_millis(200);
-const SENDING_POLL: Duration = Duration::from_millis(2);
-/// How long a node that ends waits for its last write.
-const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The deadline of [`Node::flush`].
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long the closing of connections may take to be heard.
-const CLOSING_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A running node. Clones are handles to the same one; when the last handle is dropped, the node
 /// ends as by [`Node::abort`].
@@ -196,16 +185,16 @@ impl Node {
     /// [`convoke_core::output::JoinError::Incomplete`] the node is still in the cluster it was in.
     pub async fn join(&self, peer: &Peer) -> Result<(), JoinError> {
         let target = self.resolve(peer).await?;
-        let joined = self.command(|reply| Command::Join(target.clone(), reply));
+        let joined = self.change_cluster(|reply| Command::Join(target, reply));
         joined.await.ok_or(JoinError::Stopped)??;
         let services = &self.0.started.services;
-        services.fetch_state(&target).await;
+        services.await_keys().await;
         services.flush().await;
         Ok(())
     }
 
     /// Leaves the cluster and goes on alone, under a new cluster id, with discovery off. It keeps its
-    /// copy of the cluster-wide keys.
+    /// copy of the cluster-wide keys, and first waits up to 3 s for a member to have its latest writes.
     ///
     /// Dropping the future does not stop the leave.
     ///
@@ -213,7 +202,7 @@ impl Node {
     /// When there is nobody to leave.
     pub async fn leave(&self) -> Result<(), LeaveError> {
         let left = self
-            .command(|reply| Command::Leave(Departure::Leave, reply))
+            .change_cluster(|reply| Command::Leave(Departure::Leave, reply))
             .await;
         left.ok_or(LeaveError::Stopped)??;
         self.0.started.services.flush().await;
@@ -390,74 +379,6 @@ impl Node {
         WeakNode(Arc::downgrade(&self.0))
     }
 
-    /// Announces a graceful leave, so that the others see this node as left at once, and ends it. Its cluster
-    /// is remembered: a node that starts on the same data directory returns to it. Returns when
-    /// the ports are free, within about 4 s plus twice `leave_linger`, which a voter may need
-    /// to have itself voted out.
-    ///
-    /// Not cancel safe: a shutdown that is dropped leaves the node somewhere on the way.
-    pub async fn shutdown(&self) {
-        self.0.started.services.finish_sending().await;
-        let leave = self.command(|reply| Command::Leave(Departure::Shutdown, reply));
-        let linger = self.0.started.leave_linger.saturating_mul(2);
-        let limit = linger.saturating_add(LEAVE_MARGIN);
-        let _ = tokio::join!(
-            timeout(limit, leave),
-            timeout(WITHDRAW_TIMEOUT, self.end_discovery())
-        );
-        // Closing discards unsent streams, and the last ones announce the new voter set.
-        let sent = async {
-            while self.0.started.shared.stream_buffer_bytes() > 0 {
-                tokio::time::sleep(SENDING_POLL).await;
-            }
-        };
-        let _ = timeout(SENDING_TIMEOUT, sent).await;
-        self.0
-            .started
-            .shared
-            .pool
-            .close_all(Close::Shutdown, "shutting down");
-        if let Some(endpoints) = self.0.started.shared.endpoints() {
-            endpoints
-                .gossip
-                .close((Close::Shutdown as u32).into(), b"shutting down");
-            endpoints
-                .rpc
-                .close((Close::Shutdown as u32).into(), b"shutting down");
-            let idle =
-                async { tokio::join!(endpoints.gossip.wait_idle(), endpoints.rpc.wait_idle()) };
-            let _ = timeout(CLOSING_TIMEOUT, idle).await;
-        }
-        // With the connections closed, the vote record is final.
-        self.halt().await;
-    }
-
-    /// Ends the node without a leave message: the others will find it failed, and it stays one of those
-    /// whom a quorum is of. Returns when all that is to be remembered is written and the ports are
-    /// free.
-    ///
-    /// Not cancel safe: what is dropped leaves the node running, or ends as [`Node::abort`] does.
-    pub async fn halt(&self) {
-        let services = timeout(LAST_WRITE_TIMEOUT, self.0.started.services.flush());
-        let _ = tokio::join!(self.flush_within(LAST_WRITE_TIMEOUT), services);
-        self.abort();
-        self.closed().await;
-    }
-
-    /// Ends the node at once and without a word, as a kill would: the others will find it failed.
-    /// The ports are free a moment later: see [`Node::closed`].
-    pub fn abort(&self) {
-        self.0.end();
-    }
-
-    /// Waits until the node has ended and its ports are free. A panic in its protocol task also
-    /// ends it: see [`Node::health`]. Cancel safe.
-    pub async fn closed(&self) {
-        self.0.started.shared.tasks.ended().await;
-        // After a panic, cached RPC connections still hold their socket.
-        self.0.rpc.clear();
-    }
-
     async fn flush_within(&self, limit: Duration) -> Result<(), StoreError> {
         if !self.0.started.writer.is_kept() {
             return Ok(());
@@ -474,6 +395,18 @@ impl Node {
     async fn resolve(&self, peer: &Peer) -> Result<Target, ResolveError> {
         peer.resolve(self.gossip_address().ip(), &*self.0.started.port_map)
             .await
+    }
+
+    /// Like [`Node::command`], after the present cluster has received this node's writes and events.
+    async fn change_cluster<T>(&self, command: impl FnOnce(Reply<T>) -> Command) -> Option<T> {
+        let (reply, outcome) = oneshot::channel();
+        let (command, started) = (Input::Command(command(reply)), &self.0.started);
+        let (shared, services) = (started.shared.clone(), started.services.clone());
+        started.shared.tasks.spawn(async move {
+            services.before_change().await;
+            shared.submit(command).await;
+        });
+        answer_or_end(outcome, self.closed()).await
     }
 
     /// Hands a command to the driver and waits for its outcome; `None` when the node has ended.

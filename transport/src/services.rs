@@ -9,6 +9,8 @@
 //!
 //! The services run in their own task and use the RPC port, so they share no queue, socket or
 //! congestion window with membership traffic. They open connections only when they are used.
+//! All follow the node's [`Phase`]: see [`Node::ready`](crate::Node::ready) and
+//! [`Node::drain`](crate::Node::drain).
 
 mod call;
 mod conflicts;
@@ -16,6 +18,7 @@ mod disk;
 mod error;
 mod handle;
 mod kv;
+mod lifecycle;
 mod link;
 mod links;
 mod listener;
@@ -26,13 +29,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub use call::{CALL_BYTES_MAX, CALL_TIMEOUT_MAX, Call, CallError};
 pub use convoke_core::services::{
-    Conflict, Entry, Gap, KEY_BYTES_MAX, Key, KvChange, KvUsage, NAME_BYTES_MAX, PAYLOAD_BYTES_MAX,
-    Payload, QUERY_TIMEOUT_MAX, QuerySummary, QueryUpdate, Rejected, ServicesConfig,
-    ServicesConfigError, Stamp, UserEvent, VALUE_BYTES_MAX, ZONE_TAG,
+    Conflict, Entry, Gap, KEY_BYTES_MAX, Key, KvChange, KvUsage, Lifecycle, NAME_BYTES_MAX,
+    PAYLOAD_BYTES_MAX, Payload, Phase, QUERY_TIMEOUT_MAX, QuerySummary, QueryUpdate, Rejected,
+    ServicesConfig, ServicesConfigError, Stamp, UserEvent, VALUE_BYTES_MAX, ZONE_TAG,
 };
 pub use error::ServiceError;
 pub(crate) use handle::Handle;
 pub use kv::Kv;
+pub use lifecycle::{Abandoned, Unreplicated};
 pub use listener::{Listener, Missed};
 pub use query::{IncomingQuery, QueryOptions, QueryResponses};
 

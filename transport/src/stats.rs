@@ -87,7 +87,7 @@ pub struct ServiceStats {
     pub queries: u64,
     /// Calls accepted from other members.
     pub calls: u64,
-    /// Calls refused because the node was busy or the caller was not a member.
+    /// Calls refused because the node was busy or draining, or the caller was not a member.
     pub calls_refused: u64,
     /// Connections that are open or being opened now.
     pub connections: u64,
@@ -99,6 +99,8 @@ pub struct ServiceStats {
     pub messages_dropped: u64,
     /// Messages that could not be decoded.
     pub messages_malformed: u64,
+    /// Writes, events, queries and calls that the [drain](crate::Node::drain) abandoned.
+    pub abandoned: u64,
 }
 
 /// The number of [`Event`]s of each kind.

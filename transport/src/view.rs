@@ -16,6 +16,7 @@ use std::time::SystemTime;
 
 use convoke_core::config::SplitBrain;
 use convoke_core::output::PartitionKind;
+use convoke_core::services::{Peer, release_of};
 use convoke_core::voting::QuorumStatus;
 use convoke_core::{ClusterId, Fingerprint, Incarnation, Member, NodeName, Profile, State};
 
@@ -171,9 +172,12 @@ impl View {
     }
 
     /// The running members that support the services, in no particular order.
-    pub(crate) fn serving(&self) -> impl Iterator<Item = &MemberView> {
+    pub(crate) fn serving(&self) -> impl Iterator<Item = Peer> {
         let members = self.members.unordered();
-        members.filter(|member| member.state.is_running() && member.supports_services())
+        members.filter(|it| it.state.is_running()).filter_map(|it| {
+            let (profile, is_suspect) = (&it.profile, it.state == MemberState::Suspect);
+            Peer::new(it.name.id(), profile.instance, &profile.version, is_suspect)
+        })
     }
 
     /// The names of those that run (alive or suspect), sorted.
@@ -202,6 +206,7 @@ impl MemberView {
             State::Removed => return None,
         };
         let profile = &member.profile;
+        let release = release_of(&profile.version);
         Some(Self {
             name: profile.name.clone(),
             address: profile.address,
@@ -209,7 +214,10 @@ impl MemberView {
             state,
             incarnation: member.standing.life.incarnation,
             since,
-            version: profile.version.clone(),
+            version: match release.len() == profile.version.len() {
+                true => profile.version.clone(),
+                false => release.into(),
+            },
             profile: profile.clone(),
         })
     }

@@ -1,6 +1,7 @@
 //! Applies the application's commands to the engine.
 
 use convoke_core::Instant;
+use convoke_core::services::announced_version;
 
 use super::Driver;
 use crate::command::Command;
@@ -51,6 +52,10 @@ impl Driver {
                 answer(reply, ());
             }
             Command::SetAddress(address) => self.engine.set_address(now, address),
+            Command::AnnounceKeys(holds_keys) => {
+                let version = announced_version(env!("CARGO_PKG_VERSION"), holds_keys);
+                self.engine.set_version(now, &version);
+            }
             Command::ConcedeName => self.engine.concede_name(now),
             Command::Propose(target) => {
                 self.seeds.propose(&target, now);

@@ -7,6 +7,7 @@ use convoke_core::output::PartitionKind;
 use super::writer::Writer;
 use crate::health::Health;
 use crate::node::Node;
+use crate::services::{Lifecycle, Phase};
 use crate::stats::{NodeStats, ServiceStats};
 use crate::view::{MemberState, View};
 
@@ -32,12 +33,29 @@ pub(super) fn all(node: Option<&Node>, out: &mut Writer<'_>) -> fmt::Result {
         stats.storage_failing.into(),
     )?;
     super::security::all(&node.credentials(), &stats, out)?;
+    lifecycle(&node.lifecycle(), out)?;
     membership(&view, &stats, out)?;
     quorum(&view, out)?;
     protocol(&stats, out)?;
     transport(&stats, out)?;
     services(&stats.services, out)?;
     overload(&stats, out)
+}
+
+fn lifecycle(lifecycle: &Lifecycle, out: &mut Writer<'_>) -> fmt::Result {
+    let is = |phase: &Phase| (phase.as_str(), u64::from(*phase == lifecycle.phase));
+    let phases: Vec<_> = Phase::ALL.iter().map(is).collect();
+    out.gauges("lifecycle", "1 for the node's phase", "phase", &phases)?;
+    out.gauge(
+        "kv_fetched_bytes",
+        "Received by the fetch of keys that is under way",
+        lifecycle.bytes_received as u64,
+    )?;
+    out.gauge(
+        "kv_out_of_sync",
+        "1 if the keys have not matched those of any member for 30 s",
+        lifecycle.out_of_sync.is_some().into(),
+    )
 }
 
 fn membership(view: &View, stats: &NodeStats, out: &mut Writer<'_>) -> fmt::Result {
@@ -248,6 +266,7 @@ fn overload(stats: &NodeStats, out: &mut Writer<'_>) -> fmt::Result {
         ("service_queue", stats.services.messages_dropped),
         ("kv_limit", stats.services.kv_refused),
         ("call", stats.services.calls_refused),
+        ("drain_timeout", stats.services.abandoned),
     ];
     out.counters("dropped", "Work dropped at a limit", "reason", &dropped)?;
     let rejected = [

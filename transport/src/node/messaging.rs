@@ -15,7 +15,7 @@ use crate::services::{
 impl Node {
     /// The replicated key-value state.
     pub fn kv(&self) -> Kv<'_> {
-        Kv(&self.0.started.services)
+        Kv::new(&self.0.started.services)
     }
 
     /// Sends an event of up to 64 KiB to every member, including this node, and returns its sequence
@@ -23,7 +23,7 @@ impl Node {
     /// Dropping the future may or may not send the event.
     ///
     /// # Errors
-    /// If the name or the payload is invalid, or the node has stopped.
+    /// If the name or the payload is invalid, or the node is draining or has stopped.
     pub async fn send_event(
         &self,
         name: &str,
@@ -46,7 +46,7 @@ impl Node {
     ///
     /// # Errors
     /// If the name, the payload or the timeout is invalid, 128 queries are in progress, or the node
-    /// has stopped.
+    /// is draining or has stopped.
     pub async fn query(
         &self,
         name: &str,

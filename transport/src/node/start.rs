@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use convoke_core::codec::CLUSTER_NAME_BYTES_MAX;
 use convoke_core::member::tags_fit;
+use convoke_core::services::announced_version;
 use convoke_core::{ClusterId, Engine, Incarnation, Instance, Membership, Start, output};
 use futures_util::{StreamExt, stream};
 use tokio::sync::{Mutex, mpsc};
@@ -105,7 +106,9 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     let stopped = remembered
         .as_ref()
         .is_some_and(|remembered| remembered.discovery_stopped);
-    let mut engine = engine(&options, &shared, &ports, remembered, stopped);
+    let mut records = kv.iter().flat_map(|kv| &kv.records);
+    let has_keys = records.any(|record| record.values().next().is_some());
+    let mut engine = engine(&options, &shared, &ports, remembered, stopped, has_keys);
     let may_enable_discovery = !(options.discovery || stopped || engine.membership().withdrawn);
     let mut checkpointer = Checkpointer::new(&options, stopped);
     if let Some(store) = store {
@@ -201,8 +204,8 @@ async fn open_service_files(
     let (dir, configured) = (options.data_dir.clone(), options.tags.clone());
     let open = move || {
         let (mut tags, warning) = StoredTags::open(dir.as_deref(), configured)?;
-        let mut kv = dir.as_deref().map(KvLog::open).transpose()?;
-        let mut warnings = Vec::from_iter(kv.as_mut().and_then(|kv| kv.warning.take()));
+        let kv = dir.as_deref().map(KvLog::open).transpose()?;
+        let mut warnings = Vec::from_iter(kv.as_ref().and_then(|kv| kv.warning.clone()));
         warnings.extend(warning);
         if !tags_fit(&tags.tags()) {
             warnings.push(tags.discard_as_too_large());
@@ -260,6 +263,7 @@ fn engine(
     ports: &Ports,
     remembered: Option<StoredState>,
     discovery_stopped: bool,
+    has_keys: bool,
 ) -> Engine {
     let started_ms = shared.clock.started_ms();
     let discovery = options.discovery && !discovery_stopped;
@@ -300,7 +304,7 @@ fn engine(
             .rpc_advertise_port
             .map_or(ports.sockets.bound.rpc.port(), NonZeroU16::get),
         instance: Instance::new(started_ms, u64::from_le_bytes(random())),
-        version: env!("CARGO_PKG_VERSION").into(),
+        version: announced_version(env!("CARGO_PKG_VERSION"), has_keys).into(),
         tags: options.tags.clone(),
         cluster_name: options.cluster_name.as_str().into(),
         membership,

@@ -40,7 +40,7 @@ pub struct Call {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum CallError {
-    /// The handler name, the payload or the timeout is invalid.
+    /// The handler name, the payload or the timeout is invalid, or this node is draining.
     #[error(transparent)]
     Rejected(#[from] Rejected),
     /// No running member has this name.
@@ -61,6 +61,9 @@ pub enum CallError {
     /// The member has too many calls waiting.
     #[error("the member has too many calls waiting: retry later")]
     Busy,
+    /// The member is stopping.
+    #[error("{0} is stopping: retry on another member, or after it has restarted")]
+    Draining(NodeName),
     /// The handler returned an error, panicked or gave too large a response.
     #[error("the handler failed: {0}")]
     Failed(String),
@@ -92,6 +95,8 @@ enum Response {
     Busy,
     Refused,
     Timeout,
+    /// Since 0.1.2. Older callers are told `Busy`.
+    Draining,
 }
 
 #[cfg(test)]

@@ -94,7 +94,7 @@ impl Disk {
     pub(super) fn drive(&mut self, shared: &Shared, machine: &mut Services, cluster: ClusterId) {
         let now = shared.now();
         self.is_stale = true;
-        if now < self.not_before && !self.is_awaited {
+        if machine.is_merging() || (now < self.not_before && !self.is_awaited) {
             return;
         }
         let mut log = match std::mem::replace(&mut self.state, State::Absent) {

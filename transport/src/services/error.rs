@@ -3,7 +3,7 @@
 use convoke_core::services::Rejected;
 use thiserror::Error;
 
-/// Why a write, an event, a query or a change of tags failed.
+/// Why a read, a write, an event, a query or a change of tags failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ServiceError {
@@ -20,6 +20,9 @@ pub enum ServiceError {
     /// The data directory cannot be written. Nothing has changed.
     #[error("{0}")]
     Storage(String),
+    /// The node cannot answer a read, because it did not obtain the cluster's keys within 15 s.
+    #[error("this node does not have the cluster's keys yet: retry when it is ready")]
+    Synchronizing,
     /// The node has stopped.
     #[error("the node has stopped")]
     Stopped,

@@ -4,14 +4,15 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use convoke_core::NodeName;
 use convoke_core::services::{Payload, Rejected, Services, ServicesConfig, UserEvent};
-use convoke_core::{NodeName, Target};
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{OnceCell, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
 use super::call::{self, CallError, Handlers};
 use super::disk::Disk;
 use super::error::ServiceError;
+use super::lifecycle::Abandoned;
 use super::links::Links;
 use super::listener::{Feed, Listener};
 use super::lock;
@@ -22,21 +23,19 @@ use crate::quic::shared::Shared;
 use crate::runtime::random;
 use crate::stats::ServiceStats;
 use crate::storage::kv_log::Opened;
-use crate::view::MemberView;
 use crate::view::publish::Published;
 
 /// Inputs that wait for the task. Further senders wait for room.
 const INPUTS_MAX: usize = 256;
-/// How long a join waits for the cluster's key-value state, and how often it asks for it.
-const SYNC_TIMEOUT: Duration = Duration::from_secs(3);
-const SYNC_RETRY: Duration = Duration::from_millis(250);
-/// How long a shutdown waits for queued messages, and how often it checks them.
-const SENDING_TIMEOUT: Duration = Duration::from_millis(500);
-const SENDING_POLL: Duration = Duration::from_millis(2);
+/// How long a shutdown waits for peers to acknowledge its last messages.
+const SENDING_TIMEOUT: Duration = Duration::from_secs(2);
 
+#[derive(Clone)]
 pub(crate) struct Handle {
-    links: Arc<Links>,
+    pub(super) links: Arc<Links>,
     feeds: Arc<Feeds>,
+    pub(super) drain_timeout: Duration,
+    pub(super) drained: Arc<OnceCell<Abandoned>>,
 }
 
 impl Handle {
@@ -53,20 +52,30 @@ impl Handle {
             kv: Feed::new(),
             events: Feed::new(),
             queries: Feed::new(),
-            synced: Notify::new(),
         });
+        let is_damaged = stored.as_ref().is_some_and(|it| it.warning.is_some());
         let (log, records) = stored.map(|stored| (stored.log, stored.records)).unzip();
         let stored_cluster = log.as_ref().and_then(|log| log.cluster());
         let (seed, now) = (u64::from_le_bytes(random()), task::now(shared.now()));
         let records = records.into_iter().flatten();
-        let machine = Services::new(config, shared.name().clone(), records, seed, now);
+        let drain_timeout = config.drain_timeout;
+        let mut machine = Services::new(config, shared.name().clone(), records, seed, now);
+        if is_damaged {
+            machine.recover_owned_keys();
+        }
         let mut task = Task::new(machine, Disk::new(log), feeds.clone(), links.clone());
         // The node changed cluster just before a crash, or while it ran release 0.1.0.
         if stored_cluster.is_some_and(|cluster| cluster != links.view().cluster_id()) {
             task.clear_kv();
         }
+        task.turn(Vec::new());
         shared.tasks.spawn(Box::new(task).run(inputs));
-        Self { links, feeds }
+        Self {
+            links,
+            feeds,
+            drain_timeout,
+            drained: Arc::default(),
+        }
     }
 
     /// Takes over the connections that peers open for the services.
@@ -130,40 +139,6 @@ impl Handle {
         call::call(&self.links, member, handler, payload, limit).await
     }
 
-    /// Fetches the key-value state after a join, from the node that was joined if it can serve it.
-    pub(crate) async fn fetch_state(&self, joined: &Target) {
-        let view = self.links.view();
-        let is_joined = |member: &&MemberView| match joined {
-            Target::Node(contact) => contact.name == member.name,
-            Target::Address(address) => *address == member.address,
-        };
-        let peers = view.serving().filter(|member| member.name != *view.local());
-        let Some(source) = peers
-            .max_by_key(is_joined)
-            .map(|member| member.name.clone())
-        else {
-            return;
-        };
-        let synced = self.feeds.synced.notified();
-        let asking = async {
-            let source = source.id();
-            while (self
-                .run(move |task| task.machine.sync_with(task.now(), source))
-                .await)
-                .is_ok()
-            {
-                sleep(SYNC_RETRY).await;
-            }
-        };
-        tokio::select! {
-            () = synced => {}
-            () = asking => {}
-            () = sleep(SYNC_TIMEOUT) => {
-                tracing::warn!(node = %view.local(), "joined, but the key-value state has not arrived from {source} yet: check that its RPC port is reachable");
-            }
-        }
-    }
-
     /// Stores the key-value state. A failure is logged by the task.
     pub(crate) async fn flush(&self) {
         if let Ok(flush) = self.run(|task| task.disk.flush()).await {
@@ -171,14 +146,9 @@ impl Handle {
         }
     }
 
-    /// Gives recent writes and events a moment to leave this node.
+    /// Waits until peers have the messages that are queued, such as the last replies to queries.
     pub(crate) async fn finish_sending(&self) {
-        let sent = async {
-            while self.run(Task::drain).await.is_ok() && self.links.is_sending() {
-                sleep(SENDING_POLL).await;
-            }
-        };
-        let _ = timeout(SENDING_TIMEOUT, sent).await;
+        let _ = timeout(SENDING_TIMEOUT, self.links.finish_sending()).await;
     }
 
     /// Runs a closure in the task, after the task has caught up with the view.

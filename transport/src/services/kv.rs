@@ -8,6 +8,7 @@ use convoke_core::services::{Conflict, Entry, Key, KvChange, Payload};
 use super::error::ServiceError;
 use super::handle::Handle;
 use super::listener::Listener;
+use super::task::Task;
 
 /// The key-value state, as returned by [`Node::kv`](crate::Node::kv).
 ///
@@ -15,11 +16,34 @@ use super::listener::Listener;
 /// sides of a partition accept writes, and of two concurrent writes the later timestamp wins.
 ///
 /// A `&str` is a cluster-wide key. [`Key::owned`] makes a key that belongs to one node. Every method
-/// fails with [`ServiceError::Stopped`] after the node has stopped.
+/// fails with [`ServiceError::Stopped`] after the node has stopped, and writes are
+/// [rejected](super::Rejected::Draining) while it drains.
+///
+/// Until the node is [ready](crate::Node::ready), it cannot know that a key does not exist. Reading a
+/// key that it lacks, listing and watching wait up to 15 s, then fail with
+/// [`ServiceError::Synchronizing`].
 #[derive(Clone, Copy, Debug)]
-pub struct Kv<'a>(pub(crate) &'a Handle);
+pub struct Kv<'a> {
+    services: &'a Handle,
+    allows_stale: bool,
+}
 
-impl Kv<'_> {
+impl<'a> Kv<'a> {
+    pub(crate) fn new(services: &'a Handle) -> Self {
+        let allows_stale = false;
+        Self {
+            services,
+            allows_stale,
+        }
+    }
+
+    /// A handle whose reads use the keys that this node has, even if it is not ready.
+    #[must_use]
+    pub fn stale(mut self) -> Self {
+        self.allows_stale = true;
+        self
+    }
+
     /// Sets a key. Returns when the write is on this node's disk, if the node has a data directory.
     /// It does not wait for other nodes. Dropping the future does not undo the write.
     ///
@@ -44,18 +68,19 @@ impl Kv<'_> {
     /// The entry of a key, if it has a value. Cancel safe.
     pub async fn get(self, key: impl Into<Key>) -> Result<Option<Arc<Entry>>, ServiceError> {
         let key = key.into();
-        self.0
-            .run(move |task| task.machine.get(&key).cloned())
-            .await
+        let allows_stale = self.allows_stale;
+        let get = self.services.read(move |task, is_synchronized| {
+            let entry = task.machine.get(&key).cloned();
+            (entry.is_some() || is_synchronized || allows_stale).then_some(entry)
+        });
+        get.await
     }
 
     /// The cluster-wide and node-owned entries whose key starts with `prefix`, sorted by key and then
     /// by owner. Cancel safe.
     pub async fn list(self, prefix: &str) -> Result<Vec<Arc<Entry>>, ServiceError> {
         let prefix = prefix.to_owned();
-        let list = self
-            .0
-            .run(move |task| task.machine.list(&prefix).cloned().collect());
+        let list = self.read_all(move |task| task.machine.list(&prefix).cloned().collect());
         list.await
     }
 
@@ -63,7 +88,7 @@ impl Kv<'_> {
     /// to such keys. After [`Missed`](super::Missed), start a new watch. Cancel safe.
     pub async fn watch(self, prefix: &str) -> Result<Listener<KvChange>, ServiceError> {
         let prefix = prefix.to_owned();
-        let watch = self.0.run(move |task| {
+        let watch = self.read_all(move |task| {
             let present = task.machine.list(&prefix).cloned().map(KvChange::Put);
             task.feeds.kv.subscribe(&prefix, present)
         });
@@ -73,11 +98,22 @@ impl Kv<'_> {
     /// The latest values that this node saw overwritten by a concurrent write, oldest first, each with
     /// the time it was noticed. Up to 1,024 or 16 MiB are kept, until the node stops. Cancel safe.
     pub async fn conflicts(self) -> Result<Vec<(SystemTime, Conflict)>, ServiceError> {
-        self.0.run(|task| task.conflicts.to_vec()).await
+        self.services.run(|task| task.conflicts.to_vec()).await
+    }
+
+    async fn read_all<T: Send + 'static>(
+        self,
+        read: impl FnOnce(&mut Task) -> T + Clone + Send + 'static,
+    ) -> Result<T, ServiceError> {
+        let allows_stale = self.allows_stale;
+        let read = move |task: &mut Task, is_synchronized| {
+            (is_synchronized || allows_stale).then(|| read(task))
+        };
+        self.services.read(read).await
     }
 
     async fn write(self, key: Key, value: Option<Payload>) -> Result<bool, ServiceError> {
-        let write = self.0.run(move |task| {
+        let write = self.services.run(move |task| {
             let written = task.machine.write(task.now(), key, value);
             written.map(|existed| (existed, task.disk.flush()))
         });

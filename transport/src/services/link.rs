@@ -15,6 +15,7 @@ use convoke_core::{ClusterId, Instance};
 use quinn::{RecvStream, SendStream, VarInt};
 use tokio::sync::{Notify, OwnedSemaphorePermit, mpsc, watch};
 use tokio::time::{sleep, timeout};
+use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use super::links::Links;
 use super::task::Input;
@@ -46,6 +47,7 @@ pub(super) struct Frame {
 pub(super) struct Outgoing {
     pub(super) frames: mpsc::UnboundedReceiver<Frame>,
     pub(super) connected: watch::Sender<Connected>,
+    pub(super) _sending: Option<TaskTrackerToken>,
 }
 
 /// The process of a member that a connection was made for.
@@ -168,7 +170,8 @@ async fn serve_stream(
             let (peer, _work) = (connection.peer().clone(), connection.work());
             // Closing the connection would discard a response that is not acknowledged.
             let delivered = send.stopped();
-            Box::pin(call::serve(&links, peer, send, receive)).await;
+            let call = links.begin_call();
+            Box::pin(call::serve(&links, peer, call.is_none(), send, receive)).await;
             let _ = timeout(CALL_TIMEOUT_MAX, delivered).await;
         }
         _ => {}

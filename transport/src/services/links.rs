@@ -14,8 +14,11 @@ use convoke_core::{ClusterId, Instance, Instant, NodeId, NodeName};
 use quinn::ClientConfig;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::{sleep, timeout};
+use tokio_util::task::TaskTracker;
+use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use super::call::Handlers;
+use super::lifecycle::Status;
 use super::link::{self, Connected, Frame, NOT_A_MEMBER, Outgoing, Process};
 use super::lock;
 use super::task::Input;
@@ -61,6 +64,11 @@ pub(super) struct Links {
     pub(super) inputs: mpsc::Sender<Input>,
     pub(super) handlers: Handlers,
     pub(super) stats: Mutex<ServiceStats>,
+    pub(super) status: watch::Sender<Status>,
+    /// The calls that this node is making or serving. Closed when it drains.
+    pub(super) calls: TaskTracker,
+    /// The links that may have unacknowledged messages.
+    sending: TaskTracker,
     /// Shared by the services task, callers and connections; never held across an await.
     table: Mutex<BTreeMap<NodeId, Link>>,
     /// The running process of each peer that has a connection or a dial, even if it is not in `table`.
@@ -83,6 +91,9 @@ impl Links {
             inputs,
             handlers: Handlers::new(),
             stats: Mutex::default(),
+            status: watch::Sender::default(),
+            calls: TaskTracker::new(),
+            sending: TaskTracker::new(),
             table: Mutex::default(),
             processes: Mutex::default(),
             room: Arc::new(Semaphore::new(QUEUED_BYTES_MAX)),
@@ -100,8 +111,17 @@ impl Links {
         CONNECTIONS_MAX - self.connections.available_permits()
     }
 
-    pub(super) fn is_sending(&self) -> bool {
-        self.room.available_permits() < QUEUED_BYTES_MAX
+    /// Counts a call as in progress, or returns `None` if the node is draining.
+    pub(super) fn begin_call(&self) -> Option<TaskTrackerToken> {
+        let token = self.calls.token();
+        (!self.calls.is_closed()).then_some(token)
+    }
+
+    /// Ends the present message streams, and waits until peers have acknowledged them.
+    pub(super) async fn finish_sending(&self) {
+        self.sending.close();
+        lock(&self.table).clear();
+        self.sending.wait().await;
     }
 
     pub(super) fn send(self: &Arc<Self>, to: NodeId, cluster: ClusterId, message: &Message) {
@@ -278,7 +298,12 @@ impl Links {
             instance: member.profile().instance,
             used: self.shared.now(),
         };
-        (link, Outgoing { frames, connected })
+        let outgoing = Outgoing {
+            frames,
+            connected,
+            _sending: (!self.sending.is_closed()).then(|| self.sending.token()),
+        };
+        (link, outgoing)
     }
 
     fn insert(&self, peer: NodeId, link: Link) {

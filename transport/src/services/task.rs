@@ -1,7 +1,8 @@
 //! The task that owns the services' state machine.
 //!
-//! It follows the published view, and yields after every small batch so that the membership driver
-//! never waits long behind it. While the services are unused it sets no timer and keeps no peer list.
+//! It follows the published view, and publishes the node's phase. The membership driver never waits
+//! long behind it: it yields after every small batch, and works on a blocking thread once the state
+//! is so large that one pass over it would be noticed.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -9,26 +10,33 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 
 use convoke_core::services::{
-    KvChange, Message, Now, Output, Payload, Query, QueryId, QueryReply, QueryUpdate, Rejected,
-    Services, UserEvent,
+    KvChange, Lifecycle, Message, Now, Output, Payload, Phase, Query, QueryId, QueryReply,
+    QueryUpdate, Rejected, Services, UserEvent,
 };
 use convoke_core::{ClusterId, Instant, NodeName};
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::mpsc;
 
 use super::conflicts::{self, Conflicts};
 use super::disk::Disk;
+use super::lifecycle::Status;
 use super::links::Links;
 use super::listener::{Feed, Missed};
 use super::lock;
 use super::query::{IncomingQuery, QueryOptions, QueryResponses};
+use crate::command::Command;
+use crate::quic::input::Input as DriverInput;
 use crate::view::{MemberState, View};
 
 /// Inputs that are handled between two yields.
 const BATCH_MAX: usize = 64;
-/// Time between two rebuilds of the peer list that no input asks for.
+/// Entries above which the task works on a blocking thread.
+const INLINE_ENTRIES_MAX: usize = 8192;
+/// Time between two rebuilds of the peer list that no input asks for. A rebuild takes time in
+/// proportion to the members, so while the services are unused, the interval does too.
 const MEMBERS_INTERVAL: Duration = Duration::from_millis(50);
+const UNUSED_INTERVAL_PER_MEMBER: Duration = Duration::from_micros(200);
 /// Time between two log lines about refused data.
 const OVERFLOW_LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// What a queued item counts for besides its payload.
@@ -44,8 +52,6 @@ pub(super) struct Feeds {
     pub(super) kv: Feed<KvChange>,
     pub(super) events: Feed<Arc<UserEvent>>,
     pub(super) queries: Feed<IncomingQuery>,
-    /// Notified when a peer's key-value state has been fetched.
-    pub(super) synced: Notify,
 }
 
 pub(super) struct Task {
@@ -59,6 +65,10 @@ pub(super) struct Task {
     /// The view that the machine's peer list was built from, and when the next one may be.
     members_of: Weak<View>,
     members_due: Instant,
+    /// Whether that view had quorum, and other members. A change of either is followed at once.
+    outline: (bool, bool),
+    /// Held by the callers that wait for a handoff.
+    handoff: Weak<()>,
     overflow_log_due: Instant,
     asking: BTreeMap<QueryId, mpsc::UnboundedSender<QueryUpdate>>,
     replies: FuturesUnordered<BoxFuture<'static, Option<(Query, QueryReply)>>>,
@@ -77,6 +87,8 @@ impl Task {
             manual_joins: view.manual_joins,
             members_of: Weak::new(),
             members_due: Instant::ORIGIN,
+            outline: (false, false),
+            handoff: Weak::new(),
             overflow_log_due: Instant::ORIGIN,
             asking: BTreeMap::new(),
             replies: FuturesUnordered::new(),
@@ -90,9 +102,29 @@ impl Task {
     /// Runs until the node ends. Boxed, so that the future does not hold room for it twice.
     pub(super) async fn run(mut self: Box<Self>, mut inputs: mpsc::Receiver<Input>) {
         let (shared, published) = (self.links.shared.clone(), self.links.published.clone());
+        let (mut batch, mut announced) = (Vec::new(), None);
         loop {
             let changed = published.changed.notified();
-            let wake = self.turn();
+            let inputs_due = std::mem::take(&mut batch);
+            let wake;
+            if self.is_large() {
+                let turn = shared
+                    .tasks
+                    .spawn_blocking(|| (self.turn(inputs_due), self));
+                let Ok(turned) = turn.await else { return };
+                (wake, self) = turned;
+            } else {
+                let has_worked = !inputs_due.is_empty() || self.machine.is_merging();
+                wake = self.turn(inputs_due);
+                if has_worked {
+                    tokio::task::yield_now().await;
+                }
+            }
+            let holds_keys = self.machine.holds_keys();
+            if announced.replace(holds_keys) != Some(holds_keys) {
+                let announce = Command::AnnounceKeys(holds_keys);
+                shared.submit(DriverInput::Command(announce)).await;
+            }
             let timer = async {
                 match wake {
                     Some(at) => tokio::time::sleep_until(shared.clock.timer(at)).await,
@@ -100,14 +132,7 @@ impl Task {
                 }
             };
             tokio::select! {
-                Some(input) = inputs.recv() => {
-                    let waiting = std::iter::from_fn(|| inputs.try_recv().ok());
-                    for input in std::iter::once(input).chain(waiting).take(BATCH_MAX) {
-                        self.on_input(input);
-                    }
-                    self.drain();
-                    tokio::task::yield_now().await;
-                }
+                _ = inputs.recv_many(&mut batch, BATCH_MAX) => {}
                 Some(replied) = self.replies.next() => {
                     if let Some((query, reply)) = replied {
                         self.machine.reply(self.now(), &query, reply);
@@ -118,6 +143,45 @@ impl Task {
                 () = timer => {}
             }
         }
+    }
+
+    /// Brings the published status up to date, and returns its lifecycle.
+    pub(super) fn publish(&mut self) -> Lifecycle {
+        self.execute_outputs();
+        let mut status = Status {
+            lifecycle: self.machine.lifecycle(),
+            ..Status::default()
+        };
+        if status.lifecycle.phase == Phase::Draining || self.handoff.strong_count() > 0 {
+            let view = self.links.view();
+            status.work = self.machine.outstanding();
+            status.has_members = !view.quorum()
+                || view.count(MemberState::Failed) > 0
+                || view.serving().nth(1).is_some();
+        } else {
+            self.machine.cancel_handoff();
+        }
+        let lifecycle = status.lifecycle.clone();
+        self.links.status.send_if_modified(|published| {
+            log_change(self.links.shared.name(), &published.lifecycle, &lifecycle);
+            std::mem::replace(published, status) != *published
+        });
+        lifecycle
+    }
+
+    /// Starts a handoff, which goes on until the returned ticket is dropped.
+    pub(super) fn hand_off(&mut self) -> Arc<()> {
+        let ticket = self.handoff.upgrade().unwrap_or_default();
+        self.handoff = Arc::downgrade(&ticket);
+        self.machine.hand_off(self.now());
+        self.publish();
+        ticket
+    }
+
+    pub(super) fn begin_drain(&mut self) {
+        self.links.calls.close();
+        self.machine.drain(self.now());
+        self.publish();
     }
 
     /// Replaces the key-value state with an empty one, and keeps a backup.
@@ -145,12 +209,12 @@ impl Task {
         Ok(QueryResponses(responses))
     }
 
-    /// Does everything that is due, and returns when to do so again.
-    fn turn(&mut self) -> Option<Instant> {
-        let is_used = self.machine.deadline().is_some();
-        let is_current = self.follow_view(is_used && self.members_due <= self.now().instant);
+    /// Handles inputs and everything that is due, and returns when to do so again.
+    pub(super) fn turn(&mut self, inputs: Vec<Input>) -> Option<Instant> {
+        inputs.into_iter().for_each(|input| self.on_input(input));
+        let is_current = self.follow_view(self.members_due <= self.now().instant);
         self.machine.handle_timeout(self.now());
-        self.drain();
+        self.publish();
         self.disk
             .drive(&self.links.shared, &mut self.machine, self.cluster);
         {
@@ -158,20 +222,25 @@ impl Task {
             (stats.kv_keys, stats.kv_bytes) = (usage.keys as u64, usage.bytes as u64);
             stats.storage_failing = self.disk.is_failing();
         }
-        let machine = self.machine.deadline();
-        let members = machine.filter(|_| !is_current).map(|_| self.members_due);
-        let timers = [machine, members, self.disk.deadline()];
+        let members = (!is_current).then_some(self.members_due);
+        let timers = [self.machine.deadline(), members, self.disk.deadline()];
         timers.into_iter().flatten().min()
     }
 
-    /// Follows a change of cluster, and rebuilds the peer list if `with_members`. Returns whether
-    /// the peer list is current.
-    fn follow_view(&mut self, with_members: bool) -> bool {
+    fn is_large(&self) -> bool {
+        let (usage, staged) = (self.machine.usage(), self.machine.lifecycle().keys_received);
+        usage.keys + usage.tombstones + staged > INLINE_ENTRIES_MAX
+    }
+
+    /// Follows a change of cluster, and rebuilds the peer list if that `is_due` or urgent. Returns
+    /// whether the peer list is current.
+    fn follow_view(&mut self, is_due: bool) -> bool {
         let view = self.links.view();
         if Weak::as_ptr(&self.members_of) == Arc::as_ptr(&view) {
             return true;
         }
-        if (self.cluster, self.manual_joins) != (view.cluster_id(), view.manual_joins) {
+        let has_moved = (self.cluster, self.manual_joins) != (view.cluster_id(), view.manual_joins);
+        if has_moved {
             self.machine.change_cluster(self.now());
             if self.manual_joins != view.manual_joins {
                 self.clear_kv();
@@ -180,14 +249,18 @@ impl Task {
             self.disk.flush();
         }
         self.links.retire();
-        if with_members {
-            let peers = view.serving();
-            let peers = peers.map(|peer| (peer.name.id(), peer.state == MemberState::Suspect));
-            self.machine.set_members(self.now(), peers);
-            self.members_of = Arc::downgrade(&view);
-            self.members_due = self.now().instant + MEMBERS_INTERVAL;
+        let outline = (view.quorum(), view.size() > 1);
+        if !is_due && !has_moved && outline == self.outline {
+            return false;
         }
-        with_members
+        (self.machine).set_peers(self.now(), view.serving(), view.quorum());
+        let interval = match self.machine.deadline() {
+            Some(_) => Duration::ZERO,
+            None => UNUSED_INTERVAL_PER_MEMBER.mul_f64(view.size() as f64),
+        };
+        self.members_due = self.now().instant + interval.max(MEMBERS_INTERVAL);
+        (self.members_of, self.outline) = (Arc::downgrade(&view), outline);
+        true
     }
 
     fn on_input(&mut self, input: Input) {
@@ -201,13 +274,11 @@ impl Task {
         }
     }
 
-    /// Executes the machine's outputs.
-    pub(super) fn drain(&mut self) {
+    fn execute_outputs(&mut self) {
         while let Some(output) = self.machine.poll_output() {
             match output {
                 Output::Send(to, message) => self.links.send(to, self.cluster, &message),
                 Output::Kv(change) => self.on_change(&change),
-                Output::Synced => self.feeds.synced.notify_waiters(),
                 Output::Overflow => self.on_overflow(),
                 Output::Event(event) => {
                     lock(&self.links.stats).user_events += 1;
@@ -271,10 +342,29 @@ impl Task {
 
 impl Drop for Task {
     fn drop(&mut self) {
+        (self.links.status).send_modify(|status| status.lifecycle.phase = Phase::Stopped);
         self.feeds.kv.close();
         self.feeds.events.close();
         self.feeds.queries.close();
         self.links.clear();
+    }
+}
+
+fn log_change(node: &NodeName, before: &Lifecycle, after: &Lifecycle) {
+    match (before.phase, after.phase) {
+        (from, to) if from == to => {}
+        (_, Phase::Synchronizing) => tracing::info!(%node, "fetching the cluster's keys"),
+        (Phase::Synchronizing, Phase::Ready) => {
+            tracing::info!(%node, "this node has the cluster's keys");
+        }
+        _ => {}
+    }
+    match (before.out_of_sync, after.out_of_sync) {
+        (None, Some(span)) => {
+            tracing::warn!(%node, "this node's keys have not matched those of any member for {span:?}: check that the RPC port is reachable");
+        }
+        (Some(_), None) => tracing::info!(%node, "this node's keys are no longer out of sync"),
+        _ => {}
     }
 }
 

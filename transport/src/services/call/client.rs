@@ -30,6 +30,7 @@ pub(in crate::services) async fn call(
         let limit = CALL_TIMEOUT_MAX;
         return Err(Rejected::InvalidTimeout { limit }.into());
     }
+    let _call = links.begin_call().ok_or(Rejected::Draining)?;
     let view = links.view();
     let member = view.running_member(name);
     let member = member.ok_or_else(|| CallError::NotRunning(name.clone()))?;
@@ -64,6 +65,7 @@ pub(in crate::services) async fn call(
         Response::Failed(reason) => Err(CallError::Failed(reason)),
         Response::NoHandler => Err(CallError::NoHandler(handler.to_owned())),
         Response::Busy => Err(CallError::Busy),
+        Response::Draining => Err(CallError::Draining(name.clone())),
         Response::Refused => Err(CallError::Refused),
         Response::Timeout => Err(CallError::Timeout(timeout)),
     }

@@ -121,11 +121,12 @@ impl Handlers {
 pub(in crate::services) async fn serve(
     links: &Links,
     peer: NodeName,
+    is_draining: bool,
     mut send: SendStream,
     receive: RecvStream,
 ) {
     let response = tokio::select! {
-        response = timeout(CALL_TIMEOUT_MAX, respond(links, peer, receive)) => response,
+        response = timeout(CALL_TIMEOUT_MAX, respond(links, peer, is_draining, receive)) => response,
         _ = send.stopped() => return,
     };
     if let Ok(Some(response)) = response {
@@ -136,7 +137,21 @@ pub(in crate::services) async fn serve(
 }
 
 /// `None` if the request is incomplete or malformed.
-async fn respond(links: &Links, peer: NodeName, mut receive: RecvStream) -> Option<Response> {
+async fn respond(
+    links: &Links,
+    peer: NodeName,
+    is_draining: bool,
+    mut receive: RecvStream,
+) -> Option<Response> {
+    if is_draining {
+        lock(&links.stats).calls_refused += 1;
+        let is_old = (links.view().member(&peer)).is_none_or(|it| &*it.version == "0.1.1");
+        return Some(if is_old {
+            Response::Busy
+        } else {
+            Response::Draining
+        });
+    }
     let length = read_length(&mut receive, ENCODED_BYTES_MAX).await?;
     let Some(_room) = links.handlers.admit(length) else {
         lock(&links.stats).calls_refused += 1;

@@ -1,0 +1,131 @@
+//! A node's phases, and the ways in which it stops.
+
+use std::time::Duration;
+
+use convoke_core::Departure;
+use tokio::time::timeout;
+
+use super::Node;
+use crate::command::Command;
+use crate::health::Health;
+use crate::quic::link::Close;
+use crate::services::{Abandoned, Lifecycle, Phase, Unreplicated};
+
+/// How long a shutdown waits for the engine beyond its own deadline.
+const LEAVE_MARGIN: Duration = Duration::from_secs(1);
+/// How long a shutdown waits for discovery to withdraw its registrations.
+const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a shutdown waits for its last streams, and how often it checks them.
+const SENDING_TIMEOUT: Duration = Duration::from_millis(200);
+const SENDING_POLL: Duration = Duration::from_millis(2);
+/// How long a node that ends waits for its last write.
+const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the closing of connections may take to be heard.
+const CLOSING_TIMEOUT: Duration = Duration::from_millis(500);
+
+impl Node {
+    /// The node's phase and the state of its keys. Never waits.
+    pub fn lifecycle(&self) -> Lifecycle {
+        let mut lifecycle = self.0.started.services.lifecycle();
+        if matches!(self.health(), Health::Stopped | Health::Panicked) {
+            lifecycle.phase = Phase::Stopped;
+        }
+        lifecycle
+    }
+
+    /// Waits until the node holds the cluster's keys: [`Phase::Ready`]. Returns `false` if it drains
+    /// or stops instead. Quorum is separate: see [`View::quorum`](crate::View::quorum). Cancel safe.
+    pub async fn ready(&self) -> bool {
+        self.0.started.services.ready().await
+    }
+
+    /// Has another running member confirm that it holds every key and event that this node holds
+    /// now. Succeeds at once if this node holds none. Cancel safe.
+    ///
+    /// # Errors
+    /// If there is no such member, or none confirms it within `limit`.
+    pub async fn confirm_replicated(&self, limit: Duration) -> Result<(), Unreplicated> {
+        self.0.started.services.confirm_replicated(limit).await
+    }
+
+    /// The first step of [`Node::shutdown`]. The node refuses new writes, events, queries and calls
+    /// for good, hands its keys and events to another member, and lets queries and calls finish. It
+    /// stays a member, and still serves reads.
+    ///
+    /// Returns what was unfinished after
+    /// [`drain_timeout`](crate::services::ServicesConfig::drain_timeout), which is also logged. Later
+    /// calls return the same result. Dropping the future does not end the phase.
+    pub async fn drain(&self) -> Abandoned {
+        self.0.started.services.drain().await
+    }
+
+    /// [Drains](Node::drain) the node, sends a leave message, so that the others see it as left at
+    /// once, and stops it. A node that starts on the same data directory returns to the cluster.
+    ///
+    /// Returns when the ports are free. After the drain, that takes at most about 6 s plus twice
+    /// `leave_linger`, which a voter may need to have itself voted out.
+    ///
+    /// Not cancel safe: a shutdown that is dropped leaves the node somewhere on the way.
+    pub async fn shutdown(&self) {
+        self.drain().await;
+        self.0.started.services.finish_sending().await;
+        let leave = self.command(|reply| Command::Leave(Departure::Shutdown, reply));
+        let linger = self.0.started.leave_linger.saturating_mul(2);
+        let limit = linger.saturating_add(LEAVE_MARGIN);
+        let _ = tokio::join!(
+            timeout(limit, leave),
+            timeout(WITHDRAW_TIMEOUT, self.end_discovery())
+        );
+        // Closing discards unsent streams, and the last ones announce the new voter set.
+        let sent = async {
+            while self.0.started.shared.stream_buffer_bytes() > 0 {
+                tokio::time::sleep(SENDING_POLL).await;
+            }
+        };
+        let _ = timeout(SENDING_TIMEOUT, sent).await;
+        self.0
+            .started
+            .shared
+            .pool
+            .close_all(Close::Shutdown, "shutting down");
+        if let Some(endpoints) = self.0.started.shared.endpoints() {
+            endpoints
+                .gossip
+                .close((Close::Shutdown as u32).into(), b"shutting down");
+            endpoints
+                .rpc
+                .close((Close::Shutdown as u32).into(), b"shutting down");
+            let idle =
+                async { tokio::join!(endpoints.gossip.wait_idle(), endpoints.rpc.wait_idle()) };
+            let _ = timeout(CLOSING_TIMEOUT, idle).await;
+        }
+        // With the connections closed, the vote record is final.
+        self.halt().await;
+    }
+
+    /// Ends the node without a leave message: the others will find it failed, and it stays one of those
+    /// whom a quorum is of. Returns when all that is to be remembered is written and the ports are
+    /// free.
+    ///
+    /// Not cancel safe: what is dropped leaves the node running, or ends as [`Node::abort`] does.
+    pub async fn halt(&self) {
+        let services = timeout(LAST_WRITE_TIMEOUT, self.0.started.services.flush());
+        let _ = tokio::join!(self.flush_within(LAST_WRITE_TIMEOUT), services);
+        self.abort();
+        self.closed().await;
+    }
+
+    /// Ends the node at once and without a word, as a kill would: the others will find it failed.
+    /// The ports are free a moment later: see [`Node::closed`].
+    pub fn abort(&self) {
+        self.0.end();
+    }
+
+    /// Waits until the node has ended and its ports are free. A panic in its protocol task also
+    /// ends it: see [`Node::health`]. Cancel safe.
+    pub async fn closed(&self) {
+        self.0.started.shared.tasks.ended().await;
+        // After a panic, cached RPC connections still hold their socket.
+        self.0.rpc.clear();
+    }
+}

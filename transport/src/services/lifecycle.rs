@@ -1,0 +1,200 @@
+//! Waits for the phases of a node, and carries out its drain.
+//!
+//! The state machine decides the phase, and the task publishes it as a [`Status`].
+
+use std::fmt;
+use std::time::Duration;
+
+use convoke_core::services::{Lifecycle, Outstanding, Phase, Rejected};
+use thiserror::Error;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::error::ServiceError;
+use super::handle::Handle;
+use super::lock;
+use super::task::Task;
+
+/// How long a read waits for the cluster's keys.
+const READ_WAIT: Duration = Duration::from_secs(15);
+/// How long a change of cluster waits to hand off the old cluster's data, and for the new one's.
+const CHANGE_WAIT: Duration = Duration::from_secs(3);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Status {
+    pub(super) lifecycle: Lifecycle,
+    /// Current only during a handoff.
+    pub(super) work: Outstanding,
+    /// Whether the cluster has other members, reachable or not.
+    pub(super) has_members: bool,
+}
+
+/// The work that a [drain](crate::Node::drain) could not finish in time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Abandoned {
+    /// Acknowledged writes that no other member is known to have. They stay in the data directory.
+    pub writes: u64,
+    /// Acknowledged events that no other member is known to have.
+    pub events: u64,
+    /// Queries that this node was asking or answering.
+    pub queries: u64,
+    /// Calls that this node was making or serving.
+    pub calls: u64,
+    /// Whether no member confirmed that it holds this node's copy of the other keys and events.
+    pub is_copy_unconfirmed: bool,
+}
+
+/// No other member has confirmed that it holds this node's keys and events.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum Unreplicated {
+    /// There is no other running member, or all are stopping.
+    #[error("no other member that keeps running can hold this node's keys and events")]
+    NoMember,
+    /// No member confirmed it within this time.
+    #[error(
+        "no member confirmed within {0:?} that it holds this node's keys and events: check that the RPC port is reachable"
+    )]
+    Timeout(Duration),
+    /// The node has stopped.
+    #[error("the node has stopped")]
+    Stopped,
+}
+
+impl Handle {
+    pub(crate) fn lifecycle(&self) -> Lifecycle {
+        self.links.status.borrow().lifecycle.clone()
+    }
+
+    /// Returns whether the node became ready before it began to stop.
+    pub(crate) async fn ready(&self) -> bool {
+        let is_early = |phase| matches!(phase, Phase::Starting | Phase::Synchronizing);
+        let _ = self.run(Task::publish).await;
+        let status = self.wait_for(|status| !is_early(status.lifecycle.phase));
+        status.await.lifecycle.phase == Phase::Ready
+    }
+
+    /// Repeats a read until it has a result. It is told whether the node has the cluster's keys.
+    pub(super) async fn read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&mut Task, bool) -> Option<T> + Clone + Send + 'static,
+    ) -> Result<T, ServiceError> {
+        let deadline = Instant::now() + READ_WAIT;
+        loop {
+            let read = read.clone();
+            let attempt = self.run(|task| {
+                let is_synchronized = task.publish().is_synchronized;
+                read(task, is_synchronized)
+            });
+            if let Some(found) = attempt.await? {
+                return Ok(found);
+            }
+            match timeout_at(deadline, self.ready()).await {
+                Ok(true) => {}
+                Ok(false) if self.lifecycle().phase == Phase::Stopped => {
+                    return Err(ServiceError::Stopped);
+                }
+                Ok(false) => return Err(Rejected::Draining.into()),
+                Err(_) => return Err(ServiceError::Synchronizing),
+            }
+        }
+    }
+
+    /// Gives the keys of a cluster that the node has just joined a moment to arrive.
+    pub(crate) async fn await_keys(&self) {
+        let arrived = async {
+            let _ = self.run(Task::publish).await;
+            (self.wait_for(|status| status.lifecycle.phase != Phase::Synchronizing)).await
+        };
+        if timeout(CHANGE_WAIT, arrived).await.is_err() {
+            tracing::info!(node = %self.links.shared.name(), "joined; the node becomes ready when the cluster's keys have arrived");
+        }
+    }
+
+    pub(crate) async fn confirm_replicated(&self, limit: Duration) -> Result<(), Unreplicated> {
+        let handoff = async {
+            let _ticket = self.run(Task::hand_off).await;
+            self.wait_for(|status| !status.work.is_handing_off).await
+        };
+        match timeout(limit, handoff).await {
+            Ok(status) if status.lifecycle.phase == Phase::Stopped => Err(Unreplicated::Stopped),
+            Ok(status) if status.work.is_replicated => Ok(()),
+            Ok(_) => Err(Unreplicated::NoMember),
+            Err(_) => Err(Unreplicated::Timeout(limit)),
+        }
+    }
+
+    /// Hands off before the node moves to another cluster.
+    pub(crate) async fn before_change(&self) {
+        if let Err(error @ Unreplicated::Timeout(_)) = self.confirm_replicated(CHANGE_WAIT).await {
+            tracing::warn!(node = %self.links.shared.name(), "the cluster may miss this node's latest writes and events: {error}");
+        }
+    }
+
+    /// Later and concurrent calls return the result of the first.
+    pub(crate) async fn drain(&self) -> Abandoned {
+        *self.drained.get_or_init(|| self.drain_once()).await
+    }
+
+    async fn drain_once(&self) -> Abandoned {
+        let deadline = Instant::now() + self.drain_timeout;
+        if self.run(Task::begin_drain).await.is_err() {
+            return Abandoned::default();
+        }
+        let is_finished = |status: &Status| status.abandoned(0) == Abandoned::default();
+        let finished = async { tokio::join!(self.wait_for(is_finished), self.links.calls.wait()) };
+        let _ = timeout_at(deadline, finished).await;
+        let abandoned = self.links.status.borrow().abandoned(self.links.calls.len());
+        if abandoned != Abandoned::default() {
+            lock(&self.links.stats).abandoned +=
+                abandoned.writes + abandoned.events + abandoned.queries + abandoned.calls;
+            tracing::warn!(node = %self.links.shared.name(), "the drain ended after {:?} and {abandoned}", self.drain_timeout);
+        }
+        abandoned
+    }
+
+    /// Also returns when the node has stopped.
+    async fn wait_for(&self, condition: impl Fn(&Status) -> bool) -> Status {
+        let mut status = self.links.status.subscribe();
+        let is_met =
+            |status: &Status| condition(status) || status.lifecycle.phase == Phase::Stopped;
+        let status = status.wait_for(is_met).await;
+        status.expect("`links` holds the sender").clone()
+    }
+}
+
+impl Status {
+    /// What the node would abandon if it stopped now. The last member of a cluster owes nobody a copy.
+    fn abandoned(&self, calls: usize) -> Abandoned {
+        let is_owed = self.has_members && !self.work.is_replicated;
+        Abandoned {
+            writes: if is_owed { self.work.writes } else { 0 },
+            events: if is_owed { self.work.events } else { 0 },
+            queries: self.work.queries as u64,
+            calls: calls as u64,
+            is_copy_unconfirmed: self.work.is_handing_off,
+        }
+    }
+}
+
+impl fmt::Display for Abandoned {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            writes,
+            events,
+            queries,
+            calls,
+            ..
+        } = self;
+        write!(
+            f,
+            "abandoned {writes} writes, {events} events, {queries} queries and {calls} calls"
+        )?;
+        if self.is_copy_unconfirmed || *writes > 0 {
+            f.write_str(
+                "; no member confirmed that it holds this node's data, so keep its data directory",
+            )?;
+        }
+        Ok(())
+    }
+}
