@@ -42,12 +42,16 @@ export function renderConnection({ connection, reason, status, updatedAt }) {
 }
 
 /** @param {Status} status @param {NodeDetails} node @param {Member[]} members In display order. */
-export function renderAlerts({ cluster, health }, { discovery }, members) {
+export function renderAlerts({ cluster, health, lifecycle }, { discovery }, members) {
   const { down, partition, quorum, voting } = cluster;
   render(
     "alerts",
     health.reason && banner("This node is unhealthy", health.reason),
     health.storage && banner("This node cannot write to its disk", health.storage),
+    health.keys && banner("This node's keys are out of sync", health.keys),
+    lifecycle?.reason &&
+      lifecycle.phase !== "starting" &&
+      banner(`This node is ${lifecycle.phase}`, lifecycle.reason),
     down &&
       banner(
         "This node is downed",

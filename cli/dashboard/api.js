@@ -27,7 +27,8 @@
  * @property {Cluster} cluster
  * @property {string} local
  * @property {Member[]} members
- * @property {{reason: string | null, storage?: string | null}} health
+ * @property {{reason: string | null, storage?: string | null, keys?: string | null}} health
+ * @property {{phase: string, reason: string | null}} [lifecycle]
  *
  * @typedef {object} NodeDetails
  * @property {string} version

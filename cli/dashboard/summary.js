@@ -8,7 +8,7 @@ import { count, icon, printable } from "./format.js";
 /** @import { Cluster, NodeDetails, State, Status } from "./api.js" */
 
 /** @param {Status} status @param {NodeDetails} node */
-export function renderIdentity({ cluster, local }, { version, discovery }) {
+export function renderIdentity({ cluster, local, lifecycle }, { version, discovery }) {
   render(
     "identity",
     html("h1", {}, printable(cluster.name)),
@@ -19,6 +19,7 @@ export function renderIdentity({ cluster, local }, { version, discovery }) {
   render(
     "node",
     html("span", {}, `Convoke ${version}`),
+    lifecycle && html("span", {}, `Phase: ${lifecycle.phase}`),
     html("span", {}, `Cluster ID ${cluster.id}`),
     html("span", {}, `Discovery: ${discovery.strategy}`, disabled && " (disabled)"),
     disabled && commandButton("enable-discovery", "Enable discovery…"),

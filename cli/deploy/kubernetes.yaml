@@ -121,8 +121,8 @@ spec:
     spec:
       serviceAccountName: convoke
       enableServiceLinks: false
-      # A graceful leave takes a few seconds.
-      terminationGracePeriodSeconds: 30
+      # node.drain_timeout (15 s), the graceful leave (15 s at most) and a margin.
+      terminationGracePeriodSeconds: 35
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532

@@ -8,7 +8,7 @@ mod socket;
 use std::env;
 use std::time::Duration;
 
-use convoke::Node;
+use convoke::{Node, Phase};
 use tokio::task::JoinHandle;
 use tracing::warn;
 
@@ -90,7 +90,12 @@ fn report(node: &Node) -> String {
         (None, true) => "quorum",
         (None, false) => "no quorum",
     };
-    format!("WATCHDOG=1\nSTATUS=Cluster of {}, {state}\n", view.size())
+    let phase = match node.lifecycle().phase {
+        Phase::Synchronizing => ", fetching keys",
+        _ => "",
+    };
+    let size = view.size();
+    format!("WATCHDOG=1\nSTATUS=Cluster of {size}, {state}{phase}\n")
 }
 
 #[cfg(test)]

@@ -155,6 +155,14 @@ groups:
           summary: "{{ $labels.instance }} cannot write to its data directory"
           runbook: cli/docs/runbook.md#convokestoragefailing
 
+      - alert: ConvokeKeysOutOfSync
+        expr: convoke_kv_out_of_sync == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The keys of {{ $labels.instance }} match those of no other member"
+          runbook: cli/docs/runbook.md#convokekeysoutofsync
+
       - alert: ConvokeCertificateExpiring
         expr: convoke_certificate_expiring == 1
         for: 1m

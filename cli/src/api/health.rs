@@ -15,6 +15,9 @@ pub(crate) struct Health {
     /// Why the node cannot write to its data directory; null while it can.
     #[serde(default)]
     pub(crate) storage: Option<String>,
+    /// Null unless the node's keys have been out of sync for 30 s.
+    #[serde(default)]
+    pub(crate) keys: Option<String>,
     pub(crate) log_lines_dropped: u64,
 }
 
@@ -38,6 +41,12 @@ impl Health {
             engine: engine.to_owned(),
             reason,
             storage: node.storage_problem(),
+            keys: node.lifecycle().out_of_sync.map(|span| {
+                format!(
+                    "this node's keys have not matched those of any member for {span:?}: check \
+                     the RPC port with `convoke diagnose`, and the log for a size limit"
+                )
+            }),
             log_lines_dropped: logging::dropped_lines(),
         }
     }

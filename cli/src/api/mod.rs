@@ -14,6 +14,7 @@ pub(crate) mod filter;
 mod handlers;
 pub(crate) mod health;
 pub(crate) mod journal;
+pub(crate) mod lifecycle;
 mod limits;
 mod listeners;
 pub(crate) mod model;

@@ -11,11 +11,13 @@ use convoke::{
     Downed, Event, MemberEvent, MemberView, Node, Notice, PartitionKind, Profile, SplitBrain, View,
 };
 use convoke_core::NodeName;
+use convoke_core::services::release_of;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::health::Health;
+use super::lifecycle::Lifecycle;
 use super::services::PayloadFields;
 use super::voting::{SeedFailure, Voting};
 
@@ -33,6 +35,9 @@ pub(crate) struct Status {
     /// Absent in version 0.1.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) health: Option<Health>,
+    /// Absent before version 0.1.2.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) lifecycle: Option<Lifecycle>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -318,6 +323,7 @@ impl Status {
             stopped_nodes: view.stopped().cloned().collect(),
             members: Member::all(node, &view),
             health: Some(health),
+            lifecycle: Some(Lifecycle::of(node)),
         }
     }
 }
@@ -473,7 +479,7 @@ fn of_profile(profile: &Profile) -> Detail {
         node: Some(profile.name.clone()),
         incarnation: Some(profile.life.incarnation.0),
         address: Some(profile.address),
-        version: Some(profile.version.to_string()),
+        version: Some(release_of(&profile.version).to_owned()),
         tags: Some(profile.tags.clone()),
         ..Detail::default()
     }

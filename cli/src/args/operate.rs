@@ -57,6 +57,6 @@ pub(crate) struct HealthArgs {
 #[derive(Clone, Debug, Args)]
 pub(crate) struct StopArgs {
     /// How long to wait for the node to exit
-    #[arg(long, value_name = "T", default_value = "30s", value_parser = cli_duration)]
+    #[arg(long, value_name = "T", default_value = "35s", value_parser = cli_duration)]
     pub(crate) timeout: Duration,
 }

@@ -72,6 +72,11 @@ fn print(out: &mut dyn Write, status: &Status, details: &Details) -> anyhow::Res
         "This node:   {}, gossip {}, rpc {} (udp)",
         status.local, details.gossip, details.rpc
     )?;
+    if let Some(lifecycle) = &status.lifecycle {
+        let reason = lifecycle.reason.as_ref().map(|it| format!(": {it}"));
+        let phase = format!("{}{}", lifecycle.phase, reason.unwrap_or_default());
+        writeln!(out, "Phase:       {}", escape::line(&phase))?;
+    }
     if let Some(epmd) = &details.epmd {
         writeln!(out, "epmd:        {}", escape::line(&epmd.to_string()))?;
     }
@@ -124,7 +129,12 @@ fn write_voting(voting: &Voting, out: &mut dyn Write) -> io::Result<()> {
 }
 
 fn write_health(health: &Health, out: &mut dyn Write) -> io::Result<()> {
-    for reason in health.reason.iter().chain(&health.storage) {
+    for reason in health
+        .reason
+        .iter()
+        .chain(&health.storage)
+        .chain(&health.keys)
+    {
         writeln!(out, "UNHEALTHY:   {}", escape::line(reason))?;
     }
     match health.log_lines_dropped {

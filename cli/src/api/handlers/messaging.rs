@@ -161,6 +161,7 @@ impl From<Rejected> for Problem {
             Rejected::TooLarge { .. } => (StatusCode::PAYLOAD_TOO_LARGE, "too-large"),
             Rejected::Full { .. } => (StatusCode::INSUFFICIENT_STORAGE, "kv-full"),
             Rejected::Busy { .. } => (StatusCode::TOO_MANY_REQUESTS, "busy"),
+            Rejected::Draining => (StatusCode::SERVICE_UNAVAILABLE, "draining"),
             _ => return Self::malformed(error),
         };
         let setting = match error {
@@ -178,6 +179,10 @@ impl From<ServiceError> for Problem {
             ServiceError::Rejected(rejected) => return rejected.into(),
             ServiceError::InvalidTag => return Self::malformed(error),
             ServiceError::Stopped => return Self::stopped(&error.to_string()),
+            ServiceError::Synchronizing => {
+                let detail = format!("{error}, or read what it has with --stale (stale=true)");
+                return Self::new(StatusCode::SERVICE_UNAVAILABLE, "synchronizing", detail);
+            }
             ServiceError::NotDurable(_) => "not-persisted",
             _ => "storage-failed",
         };
@@ -194,6 +199,7 @@ impl From<CallError> for Problem {
             CallError::NoHandler(_) => (StatusCode::NOT_FOUND, "no-such-handler"),
             CallError::Unsupported(_) => (StatusCode::NOT_IMPLEMENTED, "unsupported"),
             CallError::Busy => (StatusCode::TOO_MANY_REQUESTS, "busy"),
+            CallError::Draining(_) => (StatusCode::SERVICE_UNAVAILABLE, "draining"),
             CallError::Timeout(_) => (StatusCode::GATEWAY_TIMEOUT, "call-timeout"),
             CallError::Failed(_) => (StatusCode::BAD_GATEWAY, "handler-failed"),
             CallError::Refused => (StatusCode::BAD_GATEWAY, "call-refused"),

@@ -7,6 +7,7 @@ use axum::http::StatusCode;
 use convoke::ForceLeaveError;
 
 use crate::api::health::Health;
+use crate::api::lifecycle::Lifecycle;
 use crate::api::problem::Problem;
 use crate::api::service::Service;
 use crate::api::voting::Voting;
@@ -36,7 +37,7 @@ pub(in crate::api) async fn live(State(service): State<Service>) -> Result<&'sta
 
 /// Check readiness
 #[utoipa::path(get, path = "/readyz", security(()), responses(
-    (status = 200, description = "The node has joined and has quorum", body = String),
+    (status = 200, description = "The node has quorum and the cluster's keys, and is not stopping", body = String),
     (status = 503, description = "The node is not ready; `detail` gives the reason"),
 ))]
 pub(in crate::api) async fn ready(State(service): State<Service>) -> Result<&'static str, Problem> {
@@ -71,5 +72,6 @@ fn not_ready(service: &Service) -> Option<String> {
         reasons.extend(voting.reason.clone());
         reasons.extend(voting.seed_lines());
     }
+    reasons.extend(Lifecycle::of(&service.node).reason);
     (!reasons.is_empty()).then(|| reasons.join("; "))
 }

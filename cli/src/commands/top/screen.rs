@@ -90,11 +90,14 @@ fn alerts(state: &State, now: Timestamp) -> Vec<String> {
     let Status {
         cluster, health, ..
     } = &state.status;
-    let engine = health.as_ref().and_then(|health| health.reason.as_ref());
+    let problem = health.as_ref().and_then(|health| {
+        let problems = [&health.reason, &health.storage, &health.keys];
+        problems.into_iter().find_map(Option::as_ref)
+    });
     let voting = cluster.voting.as_ref().filter(|_| !cluster.quorum);
     let quorum = voting.and_then(|voting| voting.reason.as_ref());
     let alerts = [
-        engine.map(|reason| format!("UNHEALTHY: {reason}")),
+        problem.map(|reason| format!("UNHEALTHY: {reason}")),
         cluster
             .down
             .as_ref()

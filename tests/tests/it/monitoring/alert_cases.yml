@@ -130,6 +130,12 @@ tests:
   - interval: 1m
     input_series:
       - *up
+      - {series: 'convoke_kv_out_of_sync', values: '1x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeKeysOutOfSync"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
       - {series: 'convoke_certificate_expiring', values: '1x40'}
     promql_expr_test:
       - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeCertificateExpiring"}', value: 1}]}

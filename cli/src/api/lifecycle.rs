@@ -1,0 +1,55 @@
+//! The node's phase: `lifecycle` in the status document.
+
+use convoke::{Node, Phase};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct Lifecycle {
+    /// `starting`, `synchronizing`, `ready`, `draining` or `stopped`.
+    pub(crate) phase: String,
+    /// What the node is waiting for; null in the phase `ready`.
+    pub(crate) reason: Option<String>,
+    /// The progress of the fetch of keys that is under way.
+    pub(crate) keys_received: usize,
+    pub(crate) bytes_received: usize,
+    /// The cluster's number of keys while synchronizing, once a member has stated it.
+    pub(crate) keys_expected: Option<usize>,
+}
+
+impl Lifecycle {
+    pub(crate) fn of(node: &Node) -> Self {
+        let lifecycle = node.lifecycle();
+        Self {
+            phase: lifecycle.phase.to_string(),
+            reason: reason(&lifecycle),
+            keys_received: lifecycle.keys_received,
+            bytes_received: lifecycle.bytes_received,
+            keys_expected: lifecycle.keys_expected,
+        }
+    }
+}
+
+fn reason(lifecycle: &convoke::Lifecycle) -> Option<String> {
+    let (keys, kilobytes) = (lifecycle.keys_received, lifecycle.bytes_received / 1000);
+    Some(match (lifecycle.phase, lifecycle.keys_expected) {
+        (Phase::Ready, _) => return None,
+        (Phase::Starting, _) => {
+            "the node needs quorum to learn whether the cluster has keys".into()
+        }
+        (Phase::Synchronizing, None) if keys == 0 => {
+            "no member that may hold keys has answered yet: if this lasts, check that the RPC \
+             port is reachable"
+                .into()
+        }
+        (Phase::Synchronizing, expected) => {
+            let total = expected.map(|total| format!(" of up to {total}"));
+            let total = total.unwrap_or_default();
+            format!("fetching the cluster's keys: received {keys}{total} ({kilobytes} kB)")
+        }
+        (Phase::Draining, _) => {
+            "the node is stopping, and finishing the work it has accepted".into()
+        }
+        _ => "the node has stopped".into(),
+    })
+}
