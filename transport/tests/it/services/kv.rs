@@ -1,8 +1,11 @@
 //! The key-value state: replication, storage and changes of cluster.
 
 use std::path::Path;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Wake, Waker};
+use std::thread::{self, ThreadId};
 
-use convoke::{Key, KvChange, Node, Options, Secret, ServiceError};
+use convoke::{Key, KvChange, Node, Options, Secret, ServiceError, StreamExt as _};
 
 use super::in_time;
 use crate::common::{address, fleet, options, until};
@@ -146,4 +149,35 @@ async fn a_failing_disk_is_reported_and_the_write_is_stored_later() {
         keys(&start("a@127.0.0.1", &secret, dir.path()).await).await,
         ["key"]
     );
+}
+
+/// Records the threads that wake it.
+#[derive(Default)]
+struct Threads(Mutex<Vec<ThreadId>>);
+
+impl Wake for Threads {
+    fn wake(self: Arc<Self>) {
+        self.0.lock().unwrap().push(thread::current().id());
+    }
+}
+
+#[tokio::test]
+async fn a_large_fetch_is_not_merged_on_the_thread_of_the_failure_detector() {
+    let nodes = fleet(2, |_| ()).await;
+    nodes[1].leave().await.unwrap();
+    let put = |n| nodes[0].kv().put(format!("k{n}"), "");
+    let writes = futures_util::stream::iter(0..20_000).map(put);
+    assert!(writes.buffered(64).all(async |it| it.is_ok()).await);
+    let mut watch = nodes[1].kv().watch("k9999").await.unwrap();
+    let threads = Arc::new(Threads::default());
+    let waker = Waker::from(threads.clone());
+    let polled = watch.poll_next_unpin(&mut Context::from_waker(&waker));
+    assert!(polled.is_pending());
+
+    nodes[1].join(&address(&nodes[0])).await.unwrap();
+    assert!(in_time(nodes[1].ready()).await);
+    assert_eq!(nodes[1].kv().list("").await.unwrap().len(), 20_000);
+    // This test's runtime has one thread, on which both nodes run.
+    let threads = threads.0.lock().unwrap();
+    assert!(threads.len() == 1 && threads[0] != thread::current().id());
 }

@@ -4,6 +4,7 @@
 mod calls;
 mod embedding;
 mod kv;
+mod lifecycle;
 mod messages;
 
 use crate::common::PATIENCE;

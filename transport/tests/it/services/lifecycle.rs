@@ -1,0 +1,136 @@
+//! Readiness and draining.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use convoke::services::{Abandoned, Rejected, Unreplicated};
+use convoke::{
+    Bootstrap, Call, CallError, Node, Phase, QueryOptions, QueryUpdate, Secret, ServiceError,
+    StreamExt as _,
+};
+use tokio::sync::Notify;
+
+use super::in_time;
+use crate::common::{Log, PATIENCE, address, converged, fleet, options, until};
+
+#[tokio::test]
+async fn a_read_waits_until_the_node_has_the_keys() {
+    let secret = Secret::generate();
+    let holder = Node::start(options("a@127.0.0.1", &secret)).await.unwrap();
+    holder.kv().put("key", "value").await.unwrap();
+    let mut waiting = options("b@127.0.0.1", &secret);
+    (waiting.discovery, waiting.bootstrap) = (true, Bootstrap::Expect(3));
+    let node = Node::start(waiting).await.unwrap();
+    assert_eq!(node.lifecycle().phase, Phase::Starting);
+    assert_eq!(node.kv().stale().get("key").await, Ok(None));
+
+    let seed = address(&holder);
+    let (found, joined) = tokio::join!(node.kv().get("key"), node.join(&seed));
+    joined.unwrap();
+    assert_eq!(found.unwrap().unwrap().value(), b"value");
+    assert!(in_time(node.ready()).await);
+    assert_eq!(node.kv().get("absent").await, Ok(None));
+    let release = node.view().member(holder.name()).unwrap().version.clone();
+    assert_eq!(&*release, env!("CARGO_PKG_VERSION"));
+    node.shutdown().await;
+    assert_eq!(node.lifecycle().phase, Phase::Stopped);
+    assert!(!node.ready().await);
+}
+
+#[tokio::test]
+async fn a_shutdown_refuses_new_work_and_finishes_the_accepted() {
+    let nodes = fleet(2, |options| options.services.drain_timeout = PATIENCE).await;
+    let (stays, stops) = (&nodes[0], &nodes[1]);
+    let (began, release) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+    let gates = (began.clone(), release.clone());
+    let slow = move |_: Call| {
+        let (began, release) = gates.clone();
+        async move {
+            began.notify_one();
+            release.notified().await;
+            Ok::<_, String>("done")
+        }
+    };
+    stops.handle_calls("slow", slow).unwrap();
+    let (mut events, mut queries) = (stays.user_events(), stops.queries());
+    let options = QueryOptions::default().with_timeout(PATIENCE);
+    let updates = stays.query("slow", "", options).await.unwrap();
+    let query = in_time(queries.next()).await.unwrap().unwrap();
+
+    let stop = async {
+        began.notified().await;
+        stops.kv().put("last", "").await.unwrap();
+        stops.send_event("last", "").await.unwrap();
+        stops.shutdown().await;
+    };
+    let meanwhile = async {
+        let phase = || stops.lifecycle().phase;
+        until("it drains", || {
+            (phase() != Phase::Draining).then(String::new)
+        })
+        .await;
+        let refused = Err(ServiceError::Rejected(Rejected::Draining));
+        assert_eq!(stops.kv().put("late", "").await, refused);
+        assert_eq!(stops.send_event("late", "").await.map(drop), refused);
+        let outbound = stops.call(stays.name(), "ping", "", PATIENCE).await;
+        assert_eq!(outbound, Err(Rejected::Draining.into()));
+        let inbound = stays.call(stops.name(), "ping", "", PATIENCE).await;
+        assert_eq!(inbound, Err(CallError::Draining(stops.name().clone())));
+        release.notify_one();
+        query.answer("done");
+    };
+    let call = stays.call(stops.name(), "slow", "", PATIENCE);
+    let (response, (), ()) = tokio::join!(call, stop, meanwhile);
+    assert_eq!(response, Ok("done".into()));
+    let updates: Vec<_> = in_time(updates.collect()).await;
+    assert!(updates.contains(&QueryUpdate::Answered(stops.name().clone(), "done".into())));
+    assert!(stays.kv().get("last").await.unwrap().is_some());
+    assert_eq!(
+        &*in_time(events.next()).await.unwrap().unwrap().name,
+        "last"
+    );
+    assert_eq!(stops.drain().await, Abandoned::default());
+}
+
+#[tokio::test]
+async fn a_drain_logs_and_counts_what_it_abandons() {
+    let log = Log::capture();
+    let nodes = fleet(2, |options| {
+        options.services.drain_timeout = Duration::from_millis(200);
+        // Nothing listens there.
+        options.rpc_advertise_port = Some(9.try_into().unwrap());
+    })
+    .await;
+    let node = &nodes[0];
+    node.kv().put("key", "").await.unwrap();
+    node.send_event("event", "").await.unwrap();
+    let _updates = node
+        .query("ping", "", QueryOptions::default().with_timeout(PATIENCE))
+        .await;
+    let limit = Duration::from_millis(100);
+    let confirmed = node.confirm_replicated(limit).await;
+    assert_eq!(confirmed, Err(Unreplicated::Timeout(limit)));
+    node.shutdown().await;
+    log.says(&[
+        "WARN",
+        "abandoned 1 writes, 1 events, 1 queries and 0 calls",
+    ])
+    .await;
+    assert_eq!(node.stats().services.abandoned, 3);
+}
+
+#[tokio::test]
+async fn a_leave_hands_off_and_the_last_member_abandons_nothing() {
+    let nodes = fleet(2, |_| ()).await;
+    for n in 0..50 {
+        let value = vec![n; 64 << 10];
+        nodes[1].kv().put(format!("k{n}"), value).await.unwrap();
+    }
+    nodes[1].leave().await.unwrap();
+    assert_eq!(nodes[0].kv().list("").await.unwrap().len(), 50);
+    converged(&nodes[..1]).await;
+    nodes[0].kv().put("alone", "").await.unwrap();
+    let confirmed = nodes[0].confirm_replicated(PATIENCE).await;
+    assert_eq!(confirmed, Err(Unreplicated::NoMember));
+    assert_eq!(nodes[0].drain().await, Abandoned::default());
+}
