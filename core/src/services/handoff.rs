@@ -1,4 +1,4 @@
-//! Makes sure that another member has everything that this node holds.
+//! Makes sure that another member has everything that this node holds, with the keys on its disk.
 //!
 //! The node asks a few peers at a time for their inventory, which also makes them fetch what they
 //! lack. The goal is all of its state, not only its own writes, because it may be the only member
@@ -51,13 +51,14 @@ impl Handoff {
     }
 
     pub(super) fn on_inventory(&mut self, from: NodeId, inventory: &Inventory) {
-        let has_all = |theirs: &Option<Seen>, ours: &Seen| {
+        let has_all = |theirs: Option<&Seen>, ours: &Seen| {
             let has_all = |theirs| ours.iter().all(|(run, last)| covers(theirs, *run, *last));
-            theirs.as_ref().is_some_and(has_all)
+            theirs.is_some_and(has_all)
         };
+        let writes = inventory.stored.as_ref().or(inventory.writes.as_ref());
         let receipt = self.receipts.entry(from).or_default();
-        receipt.has_writes |= has_all(&inventory.writes, &self.writes);
-        receipt.has_events |= has_all(&inventory.events, &self.events);
+        receipt.has_writes |= has_all(writes, &self.writes);
+        receipt.has_events |= has_all(inventory.events.as_ref(), &self.events);
         receipt.is_draining |= inventory.is_draining;
     }
 

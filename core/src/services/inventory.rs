@@ -17,6 +17,8 @@ use crate::name::NodeId;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Inventory {
     pub(super) writes: Option<Seen>,
+    /// The writes on the sender's disk, if it has further ones in memory.
+    pub(super) stored: Option<Seen>,
     pub(super) events: Option<Seen>,
     pub(super) key_count: Option<usize>,
     pub(super) is_synchronized: bool,

@@ -241,6 +241,12 @@ impl Services {
         self.kv.take_record(&mut self.cx)
     }
 
+    /// Reports that the last record is on the disk. A driver with a disk also calls this once at the
+    /// start. The node then confirms a peer's handoff only with writes that it has stored.
+    pub fn confirm_stored(&mut self) {
+        self.kv.confirm_stored();
+    }
+
     /// Whether a large fetch is being applied, one step in each [`Services::handle_timeout`].
     pub fn is_merging(&self) -> bool {
         self.kv.is_merging()
@@ -400,8 +406,14 @@ impl Services {
     }
 
     fn send_inventory(&mut self, to: NodeId) {
+        let writes = (!self.kv.is_merging()).then(|| self.kv.version_vector());
+        let stored = self.kv.stored().filter(|it| Some(*it) != writes.as_ref());
+        if stored.is_some() {
+            self.cx.emit(Output::Store);
+        }
         let inventory = Inventory {
-            writes: (!self.kv.is_merging()).then(|| self.kv.version_vector()),
+            writes,
+            stored: stored.cloned(),
             events: Some(self.events.heads()),
             key_count: Some(self.kv.usage().keys),
             is_synchronized: self.readiness.is_synchronized() && self.holds_keys(),

@@ -32,6 +32,8 @@ pub enum Output {
     Query(Query),
     /// A query that this node sent made progress.
     Progress(QueryId, QueryUpdate),
+    /// A peer is waiting for this node to store its key-value state.
+    Store,
 }
 
 /// Why a request was refused. Nothing was changed or sent.

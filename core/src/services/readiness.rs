@@ -160,11 +160,10 @@ impl Search {
     fn ask(&mut self, cx: &mut Context, kv: &Replica, with_old: bool) -> bool {
         let now = cx.now.instant;
         let is_late = (self.since).is_some_and(|since| now - since >= OLD_RELEASE_WAIT);
-        let with_old = with_old && !is_late;
         let is_open = |peer: &NodeId| !self.merged.contains(peer);
         let has_enough = self.merged.len() >= HOLDERS_MAX
             || (is_late && self.has_old_copy)
-            || !holders(&cx.peers, with_old).any(|peer| is_open(&peer));
+            || !holders(&cx.peers, with_old && !is_late).any(|peer| is_open(&peer));
         if has_enough && self.awaited.is_empty() {
             self.ask_at = None;
             return true;

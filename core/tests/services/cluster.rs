@@ -37,6 +37,7 @@ pub(crate) struct Node {
     instance: Instance,
     announces_keys: bool,
     pub(crate) disk: Vec<Vec<u8>>,
+    pub(crate) is_disk_hung: bool,
     /// The state as a watcher that applies every change sees it.
     watched: Map,
     pub(crate) conflicts: Vec<Conflict>,
@@ -89,6 +90,7 @@ impl Cluster {
             instance: Instance::new(0, 0),
             announces_keys: false,
             disk: Vec::new(),
+            is_disk_hung: false,
             watched: Map::new(),
             conflicts: Vec::new(),
             events: Vec::new(),
@@ -124,7 +126,8 @@ impl Cluster {
         let (now, seed) = (self.now(index), self.rng.u64(..));
         let node = &mut self.nodes[index];
         let stored = node.disk.iter().map(|bytes| Record::decode(bytes).unwrap());
-        let services = Services::new(self.config.clone(), node.name.clone(), stored, seed, now);
+        let mut services = Services::new(self.config.clone(), node.name.clone(), stored, seed, now);
+        services.confirm_stored();
         node.watched = visible(&services);
         node.instance = Instance::new(now.wall_ms, seed);
         node.services = Some(services);
@@ -230,12 +233,14 @@ impl Cluster {
             self.detect();
         }
         if !services.is_merging()
+            && !self.nodes[node].is_disk_hung
             && let Some(record) = services.take_record()
         {
             if record.is_complete() {
                 self.nodes[node].disk.clear();
             }
             self.nodes[node].disk.push(record.encode());
+            services.confirm_stored();
         }
         self.nodes[node].services = Some(services);
         result

@@ -175,6 +175,18 @@ fn nodes_that_stop_together_hand_off_to_one_that_stays() {
 }
 
 #[test]
+fn a_member_confirms_only_what_is_on_its_disk() {
+    let mut cluster = Cluster::new(2, 11, |_| ());
+    cluster.nodes[1].is_disk_hung = true;
+    cluster.put(0, "key", "");
+    cluster.act(0, |it, now| it.drain(now));
+    cluster.run(secs(5));
+    assert!(cluster.services(0).outstanding().is_handing_off);
+    cluster.nodes[1].is_disk_hung = false;
+    assert!(cluster.stop(0));
+}
+
+#[test]
 fn a_whole_cluster_stops_without_waiting_for_the_limit() {
     let mut cluster = with_keys(30, 9, 1);
     (0..30).for_each(|node| cluster.act(node, |it, now| it.drain(now)));

@@ -120,21 +120,22 @@ impl Disk {
         }));
     }
 
-    /// Completes when the running round has ended. Cancel safe.
-    pub(super) async fn written(&mut self, shared: &Shared) {
+    /// Completes when the running round has ended, and returns whether it succeeded. Cancel safe.
+    pub(super) async fn written(&mut self, shared: &Shared) -> bool {
         let State::Writing(writing) = &mut self.state else {
             return pending().await;
         };
         let Ok((log, result)) = writing.await else {
             // The runtime is shutting down. Every later flush times out.
             self.state = State::Writing(tokio::spawn(pending()));
-            return;
+            return false;
         };
         self.state = State::Idle(log);
         if result.is_err() {
             self.not_before = shared.now() + RETRY_INTERVAL;
         }
         self.finish(result.err().map(|error| error.to_string()));
+        !self.is_failing()
     }
 
     fn finish(&mut self, failure: Option<String>) {

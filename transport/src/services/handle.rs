@@ -60,6 +60,9 @@ impl Handle {
         let records = records.into_iter().flatten();
         let drain_timeout = config.drain_timeout;
         let mut machine = Services::new(config, shared.name().clone(), records, seed, now);
+        if log.is_some() {
+            machine.confirm_stored();
+        }
         if is_damaged {
             machine.recover_owned_keys();
         }

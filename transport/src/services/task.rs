@@ -138,7 +138,11 @@ impl Task {
                         self.machine.reply(self.now(), &query, reply);
                     }
                 }
-                () = self.disk.written(&shared) => {}
+                is_stored = self.disk.written(&shared) => {
+                    if is_stored {
+                        self.machine.confirm_stored();
+                    }
+                }
                 () = changed => {}
                 () = timer => {}
             }
@@ -279,6 +283,7 @@ impl Task {
             match output {
                 Output::Send(to, message) => self.links.send(to, self.cluster, &message),
                 Output::Kv(change) => self.on_change(&change),
+                Output::Store => drop(self.disk.flush()),
                 Output::Overflow => self.on_overflow(),
                 Output::Event(event) => {
                     lock(&self.links.stats).user_events += 1;

@@ -33,6 +33,10 @@ pub(crate) struct Replica {
     /// This process's last write, and the last one that a peer is known to have.
     last_write: Option<Dot>,
     replicated: u64,
+    /// The version vector of the last record that was taken, and of the last one on the disk.
+    /// `stored` is `None` if the driver does not report that.
+    recorded: Seen,
+    stored: Option<Seen>,
     pending: Pending,
     fetcher: Fetcher,
     transfers: Transfers,
@@ -48,6 +52,7 @@ impl Replica {
         let store = Store::restore(records);
         Self {
             recovers_owned: !store.runs().is_empty(),
+            recorded: store.version_vector(),
             store,
             ..Self::default()
         }
@@ -128,7 +133,17 @@ impl Replica {
 
     pub(crate) fn take_record(&mut self, cx: &mut Context) -> Option<Record> {
         self.finish_merge(cx);
-        self.store.take_record()
+        let record = self.store.take_record()?;
+        self.recorded = self.store.version_vector();
+        Some(record)
+    }
+
+    pub(crate) fn confirm_stored(&mut self) {
+        self.stored = Some(self.recorded.clone());
+    }
+
+    pub(crate) fn stored(&self) -> Option<&Seen> {
+        self.stored.as_ref()
     }
 
     pub(crate) fn request_snapshot(&mut self) {
@@ -163,7 +178,9 @@ impl Replica {
     pub(crate) fn clear(&mut self, cx: &mut Context) -> Option<Record> {
         self.finish_merge(cx);
         let was_empty = self.store.runs().is_empty();
-        let former = std::mem::take(self).store.snapshot();
+        let former = std::mem::take(self);
+        self.stored = former.stored.map(|_| Seen::new());
+        let former = former.store.snapshot();
         if !was_empty {
             self.store.request_snapshot();
         }
