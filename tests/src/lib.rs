@@ -41,6 +41,6 @@ pub use host::Host;
 pub use long::{lasting, long, rounds};
 pub use network::Network;
 pub use node::Node;
-pub use program::{Run, artifact, run, run_within};
+pub use program::{Run, artifact, run, run_within, without_package_variables};
 pub use status::{Cluster, Down, Event, Member, Status};
 pub use wait::{deadline, eventually, throughout};

@@ -87,17 +87,23 @@ fn build(profile: &Path) {
     if let Some(name) = profile.file_name().filter(|name| *name != "debug") {
         cargo.arg("--profile").arg(name);
     }
-    // Build scripts track these variables: passing them on would rebuild dependencies.
-    for (name, _) in std::env::vars() {
-        if name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") {
-            cargo.env_remove(name);
-        }
-    }
+    without_package_variables(&mut cargo);
     let status = cargo.current_dir(env!("CARGO_MANIFEST_DIR")).status();
     assert!(
         status.expect("cargo runs").success(),
         "cargo {BUILD} failed"
     );
+}
+
+/// Prepares a command that runs Cargo from within a test. Build scripts track the variables that
+/// describe the test's package, so passing them on would rebuild dependencies.
+pub fn without_package_variables(command: &mut Command) -> &mut Command {
+    for (name, _) in std::env::vars() {
+        if name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") {
+            command.env_remove(name);
+        }
+    }
+    command
 }
 
 /// Runs a command to its end, 60 s at most.

@@ -9,7 +9,8 @@ const START_FLAGS: &str = "--node-name a@192.0.2.1 --discovery static --seed b@1
     --seed 192.0.2.3:4370 --config a.toml --data-dir data --listen 192.0.2.1:1 \
     --rpc-listen 192.0.2.1:2 --advertise 192.0.2.1:3 --cluster-name prod --secret-file secret \
     --log-level debug --log-format json --tag a=1 --tag b=2 --set cluster.autoclean=10m \
-    --set cluster.autoheal=false";
+    --set cluster.autoheal=false --interface eth0 --http-listen off --handler user=a \
+    --handler query:load=b";
 
 /// The last word of each command lists alternatives, separated by `|`.
 const COMMANDS: &[&str] = &[
@@ -40,6 +41,43 @@ const COMMANDS: &[&str] = &[
     "completions bash|elvish|fish|powershell|zsh",
     "man cluster join",
     "man --out-dir pages",
+    // Since 0.1.1.
+    "stop|health|top|credentials",
+    "stop --timeout 5s",
+    "health --wait 5s --ready|--live",
+    "members --url http://192.0.2.1:18083 --token-file token --name web* --name db?",
+    "cluster join b@192.0.2.2 c@192.0.2.3,d@192.0.2.4",
+    "monitor --json --filter *|membership|member_failed,quorum_lost|user,query|user:a*,query:b?",
+    "monitor --exec handle.sh --timeout 5s --concurrency 1|256",
+    "tags set a=1 b=2",
+    "tags delete a b",
+    "tags list --json",
+    "kv put --owned key value|-|-1",
+    "kv get key --json --owner b@192.0.2.2",
+    "kv list|watch|conflicts",
+    "kv list prefix --json --owner b@192.0.2.2",
+    "kv delete key --owned",
+    "kv watch prefix --json",
+    "kv conflicts --json",
+    "kv import backup.json",
+    "event deploy",
+    "query load",
+    "event deploy payload|-|-1",
+    "query load --tag a=1 --tag b=2 --timeout 5s --json payload|-|-1",
+    "call b@192.0.2.2 upper",
+    "call b@192.0.2.2 upper --timeout 5s payload|-|-1",
+    "owner key --count 2 --tag a=1 --tag b=2 --json",
+    "owner key -n 2",
+    "diagnose --all --json",
+    "secret rotate --force --json",
+    "credentials --json",
+    "ca init --dir ca --valid-for 3650d",
+    "ca issue b@192.0.2.2 c@192.0.2.3 --dir ca --out certs --valid-for 30d --force",
+    "ca --dir ca revoke b@192.0.2.2",
+    "ca revoke --cert b.pem",
+    "config import emqx.conf",
+    "demo --serve --http-listen 127.0.0.1:18083",
+    "simulate --nodes 8 cpu-starvation|bandwidth-starvation",
 ];
 
 fn error(line: &str) -> Option<ErrorKind> {

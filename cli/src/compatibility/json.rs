@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use crate::api::model::{
     Cluster, DiscoveryState, EpmdState, EventObject, FingerprintOf, Forgotten, SeedState,
 };
+use crate::api::services::{KvEvent, QueryEvent, USER_EVENTS_MISSED};
 use crate::api::why::Account;
 
 const AT: &str = "1970-01-01T00:00:00.000Z";
@@ -62,6 +63,19 @@ fn member_events_keep_their_names_and_fields() {
     });
     assert_event(Event::TagsChanged(profile.clone()), "tags_changed", &fields);
     assert_event(Event::MemberJoined(profile), "member_joined", &fields);
+}
+
+#[test]
+fn the_services_keep_the_names_and_fields_of_their_rare_objects() {
+    let entry = json!({"key": "k", "owner": "a@h", "value_base64": "/w==", "writer": "a@h", "written_at": AT});
+    let conflict = json!({"event": "conflict", "at": AT, "lost": entry, "kept": entry});
+    let answer = json!({"event": "answer", "node": "a@h", "payload_base64": "/w=="});
+    let gap = json!({"at": AT, "seq": 1, "event": USER_EVENTS_MISSED, "node": "a@h", "count": 2});
+    assert_round_trip::<KvEvent>(&conflict);
+    assert_round_trip::<KvEvent>(&json!({"event": "missed"}));
+    assert_round_trip::<QueryEvent>(&answer);
+    assert_round_trip::<EventObject>(&gap);
+    assert_eq!(USER_EVENTS_MISSED, "user_events_missed");
 }
 
 #[test]

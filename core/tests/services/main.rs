@@ -12,3 +12,4 @@ mod ownership;
 mod queries;
 mod replacement;
 mod sync;
+mod released;

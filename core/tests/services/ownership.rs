@@ -43,6 +43,10 @@ fn losing_a_member_moves_only_its_keys() {
 fn the_assignment_never_changes_between_releases() {
     let primaries = (0..8).flat_map(|key| owners_among(0..10, key, 1));
     assert_eq!(Vec::from_iter(primaries), [8, 3, 6, 1, 3, 7, 8, 7]);
+    let unzoned = (0..10).map(|id| (NodeId(id), None, id));
+    assert_eq!(owners(b"0", 9, unzoned), [8, 1, 3, 6, 5, 4, 0, 7, 2]);
+    let uneven = (0..10).map(|id| (NodeId(id), Some(ZONES[id as usize / 8]), id));
+    assert_eq!(owners(b"0", 9, uneven), [8, 1, 3, 9, 6, 5, 4, 0, 7]);
     assert_eq!(owners_among(0..0, 1, 2), [0; 0]);
     assert_eq!(owners_among(0..3, 1, 0), [0; 0]);
 }

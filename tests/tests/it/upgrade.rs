@@ -1,19 +1,27 @@
-//! Rolling upgrades and rollbacks between release 0.1.0 and the current build.
+//! Rolling upgrades and rollbacks between a release and the current build.
 //!
-//! `TESTS_RELEASED_BINARY` is the path that `tests/released-binary` prints.
+//! `TESTS_RELEASED_BINARY` is the path that `tests/released-binary` prints for a release. Without
+//! it, the tests use 0.1.1. Those in this file take either release.
+
+mod services;
+mod without_services;
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
-use convoke_tests::{Fleet, Host, Launch, Node, Run, eventually, run, throughout};
+use convoke_tests::{
+    Fleet, Host, Launch, Node, Run, eventually, run, run_within, throughout,
+    without_package_variables,
+};
 use serde_json::Value;
 
 const DEADLINE: Duration = Duration::from_secs(60);
+const BUILD_LIMIT: Duration = Duration::from_secs(1800);
 /// Long enough for an unanswered probe to become a failure with the default timers.
 const OBSERVATION: Duration = Duration::from_secs(15);
 
 #[test]
-#[ignore = "needs TESTS_RELEASED_BINARY"]
 fn a_rolling_upgrade_and_rollback_cause_no_false_failure() {
     let released = released_binary();
     let fleet = Fleet::new();
@@ -46,7 +54,6 @@ fn a_rolling_upgrade_and_rollback_cause_no_false_failure() {
 }
 
 #[test]
-#[ignore = "needs TESTS_RELEASED_BINARY"]
 fn a_crashed_node_is_detected_and_returns_as_the_other_version() {
     let released = released_binary();
     let (old, new) = (Some(&*released), None);
@@ -67,7 +74,6 @@ fn a_crashed_node_is_detected_and_returns_as_the_other_version() {
 }
 
 #[test]
-#[ignore = "needs TESTS_RELEASED_BINARY"]
 fn each_command_line_operates_a_node_of_the_other_version() {
     let released = released_binary();
     for [client, server] in [[Some(&*released), None], [None, Some(&*released)]] {
@@ -91,7 +97,6 @@ fn each_command_line_operates_a_node_of_the_other_version() {
 }
 
 #[test]
-#[ignore = "needs TESTS_RELEASED_BINARY"]
 fn the_versions_discover_each_other_by_multicast() {
     let released = released_binary();
     let (fleet, host) = (Fleet::new(), Host::new());
@@ -104,68 +109,13 @@ fn the_versions_discover_each_other_by_multicast() {
     wait_until_healthy(&nodes);
 }
 
-#[test]
-#[ignore = "needs TESTS_RELEASED_BINARY"]
-fn a_secret_rotation_names_a_member_that_is_too_old() {
-    let nodes = start_cluster(&Fleet::new(), &[None, Some(&released_binary())]);
-    let refused = nodes[0].convoke(&["secret", "rotate"]);
-    let words = [nodes[1].name.as_str(), "too old", "nothing was changed"];
-    refused.expect_code(1).expect_complaint(&words);
-}
-
-#[test]
-#[ignore = "needs TESTS_RELEASED_BINARY"]
-fn released_nodes_stay_healthy_and_are_reported_as_without_services() {
-    let released = released_binary();
-    let (old, new) = (Some(&*released), None);
-    let mut nodes = start_cluster(&Fleet::new(), &[new, old, new, old]);
-    let old_names = [nodes[1].name.clone(), nodes[3].name.clone()];
-    for args in [&["kv", "put", "key", "value"][..], &["event", "deploy"]] {
-        let run = nodes[0].convoke(args);
-        run.expect_code(0)
-            .expect_complaint(&["do not support", &old_names.join(", ")]);
-    }
-    let wait_for_key = |node: &Node| {
-        eventually("the key has arrived", DEADLINE, || {
-            let run = node.convoke(&["kv", "get", "key"]);
-            (run.stdout == "value").then_some(()).ok_or(run.stderr)
-        });
-    };
-    wait_for_key(&nodes[2]);
-    let query = nodes[0].convoke(&["query", "ping", "--json", "--timeout", "40s"]);
-    let summary = query.expect_code(0).stdout.lines().last().unwrap();
-    assert_eq!(
-        summary.parse::<Value>().unwrap()["unsupported"],
-        serde_json::json!(old_names)
-    );
-    let call = nodes[0].convoke(&["call", &old_names[0], "ping"]);
-    call.expect_code(1)
-        .expect_complaint(&["does not support calls"]);
-    nodes[0].convoke(&["tags", "set", "role=db"]).expect_code(0);
-    wait_until_healthy(&nodes);
-    assert_eq!(
-        nodes[1].view().member(&nodes[0].name).unwrap().tags["role"],
-        "db"
-    );
-    nodes.iter().for_each(assert_no_failure);
-
-    // An upgraded node fetches the keys, and a rollback leaves the new files intact.
-    for (n, binary) in [(1, new), (0, old), (0, new)] {
-        assert_eq!(nodes[n].terminate().0, Some(0));
-        nodes[n].restart_as(|launch| launch.binary(binary));
-        wait_until_healthy(&nodes);
-    }
-    nodes[..2].iter().for_each(wait_for_key);
-    assert_eq!(
-        json(&nodes[0].convoke(&["tags", "list", "--json"]))["role"],
-        "db"
-    );
-}
-
 fn released_binary() -> PathBuf {
-    let path = std::env::var_os("TESTS_RELEASED_BINARY");
-    path.expect("set TESTS_RELEASED_BINARY=$(tests/released-binary)")
-        .into()
+    if let Some(path) = std::env::var_os("TESTS_RELEASED_BINARY") {
+        return path.into();
+    }
+    let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/released-binary"));
+    let built = run_within(without_package_variables(&mut script), BUILD_LIMIT);
+    built.expect_code(0).stdout.trim_end().into()
 }
 
 fn launch(fleet: &Fleet, n: u8, binary: Option<&Path>) -> Launch {
@@ -173,11 +123,13 @@ fn launch(fleet: &Fleet, n: u8, binary: Option<&Path>) -> Launch {
     fleet.launch(n).binary(binary).args(&["--tag", &tag])
 }
 
-/// Starts one node per binary; each joins through the previous one.
 fn start_cluster(fleet: &Fleet, binaries: &[Option<&Path>]) -> Vec<Node> {
-    let launches = (1..)
-        .zip(binaries)
-        .map(|(n, &binary)| launch(fleet, n, binary));
+    let launches = (1..).zip(binaries);
+    start_joined(launches.map(|(n, &binary)| launch(fleet, n, binary)))
+}
+
+/// Each node joins through the previous one.
+fn start_joined(launches: impl Iterator<Item = Launch>) -> Vec<Node> {
     let nodes: Vec<Node> = launches.map(Launch::start).collect();
     for pair in nodes.windows(2) {
         pair[1].join(&pair[0].name);

@@ -3,7 +3,7 @@
 use convoke_core::ClusterId;
 
 use super::golden::{assert_golden, golden};
-use crate::identity::{GOSSIP_ALPN, HELLO_ALPN, RPC_ALPN};
+use crate::identity::{GOSSIP_ALPN, HELLO_ALPN, RPC_ALPN, SERVICES_ALPN};
 use crate::quic::hello::Hello;
 use crate::quic::link::Close;
 
@@ -12,6 +12,7 @@ fn alpn_names_match_the_release() {
     assert_eq!(GOSSIP_ALPN, b"convoke/1");
     assert_eq!(RPC_ALPN, b"convoke-rpc/1");
     assert_eq!(HELLO_ALPN, b"convoke-hello/1");
+    assert_eq!(SERVICES_ALPN, b"convoke-services/1");
 }
 
 #[test]
@@ -21,6 +22,8 @@ fn close_codes_match_the_release() {
         Shutdown, OtherNode, Duplicate, Gone, Crowded, Unnamed, Failed,
     ];
     assert_eq!(reasons.map(|reason| reason as u32), [0, 1, 2, 3, 4, 5, 6]);
+    let since_0_1_1 = [Rejected, Renewed, SourceLimit];
+    assert_eq!(since_0_1_1.map(|reason| reason as u32), [7, 8, 9]);
 }
 
 #[test]

@@ -1,8 +1,9 @@
-//! Pins the connection protocols and stored data of release 0.1.0 (commit f587215).
+//! Pins the connection protocols of releases 0.1.0 (commit f587215) and 0.1.1 (9ce2002), and the
+//! stored data of 0.1.0. The cluster tests open a whole data directory of 0.1.1.
 //!
-//! That commit produced `golden.txt` and the `state*.json` files. A failure means that an upgrade
-//! or a rollback would break: fix the code and keep the fixture. The `rpc` and `identity` modules
-//! test their private types against the same `golden.txt`.
+//! `golden.txt` and the `state*.json` files are in the encodings of those commits. A failure means
+//! that an upgrade or a rollback would break: fix the code and keep the fixture. The `rpc`,
+//! `identity` and `services::call` modules test their private types against the same `golden.txt`.
 
 mod connections;
 mod findings;

@@ -1,16 +1,34 @@
-//! Pins the requests and responses of `convoke-rpc/1` to release 0.1.0.
+//! Pins the requests and responses of `convoke-rpc/1` to releases 0.1.0 and 0.1.1.
 
 use convoke_core::{ClusterId, Fingerprint};
 
 use super::wire::{MESSAGE_BYTES_MAX, Request, Response};
 use crate::compatibility::golden::{assert_golden, golden};
+use crate::keeper::{Step, StepError};
+use crate::security::{CertificateStatus, CredentialStatus, Mode};
+
+const CLUSTER: ClusterId = ClusterId(0x3132_3334_3536_3738_393a_3b3c_3d3e_3f40);
+const SECRET: &str = "243f6a8885a308d313198a2e03707344a4093822299f31d0082efa98ec4e6c89";
 
 #[test]
 fn requests_match_the_release() {
     let about = "alpha1@192.0.2.1".parse().unwrap();
+    let rotate = |step| Request::Rotate {
+        cluster: CLUSTER,
+        step,
+    };
+    let install = Step::Install {
+        secret: SECRET.parse().unwrap(),
+        in_use: vec!["old".into()],
+    };
     for (name, request) in [
         ("request.fingerprint", Request::Fingerprint),
         ("request.why", Request::Why(about)),
+        ("request.service", Request::Service("http".into())),
+        ("request.credentials", Request::Credentials),
+        ("request.rotate.install", rotate(install)),
+        ("request.rotate.switch", rotate(Step::Switch("new".into()))),
+        ("request.rotate.retire", rotate(Step::Retire("new".into()))),
     ] {
         assert_golden(name, &postcard::to_stdvec(&request).unwrap());
         assert_eq!(postcard::from_bytes(&golden(name)), Ok(request));
@@ -19,17 +37,35 @@ fn requests_match_the_release() {
 
 #[test]
 fn responses_match_the_release() {
-    let cluster = ClusterId(0x3132_3334_3536_3738_393a_3b3c_3d3e_3f40);
+    let cluster = CLUSTER;
     let fingerprint = Response::Fingerprint {
         cluster,
         fingerprint: Fingerprint(0xf1f2_f3f4_f5f6_f7f8),
         size: 70_001,
     };
     let findings = vec![golden("finding.accused"), golden("finding.refuted")];
+    let address = Some("192.0.2.1:18083".parse().unwrap());
+    let rotate = |result| Response::Rotate { cluster, result };
     for (name, response) in [
         ("response.unknown", Response::Unknown),
         ("response.fingerprint", fingerprint),
         ("response.why", Response::Why { cluster, findings }),
+        ("response.service", Response::Service { cluster, address }),
+        ("response.credentials", credentials()),
+        ("response.rotate", rotate(Ok(()))),
+        ("response.rotate.no_file", rotate(Err(StepError::NoFile))),
+        (
+            "response.rotate.superseded",
+            rotate(Err(StepError::Superseded)),
+        ),
+        (
+            "response.rotate.not_a_member",
+            rotate(Err(StepError::NotAMember)),
+        ),
+        (
+            "response.rotate.failed",
+            rotate(Err(StepError::Failed("full".into()))),
+        ),
     ] {
         assert_golden(name, &postcard::to_stdvec(&response).unwrap());
         assert_eq!(postcard::from_bytes(&golden(name)), Ok(response));
@@ -39,4 +75,26 @@ fn responses_match_the_release() {
 #[test]
 fn the_size_limit_matches_the_release() {
     assert_eq!(MESSAGE_BYTES_MAX, 65_536);
+}
+
+fn credentials() -> Response {
+    let status = CredentialStatus {
+        mode: Mode::Pki,
+        secrets: vec!["old".into()],
+        next_secret: Some("new".into()),
+        secret_writable: true,
+        authorities: vec!["ca".into()],
+        certificate: Some(CertificateStatus {
+            authority: "ca".into(),
+            expires: 1_782_120_000,
+            renew_after: 1_781_000_000,
+        }),
+        revoked: 3,
+        reload_error: Some("unreadable".into()),
+    };
+    Response::Credentials {
+        cluster: CLUSTER,
+        running: 70_001,
+        status: Box::new(status),
+    }
 }

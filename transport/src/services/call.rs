@@ -4,6 +4,8 @@
 //! end of the stream. A caller cancels by stopping the stream. A call is never repeated.
 
 mod client;
+#[cfg(test)]
+mod compatibility;
 mod server;
 
 use std::time::Duration;

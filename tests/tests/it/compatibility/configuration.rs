@@ -10,6 +10,10 @@ const FILE: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/tests/it/compatibility/configuration.toml"
 );
+const FILE_0_1_1: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/tests/it/compatibility/0.1.1/configuration.toml"
+);
 
 const CHOICES: &[(&str, &str)] = &[
     ("node.port_mapping", "conventional epmd"),
@@ -24,6 +28,7 @@ const CHOICES: &[(&str, &str)] = &[
     ("cluster.on_down", "stay exit"),
     ("cluster.dns.record_type", "a aaaa srv"),
     ("cluster.k8s.address_type", "ip dns hostname"),
+    ("security.mode", "secret pki"),
     ("log.level", "off error warn debug trace info,quinn=debug"),
     ("log.format", "text json"),
     ("detector.profile", "local lan wan"),
@@ -32,12 +37,18 @@ const CHOICES: &[(&str, &str)] = &[
 
 #[test]
 fn every_released_key_is_read_from_every_source() {
-    let mut released = parse(include_str!("configuration.toml"));
+    [FILE, FILE_0_1_1]
+        .into_iter()
+        .for_each(assert_keys_are_read);
+}
+
+fn assert_keys_are_read(path: &str) {
+    let mut released = parse(&std::fs::read_to_string(path).expect(path));
     let fleet = Fleet::new();
     let mut sources = [(); 4].map(|()| fleet.command(&["config", "show"]));
     let [file, file_variable, variables, flags] = &mut sources;
-    file.args(["--config", FILE]);
-    file_variable.env("CONVOKE_CONFIG", FILE);
+    file.args(["--config", path]);
+    file_variable.env("CONVOKE_CONFIG", path);
     for (key, value) in &released {
         let variable = format!("CONVOKE_{}", key.replace('.', "_").to_uppercase());
         variables.env(variable, unquoted(value));
@@ -80,6 +91,8 @@ fn released_flags_set_the_same_keys() {
         ("--secret-file", "security.secret_file", "/srv/secret"),
         ("--log-level", "log.level", "debug"),
         ("--log-format", "log.format", "json"),
+        ("--http-listen", "http.listen", "192.0.2.1:7004"),
+        ("--handler", "handlers.run", "user:a=deploy"),
     ];
     let fleet = Fleet::new();
     let args = flags.iter().flat_map(|(flag, _, value)| [flag, value]);
@@ -101,6 +114,9 @@ fn defaults_that_nodes_must_agree_on_are_unchanged() {
         ("cluster.mcast.addr", "239.192.0.1"),
         ("cluster.mcast.ports", "4369,4370"),
         ("cluster.etcd.prefix", "convokecl"),
+        ("kv.value_bytes_max", "65536"),
+        ("kv.total_bytes_max", "16777216"),
+        ("events.repair_window", "1m"),
     ] {
         assert_eq!(unquoted(&shown[key]), value, "{key}");
     }

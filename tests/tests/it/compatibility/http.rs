@@ -1,9 +1,9 @@
-//! Replays `http.json`, a session with the released binary, on the control socket of a real node.
-//! In that file, `$1` to `$3` stand for node names; only the first two nodes run.
+//! Replays the `http.json` files, sessions with the released binaries, on the control socket of a
+//! real node. In those files, `$1` to `$3` stand for node names; only the first two nodes run.
 
-use std::io::{BufRead, BufReader, Write, read_to_string};
+use std::io::{BufRead, BufReader, Read, Write, read_to_string};
 use std::os::unix::net::UnixStream;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use convoke_tests::{Fleet, Node, eventually};
 use serde::Deserialize;
@@ -17,26 +17,47 @@ const DEADLINE: Duration = Duration::from_secs(30);
 struct Exchange {
     request: String,
     body: Option<Value>,
+    /// Replaces the `Content-Type` header.
+    header: Option<String>,
+    /// A command that runs while the response's event stream is open.
+    meanwhile: Option<String>,
     /// A command that prints the same document.
     command: Option<String>,
     status: u16,
     content_type: String,
+    /// For an event stream, an array of events.
     response: Value,
 }
 
 #[test]
-fn released_routes_keep_their_status_codes_and_fields() {
+fn the_routes_of_0_1_0_keep_their_status_codes_and_fields() {
+    replay_session(include_str!("http.json"));
+}
+
+#[test]
+fn the_routes_of_0_1_1_keep_their_status_codes_and_fields() {
+    replay_session(include_str!("0.1.1/http.json"));
+}
+
+fn replay_session(session: &str) {
     let fleet = Fleet::new();
-    let seed = fleet.start(2);
+    let seed = fleet
+        .launch(2)
+        .args(&["--handler", "call:upper=tr a-z A-Z"])
+        .start();
     let args = ["--tag", "zone=a", "--seed", &seed.name];
-    let node = fleet.launch(1).args(&args).start();
+    let node = fleet
+        .launch(1)
+        .args(&args)
+        .args(&["--handler", "query:bad=false"])
+        .start();
     Node::wait_until_one(&[&node, &seed]);
 
-    let mut session = include_str!("http.json").to_owned();
+    let mut session = session.to_owned();
     for n in 1..=3 {
         session = session.replace(&format!("${n}"), &fleet.name(n));
     }
-    for exchange in serde_json::from_str::<Vec<Exchange>>(&session).unwrap() {
+    for exchange in serde_json::from_str::<Vec<Exchange>>(&session).expect("valid JSON") {
         // Some fields, such as the round-trip time, are null at first.
         eventually(&exchange.request, DEADLINE, || replay(&node, &exchange));
         if let Some(command) = &exchange.command {
@@ -70,17 +91,40 @@ fn replay(node: &Node, exchange: &Exchange) -> Result<(), String> {
         .as_ref()
         .map(Value::to_string)
         .unwrap_or_default();
-    let header = "Content-Type: application/json";
-    let response = read_to_string(send(node, &exchange.request, header, &body));
-    let response = response.map_err(|error| error.to_string())?;
-    let (head, body) = response.split_once("\r\n\r\n").ok_or("no response")?;
+    let header = exchange.header.as_deref();
+    let header = header.unwrap_or("Content-Type: application/json");
+    let mut stream = BufReader::new(send(node, &exchange.request, header, &body));
+    let lines = stream.by_ref().lines().map_while(Result::ok);
+    let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
     let status = exchange.status.to_string();
     let content_type = format!("content-type: {}", exchange.content_type);
-    if head.split(' ').nth(1) != Some(&status) || !head.contains(&content_type) {
-        return Err(format!("expected {status}, {content_type}: {response}"));
+    let found = head.first().and_then(|line| line.split(' ').nth(1));
+    if found != Some(&status) || !head.contains(&content_type) {
+        return Err(format!("expected {status}, {content_type}: {head:?}"));
     }
-    let body = serde_json::from_str(body).unwrap_or_else(|_| json!(body));
-    shape::check(&body, &exchange.response)
+    if let Some(command) = &exchange.meanwhile {
+        node.convoke(&command.split(' ').collect::<Vec<_>>());
+    }
+    if exchange.content_type == "text/event-stream" {
+        return check_events(stream, &exchange.response);
+    }
+    let body = read_to_string(stream).map_err(|error| error.to_string())?;
+    let parsed = serde_json::from_str(&body).ok();
+    let parsed = parsed.filter(|_| exchange.content_type.ends_with("json"));
+    shape::check(&parsed.unwrap_or_else(|| json!(body)), &exchange.response)
+}
+
+/// Reads until the expected events have arrived. Keep-alive lines would defeat a read timeout alone.
+fn check_events(stream: impl BufRead, expected: &Value) -> Result<(), String> {
+    let (began, mut events) = (Instant::now(), Vec::new());
+    for line in stream.lines().map_while(Result::ok) {
+        let event = line.strip_prefix("data:").map(str::parse::<Value>);
+        events.extend(event.transpose().map_err(|error| error.to_string())?);
+        if shape::check(&json!(events), expected).is_ok() || began.elapsed() > DEADLINE {
+            break;
+        }
+    }
+    shape::check(&json!(events), expected)
 }
 
 /// Uses HTTP/1.0, so the response is not chunked.

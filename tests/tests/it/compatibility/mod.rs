@@ -1,10 +1,14 @@
-//! Pins the interfaces of release 0.1.0 (commit f587215) that programs and scripts depend on.
+//! Pins the interfaces of releases 0.1.0 (commit f587215) and 0.1.1 (9ce2002) that programs and
+//! scripts depend on.
 //!
-//! Additions pass; removals, renames and type changes fail. The fixtures come from that commit and
+//! Additions pass; removals, renames and type changes fail. The fixtures come from those commits and
 //! stay as they are. Each product crate pins its private formats in its own `compatibility` module.
 
 mod api;
 mod commands;
 mod configuration;
+mod handlers;
 mod http;
+mod metrics;
 mod shape;
+mod stored;

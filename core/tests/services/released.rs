@@ -1,0 +1,119 @@
+//! Pins every kind of services message of release 0.1.1 (commit 9ce2002).
+//!
+//! `released.txt` has one `name hex` pair per line, in that commit's encoding. A failure means that
+//! this build and a released node would misread each other: fix the code and keep the fixture.
+
+use std::time::Duration;
+
+use convoke_core::services::{Key, Message, Now, Output, QueryReply, Services, ServicesConfig};
+use convoke_core::{Instant, NodeName};
+
+const SAMPLES: &str = include_str!("released.txt");
+const NOW: Now = Now {
+    instant: Instant::from_micros(1 << 40),
+    wall_ms: 1_782_120_000_000,
+};
+
+fn sample(name: &str) -> Vec<u8> {
+    let mut lines = SAMPLES.lines().map(|line| line.split_once(' ').unwrap());
+    let (_, hex) = lines.find(|line| line.0 == name).unwrap();
+    let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
+    (0..hex.len()).step_by(2).map(byte).collect()
+}
+
+/// The released node that sent the samples.
+fn sender() -> NodeName {
+    "a@10.0.0.1".parse().unwrap()
+}
+
+/// A node that started a second ago, and whose only peer is [`sender`].
+fn receiver() -> Services {
+    let name: NodeName = "b@10.0.0.2".parse().unwrap();
+    let instant = Instant::from_micros((1 << 40) - 1_000_000);
+    let started = Now { instant, ..NOW };
+    let mut node = Services::new(ServicesConfig::default(), name.clone(), [], 1, started);
+    node.set_members(started, [(name.id(), false), (sender().id(), false)]);
+    outputs(&mut node);
+    node
+}
+
+fn outputs(node: &mut Services) -> Vec<Output> {
+    std::iter::from_fn(|| node.poll_output()).collect()
+}
+
+fn receive(node: &mut Services, name: &str) -> Vec<Output> {
+    node.handle_message(NOW, &sender(), Message::decode(&sample(name)).unwrap());
+    outputs(node)
+}
+
+#[track_caller]
+fn assert_sent(outputs: &[Output], name: &str) {
+    let is_sample = |output: &Output| matches!(output, Output::Send(_, message) if message.encode(Vec::new()) == sample(name));
+    assert!(outputs.iter().any(is_sample), "no {name} in {outputs:?}");
+}
+
+#[test]
+fn every_released_message_decodes_and_encodes_to_the_same_bytes() {
+    for name in SAMPLES.lines().filter_map(|line| line.split(' ').next()) {
+        let encoded = Message::decode(&sample(name)).map(|message| message.encode(Vec::new()));
+        assert_eq!(encoded, Ok(sample(name)), "{name}");
+    }
+}
+
+#[test]
+fn released_writes_keep_their_meaning_and_their_digest() {
+    let mut node = receiver();
+    receive(&mut node, "broadcast");
+    let entry = node.get(&"key".into()).unwrap();
+    assert_eq!((entry.value(), entry.writer()), (&b"value"[..], &sender()));
+    let stamp = entry.stamp();
+    assert_eq!((stamp.millis(), stamp.counter()), (NOW.wall_ms, 1));
+    let owned = node.get(&Key::owned(&sender(), "load")).unwrap();
+    assert_eq!(owned.value(), b"0.7");
+    assert_eq!(node.usage().tombstones, 1);
+
+    // With another hash, a mixed cluster would synchronize forever.
+    assert_sent(&receive(&mut node, "digest.empty"), "digest.reply");
+    assert_sent(&receive(&mut node, "sync.pull"), "sync.page.last");
+}
+
+#[test]
+fn released_events_and_gaps_keep_their_meaning() {
+    let mut node = receiver();
+    let all = ["broadcast", "repair.events"].map(|name| receive(&mut node, name));
+    let seen = all.iter().flatten().filter_map(|output| match output {
+        Output::Event(event) => {
+            let payload = event.payload.as_str().unwrap();
+            Some(format!("{} {} {payload}", event.sequence, event.name))
+        }
+        Output::Gap(gap) => Some(format!("{} to {} missed", gap.first, gap.last)),
+        _ => None,
+    });
+    assert_eq!(
+        Vec::from_iter(seen),
+        ["1 deploy v2", "2 to 2 missed", "3 deploy v2"]
+    );
+}
+
+#[test]
+fn a_released_query_gets_released_replies() {
+    for (name, reply) in [
+        ("query.reply.none", QueryReply::None),
+        ("query.reply.answer", QueryReply::Answer("!".into())),
+        ("query.reply.failed", QueryReply::Failed("broken".into())),
+    ] {
+        let mut node = receiver();
+        let received = receive(&mut node, "query.request");
+        assert_sent(&received, "query.acknowledge");
+        let query = received.iter().find_map(|output| match output {
+            Output::Query(query) => Some(query),
+            _ => None,
+        });
+        let query = query.unwrap();
+        assert_eq!((&*query.name, query.payload.as_str()), ("load", Some("?")));
+        assert_eq!(query.timeout, Duration::new(5, 250));
+        node.reply(NOW, query, reply);
+        assert_sent(&outputs(&mut node), name);
+        assert_sent(&receive(&mut node, "query.poll"), name);
+    }
+}

@@ -1,0 +1,37 @@
+//! The variables and the standard input that release 0.1.1 gives a handler.
+
+use std::time::Duration;
+
+use convoke_tests::{Fleet, eventually};
+
+const SCRIPT: &str = r#"
+echo "$CONVOKE_EVENT|${CONVOKE_EVENT_NAME?}|$CONVOKE_EVENT_NODE|${CONVOKE_EVENT_SEQUENCE?}|$CONVOKE_NODE_NAME|$(cat)" >>runs
+"#;
+
+#[test]
+fn handlers_keep_their_variables_and_input() {
+    let fleet = Fleet::new();
+    std::fs::write(fleet.folder().join("handler"), SCRIPT).unwrap();
+    let handler = "member_joined,user,query,call:c=sh handler";
+    let node = fleet.launch(1).args(&["--handler", handler]).start();
+    let peer = fleet.start(2);
+    peer.join(&node.name);
+    let (local, sender) = (&node.name, &peer.name);
+    let wait_for = |line: String| {
+        eventually(&line, Duration::from_secs(30), || {
+            let runs = std::fs::read_to_string(fleet.folder().join("runs")).unwrap_or_default();
+            runs.contains(&line).then_some(()).ok_or(runs)
+        });
+    };
+    wait_for(format!("member_joined||{sender}||{local}|{{\""));
+    for args in [
+        &["event", "e", "1"][..],
+        &["query", "q", "2", "--timeout", "40s"],
+        &["call", local, "c", "3", "--timeout", "40s"],
+    ] {
+        peer.convoke(args).expect_code(0);
+    }
+    wait_for(format!("user_event|e|{sender}|1|{local}|1\n"));
+    wait_for(format!("query|q|{sender}||{local}|2\n"));
+    wait_for(format!("call|c|{sender}||{local}|3\n"));
+}

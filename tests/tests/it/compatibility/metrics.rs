@@ -1,0 +1,26 @@
+//! The names, types and labels of the metrics of release 0.1.1.
+//!
+//! Each line of `metrics.txt` has a name, a type, and labels with their values where those are fixed.
+
+use convoke_tests::Fleet;
+use convoke_tests::web::Request;
+
+#[test]
+fn released_metrics_keep_their_names_types_and_labels() {
+    let node = Fleet::new().start(1);
+    let page = Request::get("/metrics").send(node.http_address()).body;
+    for line in include_str!("0.1.1/metrics.txt").lines() {
+        let words: Vec<_> = line.split(' ').collect();
+        let (name, kind) = (words[0], words[1]);
+        assert!(page.contains(&format!("# TYPE {name} {kind}\n")), "{line}");
+        for label in &words[2..] {
+            let (label, values) = label.split_once('=').unwrap();
+            for value in values.split('|') {
+                let end = if value.is_empty() { "" } else { "\"" };
+                let pair = format!("{label}=\"{value}{end}");
+                let mut series = page.lines().filter(|series| series.starts_with(name));
+                assert!(series.any(|series| series.contains(&pair)), "{name} {pair}");
+            }
+        }
+    }
+}
