@@ -38,11 +38,10 @@ struct Writes {
     is_logged: bool,
 }
 
-/// A write in progress. Dropping it, as a panic does, counts as a failure.
+/// A write in progress. One that never ends, as after a panic, stays in progress and becomes overdue.
 pub(crate) struct Write {
     health: DiskHealth,
     file: DataFile,
-    failure: Option<String>,
     _timer: DropGuard,
 }
 
@@ -74,7 +73,6 @@ impl DiskHealth {
         Write {
             health: self.clone(),
             file,
-            failure: Some(format!("a write to {} was interrupted", file.name())),
             _timer: timer,
         }
     }
@@ -116,15 +114,10 @@ impl Writes {
 }
 
 impl Write {
-    pub(crate) fn end(mut self, result: &Result<(), StoreError>) {
-        self.failure = result.as_ref().err().map(ToString::to_string);
-    }
-}
-
-impl Drop for Write {
-    fn drop(&mut self) {
+    pub(crate) fn end(self, result: &Result<(), StoreError>) {
         let writes = &mut lock(&self.health.0)[self.file as usize];
-        (writes.began, writes.failure) = (None, self.failure.take());
+        writes.began = None;
+        writes.failure = result.as_ref().err().map(ToString::to_string);
         writes.log_change(self.file);
     }
 }
@@ -134,6 +127,7 @@ mod tests {
     use tokio::time::advance;
 
     use super::*;
+    use crate::error::failed;
 
     #[tokio::test(start_paused = true)]
     async fn a_write_is_a_problem_from_its_deadline_until_it_ends() {
@@ -152,7 +146,8 @@ mod tests {
     #[tokio::test]
     async fn a_failure_lasts_until_the_same_file_is_written() {
         let (health, tasks) = (DiskHealth::default(), Tasks::new());
-        drop(health.begin(&tasks, DataFile::Keys));
+        let full = failed("write", "kv.log".as_ref())(std::io::ErrorKind::StorageFull.into());
+        health.begin(&tasks, DataFile::Keys).end(&Err(full));
         health.begin(&tasks, DataFile::State).end(&Ok(()));
         let retry = health.begin(&tasks, DataFile::Keys);
         assert!(health.problem().unwrap().contains("kv.log"));

@@ -1,6 +1,6 @@
-//! One page, never reloaded, follows five real nodes.
+//! One page, never reloaded, follows real nodes.
 
-use convoke_tests::{Cut, Network, Node};
+use convoke_tests::{Cut, Disk, Network, Node};
 
 use super::browser::{Browser, tile};
 
@@ -40,6 +40,19 @@ fn the_page_shows_join_partition_heal_and_kill() {
     page.sees("#detail li", "declared");
 
     lose_the_node(page, &mut nodes[0]);
+}
+
+#[test]
+fn the_page_shows_a_failing_disk_until_it_recovers() {
+    let (network, disk) = (Network::new(1), Disk::new());
+    let node = network.launch(1).on_disk(&disk).start();
+    let page = &mut Browser::open(network.host(1), &format!("http://{}/", node.http_address()));
+    page.sees("#counts", "alive 1");
+    disk.fail();
+    node.convoke(&["kv", "put", "key", "value"]).expect_code(1);
+    page.sees("#alerts", "cannot write to its disk");
+    disk.heal();
+    page.lacks("#alerts .alert");
 }
 
 fn use_the_keyboard(page: &mut Browser, url: &str) {

@@ -85,7 +85,7 @@ fn a_node_with_a_hung_disk_stops() {
         .expect_code(1);
     nodes[0].signal(rustix::process::Signal::TERM);
     assert_eq!(nodes[0].wait_until_ended(DEADLINE), Some(0));
-    wait_for_output(&nodes[1], &["kv", "get", "key"], "value\n");
+    wait_for_output(&nodes[1], &["kv", "get", "key"], "value");
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn a_node_recovers_from_each_empty_or_damaged_file() {
     Node::wait_until_voters(&nodes);
     output(&nodes[0], &["kv", "put", "key", "value"]);
     for node in &nodes {
-        wait_for_output(node, &["kv", "get", "key"], "value\n");
+        wait_for_output(node, &["kv", "get", "key"], "value");
     }
     let dir = nodes[0].data_dir();
     for (content, suffix) in [("", "damaged"), ("\0\0garbage", "damaged.2")] {
@@ -121,7 +121,7 @@ fn a_node_recovers_from_each_empty_or_damaged_file() {
             assert!(!status.contains("HTTP is off"), "{status}");
             Node::wait_until_one_within(&nodes.iter().collect::<Vec<_>>(), DEADLINE);
             eventually("the node is ready", DEADLINE, || nodes[0].ready());
-            wait_for_output(&nodes[0], &["kv", "get", "key"], "value\n");
+            wait_for_output(&nodes[0], &["kv", "get", "key"], "value");
         }
     }
 }
