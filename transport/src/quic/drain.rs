@@ -12,10 +12,11 @@ use tokio::time::timeout;
 use crate::identity::credentials::Credentials;
 use crate::quic::peers::Port;
 use crate::security::Mode;
-use crate::services::CALL_TIMEOUT_MAX;
 
 /// Gossip has no hand-over and is redialed on demand, so it waits only for packets in transit.
 const GOSSIP_DRAIN_MAX: Duration = Duration::from_secs(2);
+/// Long enough for any call.
+pub(crate) const RPC_DRAIN_MAX: Duration = Duration::from_secs(600);
 /// How long a connection of the RPC port must be idle. A request may still be on its way.
 const RPC_LINGER: Duration = Duration::from_secs(1);
 
@@ -54,7 +55,7 @@ impl Drain {
     pub(super) async fn run(&self, port: Port, expires: Option<u64>) {
         let (limit, linger) = match port {
             Port::Gossip => (GOSSIP_DRAIN_MAX, Duration::ZERO),
-            Port::Rpc => (CALL_TIMEOUT_MAX, RPC_LINGER),
+            Port::Rpc => (RPC_DRAIN_MAX, RPC_LINGER),
         };
         let left = expires.map_or(u64::MAX, |at| at.saturating_sub(UnixTime::now().as_secs()));
         self.0.send_modify(|state| state.has_begun = true);

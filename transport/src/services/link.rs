@@ -20,6 +20,7 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 use super::links::Links;
 use super::task::Input;
 use super::{CALL_TIMEOUT_MAX, call, lock};
+use crate::quic::drain::RPC_DRAIN_MAX;
 use crate::quic::peers::Admitted;
 
 const MESSAGE_STREAM: u8 = 0;
@@ -33,6 +34,10 @@ const CALLS_MAX: u32 = 64;
 const HAND_OVER_MAX: Duration = Duration::from_secs(10);
 /// How long a connection may stay silent after its member has restarted.
 const RESTART_SILENCE_MAX: Duration = Duration::from_secs(2);
+const _: () = assert!(
+    CALL_TIMEOUT_MAX.as_secs() <= RPC_DRAIN_MAX.as_secs(),
+    "a drain outlasts any call"
+);
 
 /// `None` until the handshake has ended.
 pub(super) type Connected = Option<Result<Admitted, String>>;

@@ -3,7 +3,7 @@
 //! A write to a hung disk never returns, so it cannot report itself. Each writer therefore records
 //! when its write began, and readers compare that with the clock. Nothing runs between writes.
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
@@ -11,7 +11,6 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::error::StoreError;
 use crate::runtime::tasks::Tasks;
-use crate::services::lock;
 
 /// How long a write may take before the disk counts as hung. Callers give up after the same time.
 const OVERDUE_AFTER: Duration = Duration::from_secs(5);
@@ -61,13 +60,13 @@ impl DiskHealth {
     /// Records the start of a write. Its writer must retry after a failure, which is a problem
     /// until a write to the same file succeeds.
     pub(crate) fn begin(&self, tasks: &Tasks, file: DataFile) -> Write {
-        lock(&self.0)[file as usize].began = Some(Instant::now());
+        self.lock()[file as usize].began = Some(Instant::now());
         let (health, ended) = (self.clone(), CancellationToken::new());
         let timer = ended.clone().drop_guard();
         tasks.spawn(async move {
             tokio::select! {
                 () = ended.cancelled() => {}
-                () = sleep(OVERDUE_AFTER) => lock(&health.0)[file as usize].log_change(file),
+                () = sleep(OVERDUE_AFTER) => health.lock()[file as usize].log_change(file),
             }
         });
         Write {
@@ -84,7 +83,11 @@ impl DiskHealth {
     }
 
     pub(crate) fn problem_of(&self, file: DataFile) -> Option<String> {
-        lock(&self.0)[file as usize].problem(file)
+        self.lock()[file as usize].problem(file)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, [Writes; 3]> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -115,7 +118,7 @@ impl Writes {
 
 impl Write {
     pub(crate) fn end(self, result: &Result<(), StoreError>) {
-        let writes = &mut lock(&self.health.0)[self.file as usize];
+        let writes = &mut self.health.lock()[self.file as usize];
         writes.began = None;
         writes.failure = result.as_ref().err().map(ToString::to_string);
         writes.log_change(self.file);

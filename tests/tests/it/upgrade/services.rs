@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 
-use convoke_tests::{Fleet, Node, eventually};
+use convoke_tests::{Fleet, Node, eventually, throughout};
 use serde_json::Value;
 
 use super::{DEADLINE, json, launch, released_binary, start_joined, wait_until_healthy};
@@ -92,6 +93,45 @@ fn each_version_leads_a_secret_rotation_of_a_mixed_cluster() {
         }
     }
     wait_until_healthy(&nodes);
+}
+
+#[test]
+fn calls_in_both_directions_survive_a_rotation_step_of_the_current_version() {
+    let (released, fleet) = (released_binary(), Fleet::new());
+    let [old, new] = [(); 2].map(|()| fleet.convoke(&["secret", "generate"]).stdout);
+    let file = |name: &str| fleet.folder().join(name);
+    let hold = "call:hold=sh -c 'echo >> held; while [ -e held ]; do sleep 0.1; done'";
+    let nodes = start_joined(
+        [(1, None), (2, Some(&*released))]
+            .into_iter()
+            .map(|(n, binary)| {
+                crate::security::replace(&file(&format!("secret{n}")), format!("{old}{new}"));
+                let launch = launch(&fleet, n, binary).args(&["--handler", hold]);
+                launch.env("CONVOKE_SECURITY_SECRET_FILE", format!("secret{n}"))
+            }),
+    );
+    let pairs = [(&nodes[0], &nodes[1]), (&nodes[1], &nodes[0])];
+    let calls = pairs.map(|(from, to)| {
+        from.convoke_in_background(&["call", &to.name, "hold", "--timeout", "5m"])
+    });
+    eventually("both handlers run", DEADLINE, || {
+        let held = std::fs::read_to_string(file("held")).unwrap_or_default();
+        (held.len() == 2).then_some(()).ok_or(held)
+    });
+    let before = crate::security::credentials(&nodes[0]);
+    crate::security::replace(&file("secret1"), format!("{new}{old}"));
+    crate::security::wait_for_credentials(&nodes[0], |now| now["secrets"] != before["secrets"]);
+    throughout("new calls succeed", Duration::from_secs(5), || {
+        pairs.iter().try_for_each(|(from, to)| {
+            let run = from.convoke(&["call", &to.name, "ping", "--timeout", "40s"]);
+            (run.code == Some(0)).then_some(()).ok_or(run.stderr)
+        })
+    });
+    std::fs::remove_file(file("held")).unwrap();
+    for call in calls {
+        let output = call.wait_with_output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
 }
 
 fn put(node: &Node, keys: &mut BTreeMap<String, String>, key: &str) {
