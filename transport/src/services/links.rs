@@ -132,15 +132,15 @@ impl Links {
             let member = view.members.by_id(to)?;
             let link = self.link(member)?;
             let reserve = |room: Arc<Semaphore>, limit: usize, scope: &str| {
-                let full = |_: &_| {
-                    self.shared.log_limited(member.rpc_address, || {
-                    format!("({}) misses service messages, because {} MiB are queued for {scope}: they are sent again later", member.name, limit >> 20)
-                })
+                let (name, limit) = (&member.name, limit >> 20);
+                let words = || {
+                    format!("({name}) misses messages: the {limit} MiB queue for {scope} is full")
                 };
+                let full = |_: &_| self.shared.log_limited(member.rpc_address, words);
                 room.try_acquire_many_owned(size).inspect_err(full).ok()
             };
             let room = [
-                reserve(link.room, PEER_BYTES_MAX, "it")?,
+                reserve(link.room, PEER_BYTES_MAX, "this member")?,
                 reserve(self.room.clone(), QUEUED_BYTES_MAX, "all members")?,
             ];
             link.frames.send(Frame { bytes, _room: room }).ok()
