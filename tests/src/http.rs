@@ -5,16 +5,25 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-/// How long a node may take to begin its answer, on a machine that is busy with others.
-const PATIENCE: Duration = Duration::from_secs(20);
+use crate::api::Reply;
 
-/// The body of `GET path`. HTTP 1.0 has the server end the body by closing, without chunks.
+/// How long a node may take to begin its answer, on a machine that is busy with others. A read of
+/// a key may wait 15 s for synchronization.
+const PATIENCE: Duration = Duration::from_secs(40);
+
+/// The body of `GET path`, which must succeed.
 pub(crate) fn get(socket: &Path, path: &str) -> Result<String, String> {
-    let response = request(socket, path, "").and_then(|mut stream| {
+    let line = format!("GET {path}");
+    successful(&line, send(socket, &line, "")?)
+}
+
+/// Sends a method and path with a body. HTTP 1.0 has the server end its body by closing, without chunks.
+pub(crate) fn send(socket: &Path, line: &str, body: &str) -> Result<Reply, String> {
+    let response = request(socket, line, "", body).and_then(|mut stream| {
         let mut response = Vec::new();
         stream.read_to_end(&mut response).map(|_| response)
     });
-    body(socket, path, response)
+    parse(socket, line, response)
 }
 
 /// What an endless `GET path` sends before it is quiet for `quiet`.
@@ -24,7 +33,8 @@ pub(crate) fn get_until_quiet(
     header: &str,
     quiet: Duration,
 ) -> Result<String, String> {
-    let response = request(socket, path, header).and_then(|mut stream| {
+    let line = format!("GET {path}");
+    let response = request(socket, &line, header, "").and_then(|mut stream| {
         let mut response = vec![0];
         stream.read_exact(&mut response)?;
         loop {
@@ -36,13 +46,21 @@ pub(crate) fn get_until_quiet(
             }
         }
     });
-    body(socket, path, response)
+    successful(&line, parse(socket, &line, response)?)
 }
 
-fn request(socket: &Path, path: &str, header: &str) -> io::Result<UnixStream> {
+pub(crate) fn request(
+    socket: &Path,
+    line: &str,
+    header: &str,
+    body: &str,
+) -> io::Result<UnixStream> {
     let mut stream = UnixStream::connect(socket)?;
     stream.set_read_timeout(Some(PATIENCE))?;
-    let request = format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n{header}\r\n");
+    let length = body.len();
+    let request = format!(
+        "{line} HTTP/1.0\r\nHost: localhost\r\nContent-Length: {length}\r\n{header}\r\n{body}"
+    );
     stream.write_all(request.as_bytes())?;
     Ok(stream)
 }
@@ -57,15 +75,20 @@ fn read_for(stream: &mut UnixStream, quiet: Duration, into: &mut Vec<u8>) -> io:
     }
 }
 
-fn body(socket: &Path, path: &str, response: io::Result<Vec<u8>>) -> Result<String, String> {
-    let response =
-        response.map_err(|error| format!("GET {path} at {}: {error}", socket.display()))?;
+fn parse(socket: &Path, line: &str, response: io::Result<Vec<u8>>) -> Result<Reply, String> {
+    let response = response.map_err(|error| format!("{line} at {}: {error}", socket.display()))?;
     let response = String::from_utf8_lossy(&response);
-    let (head, body) = (response.split_once("\r\n\r\n"))
-        .ok_or_else(|| format!("GET {path}: incomplete response"))?;
-    let status = head.lines().next().unwrap_or_default();
-    match status.split_whitespace().nth(1) {
-        Some("200") => Ok(body.to_owned()),
-        _ => Err(format!("GET {path}: {status}: {body}")),
+    let reply = response.split_once("\r\n\r\n").and_then(|(head, body)| {
+        let status = head.split_whitespace().nth(1)?.parse().ok()?;
+        let body = body.to_owned();
+        Some(Reply { status, body })
+    });
+    reply.ok_or_else(|| format!("{line}: incomplete response"))
+}
+
+fn successful(line: &str, Reply { status, body }: Reply) -> Result<String, String> {
+    match status {
+        200 => Ok(body),
+        _ => Err(format!("{line}: {status}: {body}")),
     }
 }

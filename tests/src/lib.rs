@@ -14,6 +14,7 @@
 //! Nothing here sleeps for luck: [`eventually`] waits for a condition with a deadline, and
 //! [`throughout`] watches that a condition holds for a while.
 
+mod api;
 mod block;
 mod curl;
 mod cut;
@@ -33,6 +34,7 @@ mod status;
 mod wait;
 pub mod web;
 
+pub use api::{Api, Feed, Reply};
 pub use curl::curl;
 pub use cut::{Cut, Hosts};
 pub use disk::Disk;

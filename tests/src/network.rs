@@ -194,6 +194,25 @@ impl Network {
         ));
     }
 
+    /// Limits the link of host `n` to this many kbit/s in each direction, with a queue of 50 ms.
+    ///
+    /// # Panics
+    /// If the kernel has no `tbf` queue.
+    pub fn narrow(&self, n: u8, kbit: Option<u32>) {
+        // The burst is 10 ms of traffic, and at least a few packets.
+        let tbf = |kbit: u32| {
+            format!(
+                "tbf rate {kbit}kbit burst {} latency 50ms",
+                (kbit * 10 / 8).max(4096)
+            )
+        };
+        let queue = kbit.map_or_else(|| "pfifo limit 1000".to_owned(), tbf);
+        self.bridge
+            .tc(&format!("qdisc replace dev h{n} root {queue}\n"));
+        let host = self.host(n).namespace();
+        host.tc(&format!("qdisc replace dev eth0 root {queue}\n"));
+    }
+
     /// Runs `work` while other traffic saturates the link to each host: it carries 20 KB/s, and its
     /// queue of 0.8 s overflows.
     ///

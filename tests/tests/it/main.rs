@@ -21,6 +21,7 @@ mod http_api;
 mod input;
 mod killed;
 mod layers;
+mod lifecycle;
 mod monitoring;
 mod names;
 mod network;
