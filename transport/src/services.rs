@@ -38,7 +38,7 @@ pub(crate) use handle::Handle;
 pub use kv::Kv;
 pub use lifecycle::{Abandoned, Unreplicated};
 pub use listener::{Listener, Missed};
-pub use query::{IncomingQuery, QueryOptions, QueryResponses};
+pub use query::{IncomingQuery, ObservedQuery, QueryOptions, QueryResponses};
 
 /// Every critical section here leaves its value consistent, so poisoning is ignored.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

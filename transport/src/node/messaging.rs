@@ -8,8 +8,8 @@ use convoke_core::NodeName;
 
 use super::Node;
 use crate::services::{
-    Call, CallError, IncomingQuery, Kv, Listener, Payload, QueryOptions, QueryResponses, Rejected,
-    ServiceError, UserEvent,
+    Call, CallError, IncomingQuery, Kv, Listener, ObservedQuery, Payload, QueryOptions,
+    QueryResponses, Rejected, ServiceError, UserEvent,
 };
 
 impl Node {
@@ -60,6 +60,12 @@ impl Node {
     /// The queries that this node is asked from now on. Drop those that you do not answer.
     pub fn queries(&self) -> Listener<IncomingQuery> {
         self.0.started.services.queries()
+    }
+
+    /// The queries that this node is asked from now on, for logging or display. Unlike
+    /// [`Node::queries`], a listener that is not read never keeps a sender waiting.
+    pub fn observe_queries(&self) -> Listener<ObservedQuery> {
+        self.0.started.services.observe_queries()
     }
 
     /// Calls a handler on a running member, which may be this node, with up to 1 MiB each way. The

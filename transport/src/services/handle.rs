@@ -16,7 +16,7 @@ use super::lifecycle::Abandoned;
 use super::links::Links;
 use super::listener::{Feed, Listener};
 use super::lock;
-use super::query::{IncomingQuery, QueryOptions, QueryResponses};
+use super::query::{IncomingQuery, ObservedQuery, QueryOptions, QueryResponses};
 use super::task::{self, Feeds, Input, Task};
 use crate::quic::peers::Admitted;
 use crate::quic::shared::Shared;
@@ -52,6 +52,7 @@ impl Handle {
             kv: Feed::new(),
             events: Feed::new(),
             queries: Feed::new(),
+            observed: Feed::new(),
         });
         let is_damaged = stored.as_ref().is_some_and(|it| it.warning.is_some());
         let (log, records) = stored.map(|stored| (stored.log, stored.records)).unzip();
@@ -103,6 +104,10 @@ impl Handle {
 
     pub(crate) fn queries(&self) -> Listener<IncomingQuery> {
         self.feeds.queries.subscribe("", [])
+    }
+
+    pub(crate) fn observe_queries(&self) -> Listener<ObservedQuery> {
+        self.feeds.observed.subscribe("", [])
     }
 
     pub(crate) async fn send_event(

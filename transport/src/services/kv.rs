@@ -89,8 +89,8 @@ impl<'a> Kv<'a> {
     pub async fn watch(self, prefix: &str) -> Result<Listener<KvChange>, ServiceError> {
         let prefix = prefix.to_owned();
         let watch = self.read_all(move |task| {
-            let present = task.machine.list(&prefix).cloned().map(KvChange::Put);
-            task.feeds.kv.subscribe(&prefix, present)
+            let present: Vec<_> = task.machine.list(&prefix).cloned().collect();
+            (task.feeds.kv).subscribe(&prefix, present.into_iter().map(KvChange::Put))
         });
         watch.await
     }

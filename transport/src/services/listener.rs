@@ -1,28 +1,36 @@
 //! Delivers items to subscribers, each through its own queue with a byte budget.
 //!
 //! The publisher never waits. A subscriber that exceeds its budget loses items and is told so.
+//! Queues share their items, and together have a second budget, so that many stalled subscribers
+//! cost little more than one. When that is exceeded, the one that is furthest behind loses its queue.
 
+use std::collections::VecDeque;
 use std::fmt;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
-use std::task::{Context, Poll, ready};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, Weak};
+use std::task::{Context, Poll, Waker, ready};
 
 use convoke_core::services::Gap;
 use futures_util::Stream;
 use thiserror::Error;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::task::coop;
 
 use super::lock;
 
 /// Bytes that a subscriber may fall behind by: twice the default size of the key-value state.
 const BACKLOG_BYTES_MAX: usize = 32 << 20;
+/// Bytes in all queues of a feed. An item counts once, however many queues hold it.
+const FEED_BYTES_MAX: usize = 48 << 20;
+/// What an item's place in one queue counts for.
+const SLOT_BYTES: usize = 16;
 
 /// Items that a [`Listener`] will never yield.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Missed {
-    /// The listener fell more than 32 MiB behind, and this many items were dropped.
+    /// This many items were dropped, because the listener fell more than 32 MiB behind, or was
+    /// furthest behind when all listeners of its kind together held more than 48 MiB.
     #[error("{0} items were dropped because the listener fell behind")]
     Lagged(u64),
     /// This node missed user events, and their repair window has passed.
@@ -30,17 +38,8 @@ pub enum Missed {
     Gap(Gap),
 }
 
-enum Slot<T> {
-    Item(Result<T, Missed>, Option<OwnedSemaphorePermit>),
-    /// At most one is queued. It stands for the count in `dropped`.
-    Lagged,
-}
-
 /// A subscription to user events, queries or key-value changes. It ends when the node stops.
-pub struct Listener<T> {
-    slots: mpsc::UnboundedReceiver<Slot<T>>,
-    dropped: Arc<AtomicU64>,
-}
+pub struct Listener<T>(Arc<Mutex<Queue<T>>>);
 
 impl<T> Listener<T> {
     /// The next item, or `None` when the node has stopped. Cancel safe.
@@ -52,12 +51,17 @@ impl<T> Listener<T> {
 impl<T> Stream for Listener<T> {
     type Item = Result<T, Missed>;
 
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let slot = ready!(self.slots.poll_recv(cx));
-        Poll::Ready(slot.map(|slot| match slot {
-            Slot::Item(item, _room) => item,
-            Slot::Lagged => Err(Missed::Lagged(self.dropped.swap(0, Ordering::AcqRel))),
-        }))
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        // Lets other tasks run while a long backlog is read.
+        let budget = ready!(coop::poll_proceed(cx));
+        let mut queue = lock(&self.0);
+        let item = queue.pop();
+        if item.is_none() && !queue.is_closed {
+            queue.waker = Some(cx.waker().clone());
+            return Poll::Pending;
+        }
+        budget.made_progress();
+        Poll::Ready(item)
     }
 }
 
@@ -67,64 +71,173 @@ impl<T> fmt::Debug for Listener<T> {
     }
 }
 
-struct Subscriber<T> {
+/// One subscriber's unread items.
+struct Queue<T> {
     prefix: Box<str>,
-    slots: mpsc::UnboundedSender<Slot<T>>,
-    room: Arc<Semaphore>,
-    dropped: Arc<AtomicU64>,
+    initial: Option<Box<dyn ExactSizeIterator<Item = T> + Send>>,
+    /// `None` stands for the count in `dropped`, and is queued at most once.
+    slots: VecDeque<Option<Arc<Published<T>>>>,
+    bytes: usize,
+    dropped: u64,
+    is_closed: bool,
+    waker: Option<Waker>,
 }
 
-/// The publishing side. Holds `None` once it is closed.
-pub(super) struct Feed<T>(Mutex<Option<Vec<Subscriber<T>>>>);
+/// An item that counts against its feed's budget until every queue has released it.
+struct Published<T> {
+    item: Result<T, Missed>,
+    /// `T` is `Clone` wherever it is published, but `Listener<T>` has no such bound.
+    copy: fn(&Result<T, Missed>) -> Result<T, Missed>,
+    sequence: u64,
+    bytes: usize,
+    charged: usize,
+    feed_bytes: Arc<AtomicUsize>,
+}
+
+impl<T> Drop for Published<T> {
+    fn drop(&mut self) {
+        self.feed_bytes.fetch_sub(self.charged, Ordering::Relaxed);
+    }
+}
+
+impl<T> Queue<T> {
+    fn pop(&mut self) -> Option<Result<T, Missed>> {
+        if let Some(item) = self.initial.as_mut().and_then(Iterator::next) {
+            return Some(Ok(item));
+        }
+        self.initial = None;
+        let slot = self.slots.pop_front()?;
+        if self.slots.is_empty() {
+            self.slots.shrink_to(64);
+        }
+        let Some(published) = slot else {
+            return Some(Err(Missed::Lagged(std::mem::take(&mut self.dropped))));
+        };
+        self.bytes -= published.bytes;
+        Some((published.copy)(&published.item))
+    }
+
+    fn push(&mut self, published: &Arc<Published<T>>) {
+        if self.bytes + published.bytes <= BACKLOG_BYTES_MAX {
+            self.bytes += published.bytes;
+            self.slots.push_back(Some(published.clone()));
+        } else {
+            if self.dropped == 0 {
+                self.slots.push_back(None);
+            }
+            self.dropped += 1;
+        }
+        self.wake();
+    }
+
+    fn oldest(&self) -> Option<u64> {
+        self.slots.iter().flatten().next().map(|it| it.sequence)
+    }
+
+    /// Drops every unread item.
+    fn evict(&mut self) {
+        let initial = self.initial.take().map_or(0, |items| items.len());
+        self.dropped += (initial + self.slots.iter().flatten().count()) as u64;
+        (self.slots, self.bytes) = (VecDeque::from([None]), 0);
+    }
+
+    fn wake(&mut self) {
+        if let Some(waker) = self.waker.take() {
+            waker.wake();
+        }
+    }
+}
+
+/// The publishing side.
+pub(super) struct Feed<T> {
+    /// `None` once it is closed.
+    subscribers: Mutex<Option<Subscribers<T>>>,
+    bytes: Arc<AtomicUsize>,
+}
+
+struct Subscribers<T> {
+    queues: Vec<Weak<Mutex<Queue<T>>>>,
+    published: u64,
+}
 
 impl<T: Clone> Feed<T> {
     pub(super) fn new() -> Self {
-        Self(Mutex::new(Some(Vec::new())))
+        let subscribers = Subscribers {
+            queues: Vec::new(),
+            published: 0,
+        };
+        Self {
+            subscribers: Mutex::new(Some(subscribers)),
+            bytes: Arc::default(),
+        }
     }
 
-    /// Yields `initial`, then every item whose topic starts with `prefix`.
+    /// Yields `initial`, which is read lazily, then every item whose topic starts with `prefix`.
     pub(super) fn subscribe(
         &self,
         prefix: &str,
-        initial: impl IntoIterator<Item = T>,
+        initial: impl IntoIterator<Item = T, IntoIter: ExactSizeIterator + Send + 'static>,
     ) -> Listener<T> {
-        let (sender, slots) = mpsc::unbounded_channel();
-        for item in initial {
-            let _ = sender.send(Slot::Item(Ok(item), None));
+        let mut subscribers = lock(&self.subscribers);
+        let queue = Arc::new(Mutex::new(Queue {
+            prefix: prefix.into(),
+            initial: Some(Box::new(initial.into_iter())),
+            slots: VecDeque::new(),
+            bytes: 0,
+            dropped: 0,
+            is_closed: subscribers.is_none(),
+            waker: None,
+        }));
+        if let Some(Subscribers { queues, .. }) = &mut *subscribers {
+            queues.retain(|queue| queue.strong_count() > 0);
+            queues.push(Arc::downgrade(&queue));
         }
-        let dropped = Arc::<AtomicU64>::default();
-        if let Some(subscribers) = &mut *lock(&self.0) {
-            subscribers.retain(|subscriber| !subscriber.slots.is_closed());
-            subscribers.push(Subscriber {
-                prefix: prefix.into(),
-                slots: sender,
-                room: Arc::new(Semaphore::new(BACKLOG_BYTES_MAX)),
-                dropped: dropped.clone(),
-            });
-        }
-        Listener { slots, dropped }
+        Listener(queue)
     }
 
     pub(super) fn publish(&self, topic: &str, bytes: usize, item: Result<&T, &Missed>) {
-        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-        let deliver = |subscriber: &Subscriber<T>| {
-            if !topic.starts_with(&*subscriber.prefix) {
-                return true;
-            }
-            let slot = match subscriber.room.clone().try_acquire_many_owned(bytes) {
-                Ok(room) => Slot::Item(item.cloned().map_err(Missed::clone), Some(room)),
-                Err(_) if subscriber.dropped.fetch_add(1, Ordering::AcqRel) == 0 => Slot::Lagged,
-                Err(_) => return true,
-            };
-            subscriber.slots.send(slot).is_ok()
+        let Some(subscribers) = &mut *lock(&self.subscribers) else {
+            return;
         };
-        if let Some(subscribers) = &mut *lock(&self.0) {
-            subscribers.retain(deliver);
+        let queues = || subscribers.queues.iter().filter_map(Weak::upgrade);
+        let matching = queues().filter(|queue| topic.starts_with(&*lock(queue).prefix));
+        let matching: Vec<_> = matching.collect();
+        if matching.is_empty() {
+            return;
         }
+        let charged = bytes + matching.len() * SLOT_BYTES;
+        self.bytes.fetch_add(charged, Ordering::Relaxed);
+        let published = Arc::new(Published {
+            item: item.cloned().map_err(Missed::clone),
+            copy: Clone::clone,
+            sequence: subscribers.published,
+            bytes,
+            charged,
+            feed_bytes: self.bytes.clone(),
+        });
+        matching.iter().for_each(|it| lock(it).push(&published));
+        drop(published);
+        while self.bytes.load(Ordering::Relaxed) > FEED_BYTES_MAX {
+            let behind = queues().filter_map(|queue| {
+                let oldest = lock(&queue).oldest()?;
+                Some((oldest, queue))
+            });
+            match behind.min_by_key(|(oldest, _)| *oldest) {
+                Some((_, queue)) => lock(&queue).evict(),
+                None => break,
+            }
+        }
+        subscribers.published += 1;
     }
 
     pub(super) fn close(&self) {
-        lock(&self.0).take();
+        let subscribers = lock(&self.subscribers).take();
+        let queues = subscribers.into_iter().flat_map(|it| it.queues);
+        for queue in queues.filter_map(|queue| queue.upgrade()) {
+            let mut queue = lock(&queue);
+            queue.is_closed = true;
+            queue.wake();
+        }
     }
 }
 
@@ -146,5 +259,25 @@ mod tests {
         assert_eq!(listener.next().await, Some(Ok(6)));
         assert_eq!(listener.next().await, None);
         assert_eq!(feed.subscribe("", []).next().await, None);
+    }
+
+    #[tokio::test]
+    async fn stalled_listeners_share_one_budget_and_the_longest_stalled_loses_its_queue() {
+        let (feed, bytes) = (Feed::new(), 20 << 20);
+        let mut first = feed.subscribe("a", [0]);
+        let mut later: Vec<_> = (0..100).map(|_| feed.subscribe("b", [])).collect();
+        let mut last = feed.subscribe("c", []);
+        for (topic, item) in [("a", 1), ("b", 2), ("c", 3)] {
+            feed.publish(topic, bytes, Ok(&item));
+        }
+        assert_eq!(first.next().await, Some(Err(Missed::Lagged(2))));
+        assert_eq!(last.next().await, Some(Ok(3)));
+        for listener in &mut later[1..] {
+            assert_eq!(listener.next().await, Some(Ok(2)));
+        }
+        feed.publish("a", 1, Ok(&4));
+        assert_eq!(first.next().await, Some(Ok(4)));
+        drop(later);
+        assert_eq!(feed.bytes.load(Ordering::Relaxed), 0);
     }
 }

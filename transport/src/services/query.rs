@@ -68,6 +68,21 @@ impl Stream for QueryResponses {
     }
 }
 
+/// A query that this node was asked, for an observer: it cannot reply, and the sender does not wait
+/// for it.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ObservedQuery {
+    /// The member that asked.
+    pub from: NodeName,
+    /// The query's name.
+    pub name: Arc<str>,
+    /// The query's payload.
+    pub payload: Payload,
+    /// When the sender stops waiting.
+    pub deadline: Instant,
+}
+
 /// A query that this node was asked. Every listener gets a clone, and the first reply counts. When
 /// all clones are dropped without a reply, the sender is told that there is no answer.
 #[derive(Clone, Debug)]
@@ -95,6 +110,16 @@ impl IncomingQuery {
             Some((query, reply.unwrap_or(QueryReply::None)))
         };
         (incoming, replied)
+    }
+
+    /// A copy that does not keep the sender waiting.
+    pub fn observed(&self) -> ObservedQuery {
+        ObservedQuery {
+            from: self.query.from.clone(),
+            name: self.query.name.clone(),
+            payload: self.query.payload.clone(),
+            deadline: self.deadline,
+        }
     }
 
     /// The member that asked.

@@ -24,7 +24,7 @@ use super::lifecycle::Status;
 use super::links::Links;
 use super::listener::{Feed, Missed};
 use super::lock;
-use super::query::{IncomingQuery, QueryOptions, QueryResponses};
+use super::query::{IncomingQuery, ObservedQuery, QueryOptions, QueryResponses};
 use crate::command::Command;
 use crate::quic::input::Input as DriverInput;
 use crate::view::{MemberState, View};
@@ -52,6 +52,7 @@ pub(super) struct Feeds {
     pub(super) kv: Feed<KvChange>,
     pub(super) events: Feed<Arc<UserEvent>>,
     pub(super) queries: Feed<IncomingQuery>,
+    pub(super) observed: Feed<ObservedQuery>,
 }
 
 pub(super) struct Task {
@@ -304,6 +305,7 @@ impl Task {
                     let (incoming, replied) = IncomingQuery::new(query);
                     self.replies.push(Box::pin(replied));
                     self.feeds.queries.publish("", bytes, Ok(&incoming));
+                    (self.feeds.observed).publish("", bytes, Ok(&incoming.observed()));
                 }
                 Output::Progress(id, update) => self.on_progress(id, update),
                 _ => {}
@@ -351,6 +353,7 @@ impl Drop for Task {
         self.feeds.kv.close();
         self.feeds.events.close();
         self.feeds.queries.close();
+        self.feeds.observed.close();
         self.links.clear();
     }
 }
