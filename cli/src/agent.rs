@@ -13,7 +13,6 @@ use convoke::{Health, Node, View};
 use convoke_core::NodeName;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
-use tokio_util::task::AbortOnDropHandle;
 use tracing::{error, info, warn};
 
 use self::credentials::Credentials;
@@ -36,6 +35,8 @@ use crate::systemd::Notifier;
 const ANSWERS_WAIT: Duration = Duration::from_millis(500);
 /// The longest that a graceful leave may take: more than the largest `leave_linger` plus 4 s.
 const LEAVE_WAIT: Duration = Duration::from_secs(15);
+/// How long a stop waits for handlers.
+const HANDLERS_WAIT: Duration = Duration::from_secs(15);
 /// How long a reload waits for the engine.
 const RELOAD_WAIT: Duration = Duration::from_secs(5);
 
@@ -101,7 +102,7 @@ struct Agent {
     credentials: Credentials,
     api: Api,
     journal: JoinHandle<()>,
-    _handlers: Option<AbortOnDropHandle<()>>,
+    handlers: handlers::configured::Handlers,
 }
 
 impl Agent {
@@ -120,11 +121,11 @@ impl Agent {
         );
         let starting = start::node(options, settings.node.address_timeout);
         let (node, notices) = thread.spawn(starting).await??;
-        let discovery = Arc::new(Discovery::start(&node, settings));
-        let details = Arc::new(details(&node, &data_dir, &discovery, epmd.as_deref()));
         let (log, journal) = Journal::keep(notices);
         let handlers =
             handlers::configured::start(&node, &log, &settings.handlers.0, settings.handler_limits);
+        let discovery = Arc::new(Discovery::start(&node, settings));
+        let details = Arc::new(details(&node, &data_dir, &discovery, epmd.as_deref()));
         let service = Service::new(node.clone(), log, discovery.clone(), epmd.clone(), details);
         let api = match Api::start(service, &settings.http, &places) {
             Ok(api) => api,
@@ -141,7 +142,7 @@ impl Agent {
             credentials,
             api,
             journal,
-            _handlers: handlers,
+            handlers,
         })
     }
 
@@ -257,6 +258,8 @@ impl Agent {
     /// Closes everything, and says goodbye to the cluster before. Who is down does not: its mates
     /// would count without it, and each of those who go down after it sees a smaller side.
     async fn end(self, goodbye: bool) {
+        let _ = tokio::time::timeout(HANDLERS_WAIT, self.handlers.idle()).await;
+        self.handlers.abandon();
         let node = async {
             match goodbye {
                 true => self.node.shutdown().await,

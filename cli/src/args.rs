@@ -330,6 +330,8 @@ pub(crate) struct StartArgs {
     #[arg(long = "tag", value_name = "K=V")]
     pub(crate) tags: Vec<String>,
     /// Program to run on events, queries or calls, such as user:deploy=./deploy.sh (repeatable)
+    ///
+    /// With the prefix detached:, a run continues when the agent stops.
     #[arg(long = "handler", value_name = "FILTER=COMMAND")]
     pub(crate) handlers: Vec<String>,
     /// Set any configuration key (repeatable; separate list items with commas)

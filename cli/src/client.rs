@@ -1,12 +1,14 @@
 //! Calls the HTTP API of a running node: a local one on its control socket, or a remote one on TCP.
 
 mod channel;
+mod elements;
 mod local;
 mod remote;
 mod url;
 
 use std::time::Duration;
 
+use anyhow::Context as _;
 use convoke_core::NodeName;
 use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
@@ -67,6 +69,17 @@ impl Client {
 
     pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> anyhow::Result<T> {
         self.channel.get(path).await
+    }
+
+    /// Passes each element of a long array to `each`, in bounded memory. The array is downloaded
+    /// first, so a slow `each`, such as output to a pager, cannot run into the node's write timeout.
+    pub(crate) async fn for_each<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        each: impl FnMut(T) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let json = self.channel.download(path).await?;
+        elements::for_each(json, each).with_context(|| self.channel.unparsable())?
     }
 
     pub(crate) async fn post<B: Serialize, T: DeserializeOwned>(

@@ -4,9 +4,12 @@
 //! started without a shell, and gets the event only through its environment and standard input.
 
 pub(crate) mod configured;
+mod descendants;
 mod dispatch;
 mod filter;
+mod ledger;
 mod program;
+pub(crate) mod supervisor;
 
 use std::fmt;
 use std::str::FromStr;
@@ -16,11 +19,15 @@ pub(crate) use dispatch::{Dispatcher, Report};
 pub(crate) use filter::EventFilter;
 pub(crate) use program::Program;
 
-/// `[FILTER=]COMMAND`.
+const DETACHED: &str = "detached:";
+
+/// `[detached:][FILTER=]COMMAND`.
 #[derive(Clone, Debug)]
 pub(crate) struct Handler {
     pub(crate) filter: EventFilter,
     pub(crate) program: Program,
+    /// Whether a run continues after the process that started it has ended.
+    pub(crate) is_detached: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -44,6 +51,8 @@ impl FromStr for Handler {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        let detached = text.trim_start().strip_prefix(DETACHED);
+        let text = detached.map_or(text, str::trim_start);
         // In `/bin/notify --to=ops`, what precedes the `=` is not a filter.
         let is_filter = |prefix: &str| {
             !prefix.starts_with(['/', '.', '"', '\''])
@@ -54,13 +63,15 @@ impl FromStr for Handler {
         Ok(Self {
             filter: filter.parse()?,
             program: command.parse()?,
+            is_detached: detached.is_some(),
         })
     }
 }
 
 impl fmt::Display for Handler {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}={}", self.filter, self.program)
+        let detached = if self.is_detached { DETACHED } else { "" };
+        write!(f, "{detached}{}={}", self.filter, self.program)
     }
 }
 
@@ -73,6 +84,9 @@ mod tests {
         let read = |text: &str| text.parse::<Handler>().map(|handler| handler.to_string());
         for (text, expected) in [
             ("/bin/notify --to=ops", "*=/bin/notify --to=ops"),
+            ("detached:user:up=x", "detached:user:up=x"),
+            ("detached: /bin/x --y=z", "detached:*=/bin/x --y=z"),
+            ("user:detached=x", "user:detached=x"),
             ("notify --to=ops", "*=notify --to=ops"),
             (
                 "user:a/b, member-failed = x 'y z'",

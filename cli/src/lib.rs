@@ -22,6 +22,7 @@ mod exit;
 mod handlers;
 mod logging;
 mod metrics;
+mod orphans;
 mod paths;
 mod registry;
 mod signals;
@@ -40,6 +41,10 @@ pub use config::fuzzing;
 /// configuration error at start, 79 downed by `cluster.split_brain`.
 pub fn run() -> ExitCode {
     let _flush = logging::FlushOnExit;
+    // Not a subcommand, so that it stays out of help, completions and suggestions.
+    if (std::env::args_os().nth(1)).is_some_and(|word| word == handlers::supervisor::ARGUMENT) {
+        return exit::report(handlers::supervisor::main());
+    }
     match args::Cli::try_parse() {
         Ok(cli) => exit::report(commands::run(cli)),
         Err(help) if !help.use_stderr() => exit::report(help.print().map_err(Into::into)),

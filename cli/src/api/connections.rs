@@ -22,6 +22,7 @@ use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::access::Caller;
+use super::write_timeout::WriteTimeout;
 
 /// Per listener. Both listeners together use half of the usual limit of 1,024 open files.
 const CONNECTIONS_MAX: usize = 256;
@@ -29,6 +30,10 @@ const CONNECTIONS_MAX: usize = 256;
 const HEAD_BYTES_MAX: usize = 32 * 1024;
 /// Time to send the headers of the next request; also the keep-alive timeout.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a client may leave a response unread.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The same for an event stream, whose reader may do slow work for each event.
+const STREAM_WRITE_TIMEOUT: Duration = Duration::from_secs(600);
 /// How long input is discarded after the last response.
 const LINGER: Duration = Duration::from_secs(2);
 
@@ -79,10 +84,15 @@ impl Connections {
     }
 }
 
-async fn serve<S>(mut stream: S, router: Router, caller: Caller, activity: watch::Sender<Activity>)
+async fn serve<S>(stream: S, router: Router, caller: Caller, activity: watch::Sender<Activity>)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
+    let current = activity.subscribe();
+    let mut stream = WriteTimeout::new(stream, move || match *current.borrow() {
+        Activity::Idle(_) => WRITE_TIMEOUT,
+        Activity::Busy(_) => STREAM_WRITE_TIMEOUT,
+    });
     let router = TowerToHyperService::new(router);
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(caller);
@@ -108,6 +118,11 @@ where
         .serve_connection(TokioIo::new(&mut stream), service);
     if let Err(error) = connection.await {
         tracing::debug!(%error, "HTTP connection closed");
+    }
+    if stream.has_expired() {
+        return tracing::warn!(
+            "closed an HTTP connection, because its client stopped reading the response"
+        );
     }
     // Closing with unread input sends a reset, which can destroy a 413 in transit (RFC 9112 §9.6).
     let _ = stream.shutdown().await;

@@ -4,18 +4,21 @@ use std::collections::BTreeMap;
 use std::future::ready;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
-use convoke::services::{IncomingQuery, Missed};
+use convoke::services::{IncomingQuery, Missed, ObservedQuery};
 use convoke::{Call, Node, UserEvent};
 use futures_util::stream::{self, BoxStream, StreamExt as _};
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::journal::Reader;
 use super::model::{Detail, EventObject, rfc3339};
 use super::services::{CALL, PayloadFields, QUERY, USER_EVENT, USER_EVENTS_MISSED};
 use crate::handlers::EventFilter;
 
-/// Queries that wait for one client's reply. Further ones are streamed without an id.
+/// Queries that wait for one client's reply. Further ones fail. As many may wait to be read.
 const HELD_MAX: usize = 256;
 
 pub(crate) struct Item {
@@ -24,12 +27,24 @@ pub(crate) struct Item {
     pub(crate) query: Option<IncomingQuery>,
 }
 
+/// What the reader of a feed does with queries.
+#[derive(Clone, Copy)]
+pub(crate) enum Queries {
+    /// It only watches, so no sender waits for it.
+    Observe,
+    /// It replies, and reads without delay.
+    Answer,
+    /// It replies, but may stall. Queries that its filter rejects must not wait for that.
+    Forward,
+}
+
 /// The events that match, until the node stops. Only membership events are numbered and can be
 /// resumed; the others repeat the `seq` of the membership event before them.
 pub(crate) fn merged(
     node: &Node,
     journal: Reader,
     filter: EventFilter,
+    queries: Queries,
 ) -> BoxStream<'static, Item> {
     let mut seq = journal.position();
     let membership = stream::unfold(journal, |mut journal| async {
@@ -45,13 +60,11 @@ pub(crate) fn merged(
         streams.push(events.boxed());
     }
     if filter.has_queries() {
-        let queries = node.queries().map(|received| Item {
-            event: received
-                .clone()
-                .map_or_else(of_missed, |query| of_query(&query)),
-            query: received.ok(),
+        streams.push(match queries {
+            Queries::Observe => node.observe_queries().map(observed).boxed(),
+            Queries::Answer => node.queries().map(incoming).boxed(),
+            Queries::Forward => forwarded(node, filter.clone()),
         });
-        streams.push(queries.boxed());
     }
     let matching = stream::select_all(streams).filter_map(move |mut item| {
         if item.event.seq == 0 {
@@ -61,6 +74,47 @@ pub(crate) fn merged(
         ready(filter.matches(&item.event).then_some(item))
     });
     matching.boxed()
+}
+
+fn observed(received: Result<ObservedQuery, Missed>) -> Item {
+    Item {
+        event: received.map_or_else(of_missed, of_query),
+        query: None,
+    }
+}
+
+fn incoming(received: Result<IncomingQuery, Missed>) -> Item {
+    let query = received.as_ref().ok().cloned();
+    Item {
+        query,
+        ..observed(received.map(|query| query.observed()))
+    }
+}
+
+/// The queries that match. A task selects them, whether or not the stream is read.
+fn forwarded(node: &Node, filter: EventFilter) -> BoxStream<'static, Item> {
+    let (mut queries, (sender, mut selected)) = (node.queries(), mpsc::channel(HELD_MAX));
+    let task = AbortOnDropHandle::new(tokio::spawn(async move {
+        while let Some(received) = queries.next().await {
+            match (received, sender.try_reserve()) {
+                (Ok(query), _) if !filter.matches_query(query.name()) => {}
+                (received, Ok(room)) => room.send(received),
+                (Ok(query), Err(_)) => refuse(query),
+                (Err(missed), Err(_)) => tracing::warn!("a client missed queries: {missed}"),
+            }
+        }
+    }));
+    let selected = stream::poll_fn(move |cx| {
+        let _task = &task;
+        selected.poll_recv(cx)
+    });
+    selected.map(incoming).boxed()
+}
+
+fn refuse(query: IncomingQuery) {
+    query.fail(format!(
+        "{HELD_MAX} queries are already waiting for a client"
+    ));
 }
 
 /// Replies with a handler's output. Empty output is not an answer.
@@ -76,8 +130,14 @@ pub(crate) fn reply(query: IncomingQuery, outcome: Result<Vec<u8>, String>) {
 #[derive(Default)]
 pub(super) struct HeldQueries {
     /// Shared by event streams and reply requests. The protocol task never takes this lock.
-    by_stream: Mutex<BTreeMap<u64, BTreeMap<u64, IncomingQuery>>>,
+    by_stream: Mutex<BTreeMap<u64, BTreeMap<u64, Held>>>,
     last_id: AtomicU64,
+}
+
+struct Held {
+    query: IncomingQuery,
+    /// Releases the query at its deadline.
+    _expiry: AbortOnDropHandle<()>,
 }
 
 /// One stream's share of [`HeldQueries`]. Dropping it releases the queries.
@@ -89,15 +149,15 @@ impl HeldQueries {
     }
 
     pub(super) fn take(&self, id: u64) -> Option<IncomingQuery> {
-        let query = self.lock().values_mut().find_map(|held| held.remove(&id));
-        query.filter(|query| !query.remaining().is_zero())
+        let held = self.lock().values_mut().find_map(|held| held.remove(&id))?;
+        Some(held.query).filter(|query| !query.remaining().is_zero())
     }
 
     fn next_id(&self) -> u64 {
         self.last_id.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, BTreeMap<u64, IncomingQuery>>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, BTreeMap<u64, Held>>> {
         self.by_stream
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -108,15 +168,16 @@ impl Holder {
     pub(super) fn hold(&self, query: IncomingQuery) -> Option<u64> {
         let mut streams = self.0.lock();
         let held = streams.entry(self.1).or_default();
-        held.retain(|_, query| !query.remaining().is_zero());
         if held.len() >= HELD_MAX {
-            query.fail(format!(
-                "{HELD_MAX} queries are already waiting for a client"
-            ));
+            refuse(query);
             return None;
         }
-        let id = self.0.next_id();
-        held.insert(id, query);
+        let (id, all, remaining) = (self.0.next_id(), self.0.clone(), query.remaining());
+        let _expiry = AbortOnDropHandle::new(tokio::spawn(async move {
+            tokio::time::sleep(remaining).await;
+            all.take(id);
+        }));
+        held.insert(id, Held { query, _expiry });
         Some(id)
     }
 }
@@ -129,13 +190,10 @@ impl Drop for Holder {
 
 impl EventObject {
     pub(crate) fn of_call(name: String, call: &Call) -> Self {
-        let remaining = call
-            .deadline
-            .saturating_duration_since(tokio::time::Instant::now());
         let detail = Detail {
             node: Some(call.from.clone()),
             name: Some(name),
-            ..of_request(&call.payload, remaining)
+            ..of_request(&call.payload, call.deadline)
         };
         unnumbered(CALL, detail)
     }
@@ -152,16 +210,17 @@ fn of_user_event(event: &UserEvent) -> EventObject {
     unnumbered(USER_EVENT, detail)
 }
 
-fn of_query(query: &IncomingQuery) -> EventObject {
+fn of_query(query: ObservedQuery) -> EventObject {
     let detail = Detail {
-        node: Some(query.from().clone()),
-        name: Some(query.name().to_owned()),
-        ..of_request(query.payload(), query.remaining())
+        node: Some(query.from),
+        name: Some(query.name.to_string()),
+        ..of_request(&query.payload, query.deadline)
     };
     unnumbered(QUERY, detail)
 }
 
-fn of_request(payload: &[u8], remaining: Duration) -> Detail {
+fn of_request(payload: &[u8], deadline: Instant) -> Detail {
+    let remaining = deadline.saturating_duration_since(Instant::now());
     Detail {
         payload: PayloadFields::new(payload),
         // Rounded up, so that a handler is not killed before the sender has stopped waiting.

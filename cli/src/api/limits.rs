@@ -1,21 +1,28 @@
-//! Limits on request bodies and event streams.
+//! Limits on request bodies, unread responses and event streams.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::{Body, HttpBody as _};
-use axum::extract::Request;
+use axum::Extension;
+use axum::body::{Body, Bytes, HttpBody as _};
+use axum::extract::{Request, State};
 use axum::http::StatusCode;
+use axum::middleware::Next;
+use axum::response::Response;
 use convoke::services::{CALL_BYTES_MAX, VALUE_BYTES_MAX};
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
-use super::access::Role;
+use super::access::{Caller, Role};
 use super::problem::Problem;
 
 const BODY_BYTES_MAX: usize = 64 * 1024;
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Memory that the unread responses of one role may hold.
+const RESPONSES_BYTES_MAX: usize = 32 << 20;
+/// Responses up to this size are bounded by the number of connections instead.
+pub(super) const SMALL_RESPONSE_BYTES: usize = 64 << 10;
 
 /// Middleware that reads the whole body, within the size and time limits, before the handler runs.
 pub(super) async fn buffer_body(request: Request) -> Result<Request, Problem> {
@@ -47,6 +54,78 @@ pub(super) async fn buffer_body(request: Request) -> Result<Request, Problem> {
                 detail,
             ))
         }
+    }
+}
+
+/// A response extension: the memory that a streamed body holds until it ends.
+#[derive(Clone, Copy)]
+pub(super) struct HeldBytes(pub(super) usize);
+
+/// A memory budget for each role's large responses, so that slow readers cannot exhaust the node.
+#[derive(Clone)]
+pub(super) struct ResponseLimits([Arc<Semaphore>; Role::ALL.len()]);
+
+impl Default for ResponseLimits {
+    fn default() -> Self {
+        Self(Role::ALL.map(|_| Arc::new(Semaphore::new(RESPONSES_BYTES_MAX))))
+    }
+}
+
+/// Middleware that charges a response to the budget until it is sent. It never refuses the
+/// response to a change, which has already taken effect.
+pub(super) async fn charge_response(
+    State(limits): State<ResponseLimits>,
+    Extension(caller): Extension<Caller>,
+    request: Request,
+    next: Next,
+) -> Result<Response, Problem> {
+    let is_read = request.method().is_safe();
+    let response = next.run(request).await;
+    let streamed = response.extensions().get::<HeldBytes>().map(|held| held.0);
+    let bytes = streamed.unwrap_or(response.body().size_hint().lower() as usize);
+    if !is_read || bytes <= SMALL_RESPONSE_BYTES {
+        return Ok(response);
+    }
+    let budget = limits.0[caller.role as usize].clone();
+    let permit = budget.try_acquire_many_owned(bytes.min(RESPONSES_BYTES_MAX) as u32);
+    let permit = permit.map_err(|_| {
+        let detail = format!(
+            "responses that clients have not read yet hold the limit of {} MiB: retry, or close slow clients",
+            RESPONSES_BYTES_MAX >> 20
+        );
+        Problem::new(StatusCode::TOO_MANY_REQUESTS, "too-many-responses", detail)
+    })?;
+    let (head, body) = response.into_parts();
+    let body = match streamed {
+        Some(_) => Body::new(body.map_err(move |error| {
+            let _permit = &permit;
+            error
+        })),
+        // The connection drops a buffered body at once, but keeps its bytes.
+        None => {
+            let bytes = body
+                .collect()
+                .await
+                .expect("the body is in memory")
+                .to_bytes();
+            Bytes::from_owner(Charged {
+                bytes,
+                _permit: permit,
+            })
+            .into()
+        }
+    };
+    Ok(Response::from_parts(head, body))
+}
+
+struct Charged {
+    bytes: Bytes,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl AsRef<[u8]> for Charged {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
     }
 }
 

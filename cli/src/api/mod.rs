@@ -27,6 +27,7 @@ pub(crate) mod tcp;
 pub(crate) mod token;
 pub(crate) mod voting;
 pub(crate) mod why;
+mod write_timeout;
 
 pub(crate) use listeners::Api;
 pub(crate) use service::Service;

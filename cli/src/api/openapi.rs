@@ -100,6 +100,8 @@ fn describe_errors(operation: &mut Operation) {
         responses.extend(
             COMMON_ERRORS.map(|(status, text)| (status.into(), Response::new(text).into())),
         );
+        let busy = Response::new("Too many large responses are unread");
+        responses.entry("429".into()).or_insert(busy.into());
     }
     for (status, response) in responses {
         if let (RefOr::T(response), false) = (response, status.starts_with('2')) {

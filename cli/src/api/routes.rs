@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::http::{HeaderValue, StatusCode, header};
-use axum::middleware::{map_request, map_request_with_state, map_response};
+use axum::middleware::{from_fn_with_state, map_request, map_request_with_state, map_response};
 use axum::response::Response;
 use axum::routing::{get, post};
 
@@ -77,6 +77,10 @@ fn guarded_routes(service: Service, extra: Router) -> Router {
         .merge(extra)
         .fallback(unknown_path)
         .method_not_allowed_fallback(wrong_method)
+        .layer(from_fn_with_state(
+            limits::ResponseLimits::default(),
+            limits::charge_response,
+        ))
         .layer(map_request(limits::buffer_body))
         .layer(map_response(restrict_browsers))
 }

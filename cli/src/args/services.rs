@@ -30,6 +30,9 @@ pub(crate) struct MonitorArgs {
     /// and CONVOKE_EVENT_SEQUENCE in its environment.
     #[arg(long, value_name = "COMMAND")]
     pub(crate) exec: Option<Program>,
+    /// Let a running command and its background jobs continue when the monitor ends
+    #[arg(long, requires = "exec")]
+    pub(crate) detached: bool,
     /// Kill the command after this long
     #[arg(long, value_name = "T", default_value = "30s", value_parser = cli_duration, requires = "exec")]
     pub(crate) timeout: Duration,

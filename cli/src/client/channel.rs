@@ -1,6 +1,7 @@
 //! HTTP exchanges with one node, each on a new connection.
 
 use std::fmt;
+use std::io::{Seek as _, Write as _};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use hyper::client::conn::http1;
 use hyper::{Response, header};
 use hyper_util::rt::TokioIo;
 use serde::de::DeserializeOwned;
+use tempfile::SpooledTempFile;
 use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;
 use tokio_util::either::Either;
@@ -24,8 +26,12 @@ use crate::exit::{Code, Exit};
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time limit for a `POST`. A join takes up to 10 s, after up to 8 s of preparation.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(25);
-/// The largest response, enough for 100,000 members or a full key-value state.
+/// The largest response that is read into memory, enough for 100,000 members.
 const BODY_BYTES_MAX: usize = 512 << 20;
+/// The largest download: the largest key-value state, with every byte escaped.
+const DOWNLOAD_BYTES_MAX: usize = 2 << 30;
+/// A larger download moves to a temporary file.
+const SPOOL_BYTES: usize = 1 << 20;
 
 pub(super) type Request = hyper::Request<Full<Bytes>>;
 
@@ -76,11 +82,32 @@ impl Channel {
     }
 
     pub(super) async fn json<T: DeserializeOwned>(&self, request: Request) -> anyhow::Result<T> {
-        serde_json::from_slice(&self.fetch(request, Duration::ZERO).await?).with_context(|| {
-            format!(
-                "cannot parse the response from {self}: use the same convoke version as the node"
-            )
-        })
+        serde_json::from_slice(&self.fetch(request, Duration::ZERO).await?)
+            .with_context(|| self.unparsable())
+    }
+
+    pub(super) fn unparsable(&self) -> String {
+        format!("cannot parse the response from {self}: use the same convoke version as the node")
+    }
+
+    /// The body of a successful `GET`, which may be long. The time limit applies to each part.
+    pub(super) async fn download(&self, path: &str) -> anyhow::Result<SpooledTempFile> {
+        let mut body = Limited::new(self.stream(get(path)?).await?, DOWNLOAD_BYTES_MAX);
+        let (mut spool, mut length) = (SpooledTempFile::new(usize::MAX), 0);
+        let unwritable = "cannot write a temporary file: set TMPDIR to a directory with free space";
+        while let Some(frame) = self.within(READ_TIMEOUT, body.frame()).await? {
+            let frame =
+                frame.map_err(|error| anyhow!("cannot read the response from {self}: {error}"))?;
+            let bytes = frame.into_data().unwrap_or_default();
+            if (length..length + bytes.len()).contains(&SPOOL_BYTES) {
+                // Without a writable directory, as in many containers, it stays in memory.
+                let _ = spool.roll();
+            }
+            length += bytes.len();
+            spool.write_all(&bytes).context(unwritable)?;
+        }
+        spool.rewind().context(unwritable)?;
+        Ok(spool)
     }
 
     pub(super) async fn stream(&self, request: Request) -> anyhow::Result<Incoming> {

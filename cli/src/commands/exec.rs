@@ -24,6 +24,7 @@ impl Exec {
         let handler = Handler {
             filter: args.filter.clone(),
             program: program.clone(),
+            is_detached: args.detached,
         };
         let limits = Limits {
             timeout: args.timeout,
@@ -70,6 +71,12 @@ impl Exec {
                 logging::print_error(&format!("convoke: cannot reply: {error:#}\n"));
             }
         });
+    }
+}
+
+impl Drop for Exec {
+    fn drop(&mut self) {
+        self.dispatcher.abandon();
     }
 }
 

@@ -7,6 +7,8 @@ use std::path::Path;
 use anyhow::{Context as _, bail};
 use convoke::services::VALUE_BYTES_MAX;
 use hyper::Method;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::monitor::{Events, Interrupt};
 use super::{Wanted, payload, print_json};
@@ -57,32 +59,44 @@ pub(super) async fn run(
             let url = Url::new("/v1/kv", &[])
                 .with("prefix", [prefix])
                 .with("owner", owner);
-            let entries: Vec<KvEntry> = client.get(url.as_str()).await?;
-            if json {
-                return print_json(out, &entries);
-            }
-            for entry in &entries {
-                writeln!(out, "{} = {}", name(entry), preview(entry))?;
-            }
+            let line = |entry: &KvEntry| format!("{} = {}", name(entry), preview(entry));
+            list(&client, url.as_str(), json, line, out).await?;
         }
         KvCommand::Conflicts { json } => {
-            let conflicts: Vec<KvConflict> = client.get("/v1/kv-conflicts").await?;
-            if json {
-                return print_json(out, &conflicts);
-            }
-            for conflict in &conflicts {
-                writeln!(
-                    out,
-                    "{}  {}",
-                    escape::line(&conflict.at),
-                    overwritten(conflict)
-                )?;
-            }
+            let line = |it: &KvConflict| format!("{}  {}", escape::line(&it.at), overwritten(it));
+            list(&client, "/v1/kv-conflicts", json, line, out).await?;
         }
         KvCommand::Watch { prefix, json } => watch(&client, &prefix, json, out).await?,
         KvCommand::Import { file } => import(&client, &file, out).await?,
     }
     Ok(())
+}
+
+/// Prints an array one element at a time: as JSON, or as one `line` each.
+async fn list<T: Serialize + DeserializeOwned>(
+    client: &Client,
+    path: &str,
+    json: bool,
+    line: impl Fn(&T) -> String,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
+    if !json {
+        return client
+            .for_each(path, |it| Ok(writeln!(out, "{}", line(&it))?))
+            .await;
+    }
+    let mut is_empty = true;
+    let print = |element: T| {
+        let text = serde_json::to_string_pretty(&element)?.replace('\n', "\n  ");
+        let before = if std::mem::take(&mut is_empty) {
+            '['
+        } else {
+            ','
+        };
+        Ok(write!(out, "{before}\n  {}", escape::json(&text))?)
+    };
+    client.for_each(path, print).await?;
+    Ok(writeln!(out, "{}", if is_empty { "[]" } else { "\n]" })?)
 }
 
 async fn write(
@@ -110,7 +124,7 @@ async fn watch(
     while let Some(event) = interrupt.or(events.expect_next(client)).await.transpose()? {
         let line = match serde_json::from_str(&event)? {
             KvEvent::Missed => bail!(
-                "the watch has ended, because {} stopped or this client fell more than 32 MiB behind: start a new one",
+                "the watch has ended, because {} stopped or this client fell too far behind (32 MiB, or 48 MiB for all watchers together): start a new one",
                 client.name()
             ),
             _ if json => escape::json(&event),

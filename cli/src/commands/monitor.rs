@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use anyhow::{Context as _, anyhow};
+use anyhow::{Context as _, anyhow, bail};
 use http_body_util::BodyExt;
 use hyper::Method;
 use hyper::body::Incoming;
@@ -14,7 +14,7 @@ use crate::api::model::{Detail, EventObject};
 use crate::api::services::USER_EVENTS_MISSED;
 use crate::args::MonitorArgs;
 use crate::client::{Client, Url};
-use crate::escape;
+use crate::{escape, orphans};
 
 /// The longest line of a stream that is kept, in bytes.
 const LINE_BYTES_MAX: usize = 16 << 20;
@@ -26,6 +26,7 @@ pub(super) async fn run(
 ) -> anyhow::Result<()> {
     let client = wanted.client().await?;
     let mut interrupt = Interrupt::listen()?;
+    orphans::reap_if_init()?;
     let exec = args
         .exec
         .as_ref()
@@ -81,6 +82,8 @@ impl Interrupt {
 pub(super) struct Events {
     body: Incoming,
     lines: Lines,
+    /// Whether the stream ended without its last chunk.
+    is_cut: bool,
 }
 
 impl Events {
@@ -88,13 +91,22 @@ impl Events {
         Self {
             body,
             lines: Lines::default(),
+            is_cut: false,
         }
     }
 
     /// The next event of a stream that ends only when the node stops.
     pub(super) async fn expect_next(&mut self, client: &Client) -> anyhow::Result<String> {
-        let event = self.next().await?;
-        event.ok_or_else(|| anyhow!("{} has stopped", client.name()))
+        if let Some(event) = self.next().await? {
+            return Ok(event);
+        }
+        let name = client.name();
+        if self.is_cut && client.channel().text("/v1/node").await.is_ok() {
+            bail!(
+                "{name} closed the stream: it has restarted, or this command did not read for 10 minutes"
+            );
+        }
+        bail!("{name} has stopped")
     }
 
     /// The next event; `None` when the stream has ended.
@@ -106,8 +118,9 @@ impl Events {
                     None => continue,
                 }
             }
-            // A stream that breaks off is a node that went away.
-            let Some(Ok(frame)) = self.body.frame().await else {
+            let frame = self.body.frame().await;
+            let Some(Ok(frame)) = frame else {
+                self.is_cut = frame.is_some();
                 return Ok(None);
             };
             if let Ok(bytes) = frame.into_data() {

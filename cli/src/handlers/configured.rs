@@ -4,24 +4,70 @@ use std::sync::Arc;
 
 use convoke::{Call, Node};
 use futures_util::StreamExt as _;
+use tokio::sync::{mpsc, oneshot};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{debug, warn};
 
 use super::{Dispatcher, EventFilter, Handler, Limits};
-use crate::api::feed::{self, Item};
+use crate::api::feed::{self, Item, Queries};
 use crate::api::journal::Journal;
 use crate::api::model::EventObject;
 
-/// Serves events, queries and calls until the handle is dropped. `None` if there are no handlers.
+/// The agent's handlers, which may be none. Dropping it abandons their runs.
+pub(crate) struct Handlers(Option<Running>);
+
+struct Running {
+    dispatcher: Arc<Dispatcher>,
+    /// The reader replies when it has dispatched everything that the node has delivered.
+    catch_up: mpsc::Sender<oneshot::Sender<()>>,
+    _reader: AbortOnDropHandle<()>,
+}
+
+impl Handlers {
+    /// Completes when every event that the node has delivered is handled. It does not wait for
+    /// detached runs that have started. Cancel safe.
+    pub(crate) async fn idle(&self) {
+        let Some(running) = &self.0 else { return };
+        loop {
+            running.dispatcher.idle().await;
+            // Membership events pass through the journal's task, which runs on this thread.
+            tokio::task::yield_now().await;
+            let (sender, caught_up) = oneshot::channel();
+            // Errors mean that the node has stopped and everything has been read.
+            let _ = running.catch_up.send(sender).await;
+            let _ = caught_up.await;
+            if running.dispatcher.is_idle() {
+                return;
+            }
+        }
+    }
+
+    /// Kills or discards the runs that [`Self::idle`] waits for, logs them, and returns their
+    /// number. Later events are still handled.
+    pub(crate) fn abandon(&self) -> usize {
+        self.0.as_ref().map_or(0, |it| it.dispatcher.abandon())
+    }
+}
+
+impl Drop for Handlers {
+    fn drop(&mut self) {
+        self.abandon();
+    }
+}
+
+/// Serves events, queries and calls until the result is dropped.
 pub(crate) fn start(
     node: &Node,
     journal: &Journal,
     handlers: &[Handler],
     limits: Limits,
-) -> Option<AbortOnDropHandle<()>> {
+) -> Handlers {
     if handlers.is_empty() {
-        return None;
+        return Handlers(None);
     }
+    // From the first event, because a restarted node may have met members already.
+    let journal = journal.read_after(Some(0));
+    let mut items = feed::merged(node, journal, EventFilter::all(), Queries::Answer);
     let name = Some(node.name().clone());
     let dispatcher = Arc::new(Dispatcher::new(handlers, limits, name, Box::new(log)));
     for name in handlers.iter().flat_map(|handler| handler.filter.calls()) {
@@ -30,23 +76,40 @@ pub(crate) fn start(
         node.handle_calls(name, serve)
             .expect("a filter's names are checked when it is parsed");
     }
-    // From the first event, because a restarted node may have met members already.
-    let mut items = feed::merged(node, journal.read_after(Some(0)), EventFilter::all());
-    let task = tokio::spawn(async move {
-        while let Some(Item { event, query }) = items.next().await {
-            if let Some(query) = query {
-                tokio::spawn(dispatcher.request(event, |reply| feed::reply(query, reply)));
-            } else if event.event == "missed" {
-                warn!(
-                    count = event.detail.count,
-                    "handlers missed events because the agent fell behind"
-                );
-            } else {
-                dispatcher.notify(event);
+    let (catch_up, mut waiting) = mpsc::channel::<oneshot::Sender<()>>(1);
+    let target = dispatcher.clone();
+    let reader = tokio::spawn(async move {
+        loop {
+            tokio::select! {
+                biased;
+                item = items.next() => match item {
+                    Some(item) => dispatch(&target, item),
+                    None => return,
+                },
+                Some(caught_up) = waiting.recv() => {
+                    let _ = caught_up.send(());
+                }
             }
         }
     });
-    Some(AbortOnDropHandle::new(task))
+    Handlers(Some(Running {
+        dispatcher,
+        catch_up,
+        _reader: AbortOnDropHandle::new(reader),
+    }))
+}
+
+fn dispatch(dispatcher: &Dispatcher, Item { event, query }: Item) {
+    if let Some(query) = query {
+        tokio::spawn(dispatcher.request(event, |reply| feed::reply(query, reply)));
+    } else if event.event == "missed" {
+        warn!(
+            count = event.detail.count,
+            "handlers missed events because the agent fell behind"
+        );
+    } else {
+        dispatcher.notify(event);
+    }
 }
 
 async fn serve_call(

@@ -13,6 +13,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::ledger::{Ledger, Run, Ticket};
 use super::program::Input;
 use super::{Handler, Limits};
 use crate::api::model::EventObject;
@@ -29,16 +30,17 @@ pub(crate) type Report = Box<dyn Fn(&Handler, &EventObject, Result<&[u8], &str>)
 /// A reply to a query or call: the output, which may be empty, or the reason for a failure.
 type Reply = Result<Vec<u8>, String>;
 
-/// Dropping it kills the programs that are handling events.
+/// Call [`Dispatcher::abandon`] before dropping it, so that unfinished runs are reported.
 pub(crate) struct Dispatcher {
     runner: Arc<Runner>,
     lanes: Vec<Lane>,
     requests: Arc<Semaphore>,
+    ledger: Ledger,
 }
 
 struct Lane {
     handler: Arc<Handler>,
-    backlog: mpsc::Sender<Arc<EventObject>>,
+    backlog: mpsc::Sender<Ticket>,
     _worker: AbortOnDropHandle<()>,
 }
 
@@ -64,16 +66,15 @@ impl Dispatcher {
             report,
         });
         let lane = |handler: &Handler| {
-            let (backlog, mut events) = mpsc::channel::<Arc<EventObject>>(BACKLOG_MAX);
-            let handler = Arc::new(handler.clone());
-            let (runner, worker_handler) = (runner.clone(), handler.clone());
+            let (backlog, mut tickets) = mpsc::channel(BACKLOG_MAX);
+            let runner = runner.clone();
             let worker = tokio::spawn(async move {
-                while let Some(event) = events.recv().await {
-                    let _ = runner.run(&worker_handler, &event, None).await;
+                while let Some(ticket) = tickets.recv().await {
+                    let _ = runner.run(ticket, None).await;
                 }
             });
             Lane {
-                handler,
+                handler: Arc::new(handler.clone()),
                 backlog,
                 _worker: AbortOnDropHandle::new(worker),
             }
@@ -82,6 +83,7 @@ impl Dispatcher {
             lanes: handlers.iter().map(lane).collect(),
             runner,
             requests: Arc::new(Semaphore::new(REQUESTS_MAX)),
+            ledger: Ledger::default(),
         }
     }
 
@@ -92,7 +94,8 @@ impl Dispatcher {
         }
         let event = Arc::new(event);
         for lane in self.matching(&event) {
-            if lane.backlog.try_send(event.clone()).is_err() {
+            let ticket = self.ledger.open(&lane.handler, &event);
+            if lane.backlog.try_send(ticket).is_err() {
                 let reason = format!("skipped, because {BACKLOG_MAX} events are already waiting");
                 (self.runner.report)(&lane.handler, &event, Err(&reason));
             }
@@ -100,30 +103,30 @@ impl Dispatcher {
     }
 
     /// Runs every handler that matches a query or call, and passes the first output to `reply`. If
-    /// there is none, passes a failure or else empty output. Dropping the future kills the programs.
+    /// there is none, passes a failure or else empty output. Dropping the future kills the programs
+    /// that are not detached.
     pub(crate) fn request<F: FnOnce(Reply)>(
         &self,
         event: EventObject,
         reply: F,
     ) -> impl Future<Output = ()> + use<F> {
-        let handlers: Vec<_> = self
+        let event = Arc::new(event);
+        let tickets = self
             .matching(&event)
-            .map(|lane| lane.handler.clone())
-            .collect();
+            .map(|lane| self.ledger.open(&lane.handler, &event));
+        let tickets: Vec<_> = tickets.collect();
         let (runner, admitted) = (
             self.runner.clone(),
             self.requests.clone().try_acquire_owned(),
         );
         let deadline = Instant::now() + Duration::from_millis(event.detail.timeout_ms.unwrap_or(0));
         async move {
-            if admitted.is_err() && !handlers.is_empty() {
-                return reply(Err(format!(
-                    "{REQUESTS_MAX} queries and calls are already in progress"
-                )));
+            if admitted.is_err() && !tickets.is_empty() {
+                let reason = format!("{REQUESTS_MAX} queries and calls are already in progress");
+                (runner.report)(&tickets[0].run.handler, &event, Err(&reason));
+                return reply(Err(reason));
             }
-            let runs = handlers
-                .iter()
-                .map(|it| runner.run(it, &event, Some(deadline)));
+            let runs = (tickets.into_iter()).map(|ticket| runner.clone().serve(ticket, deadline));
             let mut runs: FuturesUnordered<_> = runs.collect();
             let mut outcome = Ok(Vec::new());
             while let Some(result) = runs.next().await {
@@ -141,32 +144,78 @@ impl Dispatcher {
         }
     }
 
+    /// Whether no run is queued or in progress, other than detached ones that have started.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.ledger.is_empty()
+    }
+
+    /// Waits for [`Self::is_idle`]. Cancel safe.
+    pub(crate) async fn idle(&self) {
+        self.ledger.emptied().await;
+    }
+
+    /// Ends the runs that [`Self::idle`] waits for, reports them, and returns their number.
+    pub(crate) fn abandon(&self) -> usize {
+        let (runs, report) = (self.ledger.abandon(), &self.runner.report);
+        for run in runs.iter().filter(|run| run.has_started) {
+            report(
+                &run.handler,
+                &run.event,
+                Err("abandoned and killed at shutdown"),
+            );
+        }
+        for Lane { handler, .. } in &self.lanes {
+            let is_queued = |run: &&Run| !run.has_started && Arc::ptr_eq(&run.handler, handler);
+            let mut queue = runs.iter().filter(is_queued);
+            if let Some(first) = queue.next() {
+                let more = queue.count();
+                let reason =
+                    format!("abandoned at shutdown while queued, with {more} more behind it");
+                report(handler, &first.event, Err(&reason));
+            }
+        }
+        runs.len()
+    }
+
     fn matching<'a>(&'a self, event: &'a EventObject) -> impl Iterator<Item = &'a Lane> {
         (self.lanes.iter()).filter(|lane| lane.handler.filter.matches(event))
     }
 }
 
 impl Runner {
-    async fn run(
-        &self,
-        handler: &Handler,
-        event: &EventObject,
-        deadline: Option<Instant>,
-    ) -> Reply {
+    /// Runs a handler for a query or call.
+    async fn serve(self: Arc<Self>, ticket: Ticket, deadline: Instant) -> Reply {
+        if !ticket.run.handler.is_detached {
+            return self.run(ticket, Some(deadline)).await;
+        }
+        // In a task, so that it counts against the concurrency limit after the sender has given up.
+        let run = tokio::spawn(async move { self.run(ticket, Some(deadline)).await });
+        run.await.unwrap_or_else(|error| Err(error.to_string()))
+    }
+
+    async fn run(&self, ticket: Ticket, deadline: Option<Instant>) -> Reply {
+        let Run {
+            handler,
+            event,
+            abandoned,
+            ..
+        } = &ticket.run;
         let run = async {
-            let _turn = self.running.acquire().await;
-            handler.program.run(&self.input(event), self.timeout).await
+            let _turn = (before(deadline, self.running.acquire()).await).ok_or(
+                "not started by the sender's deadline, because the concurrency limit was reached",
+            )?;
+            let run = (handler.program).run(self.input(handler, event), || ticket.started());
+            (before(deadline.filter(|_| !handler.is_detached), run).await)
+                .ok_or("killed at the sender's deadline")?
         };
-        let result = match deadline {
-            Some(deadline) => (timeout_at(deadline, run).await)
-                .unwrap_or_else(|_| Err("killed at the sender's deadline".into())),
-            None => run.await,
-        };
+        // `abandon` has reported it.
+        let result = (abandoned.run_until_cancelled(run).await)
+            .ok_or("abandoned, because the node is stopping")?;
         (self.report)(handler, event, result.as_deref().map_err(String::as_str));
         result
     }
 
-    fn input(&self, event: &EventObject) -> Input {
+    fn input(&self, handler: &Handler, event: &EventObject) -> Input {
         let (kind, detail) = (event.event.as_str(), &event.detail);
         let show = |name: &Option<NodeName>| name.as_ref().map(NodeName::to_string);
         let sequence = detail.sequence.map(|sequence| sequence.to_string());
@@ -188,11 +237,21 @@ impl Runner {
         Input {
             environment,
             stdin,
+            timeout: self.timeout,
+            is_detached: handler.is_detached,
             output_bytes_max: if kind == CALL {
                 CALL_BYTES_MAX
             } else {
                 PAYLOAD_BYTES_MAX
             },
         }
+    }
+}
+
+/// The result of `work`, or `None` if the deadline comes first.
+async fn before<T>(deadline: Option<Instant>, work: impl Future<Output = T>) -> Option<T> {
+    match deadline {
+        Some(deadline) => timeout_at(deadline, work).await.ok(),
+        None => Some(work.await),
     }
 }

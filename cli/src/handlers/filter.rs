@@ -40,21 +40,25 @@ impl EventFilter {
     /// A report of missed events matches wherever those events could have.
     pub(crate) fn matches(&self, event: &EventObject) -> bool {
         let name = event.detail.name.as_deref().unwrap_or_default();
-        self.0
-            .iter()
-            .any(|term| match (term, event.event.as_str()) {
-                (Term::Call(wanted), kind) => kind == CALL && wanted == name,
-                (_, CALL) => false,
-                (Term::All, _) | (Term::User(_), USER_EVENTS_MISSED) | (_, "missed") => true,
-                (Term::User(pattern), USER_EVENT) | (Term::Query(pattern), QUERY) => {
-                    pattern.matches(name)
-                }
-                (Term::Membership, kind) => {
-                    ![USER_EVENT, USER_EVENTS_MISSED, QUERY].contains(&kind)
-                }
-                (Term::Kind(wanted), kind) => *wanted == kind,
-                (Term::User(_) | Term::Query(_), _) => false,
-            })
+        self.selects(&event.event, name)
+    }
+
+    pub(crate) fn matches_query(&self, name: &str) -> bool {
+        self.selects(QUERY, name)
+    }
+
+    fn selects(&self, kind: &str, name: &str) -> bool {
+        self.0.iter().any(|term| match (term, kind) {
+            (Term::Call(wanted), kind) => kind == CALL && wanted == name,
+            (_, CALL) => false,
+            (Term::All, _) | (Term::User(_), USER_EVENTS_MISSED) | (_, "missed") => true,
+            (Term::User(pattern), USER_EVENT) | (Term::Query(pattern), QUERY) => {
+                pattern.matches(name)
+            }
+            (Term::Membership, kind) => ![USER_EVENT, USER_EVENTS_MISSED, QUERY].contains(&kind),
+            (Term::Kind(wanted), kind) => *wanted == kind,
+            (Term::User(_) | Term::Query(_), _) => false,
+        })
     }
 
     pub(crate) fn has_user_events(&self) -> bool {

@@ -1,19 +1,19 @@
-//! Runs a handler's program once, in its own process group.
+//! Runs a handler's program once, under a [supervisor](super::supervisor).
 
 use std::fmt;
+use std::io::{self, PipeReader, PipeWriter};
+use std::os::fd::OwnedFd;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::str::FromStr;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process_group};
-use tokio::io::{self, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::UnixStream;
 use tokio::process::Command;
-use tokio::time::timeout;
 
-/// How much of the standard error is kept for the report of a failure.
-const STDERR_BYTES_MAX: usize = 512;
-/// How long output is still read after the exit. A background process may keep the pipes open.
-const OUTPUT_LINGER: Duration = Duration::from_millis(100);
+use super::supervisor::{self, Job, Progress};
 
 /// A program and its arguments, split like a shell line but with no expansion.
 #[derive(Clone, Debug)]
@@ -28,79 +28,82 @@ pub(super) struct Input {
     pub(super) stdin: Vec<u8>,
     /// Output is cut to one byte more than this, so that the excess is noticed.
     pub(super) output_bytes_max: usize,
+    pub(super) timeout: Duration,
+    pub(super) is_detached: bool,
 }
 
 impl Program {
-    /// Returns the standard output, or why the run failed. At the time limit, or when the future is
-    /// dropped, the program and its children are killed.
-    pub(super) async fn run(&self, input: &Input, limit: Duration) -> Result<Vec<u8>, String> {
-        let mut command = Command::new(&self.words[0]);
-        command
-            .args(&self.words[1..])
-            .envs(input.environment.iter().cloned())
-            .env_remove("NOTIFY_SOCKET")
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .process_group(0);
-        let spawned = command.spawn();
-        let mut child =
-            spawned.map_err(|error| format!("cannot run {}: {error}", self.words[0]))?;
-        let mut group = Group(child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)));
-        let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
-        let (stdin, out, err) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
-        let feed = async {
-            // A program need not read its input.
-            let _ = stdin?.write_all(&input.stdin).await;
-            Some(())
+    /// Returns the standard output, or why the run failed. The program and its descendants are killed
+    /// at the time limit and, unless it is detached, when the future is dropped or this process ends.
+    pub(super) async fn run(&self, input: Input, started: impl Fn()) -> Result<Vec<u8>, String> {
+        let mut socket = start_supervisor(&input)
+            .map_err(|error| format!("cannot start its supervisor process: {error}"))?;
+        let job = Job {
+            words: self.words.clone(),
+            stdin: input.stdin,
+            output_bytes_max: input.output_bytes_max,
+            timeout: input.timeout,
+            is_detached: input.is_detached,
         };
-        let mut pipes = Box::pin(async {
-            let out = keep_start(out, input.output_bytes_max + 1, &mut stdout);
-            tokio::join!(feed, out, keep_start(err, STDERR_BYTES_MAX, &mut stderr))
-        });
-        let exit = async {
-            tokio::select! {
-                _ = &mut pipes => (child.wait().await, true),
-                status = child.wait() => (status, false),
+        // A failure shows as a missing outcome.
+        let _ = supervisor::send(&mut socket, &job).await;
+        drop(job);
+        let mut group = None;
+        while let Ok(progress) = supervisor::receive(&mut socket).await {
+            match progress {
+                Progress::Started(leader) => group = Pid::from_raw(leader),
+                Progress::Finished(outcome) => return outcome,
             }
-        };
-        let exited = timeout(limit, exit).await;
-        let (status, is_read) = exited.map_err(|_| format!("killed after {limit:.1?}"))?;
-        group.0 = None;
-        if !is_read {
-            let _ = timeout(OUTPUT_LINGER, &mut pipes).await;
+            started();
         }
-        drop(pipes);
-        match (status, String::from_utf8_lossy(&stderr).trim()) {
-            (Ok(status), _) if status.success() => Ok(stdout),
-            (Ok(status), "") => Err(status.to_string()),
-            (Ok(status), stderr) => Err(format!("{status}: {stderr}")),
-            (Err(error), _) => Err(error.to_string()),
-        }
-    }
-}
-
-/// Reads a pipe to its end, and keeps the first `limit` bytes.
-async fn keep_start(
-    pipe: Option<impl AsyncRead + Unpin>,
-    limit: usize,
-    kept: &mut Vec<u8>,
-) -> Option<u64> {
-    let mut start = pipe?.take(limit as u64);
-    while start.read_buf(kept).await.ok()? > 0 {}
-    io::copy(start.get_mut(), &mut io::sink()).await.ok()
-}
-
-/// Kills a process group whose leader has not been reaped.
-struct Group(Option<Pid>);
-
-impl Drop for Group {
-    fn drop(&mut self) {
-        if let Some(leader) = self.0 {
+        if let Some(leader) = group {
             // An error means that the group has ended.
             let _ = kill_process_group(leader, Signal::KILL);
         }
+        Err("its supervisor process ended unexpectedly".into())
     }
+}
+
+/// Tokio reaps the process when it ends.
+fn start_supervisor(input: &Input) -> io::Result<UnixStream> {
+    let (ours, theirs) = UnixStream::pair()?;
+    // A detached handler may fail when there is no runner left to report it.
+    let stderr = match input.is_detached {
+        true => Stdio::inherit(),
+        false => Stdio::null(),
+    };
+    Command::new(this_program()?)
+        .arg0("convoke")
+        .arg(supervisor::ARGUMENT)
+        .envs(input.environment.iter().cloned())
+        .env_remove("NOTIFY_SOCKET")
+        .stdin(lifeline()?)
+        .stdout(OwnedFd::from(theirs.into_std()?))
+        .stderr(stderr)
+        .process_group(0)
+        .spawn()?;
+    Ok(ours)
+}
+
+/// The link in `/proc` still leads to this version after an upgrade has replaced the file.
+fn this_program() -> io::Result<PathBuf> {
+    match Path::new("/proc/self/exe") {
+        link if link.exists() => Ok(link.into()),
+        _ => std::env::current_exe(),
+    }
+}
+
+/// A pipe that the kernel closes when this process ends, however it ends.
+fn lifeline() -> io::Result<PipeReader> {
+    static PIPE: OnceLock<(PipeReader, PipeWriter)> = OnceLock::new();
+    let (reader, _) = match PIPE.get() {
+        Some(pipe) => pipe,
+        None => {
+            let pipe = io::pipe()?;
+            PIPE.get_or_init(|| pipe)
+        }
+    };
+    reader.try_clone()
 }
 
 impl FromStr for Program {

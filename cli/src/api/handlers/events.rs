@@ -13,7 +13,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::parameters::Parameters;
 use crate::api::access::{Caller, Role};
-use crate::api::feed::{self, Item};
+use crate::api::feed::{self, Item, Queries};
 use crate::api::model::EventObject;
 use crate::api::problem::Problem;
 use crate::api::service::Service;
@@ -61,7 +61,16 @@ pub(in crate::api) async fn events(
         .and_then(|id| id.to_str().ok()?.parse().ok());
     let holder = replies.then(|| service.held_queries.holder());
     let filter = filter.unwrap_or_else(EventFilter::membership);
-    let items = feed::merged(&service.node, service.journal.read_after(last), filter);
+    let queries = match replies {
+        true => Queries::Forward,
+        false => Queries::Observe,
+    };
+    let items = feed::merged(
+        &service.node,
+        service.journal.read_after(last),
+        filter,
+        queries,
+    );
     let frames = items.map(move |Item { mut event, query }| {
         event.detail.id = query.and_then(|query| holder.as_ref()?.hold(query));
         let frame = Event::default().id(event.seq.to_string());

@@ -26,20 +26,22 @@ use crate::config::local_name;
     params(
         ("prefix" = Option<String>, Query, description = "Only keys that start with this"),
         ("owner" = Option<String>, Query, description = "Only the keys that this node owns"),
+        ("limit" = Option<usize>, Query, minimum = 1, description = "Page size; unlimited by default"),
+        ("after" = Option<String>, Query, description = "The last key of the previous page"),
+        ("after_owner" = Option<String>, Query, description = "The owner of that entry, or empty for a cluster-wide one. Without it, all entries of that key are skipped"),
     ),
-    responses((status = 200, description = "The entries", body = Vec<KvEntry>)),
+    responses(
+        (status = 200, description = "One page of entries", body = Vec<KvEntry>, headers(
+            ("X-Total-Count" = usize, description = "Matching entries on all pages"),
+            ("Link" = String, description = "The next page, if there is one"),
+        )),
+    ),
 )]
 pub(in crate::api) async fn list_keys(
     State(service): State<Service>,
     uri: Uri,
-) -> Answer<Vec<KvEntry>> {
-    let parameters = Parameters::only(&uri, &["prefix", "owner"])?;
-    let owner = parameters.one("owner", local_name)?;
-    let mut entries = service.node.kv().list(&prefix(&parameters)?).await?;
-    entries.retain(|entry| owner.is_none() || entry.key().owner == owner);
-    Ok(Json(
-        entries.iter().map(|entry| KvEntry::of(entry)).collect(),
-    ))
+) -> Result<Response, Problem> {
+    super::key_listing::respond(service.node, &uri).await
 }
 
 /// Get the value of a key
@@ -160,12 +162,14 @@ pub(in crate::api) async fn watch_keys(
 ))]
 pub(in crate::api) async fn list_conflicts(
     State(service): State<Service>,
-) -> Answer<Vec<KvConflict>> {
+) -> Result<Response, Problem> {
     let conflicts = service.node.kv().conflicts().await?;
-    let conflicts = conflicts
+    let bytes = conflicts
         .iter()
-        .map(|(at, conflict)| KvConflict::of(*at, conflict));
-    Ok(Json(conflicts.collect()))
+        .map(|(_, it)| it.lost.bytes() + it.kept.bytes());
+    let held_bytes = bytes.sum();
+    let items = (conflicts.into_iter()).map(|(at, conflict)| Ok(KvConflict::of(at, &conflict)));
+    super::listing::respond(futures_util::stream::iter(items), held_bytes).await
 }
 
 fn prefix(parameters: &Parameters) -> Result<String, Problem> {

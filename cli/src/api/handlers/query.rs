@@ -2,7 +2,7 @@
 
 use std::num::NonZeroUsize;
 
-use axum::http::{HeaderMap, Uri, header};
+use axum::http::{HeaderMap, Uri};
 use convoke::MemberState::{self, Alive, Failed, Left, Suspect};
 use convoke_core::NodeName;
 
@@ -57,19 +57,9 @@ impl MembersQuery {
         items: &mut Vec<T>,
         name: impl Fn(&T) -> &NodeName,
     ) -> HeaderMap {
-        let mut headers = HeaderMap::new();
-        headers.insert("x-total-count", items.len().into());
-        items.retain(|item| Some(name(item)) > self.after.as_ref());
-        let limit = self.limit.map_or(usize::MAX, NonZeroUsize::get);
-        if items.len() > limit {
-            items.truncate(limit);
-            let link = next_link(uri, name(&items[limit - 1])).try_into();
-            headers.insert(
-                header::LINK,
-                link.expect("URIs and names have no control characters"),
-            );
-        }
-        headers
+        let after = |item: &T| Some(name(item)) > self.after.as_ref();
+        let cursor = |item: &T| format!("after={}", name(item));
+        super::listing::paginate(uri, items, self.limit, after, cursor)
     }
 }
 
@@ -78,14 +68,4 @@ fn state(word: &str) -> Result<MemberState, &'static str> {
         .into_iter()
         .find(|state| state.as_str().eq_ignore_ascii_case(word))
         .ok_or("expected alive, suspect, failed or left")
-}
-
-fn next_link(uri: &Uri, last: &NodeName) -> String {
-    let pairs = uri.query().unwrap_or_default().split('&');
-    let kept: Vec<_> = pairs.filter(|pair| !pair.starts_with("after=")).collect();
-    format!(
-        "<{}?{}&after={last}>; rel=\"next\"",
-        uri.path(),
-        kept.join("&")
-    )
 }

@@ -5,9 +5,11 @@ mod commands;
 mod contract;
 mod limits;
 mod listening;
+mod listings;
 mod remote;
 mod routes;
 mod services;
+mod stalled;
 
 use std::fmt::Debug;
 use std::time::Duration;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::contract::Api;
 
-fn request(method: &'static str, path: &str, body: &str, node: &Node) -> Request {
+pub(super) fn request(method: &'static str, path: &str, body: &str, node: &Node) -> Request {
     let mut request = Request::post(path, body).token(&node.http_token());
     request.method = method;
     request

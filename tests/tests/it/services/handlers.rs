@@ -7,7 +7,7 @@ use convoke_tests::{Fleet, artifact, eventually};
 use super::{Background, DEADLINE, cluster, output, quick, wait_for_output, wait_for_text};
 
 /// Writes a shell script that runs in the fleet's folder, and returns the command for it.
-fn script(fleet: &Fleet, name: &str, text: &str) -> String {
+pub(super) fn script(fleet: &Fleet, name: &str, text: &str) -> String {
     let (folder, path) = (fleet.folder().display(), fleet.folder().join(name));
     fs::write(&path, format!("cd {folder}\n{text}\n")).expect("the folder is writable");
     format!("sh {}", path.display())

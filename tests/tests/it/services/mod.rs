@@ -4,6 +4,7 @@ mod handlers;
 mod kv;
 mod messaging;
 mod storage;
+mod supervision;
 mod tags;
 
 use std::fs::{self, File};

@@ -1,0 +1,207 @@
+//! The process between a handler and its runner, which is the agent or `monitor --exec`.
+//!
+//! A runner that is killed cannot clean up, so each run has a supervisor: this program, started
+//! again with [`ARGUMENT`]. It starts the handler, enforces the time limit and reports the outcome.
+//! Then it stays for as long as the handler's background jobs do, to discard their output and reap
+//! them.
+//!
+//! Its standard output is a socket for one [`Job`] and its [`Progress`]; closing that early cancels
+//! the run. Its standard input is a pipe that closes when the runner's process ends.
+
+use std::future::pending;
+use std::os::fd::{AsFd as _, OwnedFd};
+use std::os::unix::process::CommandExt as _;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use futures_util::future::{FusedFuture as _, FutureExt as _};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::io::{self, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::UnixStream;
+use tokio::net::unix::pipe;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::timeout;
+
+use super::descendants::Descendants;
+use crate::logging;
+
+/// The only argument of a supervisor. It is not a command for users.
+pub(crate) const ARGUMENT: &str = "supervise-handler";
+/// How much of the standard error is kept for the report of a failure.
+const STDERR_BYTES_MAX: usize = 512;
+/// How long output still counts after the exit. A background job may keep the pipes open.
+const OUTPUT_LINGER: Duration = Duration::from_millis(100);
+
+/// One run of a program. It inherits the supervisor's environment.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Job {
+    pub(super) words: Vec<String>,
+    pub(super) stdin: Vec<u8>,
+    /// Output is cut to one byte more than this, so that the excess is noticed.
+    pub(super) output_bytes_max: usize,
+    pub(super) timeout: Duration,
+    /// Only the time limit ends it.
+    pub(super) is_detached: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Progress {
+    /// The id of the program's process and process group.
+    Started(i32),
+    /// The standard output, or why the run failed.
+    Finished(Result<Vec<u8>, String>),
+}
+
+/// Supervises one run, in a process that was started with [`ARGUMENT`].
+pub(crate) fn main() -> anyhow::Result<()> {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let supervised = (runtime.enable_all().build()).and_then(|it| it.block_on(supervise()));
+    supervised.context("cannot supervise a handler (this command is internal)")
+}
+
+async fn supervise() -> io::Result<()> {
+    let mut lifeline =
+        pipe::Receiver::from_owned_fd(std::io::stdin().as_fd().try_clone_to_owned()?)?;
+    let socket = std::io::stdout().as_fd().try_clone_to_owned()?;
+    let socket = std::os::unix::net::UnixStream::from(socket);
+    socket.set_nonblocking(true)?;
+    let mut runner = UnixStream::from_std(socket)?;
+    // A signal for every `convoke` process must not leave the handler unsupervised.
+    for kind in [
+        SignalKind::terminate(),
+        SignalKind::interrupt(),
+        SignalKind::hangup(),
+    ] {
+        drop(signal(kind)?);
+    }
+    let mut job: Job = receive(&mut runner).await?;
+    let mut command = Command::new(&job.words[0]);
+    command.args(&job.words[1..]).process_group(0);
+    command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+    let (mut descendants, child) = match Descendants::spawn(&mut command) {
+        Ok(spawned) => spawned,
+        Err(error) => {
+            let reason = format!("cannot run {}: {error}", job.words[0]);
+            return send(&mut runner, &Progress::Finished(Err(reason))).await;
+        }
+    };
+    let mut output =
+        Output::of(child, std::mem::take(&mut job.stdin)).inspect_err(|_| descendants.kill())?;
+    // A runner that is gone is noticed below.
+    let _ = send(&mut runner, &Progress::Started(descendants.leader())).await;
+    let outcome = tokio::select! {
+        outcome = run(&job, &mut descendants, &mut output) => outcome,
+        () = discard(&mut runner), if !job.is_detached => {
+            descendants.kill();
+            Err("cancelled".into())
+        }
+    };
+    let failure = outcome.as_ref().err().cloned();
+    let is_reported = send(&mut runner, &Progress::Finished(outcome))
+        .await
+        .is_ok();
+    if let Some(reason) = failure.filter(|_| !is_reported) {
+        let program = &job.words[0];
+        logging::print_error(&format!(
+            "convoke: the handler {program} failed: {reason}\n"
+        ));
+    }
+    let jobs = async {
+        tokio::select! {
+            () = descendants.ended() => return,
+            () = discard(&mut lifeline), if !job.is_detached => descendants.kill(),
+        }
+        descendants.ended().await;
+    };
+    tokio::join!(
+        jobs,
+        discard(&mut output.stdout),
+        discard(&mut output.stderr)
+    );
+    Ok(())
+}
+
+/// Waits for the program to exit, and kills it at the time limit.
+async fn run(
+    job: &Job,
+    descendants: &mut Descendants,
+    output: &mut Output,
+) -> Result<Vec<u8>, String> {
+    let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
+    let reading = async {
+        tokio::join!(
+            keep_start(&mut output.stdout, job.output_bytes_max + 1, &mut stdout),
+            keep_start(&mut output.stderr, STDERR_BYTES_MAX, &mut stderr),
+        );
+    };
+    let mut reading = Box::pin(reading.fuse());
+    let exit = async {
+        tokio::select! {
+            status = descendants.leader_exited() => status,
+            never = async { (&mut reading).await; pending().await } => never,
+        }
+    };
+    let Ok(status) = timeout(job.timeout, exit).await else {
+        descendants.kill();
+        return Err(format!("killed after {:.1?}", job.timeout));
+    };
+    if !reading.is_terminated() {
+        let _ = timeout(OUTPUT_LINGER, &mut reading).await;
+    }
+    drop(reading);
+    match String::from_utf8_lossy(&stderr).trim() {
+        _ if status.success() => Ok(stdout),
+        "" => Err(status.to_string()),
+        stderr => Err(format!("{status}: {stderr}")),
+    }
+}
+
+struct Output {
+    stdout: pipe::Receiver,
+    stderr: pipe::Receiver,
+}
+
+impl Output {
+    /// Takes the child's pipes, and writes its input in the background.
+    fn of(child: Child, input: Vec<u8>) -> io::Result<Self> {
+        fn piped(pipe: Option<impl Into<OwnedFd>>) -> OwnedFd {
+            pipe.expect("the command has three pipes").into()
+        }
+        let mut stdin = pipe::Sender::from_owned_fd(piped(child.stdin))?;
+        // A program need not read its input.
+        tokio::spawn(async move { stdin.write_all(&input).await });
+        Ok(Self {
+            stdout: pipe::Receiver::from_owned_fd(piped(child.stdout))?,
+            stderr: pipe::Receiver::from_owned_fd(piped(child.stderr))?,
+        })
+    }
+}
+
+/// Reads a pipe to its end, and keeps the first `limit` bytes.
+async fn keep_start(pipe: &mut pipe::Receiver, limit: usize, kept: &mut Vec<u8>) {
+    let mut start = pipe.take(limit as u64);
+    while start.read_buf(kept).await.is_ok_and(|read| read > 0) {}
+    discard(pipe).await;
+}
+
+/// Completes when the other end has closed.
+async fn discard(input: &mut (impl AsyncRead + Unpin)) {
+    let _ = io::copy(input, &mut io::sink()).await;
+}
+
+pub(super) async fn send(socket: &mut UnixStream, message: &impl Serialize) -> io::Result<()> {
+    let bytes = postcard::to_stdvec(message).map_err(io::Error::other)?;
+    socket.write_u64(bytes.len() as u64).await?;
+    socket.write_all(&bytes).await
+}
+
+pub(super) async fn receive<T: DeserializeOwned>(socket: &mut UnixStream) -> io::Result<T> {
+    let (length, mut bytes) = (socket.read_u64().await?, Vec::new());
+    socket.take(length).read_to_end(&mut bytes).await?;
+    postcard::from_bytes(&bytes).map_err(io::Error::other)
+}
