@@ -33,10 +33,8 @@ use crate::systemd::Notifier;
 
 /// How long open answers may take once the node has ended.
 const ANSWERS_WAIT: Duration = Duration::from_millis(500);
-/// The longest that a graceful leave may take: more than the largest `leave_linger` plus 4 s.
+/// The longest that a graceful leave may take after the drain.
 const LEAVE_WAIT: Duration = Duration::from_secs(15);
-/// How long a stop waits for handlers.
-const HANDLERS_WAIT: Duration = Duration::from_secs(15);
 /// How long a reload waits for the engine.
 const RELOAD_WAIT: Duration = Duration::from_secs(5);
 
@@ -103,6 +101,7 @@ struct Agent {
     api: Api,
     journal: JoinHandle<()>,
     handlers: handlers::configured::Handlers,
+    drain_timeout: Duration,
 }
 
 impl Agent {
@@ -120,10 +119,17 @@ impl Agent {
             epmd.clone(),
         );
         let starting = start::node(options, settings.node.address_timeout);
-        let (node, notices) = thread.spawn(starting).await??;
-        let (log, journal) = Journal::keep(notices);
-        let handlers =
-            handlers::configured::start(&node, &log, &settings.handlers.0, settings.handler_limits);
+        let (configured, limits) = (settings.handlers.0.clone(), settings.handler_limits);
+        let main = Handle::current();
+        let subscribed = thread.spawn(async move {
+            let (node, notices) = starting.await?;
+            // The node's one thread cannot deliver an event before the handlers have subscribed.
+            let _main = main.enter();
+            let (log, journal) = Journal::keep(notices);
+            let handlers = handlers::configured::start(&node, &log, &configured, limits);
+            anyhow::Ok((node, log, journal, handlers))
+        });
+        let (node, log, journal, handlers) = subscribed.await??;
         let discovery = Arc::new(Discovery::start(&node, settings));
         let details = Arc::new(details(&node, &data_dir, &discovery, epmd.as_deref()));
         let service = Service::new(node.clone(), log, discovery.clone(), epmd.clone(), details);
@@ -143,6 +149,7 @@ impl Agent {
             api,
             journal,
             handlers,
+            drain_timeout: settings.services.drain_timeout,
         })
     }
 
@@ -255,13 +262,21 @@ impl Agent {
         }
     }
 
-    /// Closes everything, and says goodbye to the cluster before. Who is down does not: its mates
-    /// would count without it, and each of those who go down after it sees a smaller side.
-    async fn end(self, goodbye: bool) {
-        let _ = tokio::time::timeout(HANDLERS_WAIT, self.handlers.idle()).await;
-        self.handlers.abandon();
+    /// Drains the node, leaves the cluster and closes everything. A downed node only lets its handlers
+    /// finish: if it left, the rest of its side would count a smaller cluster.
+    async fn end(self, is_graceful: bool) {
+        let deadline = tokio::time::Instant::now() + self.drain_timeout;
+        if is_graceful {
+            self.node.drain().await;
+        }
+        let _ = tokio::time::timeout_at(deadline, self.handlers.idle()).await;
+        let runs = self.handlers.abandon();
+        if runs > 0 {
+            let limit = self.drain_timeout;
+            warn!("abandoned {runs} handler runs after node.drain_timeout ({limit:?})");
+        }
         let node = async {
-            match goodbye {
+            match is_graceful {
                 true => self.node.shutdown().await,
                 false => self.node.halt().await,
             }

@@ -87,6 +87,9 @@ pub(crate) enum KvCommand {
         /// Read the key that this node owns
         #[arg(long, value_name = "NODE", value_parser = cli_name)]
         owner: Option<NodeName>,
+        /// Use the keys that the node has, even if it is not ready
+        #[arg(long)]
+        stale: bool,
         /// Print the entry as JSON
         #[arg(long)]
         json: bool,
@@ -99,6 +102,9 @@ pub(crate) enum KvCommand {
         /// List only the keys that this node owns
         #[arg(long, value_name = "NODE", value_parser = cli_name)]
         owner: Option<NodeName>,
+        /// Use the keys that the node has, even if it is not ready
+        #[arg(long)]
+        stale: bool,
         /// Print JSON
         #[arg(long)]
         json: bool,
@@ -117,6 +123,9 @@ pub(crate) enum KvCommand {
         /// Watch only keys that start with this
         #[arg(default_value = "", hide_default_value = true)]
         prefix: String,
+        /// Use the keys that the node has, even if it is not ready
+        #[arg(long)]
+        stale: bool,
         /// Print one JSON object per line
         #[arg(long)]
         json: bool,

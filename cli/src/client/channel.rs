@@ -111,12 +111,13 @@ impl Channel {
     }
 
     pub(super) async fn stream(&self, request: Request) -> anyhow::Result<Incoming> {
-        self.within(READ_TIMEOUT, self.open(request)).await?
+        self.within(read_timeout(&request), self.open(request))
+            .await?
     }
 
     pub(super) async fn fetch(&self, request: Request, extra: Duration) -> anyhow::Result<Bytes> {
         let limit = match request.method().is_safe() {
-            true => READ_TIMEOUT,
+            true => read_timeout(&request),
             false => CHANGE_TIMEOUT.saturating_add(extra),
         };
         self.within(limit, async { self.read(self.open(request).await?).await })
@@ -211,6 +212,14 @@ impl fmt::Display for Channel {
             Self::Local { name, .. } => write!(f, "{name}"),
             Self::Remote(remote) => write!(f, "http://{}", remote.authority),
         }
+    }
+}
+
+/// A node that is not ready holds a read of keys for up to 15 s.
+fn read_timeout(request: &Request) -> Duration {
+    match request.uri().path().starts_with("/v1/kv") {
+        true => CHANGE_TIMEOUT,
+        false => READ_TIMEOUT,
     }
 }
 

@@ -43,8 +43,15 @@ pub(super) async fn run(
                 (_, key) => writeln!(out, "Deleted {key}.")?,
             }
         }
-        KvCommand::Get { key, owner, json } => {
-            let url = Url::new("/v1/kv", &[&key]).with("owner", owner);
+        KvCommand::Get {
+            key,
+            owner,
+            stale,
+            json,
+        } => {
+            let url = Url::new("/v1/kv", &[&key])
+                .with("owner", owner)
+                .with("stale", stale.then_some(true));
             let entry: KvEntry = client.json(Method::GET, &url, Vec::new()).await?;
             if json {
                 return print_json(out, &entry);
@@ -54,11 +61,13 @@ pub(super) async fn run(
         KvCommand::List {
             prefix,
             owner,
+            stale,
             json,
         } => {
             let url = Url::new("/v1/kv", &[])
                 .with("prefix", [prefix])
-                .with("owner", owner);
+                .with("owner", owner)
+                .with("stale", stale.then_some(true));
             let line = |entry: &KvEntry| format!("{} = {}", name(entry), preview(entry));
             list(&client, url.as_str(), json, line, out).await?;
         }
@@ -66,7 +75,16 @@ pub(super) async fn run(
             let line = |it: &KvConflict| format!("{}  {}", escape::line(&it.at), overwritten(it));
             list(&client, "/v1/kv-conflicts", json, line, out).await?;
         }
-        KvCommand::Watch { prefix, json } => watch(&client, &prefix, json, out).await?,
+        KvCommand::Watch {
+            prefix,
+            stale,
+            json,
+        } => {
+            let url = Url::new("/v1/kv-watch", &[])
+                .with("prefix", [prefix])
+                .with("stale", stale.then_some(true));
+            watch(&client, &url, json, out).await?;
+        }
         KvCommand::Import { file } => import(&client, &file, out).await?,
     }
     Ok(())
@@ -112,15 +130,9 @@ async fn write(
     }
 }
 
-async fn watch(
-    client: &Client,
-    prefix: &str,
-    json: bool,
-    out: &mut dyn Write,
-) -> anyhow::Result<()> {
+async fn watch(client: &Client, url: &Url, json: bool, out: &mut dyn Write) -> anyhow::Result<()> {
     let mut interrupt = Interrupt::listen()?;
-    let url = Url::new("/v1/kv-watch", &[]).with("prefix", [prefix]);
-    let mut events = Events::new(client.stream(Method::GET, &url, Vec::new()).await?);
+    let mut events = Events::new(client.stream(Method::GET, url, Vec::new()).await?);
     while let Some(event) = interrupt.or(events.expect_next(client)).await.transpose()? {
         let line = match serde_json::from_str(&event)? {
             KvEvent::Missed => bail!(

@@ -10,6 +10,6 @@ mod kv;
 mod lifecycle;
 mod ownership;
 mod queries;
+mod released;
 mod replacement;
 mod sync;
-mod released;

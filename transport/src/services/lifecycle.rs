@@ -18,6 +18,8 @@ use super::task::Task;
 const READ_WAIT: Duration = Duration::from_secs(15);
 /// How long a change of cluster waits to hand off the old cluster's data, and for the new one's.
 const CHANGE_WAIT: Duration = Duration::from_secs(3);
+/// The least time that the task gets to begin a drain.
+const BEGIN_WAIT: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Status {
@@ -138,7 +140,12 @@ impl Handle {
 
     async fn drain_once(&self) -> Abandoned {
         let deadline = Instant::now() + self.drain_timeout;
-        if self.run(Task::begin_drain).await.is_err() {
+        // The task may be stuck, but a limit of zero must still begin the phase.
+        let begun = timeout(
+            self.drain_timeout.max(BEGIN_WAIT),
+            self.run(Task::begin_drain),
+        );
+        if begun.await == Ok(Err(ServiceError::Stopped)) {
             return Abandoned::default();
         }
         let is_finished = |status: &Status| status.abandoned(0) == Abandoned::default();

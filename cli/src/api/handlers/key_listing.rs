@@ -8,12 +8,13 @@ use std::vec;
 
 use axum::http::{Uri, header};
 use axum::response::{IntoResponse as _, Response};
-use convoke::services::Entry;
+use convoke::services::{Entry, Kv};
 use convoke::{Key, Node};
 use convoke_core::NodeName;
 use futures_util::stream;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
+use super::kv::reader;
 use super::listing;
 use super::parameters::Parameters;
 use crate::api::problem::Problem;
@@ -21,7 +22,8 @@ use crate::api::services::KvEntry;
 use crate::config::local_name;
 
 pub(super) async fn respond(node: Node, uri: &Uri) -> Result<Response, Problem> {
-    let parameters = Parameters::only(uri, &["prefix", "owner", "limit", "after", "after_owner"])?;
+    let known = ["prefix", "owner", "limit", "after", "after_owner", "stale"];
+    let parameters = Parameters::only(uri, &known)?;
     let limit = parameters.one("limit", |text| {
         text.parse().or(Err("expected a positive integer"))
     })?;
@@ -34,7 +36,7 @@ pub(super) async fn respond(node: Node, uri: &Uri) -> Result<Response, Problem> 
         last: None,
         rest: Vec::new().into_iter(),
     };
-    let mut entries = keys.matching().await?;
+    let mut entries = keys.matching(reader(&keys.node, &parameters)?).await?;
     let is_after = |entry: &Arc<Entry>| keys.after.precedes(entry.key());
     let headers = listing::paginate(uri, &mut entries, limit, is_after, |it| cursor(it.key()));
     if headers.contains_key(header::LINK) {
@@ -71,15 +73,15 @@ impl KeyListing {
 
     /// Lists the rest of the page again, and takes its first entry.
     async fn refresh(&mut self) -> Result<Option<Arc<Entry>>, Problem> {
-        let mut entries = self.matching().await?;
+        let mut entries = self.matching(self.node.kv().stale()).await?;
         let is_in_page = |key: &Key| self.last.as_ref().is_none_or(|last| key <= last);
         entries.retain(|entry| self.after.precedes(entry.key()) && is_in_page(entry.key()));
         self.rest = weak(&entries);
         Ok(self.rest.next().and_then(|entry| entry.upgrade()))
     }
 
-    async fn matching(&self) -> Result<Vec<Arc<Entry>>, Problem> {
-        let mut entries = self.node.kv().list(&self.prefix).await?;
+    async fn matching(&self, kv: Kv<'_>) -> Result<Vec<Arc<Entry>>, Problem> {
+        let mut entries = kv.list(&self.prefix).await?;
         entries.retain(|entry| self.owner.is_none() || entry.key().owner == self.owner);
         Ok(entries)
     }

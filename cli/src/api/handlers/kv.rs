@@ -8,6 +8,7 @@ use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::sse::Event;
 use axum::response::{IntoResponse as _, Response};
 use axum::{Extension, Json};
+use convoke::services::Kv;
 use convoke::{Key, Node};
 use futures_util::StreamExt as _;
 
@@ -29,6 +30,7 @@ use crate::config::local_name;
         ("limit" = Option<usize>, Query, minimum = 1, description = "Page size; unlimited by default"),
         ("after" = Option<String>, Query, description = "The last key of the previous page"),
         ("after_owner" = Option<String>, Query, description = "The owner of that entry, or empty for a cluster-wide one. Without it, all entries of that key are skipped"),
+        ("stale" = Option<bool>, Query, description = "Use the keys that the node has, even if it is not ready"),
     ),
     responses(
         (status = 200, description = "One page of entries", body = Vec<KvEntry>, headers(
@@ -49,6 +51,7 @@ pub(in crate::api) async fn list_keys(
     params(
         ("key" = String, Path, description = "May contain slashes"),
         ("owner" = Option<String>, Query, description = "Read this node's key instead of the cluster-wide one"),
+        ("stale" = Option<bool>, Query, description = "Use the keys that the node has, even if it is not ready"),
     ),
     responses(
         (status = 200, description = "The value, or the whole entry with `Accept: application/json`",
@@ -63,8 +66,9 @@ pub(in crate::api) async fn get_key(
     uri: Uri,
 ) -> Result<Response, Problem> {
     let mut key = Key::from(name);
-    key.owner = Parameters::only(&uri, &["owner"])?.one("owner", local_name)?;
-    let Some(entry) = service.node.kv().get(key.clone()).await? else {
+    let parameters = Parameters::only(&uri, &["owner", "stale"])?;
+    key.owner = parameters.one("owner", local_name)?;
+    let Some(entry) = reader(&service.node, &parameters)?.get(key.clone()).await? else {
         let owner = key.owner.map(|owner| format!(" of {owner}"));
         let detail = format!(
             "the key {:?}{} has no value",
@@ -123,7 +127,9 @@ pub(in crate::api) async fn delete_key(
     uri: Uri,
 ) -> Answer<Accepted> {
     let node = &service.node;
-    let existed = Some(node.kv().delete(written_key(node, &name, &uri)?).await?);
+    let knows = node.lifecycle().is_synchronized;
+    let existed = node.kv().delete(written_key(node, &name, &uri)?).await?;
+    let existed = (existed || knows).then_some(existed);
     Ok(Json(Accepted {
         existed,
         ..accepted(node)
@@ -132,7 +138,10 @@ pub(in crate::api) async fn delete_key(
 
 /// Stream the present keys, then every change
 #[utoipa::path(get, path = "/v1/kv-watch",
-    params(("prefix" = Option<String>, Query, description = "Only keys that start with this")),
+    params(
+        ("prefix" = Option<String>, Query, description = "Only keys that start with this"),
+        ("stale" = Option<bool>, Query, description = "Use the keys that the node has, even if it is not ready"),
+    ),
     responses(
         (status = 200, description = "Server-sent events; the schema describes each `data` field",
             body = KvEvent, content_type = "text/event-stream"),
@@ -144,9 +153,10 @@ pub(in crate::api) async fn watch_keys(
     Extension(caller): Extension<Caller>,
     uri: Uri,
 ) -> Result<Response, Problem> {
-    let prefix = prefix(&Parameters::only(&uri, &["prefix"])?)?;
+    let parameters = Parameters::only(&uri, &["prefix", "stale"])?;
+    let prefix = prefix(&parameters)?;
     let permit = service.streams.acquire(caller.role)?;
-    let changes = service.node.kv().watch(&prefix).await?;
+    let changes = reader(&service.node, &parameters)?.watch(&prefix).await?;
     let changes = changes.take_while(|change| ready(change.is_ok()));
     let events = changes.filter_map(|change| ready(change.ok().as_ref().and_then(KvEvent::of)));
     let events = events.chain(futures_util::stream::iter([KvEvent::Missed]));
@@ -170,6 +180,13 @@ pub(in crate::api) async fn list_conflicts(
     let held_bytes = bytes.sum();
     let items = (conflicts.into_iter()).map(|(at, conflict)| Ok(KvConflict::of(at, &conflict)));
     super::listing::respond(futures_util::stream::iter(items), held_bytes).await
+}
+
+pub(super) fn reader<'a>(node: &'a Node, parameters: &Parameters) -> Result<Kv<'a>, Problem> {
+    match parameters.one("stale", str::parse)? {
+        Some(true) => Ok(node.kv().stale()),
+        _ => Ok(node.kv()),
+    }
 }
 
 fn prefix(parameters: &Parameters) -> Result<String, Problem> {

@@ -77,6 +77,20 @@ fn a_node_that_cannot_fetch_the_keys_says_so_and_denies_none() {
     let status = lifecycle(&nodes[1]);
     assert_eq!(status["phase"], "synchronizing");
     assert!(status["reason"].is_string(), "{status}");
+    for read in [&["kv", "list", "--stale"][..], &["cluster", "status"]] {
+        nodes[1].convoke(read).expect_code(0);
+    }
+    let stale = nodes[1].convoke(&["kv", "get", "fill/0", "--stale"]);
+    stale.expect_code(1).expect_complaint(&["has no value"]);
+    eventually("the keys are reported as out of sync", DEADLINE, || {
+        let status = nodes[1].convoke(&["cluster", "status"]).stdout;
+        let is_reported = status.contains("UNHEALTHY:   this node's keys have not matched");
+        is_reported.then_some(()).ok_or(status)
+    });
+    let page = nodes[1].api().send("GET /metrics", "").unwrap().body;
+    for sample in ["kv_out_of_sync 1", "lifecycle{phase=\"synchronizing\"} 1"] {
+        assert!(page.contains(&format!("convoke_{sample}\n")), "{page}");
+    }
 
     unblock_rpc(&network, 1);
     wait_until_ready(&nodes[1]);
