@@ -282,6 +282,7 @@ mod tests {
             stopped_nodes,
             members: Vec::new(),
             health: None,
+            lifecycle: None,
         }
     }
 

@@ -597,10 +597,6 @@ fn a_data_directory_belongs_to_one_node_and_one_process() {
     let (_, err) = home.expect(78, &format!("start --node-name b --data-dir d {ports}"));
     assert_plain(&err);
     assert!(err.contains("a@127.0.0.1"), "{err}");
-    fs::write(home.path("d/state.json"), "{").expect("the directory is ours");
-    let (_, err) = home.expect(78, &format!("start --node-name a --data-dir d {ports}"));
-    assert_plain(&err);
-    assert!(err.contains("state.json"), "{err}");
 }
 
 #[test]

@@ -7,6 +7,7 @@ use tokio::time::timeout;
 
 use super::Node;
 use crate::command::Command;
+use crate::error::StoreError;
 use crate::health::Health;
 use crate::quic::link::Close;
 use crate::services::{Abandoned, Lifecycle, Phase, Unreplicated};
@@ -110,7 +111,10 @@ impl Node {
     /// Not cancel safe: what is dropped leaves the node running, or ends as [`Node::abort`] does.
     pub async fn halt(&self) {
         let services = timeout(LAST_WRITE_TIMEOUT, self.0.started.services.flush());
-        let _ = tokio::join!(self.flush_within(LAST_WRITE_TIMEOUT), services);
+        let (state, keys) = tokio::join!(self.flush_within(LAST_WRITE_TIMEOUT), services);
+        if matches!(state, Err(StoreError::Timeout(_))) || keys.is_err() {
+            tracing::warn!(node = %self.name(), "abandoned the last write to the data directory after {LAST_WRITE_TIMEOUT:?}: check the disk");
+        }
         self.abort();
         self.closed().await;
     }
