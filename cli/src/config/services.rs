@@ -1,4 +1,4 @@
-//! The `[kv]`, `[events]` and `[handlers]` tables, and the limit of a drain.
+//! The `[kv]`, `[events]` and `[handlers]` tables.
 
 use super::key::{Key, key};
 use super::value::{Parse, Raw};
@@ -8,8 +8,6 @@ const HANDLERS_MAX: usize = 64;
 
 pub(super) fn keys() -> Vec<Key> {
     vec![
-        key("node.drain_timeout", |s| &mut s.services.drain_timeout, "How long a graceful stop may take to hand writes and events to a member, and to finish calls, queries and handlers. Allow the service manager 15 s more.")
-            .within(0, 3_600_000),
         key("kv.value_bytes_max", |s| &mut s.services.value_bytes_max, "Largest value that this node writes to the key-value state, in bytes.")
             .within(1, 1 << 20),
         key("kv.total_bytes_max", |s| &mut s.services.kv_bytes_max, "Size of the key-value state, in bytes, above which this node refuses writes that grow it. An entry counts as its key, its value and 128 bytes. Use the same value on all nodes.")
