@@ -31,9 +31,10 @@ fn launch(fleet: &Fleet) -> Launch {
     launch.env("CONVOKE_NODE_DATA_DIR", data)
 }
 
+/// Without quorum the node is not ready, and lists only on request what it has.
 fn wait_for_keys(node: &Node, prefix: &str, expected: &Value) {
     eventually("the keys are listed", Duration::from_secs(60), || {
-        let listed = node.convoke(&["kv", "list", prefix, "--json"]);
+        let listed = node.convoke(&["kv", "list", prefix, "--json", "--stale"]);
         let keys: Value = listed.stdout.parse().map_err(|_| format!("{listed:?}"))?;
         assert_eq!(
             keys.as_array().map(Vec::len),
@@ -78,6 +79,7 @@ fn the_released_data_directory_and_secret_file_open_whole() {
         {"key": "load", "value": "0.7", "owner": NAME},
     ]);
     wait_for_keys(&node, "", &keys);
+    assert_eq!(node.convoke(&["kv", "get", "changed"]).stdout, "new");
     node.convoke(&["kv", "import", "data/kv-backup-1.json"])
         .expect_code(0);
     let imported = json!([
