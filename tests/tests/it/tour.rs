@@ -71,6 +71,7 @@ fn three_shells_on_one_machine() {
         [
             "cluster",
             "health",
+            "lifecycle",
             "local",
             "members",
             "running_nodes",

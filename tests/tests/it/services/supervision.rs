@@ -188,7 +188,13 @@ fn a_stop_finishes_the_runs_and_queues() {
 #[test]
 fn a_stop_reports_the_runs_and_queues_that_it_abandons() {
     let fleet = Fleet::new();
-    let mut node = start(&fleet, "user", FAMILY, &["--set", "handlers.timeout=10m"]);
+    let limits = [
+        "--set",
+        "handlers.timeout=10m",
+        "--set",
+        "node.drain_timeout=1s",
+    ];
+    let mut node = start(&fleet, "user", FAMILY, &limits);
     let pids = start_families(&fleet, &node);
     for _ in 0..3 {
         output(&node, &["event", "queued"]);
@@ -196,8 +202,9 @@ fn a_stop_reports_the_runs_and_queues_that_it_abandons() {
     node.signal(Signal::TERM);
     assert_eq!(node.wait_until_ended(DEADLINE), Some(0));
     node.wait_for_log(&["WARN", "abandoned and killed", "slow"]);
-    let log = node.wait_for_log(&["WARN", "abandoned", "queued, with 2 more"]);
-    assert_eq!(log.matches("abandoned").count(), 2, "{log}");
+    node.wait_for_log(&["WARN", "abandoned", "queued, with 2 more"]);
+    let log = node.wait_for_log(&["WARN", "abandoned 4 handler runs"]);
+    assert_eq!(log.matches("abandoned").count(), 3, "{log}");
     wait_until_ended(&pids);
 }
 
