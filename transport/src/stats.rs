@@ -99,7 +99,8 @@ pub struct ServiceStats {
     pub messages_dropped: u64,
     /// Messages that could not be decoded.
     pub messages_malformed: u64,
-    /// Writes, events, queries and calls that the [drain](crate::Node::drain) abandoned.
+    /// Writes, events, queries and calls that the [drain](crate::Node::drain) abandoned, or 1 for a
+    /// handoff alone.
     pub abandoned: u64,
 }
 

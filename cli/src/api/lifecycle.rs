@@ -38,8 +38,8 @@ fn reason(lifecycle: &convoke::Lifecycle) -> Option<String> {
             "the node needs quorum to learn whether the cluster has keys".into()
         }
         (Phase::Synchronizing, None) if keys == 0 => {
-            "no member that may hold keys has answered yet: if this lasts, check that the RPC \
-             port is reachable"
+            "waiting for members that may hold keys: if this lasts, test their RPC port with \
+             `convoke diagnose --all`"
                 .into()
         }
         (Phase::Synchronizing, expected) => {

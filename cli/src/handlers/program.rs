@@ -73,7 +73,8 @@ fn start_supervisor(input: &Input) -> io::Result<UnixStream> {
         false => Stdio::null(),
     };
     Command::new(this_program()?)
-        .arg0("convoke")
+        // `pkill -9 -f convoke` must not match it, or nothing would end the handler.
+        .arg0("supervisor")
         .arg(supervisor::ARGUMENT)
         .envs(input.environment.iter().cloned())
         .env_remove("NOTIFY_SOCKET")

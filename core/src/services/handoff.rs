@@ -68,6 +68,11 @@ impl Handoff {
         (self.writes.is_empty() && self.events.is_empty()) || self.receipts.values().any(is_safe)
     }
 
+    /// Whether any member has everything, even one that is stopping.
+    pub(super) fn has_copy(&self) -> bool {
+        self.is_confirmed() || self.receipts.values().any(Receipt::is_complete)
+    }
+
     /// Whether there is no point in asking further.
     pub(super) fn is_finished(&self, cx: &Context) -> bool {
         let complete = self.receipts.values().filter(|it| it.is_complete());

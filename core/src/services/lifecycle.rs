@@ -52,6 +52,8 @@ pub struct Outstanding {
     pub queries: usize,
     /// Whether a member that keeps running has confirmed the current handoff.
     pub is_replicated: bool,
+    /// Whether this node has keys, and no member, running or stopping, has confirmed that handoff.
+    pub is_only_copy: bool,
     /// Whether the current handoff still has members to ask.
     pub is_handing_off: bool,
 }

@@ -196,8 +196,9 @@ impl Services {
         Outstanding {
             writes: self.kv.unreplicated(),
             events: self.events.unreplicated(),
-            queries: self.queries.in_progress(self.cx.now.instant),
+            queries: self.queries.in_progress(&self.cx),
             is_replicated: handoff.is_some_and(Handoff::is_confirmed),
+            is_only_copy: self.kv.usage().keys > 0 && !handoff.is_some_and(Handoff::has_copy),
             is_handing_off: handoff.is_some_and(|handoff| !handoff.is_finished(&self.cx)),
         }
     }

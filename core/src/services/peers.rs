@@ -138,6 +138,11 @@ impl Peers {
         self.has_holder
     }
 
+    /// Whether the local node announces keys.
+    pub(super) fn is_holder(&self) -> bool {
+        self.me.release == Release::Current { holds_keys: true }
+    }
+
     /// Whether this is a peer or the local node.
     pub(super) fn contains(&self, id: NodeId) -> bool {
         self.get(id).is_some()

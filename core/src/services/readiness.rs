@@ -3,10 +3,11 @@
 //! Members announce in their profile whether they hold keys, so a cluster without any needs no
 //! message. Otherwise the node asks holders for their inventory. It is synchronized once it has seen
 //! every write of a holder that is synchronized itself. If none is, as after a restart of the whole
-//! cluster, it needs quorum and the writes of all holders, or of [`HOLDERS_MAX`] of them.
+//! cluster, it needs quorum and the writes of all holders, or of [`HOLDERS_MAX`] of them. After
+//! [`SILENCE_WAIT`], a majority of the holders is enough.
 //!
 //! Members of release 0.1.1 announce nothing, so each counts as a holder until it has answered or
-//! [`OLD_RELEASE_WAIT`] has passed. After that time, the keys of one such member are enough.
+//! that time has passed. After that time, the keys of one such member are enough.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,8 +21,8 @@ use crate::time::Instant;
 
 const HOLDERS_MAX: usize = 8;
 const ASK_INTERVAL: Duration = Duration::from_millis(250);
-/// Lets a node become ready beside older members whose RPC port is blocked.
-const OLD_RELEASE_WAIT: Duration = Duration::from_secs(10);
+/// Lets a node become ready beside members whose RPC port is blocked.
+const SILENCE_WAIT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(super) struct Readiness {
@@ -53,6 +54,7 @@ struct Search {
     merged: BTreeSet<NodeId>,
     /// Whether one of them runs release 0.1.1 and had keys.
     has_old_copy: bool,
+    keys_expected: Option<usize>,
     /// When the search found its first holder.
     since: Option<Instant>,
     /// `None` while there is no holder to ask.
@@ -76,8 +78,7 @@ impl Readiness {
 
     /// The number of keys of the largest holder that has answered.
     pub(super) fn keys_expected(&self) -> Option<usize> {
-        let awaited = self.search()?.awaited.values();
-        awaited.filter_map(|inventory| inventory.key_count).max()
+        self.search()?.keys_expected
     }
 
     pub(super) fn on_members(&mut self, cx: &Context, before: &Peers, has_quorum: bool) {
@@ -101,6 +102,7 @@ impl Readiness {
             return;
         };
         if !kv.covers_all(writes) {
+            search.keys_expected = search.keys_expected.max(inventory.key_count);
             kv.pull(cx, from, false);
         }
         // The first answer is the goal: later ones would move it for as long as writes continue.
@@ -156,13 +158,20 @@ impl Search {
         false
     }
 
+    /// Whether this node has the writes of most holders, counting itself if it is one.
+    fn has_majority(&self, cx: &Context) -> bool {
+        let holders = holders(&cx.peers, false);
+        let (merged, open): (Vec<_>, Vec<_>) = holders.partition(|it| self.merged.contains(it));
+        merged.len() + usize::from(cx.peers.is_holder()) > open.len()
+    }
+
     /// Asks a holder if that is due. Returns whether there is none left to wait for.
     fn ask(&mut self, cx: &mut Context, kv: &Replica, with_old: bool) -> bool {
         let now = cx.now.instant;
-        let is_late = (self.since).is_some_and(|since| now - since >= OLD_RELEASE_WAIT);
+        let is_late = (self.since).is_some_and(|since| now - since >= SILENCE_WAIT);
         let is_open = |peer: &NodeId| !self.merged.contains(peer);
         let has_enough = self.merged.len() >= HOLDERS_MAX
-            || (is_late && self.has_old_copy)
+            || (is_late && (self.has_old_copy || self.has_majority(cx)))
             || !holders(&cx.peers, with_old && !is_late).any(|peer| is_open(&peer));
         if has_enough && self.awaited.is_empty() {
             self.ask_at = None;

@@ -92,6 +92,26 @@ fn after_a_restart_of_all_nodes_each_is_ready_with_the_writes_of_all() {
 }
 
 #[test]
+fn after_a_restart_of_all_nodes_one_unreachable_holder_only_delays_the_others() {
+    let mut cluster = with_keys(3, 12, 1);
+    (0..3).for_each(|node| cluster.kill(node));
+    cluster.broken = vec![[0, 2], [1, 2]];
+    (0..3).for_each(|node| cluster.start(node));
+    assert!(cluster.await_ready(0, secs(15)) && cluster.await_ready(1, secs(15)));
+    assert!(!cluster.await_ready(2, secs(60)));
+}
+
+#[test]
+fn a_node_that_stops_without_a_peer_knows_that_it_may_have_the_only_copy() {
+    let mut cluster = with_keys(3, 13, 1);
+    cluster.cut(&[1]);
+    cluster.run(secs(4));
+    cluster.act(1, |it, now| it.drain(now));
+    let work = cluster.services(1).outstanding();
+    assert!(work.is_only_copy && !work.is_handing_off);
+}
+
+#[test]
 fn nodes_are_ready_without_the_last_holder_and_synchronize_if_it_returns() {
     let mut cluster = with_keys(3, 5, 100);
     (0..3).for_each(|node| cluster.kill(node));

@@ -139,7 +139,7 @@ fn judged_by_us(code: TransportErrorCode, reason: &str) -> String {
             "was refused: it uses an incompatible protocol version".to_owned()
         }
         _ if code == TransportErrorCode::CONNECTION_REFUSED => {
-            "is too busy to accept a connection".to_owned()
+            "is stopping, or too busy to accept a connection".to_owned()
         }
         _ => format!("was refused: {code} {reason}"),
     }
@@ -159,7 +159,7 @@ fn judged_by_peer(code: TransportErrorCode, reason: &str) -> String {
             "refused this node: it uses an incompatible protocol version".to_owned()
         }
         _ if code == TransportErrorCode::CONNECTION_REFUSED => {
-            "is too busy to accept a connection".to_owned()
+            "is stopping, or too busy to accept a connection".to_owned()
         }
         _ => format!("refused this node: {code} {reason}"),
     }

@@ -148,14 +148,18 @@ impl Handle {
         if begun.await == Ok(Err(ServiceError::Stopped)) {
             return Abandoned::default();
         }
-        let is_finished = |status: &Status| status.abandoned(0) == Abandoned::default();
+        // An unreachable member may return for this node's own work, but is not awaited for the rest.
+        let is_finished = |status: &Status| {
+            let left = status.abandoned(0);
+            !status.work.is_handing_off && left.writes + left.events + left.queries == 0
+        };
         let finished = async { tokio::join!(self.wait_for(is_finished), self.links.calls.wait()) };
         let _ = timeout_at(deadline, finished).await;
         let abandoned = self.links.status.borrow().abandoned(self.links.calls.len());
         if abandoned != Abandoned::default() {
-            lock(&self.links.stats).abandoned +=
-                abandoned.writes + abandoned.events + abandoned.queries + abandoned.calls;
-            tracing::warn!(node = %self.links.shared.name(), "the drain ended after {:?} and {abandoned}", self.drain_timeout);
+            let count = abandoned.writes + abandoned.events + abandoned.queries + abandoned.calls;
+            lock(&self.links.stats).abandoned += count.max(1);
+            tracing::warn!(node = %self.links.shared.name(), "the drain {abandoned}");
         }
         abandoned
     }
@@ -171,7 +175,7 @@ impl Handle {
 }
 
 impl Status {
-    /// What the node would abandon if it stopped now. The last member of a cluster owes nobody a copy.
+    /// What the node would abandon if it stopped now. The last member has nobody to send its work to.
     fn abandoned(&self, calls: usize) -> Abandoned {
         let is_owed = self.has_members && !self.work.is_replicated;
         Abandoned {
@@ -179,27 +183,29 @@ impl Status {
             events: if is_owed { self.work.events } else { 0 },
             queries: self.work.queries as u64,
             calls: calls as u64,
-            is_copy_unconfirmed: self.work.is_handing_off,
+            is_copy_unconfirmed: self.work.is_handing_off || self.work.is_only_copy,
         }
     }
 }
 
 impl fmt::Display for Abandoned {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            writes,
-            events,
-            queries,
-            calls,
-            ..
-        } = self;
-        write!(
-            f,
-            "abandoned {writes} writes, {events} events, {queries} queries and {calls} calls"
-        )?;
-        if self.is_copy_unconfirmed || *writes > 0 {
+        let counts = [
+            (self.writes, "writes"),
+            (self.events, "events"),
+            (self.queries, "queries"),
+            (self.calls, "calls"),
+        ];
+        let counts = counts.iter().filter(|(count, _)| *count > 0);
+        let counts = Vec::from_iter(counts.map(|(count, what)| format!("{what}: {count}")));
+        match counts.is_empty() {
+            false => write!(f, "abandoned work ({})", counts.join(", "))?,
+            true if self.is_copy_unconfirmed => f.write_str("abandoned its handoff")?,
+            true => f.write_str("abandoned nothing")?,
+        }
+        if self.is_copy_unconfirmed || self.writes > 0 {
             f.write_str(
-                "; no member confirmed that it holds this node's data, so keep its data directory",
+                ": this node may have the only copy of some keys or events, so keep its data directory",
             )?;
         }
         Ok(())

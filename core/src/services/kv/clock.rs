@@ -26,6 +26,9 @@ const ERA: u64 = (ERA_MS_MAX + 1) << ERA_COUNTER_BITS;
 const WALL_MS_MAX: u64 = (ERA_ONE - 1) >> COUNTER_BITS;
 /// How far ahead of the wall clock the logical clock may run.
 const DRIFT_MS_MAX: u64 = 60_000;
+/// How far ahead a replaced timestamp must be to begin an era. An era is permanent, and outranks
+/// writes by nodes that have never seen the key, so ordinary skew is left to pass by itself.
+const ERA_SKEW_MS_MIN: u64 = 600_000;
 
 /// A hybrid logical timestamp. It orders the writes to one key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -85,7 +88,8 @@ impl Clock {
             self.last = Stamp::default();
         }
         self.last = self.last.next().max(Stamp::at(wall_ms));
-        let era = match (replaced.era(), replaced.is_plausible(wall_ms)) {
+        let is_near = replaced.millis() <= wall_ms.saturating_add(ERA_SKEW_MS_MIN);
+        let era = match (replaced.era(), is_near) {
             (era, true) => era,
             (None, false) => Some(ERA_ONE),
             (Some(era), false) => Some(era.checked_add(ERA).unwrap_or(era)),

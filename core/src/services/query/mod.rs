@@ -168,8 +168,8 @@ impl Queries {
     }
 
     /// The number of queries that this node is asking or answering.
-    pub(super) fn in_progress(&self, now: Instant) -> usize {
-        self.asking.len() + self.serving.running(now)
+    pub(super) fn in_progress(&self, cx: &Context) -> usize {
+        self.asking.len() + self.serving.running(cx)
     }
 
     pub(super) fn on_members(&mut self, cx: &Context) {

@@ -111,10 +111,11 @@ impl Serving {
         while self.reply_bytes > REPLY_BYTES_MAX && self.forget_oldest(cx.now.instant) {}
     }
 
-    /// The number of queries whose handler may still reply.
-    pub(super) fn running(&self, now: Instant) -> usize {
-        let is_running = |served: &&Served| served.reply.is_none() && now < served.deadline;
-        self.queries.values().filter(is_running).count()
+    /// The number of other members' queries whose handler may still reply.
+    pub(super) fn running(&self, cx: &Context) -> usize {
+        let is_running = |it: &&Served| it.reply.is_none() && cx.now.instant < it.deadline;
+        let running = self.queries.values().filter(is_running);
+        running.filter(|it| it.route.peer != cx.me.id()).count()
     }
 
     pub(super) fn on_members(&mut self, cx: &Context) {

@@ -111,16 +111,13 @@ async fn a_drain_logs_and_counts_what_it_abandons() {
     let confirmed = node.confirm_replicated(limit).await;
     assert_eq!(confirmed, Err(Unreplicated::Timeout(limit)));
     node.shutdown().await;
-    log.says(&[
-        "WARN",
-        "abandoned 1 writes, 1 events, 1 queries and 0 calls",
-    ])
-    .await;
+    log.says(&["WARN", "abandoned work (writes: 1, events: 1, queries: 1)"])
+        .await;
     assert_eq!(node.stats().services.abandoned, 3);
 }
 
 #[tokio::test]
-async fn a_leave_hands_off_and_the_last_member_abandons_nothing() {
+async fn a_leave_hands_off_and_the_last_member_reports_that_it_has_the_only_copy() {
     let nodes = fleet(2, |_| ()).await;
     for n in 0..50 {
         let value = vec![n; 64 << 10];
@@ -132,5 +129,6 @@ async fn a_leave_hands_off_and_the_last_member_abandons_nothing() {
     nodes[0].kv().put("alone", "").await.unwrap();
     let confirmed = nodes[0].confirm_replicated(PATIENCE).await;
     assert_eq!(confirmed, Err(Unreplicated::NoMember));
-    assert_eq!(nodes[0].drain().await, Abandoned::default());
+    let abandoned = nodes[0].drain().await;
+    assert!(abandoned.is_copy_unconfirmed && abandoned.writes == 0);
 }

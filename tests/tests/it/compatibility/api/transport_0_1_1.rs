@@ -143,7 +143,7 @@ fn member_view_supports_services(it: &MemberView) -> bool { it.supports_services
 const _: [MemberState; 4] = MemberState::ALL;
 fn view_owners(it: &View, key: impl AsRef<[u8]>, count: usize) -> Vec<&MemberView> { it.owners(key, count) }
 fn view_owners_tagged<'a>(it: &'a View, key: impl AsRef<[u8]>, count: usize, tags: &BTreeMap<String, String>) -> Vec<&'a MemberView> { it.owners_tagged(key, count, tags) }
-fn uses_reexports(_: BootstrapSeed, _: NoQuorum, _: convoke::engine::Engine, _: impl convoke::Stream + convoke::StreamExt) { use convoke::{Call, CallError, Key, KvChange, Payload, QueryOptions, QueryUpdate, ServiceError, UserEvent}; has(any::<(Call, CallError, Key, KvChange, Payload, QueryOptions, QueryUpdate, ServiceError, UserEvent)>()) }
+fn uses_reexports(_: BootstrapSeed, _: NoQuorum, _: convoke::engine::Engine, _: impl convoke::Stream, _: impl convoke::StreamExt) { use convoke::{Call, CallError, Key, KvChange, Payload, QueryOptions, QueryUpdate, ServiceError, UserEvent}; has(any::<(Call, CallError, Key, KvChange, Payload, QueryOptions, QueryUpdate, ServiceError, UserEvent)>()) }
 fn mcast_with_keys(me: Me, options: McastOptions, keys: fn() -> Vec<BeaconKey>) -> Mcast { Mcast::with_keys(me, options, keys) }
 fn strategy_defaults(it: &dyn Strategy, name: &NodeName, address: SocketAddr) -> Vec<IpAddr> { it.invalidate_cache(); it.set_local_address(address); it.addresses_of(name) }
 async fn watch_set_local_address(it: &Watch, address: SocketAddr) { it.set_local_address(address).await }
