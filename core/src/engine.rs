@@ -12,7 +12,9 @@ mod dispatch;
 #[cfg(feature = "sim")]
 mod inspect;
 mod merge;
-mod sides;
+mod partitions;
+mod reaping;
+mod voting;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

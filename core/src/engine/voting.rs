@@ -1,19 +1,14 @@
-//! Connects partition detection, quorum and reaping to each other, and voting to the driver.
+//! Connects quorum to the other components, and voting to the driver.
 
 use smallvec::SmallVec;
 
 use super::{Engine, Start};
-use crate::case::What;
 use crate::config::{Config, QuorumRule};
-use crate::context::{Context, Timer};
-use crate::member::Member;
+use crate::context::Context;
 use crate::members::OBSERVERS_MAX;
-use crate::message::{Contact, Rumor};
+use crate::message::Contact;
 use crate::name::NodeId;
-use crate::output::{Event, MemberEvent};
-use crate::partition::Connectivity;
 use crate::quorum::{Evidence, Quorum};
-use crate::reconnect::{self, UnseenStep};
 use crate::time::Instant;
 use crate::voting::{Bootstrap, Election, Fleet, QuorumStatus, VotePacket, VoteRecord};
 
@@ -186,7 +181,7 @@ impl Engine {
         self.vote(now, |election, fleet| election.on_timer(fleet, &neighbors));
     }
 
-    fn sweep_votes(&mut self, now: Instant) {
+    pub(super) fn sweep_votes(&mut self, now: Instant) {
         // In a cluster larger than the neighborhood, a small side is slow to reach the voters with
         // its probes. Its own silent neighbors show sooner that it may be a minority.
         if self.size() > OBSERVERS_MAX + 1 && self.detector.may_be_cut_off(&self.shared.at(now)) {
@@ -204,147 +199,5 @@ impl Engine {
         self.vote(now, |election, fleet| {
             election.on_sweep(fleet, neighbors.as_deref());
         });
-    }
-
-    // ---- partitions ----
-
-    pub(super) fn assess_partition(&mut self, now: Instant) {
-        let cx = &mut self.shared.at(now);
-        cx.timers.stop(Timer::Partition);
-        if cx.local.is_leaving() {
-            return;
-        }
-        let connectivity = Connectivity {
-            silence: self.detector.silence(now),
-            unanswered: cx.requests.unanswered_for(now),
-            suspected: cx.requests.suspected_for(now),
-            agreed: self.anti_entropy.do_most_agree(cx),
-        };
-        let assessment = self
-            .partitions
-            .assess(cx, connectivity, self.lifecycle.is_catching_up());
-        if assessment.began_reach_check {
-            self.check_reach(now);
-        }
-        self.vote(now, |_, _| {});
-        for (id, retained) in self
-            .partitions
-            .update_retained(&self.shared.at(now), &assessment)
-        {
-            self.shared.roster.retain(id, retained);
-        }
-        self.update_quorum(now);
-        if self
-            .partitions
-            .publish(&mut self.shared.at(now), &assessment, self.quorum.is_held())
-        {
-            self.announce(
-                now,
-                self.shared.local.profile_above(self.shared.local.life()),
-            );
-        }
-        self.partitions.emit(&mut self.shared.at(now), &assessment);
-        let (quorum, mut cx, evidence) = self.quorum_at(now);
-        quorum.apply_policy(&mut cx, evidence);
-        for failed in self.partitions.isolation_failures(&self.shared.at(now)) {
-            self.merge(now, &Rumor::Failed(failed), None, false);
-        }
-        self.partitions.schedule(&mut self.shared.at(now));
-    }
-
-    fn check_reach(&mut self, now: Instant) {
-        let cx = &mut self.shared.at(now);
-        for id in self.partitions.reach_sample(cx) {
-            self.detector.ping(cx, id);
-        }
-    }
-
-    pub(super) fn sweep_sides(&mut self, now: Instant) {
-        for failed in self.partitions.take_heard(&self.shared.at(now)) {
-            self.merge_failure_details(now, failed.by, &failed);
-        }
-        for failed in self.partitions.repeat_heard(&mut self.shared.at(now)) {
-            self.gossip(now, Rumor::Failed(failed), None, false);
-        }
-        self.check_reach(now);
-        if !self.partitions.reachability().stale {
-            self.assess_partition(now);
-        }
-        self.reap(now);
-        self.sweep_votes(now);
-        self.partitions.sweep(&self.shared.at(now));
-    }
-
-    /// Reaps the members whose autoclean time is over, on a side that has quorum and stays up.
-    ///
-    /// While members are counted, those lost to a partition are kept: a majority that reaped them
-    /// could split again, and both parts would have quorum. Voting needs no such exception.
-    fn reap(&mut self, now: Instant) {
-        let (quorum, cx, evidence) = self.quorum_at(now);
-        if !quorum.may_reap(&cx, evidence) {
-            return;
-        }
-        let retains =
-            !self.quorum.is_voting() && self.partitions.retains_lost(&self.shared.at(now));
-        for id in self.shared.roster.reapable(now) {
-            if retains && self.partitions.reachability().lost.contains(&id) {
-                continue;
-            }
-            let Some(member) = self.shared.roster.reap(id) else {
-                continue;
-            };
-            self.partitions.on_member_gone(id);
-            let (name, life) = (member.profile.name.clone(), member.standing.life);
-            let cx = &mut self.shared.at(now);
-            cx.mark_changed(id);
-            cx.record(id, life, What::Forgotten);
-            cx.emit(Event::MemberForgotten(MemberEvent { name, life }));
-            self.recount(now, id);
-        }
-        self.partitions.schedule(&mut self.shared.at(now));
-        self.update_quorum(now);
-    }
-
-    // ---- unseen members ----
-
-    pub(super) fn on_unseen_timer(&mut self, now: Instant) {
-        let cx = &mut self.shared.at(now);
-        match self.reconnect.on_unseen_timer(cx) {
-            None => {}
-            Some(UnseenStep::CheckPorts(ids)) => ids
-                .into_iter()
-                .for_each(|id| self.detector.check_port(cx, id)),
-            Some(UnseenStep::Fail {
-                ids,
-                since,
-                checked,
-            }) => {
-                ids.into_iter()
-                    .for_each(|id| self.fail_unseen(now, id, since, checked));
-                self.shared.roster.clear_unseen();
-                self.partitions.schedule(&mut self.shared.at(now));
-            }
-        }
-    }
-
-    fn fail_unseen(&mut self, now: Instant, id: NodeId, since: Instant, checked: Instant) {
-        let cx = &mut self.shared.at(now);
-        let (crashed, refused) = (
-            reconnect::had_crashed(cx, id),
-            self.detector.is_port_closed(id, checked),
-        );
-        let Some(record) = reconnect::failure_record(cx, id, since, refused) else {
-            return;
-        };
-        cx.record(id, record.standing().life, What::Missed { refused });
-        self.merge(now, &record, None, false);
-        if crashed {
-            self.partitions.on_member_gone(id);
-        }
-        let cx = &mut self.shared.at(now);
-        let failed = cx.roster.member(id).is_some_and(Member::is_failed);
-        if let Some(member) = cx.member_event(id).filter(|_| failed) {
-            cx.emit(Event::MemberFailed { member, refused });
-        }
     }
 }

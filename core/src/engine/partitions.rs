@@ -1,0 +1,76 @@
+//! Assesses partitions, and passes the result to quorum and the split-brain policy.
+
+use super::Engine;
+use crate::context::Timer;
+use crate::message::Rumor;
+use crate::partition::Connectivity;
+use crate::time::Instant;
+
+impl Engine {
+    pub(super) fn assess_partition(&mut self, now: Instant) {
+        let cx = &mut self.shared.at(now);
+        cx.timers.stop(Timer::Partition);
+        if cx.local.is_leaving() {
+            return;
+        }
+        let connectivity = Connectivity {
+            silence: self.detector.silence(now),
+            unanswered: cx.requests.unanswered_for(now),
+            suspected: cx.requests.suspected_for(now),
+            agreed: self.anti_entropy.do_most_agree(cx),
+        };
+        let assessment = self
+            .partitions
+            .assess(cx, connectivity, self.lifecycle.is_catching_up());
+        if assessment.began_reach_check {
+            self.check_reach(now);
+        }
+        self.vote(now, |_, _| {});
+        for (id, retained) in self
+            .partitions
+            .update_retained(&self.shared.at(now), &assessment)
+        {
+            self.shared.roster.retain(id, retained);
+        }
+        self.update_quorum(now);
+        if self
+            .partitions
+            .publish(&mut self.shared.at(now), &assessment, self.quorum.is_held())
+        {
+            self.announce(
+                now,
+                self.shared.local.profile_above(self.shared.local.life()),
+            );
+        }
+        self.partitions.emit(&mut self.shared.at(now), &assessment);
+        let (quorum, mut cx, evidence) = self.quorum_at(now);
+        quorum.apply_policy(&mut cx, evidence);
+        for failed in self.partitions.isolation_failures(&self.shared.at(now)) {
+            self.merge(now, &Rumor::Failed(failed), None, false);
+        }
+        self.partitions.schedule(&mut self.shared.at(now));
+    }
+
+    fn check_reach(&mut self, now: Instant) {
+        let cx = &mut self.shared.at(now);
+        for id in self.partitions.reach_sample(cx) {
+            self.detector.ping(cx, id);
+        }
+    }
+
+    pub(super) fn sweep_sides(&mut self, now: Instant) {
+        for failed in self.partitions.take_heard(&self.shared.at(now)) {
+            self.merge_failure_details(now, failed.by, &failed);
+        }
+        for failed in self.partitions.repeat_heard(&mut self.shared.at(now)) {
+            self.gossip(now, Rumor::Failed(failed), None, false);
+        }
+        self.check_reach(now);
+        if !self.partitions.reachability().stale {
+            self.assess_partition(now);
+        }
+        self.reap(now);
+        self.sweep_votes(now);
+        self.partitions.sweep(&self.shared.at(now));
+    }
+}

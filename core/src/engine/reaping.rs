@@ -1,0 +1,84 @@
+//! Gives up on absent members: reaps failed and left ones, and fails those unseen since a restart.
+
+use super::Engine;
+use crate::case::What;
+use crate::member::Member;
+use crate::name::NodeId;
+use crate::output::{Event, MemberEvent};
+use crate::reconnect::{self, UnseenStep};
+use crate::time::Instant;
+
+impl Engine {
+    /// Reaps the members whose autoclean time is over, on a side that has quorum and stays up.
+    ///
+    /// While members are counted, those lost to a partition are kept: a majority that reaped them
+    /// could split again, and both parts would have quorum. Voting needs no such exception.
+    pub(super) fn reap(&mut self, now: Instant) {
+        let (quorum, cx, evidence) = self.quorum_at(now);
+        if !quorum.may_reap(&cx, evidence) {
+            return;
+        }
+        let retains =
+            !self.quorum.is_voting() && self.partitions.retains_lost(&self.shared.at(now));
+        for id in self.shared.roster.reapable(now) {
+            if retains && self.partitions.reachability().lost.contains(&id) {
+                continue;
+            }
+            let Some(member) = self.shared.roster.reap(id) else {
+                continue;
+            };
+            self.partitions.on_member_gone(id);
+            let (name, life) = (member.profile.name.clone(), member.standing.life);
+            let cx = &mut self.shared.at(now);
+            cx.mark_changed(id);
+            cx.record(id, life, What::Forgotten);
+            cx.emit(Event::MemberForgotten(MemberEvent { name, life }));
+            self.recount(now, id);
+        }
+        self.partitions.schedule(&mut self.shared.at(now));
+        self.update_quorum(now);
+    }
+
+    // ---- unseen members ----
+
+    pub(super) fn on_unseen_timer(&mut self, now: Instant) {
+        let cx = &mut self.shared.at(now);
+        match self.reconnect.on_unseen_timer(cx) {
+            None => {}
+            Some(UnseenStep::CheckPorts(ids)) => ids
+                .into_iter()
+                .for_each(|id| self.detector.check_port(cx, id)),
+            Some(UnseenStep::Fail {
+                ids,
+                since,
+                checked,
+            }) => {
+                ids.into_iter()
+                    .for_each(|id| self.fail_unseen(now, id, since, checked));
+                self.shared.roster.clear_unseen();
+                self.partitions.schedule(&mut self.shared.at(now));
+            }
+        }
+    }
+
+    fn fail_unseen(&mut self, now: Instant, id: NodeId, since: Instant, checked: Instant) {
+        let cx = &mut self.shared.at(now);
+        let (crashed, refused) = (
+            reconnect::had_crashed(cx, id),
+            self.detector.is_port_closed(id, checked),
+        );
+        let Some(record) = reconnect::failure_record(cx, id, since, refused) else {
+            return;
+        };
+        cx.record(id, record.standing().life, What::Missed { refused });
+        self.merge(now, &record, None, false);
+        if crashed {
+            self.partitions.on_member_gone(id);
+        }
+        let cx = &mut self.shared.at(now);
+        let failed = cx.roster.member(id).is_some_and(Member::is_failed);
+        if let Some(member) = cx.member_event(id).filter(|_| failed) {
+            cx.emit(Event::MemberFailed { member, refused });
+        }
+    }
+}
