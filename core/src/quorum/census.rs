@@ -1,77 +1,77 @@
-//! Evaluates the quorum rule and the split-brain policy on a snapshot. Nothing here has an effect.
+//! The snapshot that both quorum rules read, and the one place that chooses between them.
 
 use super::Evidence;
-use super::count::Sides;
+use super::by_count::ByCount;
+use super::by_vote::ByVote;
+use super::downing::Downing;
+use super::sides::Sides;
 use super::split_brain::Among;
-use crate::config::{Config, QuorumRule, SplitBrain};
+use crate::config::Config;
 use crate::context::Context;
 use crate::members::Roster;
 use crate::name::NodeId;
-use crate::voting::{Election, Outcome};
+use crate::voting::Election;
 
+#[derive(Clone, Copy)]
 pub(super) struct Census<'a> {
-    config: &'a Config,
-    roster: &'a Roster,
+    pub(super) config: &'a Config,
+    pub(super) roster: &'a Roster,
     pub(super) evidence: Evidence<'a>,
-    election: Option<&'a Election>,
 }
 
-impl<'a> Census<'a> {
-    pub(super) fn new<'c: 'a>(
+/// The rule in force.
+pub(super) enum Rule<'a> {
+    ByVote(ByVote<'a>),
+    ByCount(ByCount<'a>),
+}
+
+impl<'a> Rule<'a> {
+    /// Votes decide, unless voting is suspended or not enabled.
+    pub(super) fn choose<'c: 'a>(
         cx: &Context<'c>,
         evidence: Evidence<'a>,
         election: Option<&'a Election>,
     ) -> Self {
-        Self {
+        let census = Census {
             config: cx.config,
             roster: cx.roster,
             evidence,
-            election,
+        };
+        match election.zip(election.and_then(Election::outcome)) {
+            Some((election, outcome)) => Self::ByVote(ByVote {
+                census,
+                election,
+                outcome,
+            }),
+            None => Self::ByCount(ByCount { census }),
         }
     }
 
-    /// `None` while members are counted instead of votes.
-    pub(super) fn outcome(&self) -> Option<Outcome> {
-        self.election?.outcome()
-    }
-
     pub(super) fn has_quorum(&self) -> bool {
-        let (rule, tie) = (self.config.quorum, self.config.quorum_tie);
-        let sides = match (rule, self.outcome()) {
-            (QuorumRule::Majority, Some(outcome)) => return outcome.majority,
-            (QuorumRule::Static(least), _) => self.sides_for_static(least),
-            _ => self.sides(),
-        };
-        sides.has_quorum(rule, tie, || self.has_oldest(Among::All))
+        match self {
+            Self::ByVote(rule) => rule.has_quorum(),
+            Self::ByCount(rule) => rule.has_quorum(),
+        }
     }
 
-    /// Whether the policy keeps this side up, by vote. `None` while members are counted.
-    pub(super) fn keeps_by_vote(&self) -> Option<bool> {
-        let (election, outcome) = (self.election?, self.outcome()?);
-        Some(match self.config.split_brain {
-            SplitBrain::Off => true,
-            // A node that is down refuses joins, so a cluster that is still forming stays up.
-            _ if election.is_bootstrapping() => true,
-            _ if !election.has_voters() => {
-                !self.evidence.reach.isolated && self.roster.failed() == 0
-            }
-            SplitBrain::KeepMajority => outcome.majority,
-            SplitBrain::KeepOldest => election.wins_by_age(),
-            SplitBrain::DownAll => outcome.majority && outcome.missing() <= 1,
-            SplitBrain::StaticQuorum(least) => {
-                let sides = self.sides_for_static(least);
-                !sides.alone
-                    && (sides.present >= least as usize || (sides.lost == 0 && outcome.confirmed))
-            }
-        })
+    /// Takes the local node down or up, as the split-brain policy demands.
+    pub(super) fn apply_policy(&self, cx: &mut Context<'_>, downing: &mut Downing) {
+        match self {
+            Self::ByVote(rule) => rule.apply_policy(cx, downing),
+            Self::ByCount(rule) => rule.apply_policy(cx, downing),
+        }
     }
 
-    /// Whether the policy keeps this side up, by member count. See [`SplitBrain::keeps`].
-    pub(super) fn keeps_by_count(&self, parted: bool) -> bool {
-        let (policy, tie) = (self.config.split_brain, self.config.quorum_tie);
-        policy.keeps(self.sides(), tie, parted, |among| self.has_oldest(among))
+    /// For the inputs that mean nothing to a count of members.
+    pub(super) fn by_vote(self) -> Option<ByVote<'a>> {
+        match self {
+            Self::ByVote(rule) => Some(rule),
+            Self::ByCount(_) => None,
+        }
     }
+}
 
+impl Census<'_> {
     pub(super) fn sides(&self) -> Sides {
         Sides {
             present: self.roster.present(),
@@ -80,23 +80,14 @@ impl<'a> Census<'a> {
         }
     }
 
-    /// The member count for a static quorum of `least`. Where that is a majority, a stale member
-    /// list must not supply it: suspects do not count without the voters' confirmation.
-    fn sides_for_static(&self, least: u32) -> Sides {
-        let mut sides = self.sides();
-        let is_majority = self.roster.cluster_size() < 2 * least as usize;
-        if let Some(outcome) = self
-            .outcome()
-            .filter(|outcome| is_majority && !outcome.confirmed)
-        {
-            sides.alone |= outcome.doubtful;
-            sides.present = sides.present.saturating_sub(self.evidence.suspects);
-        }
-        sides
+    /// Whether a side of this size meets the configured quorum.
+    pub(super) fn suffices(&self, sides: Sides) -> bool {
+        let (rule, tie) = (self.config.quorum, self.config.quorum_tie);
+        sides.has_quorum(rule, tie, || self.has_oldest(Among::All))
     }
 
     /// Whether the oldest member of a group is live.
-    fn has_oldest(&self, among: Among) -> bool {
+    pub(super) fn has_oldest(&self, among: Among) -> bool {
         let is_parted =
             |id: &NodeId| self.roster.is_present(*id) || self.evidence.reach.lost.contains(id);
         let group = self

@@ -10,10 +10,12 @@
 //!    before a restart.
 //! 3. It changes no member's state, and gossip never waits for it.
 
+mod by_count;
+mod by_vote;
 mod census;
-mod count;
 mod downing;
 mod guard;
+mod sides;
 mod split_brain;
 
 use crate::config::{QuorumRule, SplitBrain};
@@ -24,7 +26,7 @@ use crate::name::NodeId;
 use crate::output::{Downed, Event};
 use crate::partition::Reachability;
 use crate::voting::{Election, Fleet, NoQuorum, Outcome, QuorumStatus, VotePacket};
-use census::Census;
+use census::Rule;
 use downing::Downing;
 use guard::Guard;
 
@@ -106,8 +108,8 @@ impl Quorum {
 
     /// Whether this side has quorum and stays up, so that it may reap members.
     pub(crate) fn may_reap(&self, cx: &Context<'_>, evidence: Evidence<'_>) -> bool {
-        let keeps = Census::new(cx, evidence, self.election()).keeps_by_vote();
-        self.held && self.down().is_none() && keeps != Some(false)
+        let by_vote = Rule::choose(cx, evidence, self.election()).by_vote();
+        self.held && self.down().is_none() && by_vote.is_none_or(|rule| rule.keeps())
     }
 
     pub(crate) fn status(&self, rule: QuorumRule, roster: &Roster) -> QuorumStatus {
@@ -142,7 +144,7 @@ impl Quorum {
     pub(crate) fn initialize(&mut self, cx: &Context<'_>, evidence: Evidence<'_>) {
         self.guard.update(cx, evidence);
         self.held =
-            !self.guard.withholds() && Census::new(cx, evidence, self.election()).has_quorum();
+            !self.guard.withholds() && Rule::choose(cx, evidence, self.election()).has_quorum();
     }
 
     pub(crate) fn install(
@@ -165,9 +167,11 @@ impl Quorum {
 
     /// Keeps such a node down if its stored voter set says so.
     pub(crate) fn resume_down_by_vote(&mut self, cx: &mut Context<'_>, evidence: Evidence<'_>) {
-        let census = Census::new(cx, evidence, self.election.as_deref());
-        if self.downing.down().is_none() && census.keeps_by_vote() == Some(false) {
-            self.downing.go_down_by_vote(cx, &census, true);
+        if let Some(rule) = Rule::choose(cx, evidence, self.election.as_deref()).by_vote()
+            && self.downing.down().is_none()
+            && !rule.keeps()
+        {
+            rule.go_down(cx, &mut self.downing, true);
         }
     }
 
@@ -226,17 +230,14 @@ impl Quorum {
 
     /// Applies the split-brain policy if votes decide.
     pub(crate) fn apply_voted_policy(&mut self, cx: &mut Context<'_>, evidence: Evidence<'_>) {
-        let census = Census::new(cx, evidence, self.election.as_deref());
-        self.downing.apply_by_vote(cx, &census);
+        if let Some(rule) = Rule::choose(cx, evidence, self.election.as_deref()).by_vote() {
+            rule.apply_policy(cx, &mut self.downing);
+        }
     }
 
     /// Applies the split-brain policy after a partition assessment.
     pub(crate) fn apply_policy(&mut self, cx: &mut Context<'_>, evidence: Evidence<'_>) {
-        let census = Census::new(cx, evidence, self.election.as_deref());
-        match census.outcome() {
-            Some(_) => self.downing.apply_by_vote(cx, &census),
-            None => self.downing.apply_by_count(cx, &census),
-        }
+        Rule::choose(cx, evidence, self.election.as_deref()).apply_policy(cx, &mut self.downing);
     }
 }
 

@@ -5,7 +5,7 @@
 //! Source: the strategies of Akka's Split Brain Resolver. There a side removes the other one. Here the
 //! losing side goes down and membership is unchanged, so that the partition can heal.
 
-use super::count::Sides;
+use super::sides::Sides;
 use crate::config::{QuorumRule, QuorumTie, SplitBrain};
 
 impl SplitBrain {

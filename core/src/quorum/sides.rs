@@ -1,5 +1,4 @@
-//! Quorum by counting members: the static rule, and the majority rule while [`crate::voting`] is
-//! suspended or not enabled.
+//! The arithmetic of counting members.
 //!
 //! Failed members count towards the total, because a side cannot tell a crash from a partition. An even
 //! split has no majority, unless the tie goes to the side with the oldest member.

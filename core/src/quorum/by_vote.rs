@@ -1,0 +1,93 @@
+//! Quorum and the split-brain policies by the outcome of [`crate::voting`].
+
+use super::census::Census;
+use super::downing::Downing;
+use super::sides::Sides;
+use crate::config::{QuorumRule, SplitBrain};
+use crate::context::{Context, Timer};
+use crate::voting::{Election, Outcome};
+
+pub(super) struct ByVote<'a> {
+    pub(super) census: Census<'a>,
+    pub(super) election: &'a Election,
+    pub(super) outcome: Outcome,
+}
+
+impl ByVote<'_> {
+    pub(super) fn has_quorum(&self) -> bool {
+        match self.census.config.quorum {
+            QuorumRule::Majority => self.outcome.majority,
+            QuorumRule::Static(least) => self.census.suffices(self.sides_for_static(least)),
+            QuorumRule::None => true,
+        }
+    }
+
+    /// Whether the policy keeps this side up.
+    pub(super) fn keeps(&self) -> bool {
+        let (census, election, outcome) = (self.census, self.election, self.outcome);
+        match census.config.split_brain {
+            SplitBrain::Off => true,
+            // A node that is down refuses joins, so a cluster that is still forming stays up.
+            _ if election.is_bootstrapping() => true,
+            _ if !election.has_voters() => {
+                !census.evidence.reach.isolated && census.roster.failed() == 0
+            }
+            SplitBrain::KeepMajority => outcome.majority,
+            SplitBrain::KeepOldest => election.wins_by_age(),
+            SplitBrain::DownAll => outcome.majority && outcome.missing() <= 1,
+            SplitBrain::StaticQuorum(least) => {
+                let sides = self.sides_for_static(least);
+                !sides.alone
+                    && (sides.present >= least as usize || (sides.lost == 0 && outcome.confirmed))
+            }
+        }
+    }
+
+    pub(super) fn apply_policy(&self, cx: &mut Context<'_>, downing: &mut Downing) {
+        if cx.local.is_leaving() || downing.is_resuming(cx) {
+            return;
+        }
+        match (self.keeps(), downing.down().is_some()) {
+            (true, true) if self.may_oldest_be_up(cx) => {}
+            (true, _) => downing.restore(cx),
+            (false, true) => {}
+            (false, false) => {
+                let due = downing.losing_since(cx.now) + cx.config.stable_after;
+                match cx.now < due {
+                    true => cx.timers.set_by(Timer::Policy, due),
+                    false => self.go_down(cx, downing, false),
+                }
+            }
+        }
+    }
+
+    pub(super) fn go_down(&self, cx: &mut Context<'_>, downing: &mut Downing, resumed: bool) {
+        let present = match self.census.evidence.reach.isolated {
+            true => 1,
+            false => cx.roster.present(),
+        };
+        downing.go_down(cx, present, self.outcome.missing(), resumed);
+    }
+
+    /// Under `keep-oldest`, whether the one member that is still missing may have been on the
+    /// winning side until recently, and not have gone down yet.
+    fn may_oldest_be_up(&self, cx: &Context<'_>) -> bool {
+        let reach = self.census.evidence.reach;
+        let wait = cx.config.suspicion_max + cx.config.stable_after;
+        let is_recent = |since| reach.stale || cx.now < since + wait;
+        cx.config.split_brain == SplitBrain::KeepOldest
+            && reach.one_left_since.is_some_and(is_recent)
+    }
+
+    /// The member count for a static quorum of `least`. Where that is a majority, a stale member
+    /// list must not supply it: suspects do not count without the voters' confirmation.
+    fn sides_for_static(&self, least: u32) -> Sides {
+        let mut sides = self.census.sides();
+        let is_majority = self.census.roster.cluster_size() < 2 * least as usize;
+        if is_majority && !self.outcome.confirmed {
+            sides.alone |= self.outcome.doubtful;
+            sides.present = sides.present.saturating_sub(self.census.evidence.suspects);
+        }
+        sides
+    }
+}
