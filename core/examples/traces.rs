@@ -27,7 +27,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         let trace = chaos::run(&Schedule::draw(seed)).trace;
         write!(out, "chaos {seed} {trace:016x}")?;
         for rule in [Rule::Voting, Rule::MemberCount] {
-            for trial in [quorum::partitions, quorum::replacements] {
+            for trial in [quorum::partitions, quorum::replacements, quorum::operations] {
                 write!(out, " {:016x}", trial(seed, rule).trace)?;
             }
         }

@@ -131,7 +131,10 @@ pub fn decode(bytes: &[u8]) -> Result<Packet, DecodeError> {
 pub fn encode_vote(packet: &VotePacket) -> Vec<u8> {
     let mut out = Vec::with_capacity(64);
     put_header(packet.cluster, Fingerprint::default(), &mut out);
-    put(kind::VOTE, &packet.vote, &mut out);
+    match packet.disks.is_empty() {
+        true => put(kind::VOTE, &packet.vote, &mut out),
+        false => put(kind::VOTE, &(&packet.vote, &packet.disks), &mut out),
+    }
     out
 }
 
@@ -145,10 +148,18 @@ pub fn decode_vote(bytes: &[u8]) -> Result<Option<VotePacket>, DecodeError> {
     };
     let cluster = decode(bytes)?.cluster;
     let body = Reader { rest }.take::<&[u8]>();
-    let vote = body
-        .and_then(|rest| Reader { rest }.take())
-        .map_err(|fault| fault.of(kind::VOTE))?;
-    Ok(Some(VotePacket { cluster, vote }))
+    let packet = body.and_then(|rest| {
+        let mut reader = Reader { rest };
+        let vote = reader.take()?;
+        // The reports are optional, and a vote counts whatever follows it.
+        let disks = reader.take().unwrap_or_default();
+        Ok(VotePacket {
+            cluster,
+            vote,
+            disks,
+        })
+    });
+    packet.map(Some).map_err(|fault| fault.of(kind::VOTE))
 }
 
 fn put_header(cluster: ClusterTag, fingerprint: Fingerprint, out: &mut Vec<u8>) {

@@ -110,8 +110,8 @@ pub struct Config {
     /// How many members a join's answer names: whom the joiner compares with, so that a storm does
     /// not read the whole list from one node. Default 32; the wire format caps it at 1,024.
     pub join_members_max: usize,
-    /// How long a leaving node waits for acknowledgements. A voter waits up to twice as long to be
-    /// voted out. Default 1 s.
+    /// How long a leaving node waits for acknowledgements. A voter that has to be voted out waits
+    /// up to twice as long, or [`Config::leave_max`] if the others' quorum depends on it. Default 1 s.
     pub leave_linger: Duration,
 
     /// The most members that are held; more are refused. Default 131,072.
@@ -265,6 +265,12 @@ impl Config {
     /// is down [`Config::stable_after`] later.
     pub const fn quorum_overlap_max(&self) -> Duration {
         self.suspicion_max.saturating_mul(2)
+    }
+
+    /// The longest that a graceful leave takes, which is when the others' quorum depends on a slow
+    /// vote. 12 s on a LAN.
+    pub fn leave_max(&self) -> Duration {
+        self.suspicion_max.max(self.leave_linger.saturating_mul(2))
     }
 
     /// How long a datagram is worth waiting for a connection: a probe that waited for longer has

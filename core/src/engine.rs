@@ -14,6 +14,7 @@ mod inspect;
 mod merge;
 mod partitions;
 mod reaping;
+mod removal;
 mod voting;
 
 use std::collections::BTreeMap;

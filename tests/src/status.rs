@@ -52,6 +52,11 @@ pub struct Voting {
     pub voters: usize,
     /// The unreachable voters, sorted.
     pub unreachable: Vec<String>,
+    /// The voters that cannot write, sorted.
+    #[serde(default)]
+    pub unwritable: Vec<String>,
+    /// How many further voters may be lost.
+    pub margin: Option<usize>,
     /// Why the node has no quorum.
     pub reason: Option<String>,
 }

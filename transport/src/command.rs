@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use convoke_core::output::{ForceLeaveError, JoinError, LeaveError, TagsError};
-use convoke_core::voting::Bootstrap;
+use convoke_core::voting::{Bootstrap, Removal};
 use convoke_core::{Departure, NodeName, Target};
 use tokio::sync::oneshot;
 
@@ -24,7 +24,7 @@ pub(crate) enum Command {
     /// Leave gracefully.
     Leave(Departure, Reply<Result<(), LeaveError>>),
     /// Remove a member.
-    ForceLeave(NodeName, Reply<Result<(), ForceLeaveError>>),
+    ForceLeave(NodeName, Reply<Result<Removal, ForceLeaveError>>),
     /// Replace this node's tags.
     SetTags(BTreeMap<String, String>, Reply<Result<(), TagsError>>),
     /// Turn discovery on or off.

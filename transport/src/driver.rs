@@ -178,6 +178,9 @@ impl Driver {
         if now - self.swept >= SWEEP_INTERVAL {
             self.swept = now;
             self.shared.pool.sweep(now);
+            let is_failing = self.shared.disk.problem().is_some();
+            self.engine
+                .set_storage_failing(self.shared.now(), is_failing);
             // Without quorum, a failure is the explanation, however rarely discovery runs.
             if self.engine.has_quorum() {
                 self.seeds.expire(now);

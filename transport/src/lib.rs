@@ -77,7 +77,9 @@ pub use futures_util::{Stream, StreamExt};
 pub use convoke_core::case::{Way, What};
 pub use convoke_core::config::{ConfigError, SplitBrain};
 pub use convoke_core::output::{Change, Downed, MemberEvent, PartitionKind};
-pub use convoke_core::voting::{Bootstrap, NoQuorum, QuorumStatus, Seed as BootstrapSeed};
+pub use convoke_core::voting::{
+    Bootstrap, NoQuorum, QuorumStatus, Removal, Seed as BootstrapSeed, UnsafeStop,
+};
 pub use convoke_core::{
     ClusterId, Config as EngineConfig, Event, Fingerprint, Host, Incarnation, Life, NodeId,
     NodeName, Profile,

@@ -26,6 +26,7 @@ use convoke_core::{Departure, Fingerprint, NodeName, Target};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
+use crate::Removal;
 use crate::command::{Command, Reply};
 use crate::diagnose::{self, Diagnosis};
 use crate::error::{
@@ -215,9 +216,25 @@ impl Node {
     /// ([`View::size`] is 1), it is told to them once they are met, unless this node leaves first.
     ///
     /// # Errors
-    /// When nobody of that name is known, or it is this node. A node that is not permitted to remove
-    /// members reports every name as unknown: [`Node::check_force_leave`] tells the cases apart.
+    /// When nobody of that name is known, or it is this node. The name is also reported as unknown
+    /// if this node is not permitted to remove members, which [`Node::check_force_leave`] tells, and
+    /// if the voters did not confirm the removal, which [`Node::remove`] tells.
     pub async fn force_leave(&self, name: &NodeName) -> Result<(), ForceLeaveError> {
+        match self.remove(name).await? {
+            Removal::Unconfirmed => Err(convoke_core::output::ForceLeaveError::NotInCluster.into()),
+            _ => Ok(()),
+        }
+    }
+
+    /// [`Node::force_leave`], with the way in which it ended. On a node with quorum, a voter is voted
+    /// out first; if that fails within `suspicion_max`, the result is [`Removal::Unconfirmed`] and the
+    /// member stays. The result is never [`Removal::Pending`].
+    ///
+    /// Dropping the future does not stop the removal.
+    ///
+    /// # Errors
+    /// When nobody of that name is known, it is this node, or this node may not remove members.
+    pub async fn remove(&self, name: &NodeName) -> Result<Removal, ForceLeaveError> {
         if let Err(error) = self.check_force_leave() {
             tracing::warn!("{error}");
             return Err(convoke_core::output::ForceLeaveError::NotInCluster.into());

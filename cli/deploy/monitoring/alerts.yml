@@ -40,6 +40,7 @@ groups:
             convoke_quorum == 1
             and convoke_voters_unreachable > 0
             and 2 * (convoke_voters_unreachable + 1) >= convoke_voters
+            or convoke_quorum == 1 and convoke_voters_unwritable > 0 and convoke_quorum_margin == 0
           )
         for: 2m
         labels: {severity: warning}

@@ -60,6 +60,7 @@ const COMMON_ERRORS: [(&str, &str); 5] = [
         node::stop,
         probes::live,
         probes::ready,
+        probes::safe_to_stop,
         tags::list_tags,
         tags::owners,
         tags::update_tags,

@@ -46,6 +46,7 @@ fn guarded_routes(service: Service, extra: Router) -> Router {
         .route("/v1/openapi.json", get(openapi::openapi))
         .route("/v1/status", get(node::status))
         .route("/v1/node", get(node::node))
+        .route("/v1/safe-to-stop", get(probes::safe_to_stop))
         .route("/v1/stop", post(node::stop))
         .route("/v1/members", get(members::members))
         .route("/v1/members/{name}", get(members::member))

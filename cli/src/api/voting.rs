@@ -17,6 +17,13 @@ pub(crate) struct Voting {
     pub(crate) voters: usize,
     #[schema(value_type = Vec<String>)]
     pub(crate) unreachable: Vec<NodeName>,
+    /// The voters that have reported a failing disk.
+    #[schema(value_type = Vec<String>)]
+    #[serde(default)]
+    pub(crate) unwritable: Vec<NodeName>,
+    /// How many further voters may be lost; null without quorum.
+    #[serde(default)]
+    pub(crate) margin: Option<usize>,
     /// What the node is waiting for, and the remedy; null if the voters give it quorum.
     pub(crate) reason: Option<String>,
     pub(crate) seed_failures: Vec<SeedFailure>,
@@ -37,6 +44,8 @@ impl Voting {
             epoch: status.epoch(),
             voters: status.voters().count(),
             unreachable: status.unreachable(),
+            unwritable: status.unwritable(),
+            margin: status.margin(),
             reason: status.reason().map(ToString::to_string),
             seed_failures,
         }

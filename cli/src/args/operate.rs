@@ -49,6 +49,9 @@ pub(crate) struct HealthArgs {
     /// Check only that the membership engine responds
     #[arg(long, conflicts_with = "ready")]
     pub(crate) live: bool,
+    /// Check that the other members would keep quorum and all data if the node stopped now
+    #[arg(long, conflicts_with_all = ["ready", "live"])]
+    pub(crate) safe_to_stop: bool,
     /// Retry for up to T, such as 30s, even if the node has not started yet
     #[arg(long, value_name = "T", value_parser = cli_duration)]
     pub(crate) wait: Option<Duration>,

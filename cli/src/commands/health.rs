@@ -1,4 +1,4 @@
-//! `convoke health`: the readiness or liveness probe as an exit code.
+//! `convoke health`: a probe of the node as an exit code.
 
 use std::io::Write;
 use std::time::Duration;
@@ -25,9 +25,12 @@ pub(super) async fn run(
 }
 
 async fn check(args: &HealthArgs, wanted: &Wanted) -> anyhow::Result<String> {
-    let (path, condition) = match args.live {
-        true => ("/livez", "live"),
-        false => ("/readyz", "ready"),
+    let (path, condition) = match args {
+        HealthArgs { live: true, .. } => ("/livez", "live"),
+        HealthArgs {
+            safe_to_stop: true, ..
+        } => ("/v1/safe-to-stop", "safe to stop"),
+        _ => ("/readyz", "ready"),
     };
     let node = wanted.channel().await?;
     let body = node.text(path).await;

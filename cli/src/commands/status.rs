@@ -119,6 +119,13 @@ fn write_voting(voting: &Voting, out: &mut dyn Write) -> io::Result<()> {
             names => writeln!(out, ", unreachable: [{}]", join(names))?,
         }
     }
+    if let Some(margin) = voting.margin {
+        write!(out, "Margin:      {margin} more may be lost")?;
+        match voting.unwritable.as_slice() {
+            [] => writeln!(out)?,
+            names => writeln!(out, ", cannot write: [{}]", join(names))?,
+        }
+    }
     if let Some(reason) = &voting.reason {
         writeln!(out, "No quorum:   {}", escape::line(reason))?;
         for line in voting.seed_lines() {

@@ -10,10 +10,8 @@ use crate::dissemination::Cause;
 use crate::lifecycle::{Applicant, Grant, Prepared, leave};
 use crate::member::{Admission, Fingerprint, Life, Profile, Standing};
 use crate::message::{ClusterId, Contact, JoinGranted, JoinRefused, JoinRequest, Message, Rumor};
-use crate::name::{NodeId, NodeName};
-use crate::output::{
-    Change, Class, Event, ForceLeaveError, JoinError, LeaveError, MemberEvent, Signal, Target,
-};
+use crate::name::NodeId;
+use crate::output::{Change, Class, Event, JoinError, LeaveError, MemberEvent, Signal, Target};
 use crate::time::Instant;
 use crate::voting::Election;
 
@@ -45,12 +43,12 @@ impl Engine {
     pub fn prepared(&mut self, now: Instant) {
         let cx = &mut self.shared.at(now);
         if self.lifecycle.is_preparing_join()
-            && self.quorum.must_hand_over(cx)
+            && self.quorum.must_resign(cx)
             && !self.quorum.is_resigning()
         {
-            cx.timers
-                .set(Timer::Join, now + cx.config.leave_linger.saturating_mul(2));
-            return self.vote(now, Election::resign);
+            self.vote(now, Election::resign);
+            let deadline = now + self.quorum.hand_over();
+            return self.shared.timers.set(Timer::Join, deadline);
         }
         match self.lifecycle.on_prepared() {
             Some(Prepared::SwitchCluster(grant)) => self.switch_cluster(now, &grant),
@@ -203,6 +201,7 @@ impl Engine {
         if cx.config.autoheal || self.partitions.kind().is_none() {
             self.dissemination.add_temporary_peer(cx, id, Cause::Join);
         }
+        self.vote(now, Election::on_granted);
     }
 
     /// Treats a node that reports being in another cluster as having left this one.
@@ -220,38 +219,6 @@ impl Engine {
             }
         }
         self.lifecycle.on_peer_moved(&mut self.shared.at(now), id);
-    }
-
-    /// Removes a member, running or not. It cannot refute that. A stored member that has not been
-    /// seen since this node started can be removed too.
-    ///
-    /// # Errors
-    /// When it is this node, or unknown.
-    pub fn force_leave(&mut self, now: Instant, name: &NodeName) -> Result<(), ForceLeaveError> {
-        let (id, cx) = (name.id(), &mut self.shared.at(now));
-        if id == cx.me {
-            return Err(ForceLeaveError::Myself);
-        }
-        let member = cx.roster.member(id).map(|member| member.standing.life);
-        let unseen = cx
-            .roster
-            .acquaintance(id)
-            .filter(|_| cx.roster.is_unseen(id));
-        let voter = self
-            .quorum
-            .election()
-            .and_then(|election| election.seated_at(id));
-        let life = member
-            .or(unseen.map(|entry| entry.standing.life))
-            .max(voter);
-        let life = life.ok_or(ForceLeaveError::NotInCluster)?;
-        cx.record(id, life, What::Removed { via: None });
-        let admission = life.admission;
-        let rumor = Rumor::Removed { id, admission };
-        cx.send(id, Class::Reliable, [Message::Rumor(rumor.clone())]);
-        self.merge(now, &rumor, None, true);
-        self.vote(now, Election::on_force_leave);
-        Ok(())
     }
 
     // ---- leaving ----
@@ -289,6 +256,7 @@ impl Engine {
         let cx = &mut self.shared.at(now);
         leave::notify_lost(cx, self.partitions.reachability().lost);
         self.lifecycle.begin_leave(cx, departure, &neighbors);
+        self.vote(now, Election::on_leaving);
         self.finish_leave(now);
     }
 
@@ -302,10 +270,7 @@ impl Engine {
     /// Completes the leave if it has nothing left to wait for. Returns whether it did.
     pub(super) fn finish_leave(&mut self, now: Instant) -> bool {
         let cx = &self.shared.at(now);
-        match self
-            .lifecycle
-            .leave_outcome(cx, self.quorum.must_hand_over(cx))
-        {
+        match self.lifecycle.leave_outcome(cx, self.quorum.hand_over()) {
             None => return false,
             Some(Departure::Shutdown) => self.shared.timers.clear(),
             Some(Departure::Leave) => self.go_alone(now, Change::Leave),

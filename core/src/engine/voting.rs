@@ -77,7 +77,7 @@ impl Engine {
         } else {
             self.check_for_pause(now);
             self.vote(now, |election, fleet| {
-                election.on_vote(fleet, from, packet.vote);
+                election.on_vote(fleet, from, packet);
             });
         }
     }
@@ -99,7 +99,15 @@ impl Engine {
 
     /// Reports that a revision of the record is durable, which releases the votes in it.
     pub fn votes_stored(&mut self, now: Instant, revision: u64) {
-        self.vote(now, |election, _| election.on_stored(revision));
+        self.vote(now, |election, fleet| election.on_stored(fleet, revision));
+    }
+
+    /// Reports whether the record cannot be stored at present. The other members then leave this
+    /// node out of their [`QuorumStatus::margin`], and choose no voter set that depends on its vote.
+    pub fn set_storage_failing(&mut self, now: Instant, failing: bool) {
+        self.vote(now, |election, fleet| {
+            election.set_disk_failing(fleet, failing);
+        });
     }
 
     /// Replaces the bootstrap condition. No effect once the node has a voter set.
@@ -112,8 +120,9 @@ impl Engine {
 
     /// The voter set, and why the node has no quorum if it has none.
     pub fn quorum_status(&self) -> QuorumStatus {
+        let shared = &self.shared;
         self.quorum
-            .status(self.shared.config.quorum, &self.shared.roster)
+            .status(&shared.config, &shared.roster, shared.local.id())
     }
 
     /// Reports that the driver may have been paused for [`Config::suspicion_min`]. The node has no
@@ -155,12 +164,15 @@ impl Engine {
         quorum.update(&mut cx, evidence);
     }
 
-    /// Gives the election an input, and continues a leave that waited for it.
+    /// Gives the election an input, and continues a leave or a removal that waited for it.
     pub(super) fn vote(&mut self, now: Instant, input: impl FnOnce(&mut Election, Fleet<'_>)) {
         let (quorum, mut cx, evidence) = self.quorum_at(now);
-        if quorum.vote(&mut cx, evidence, input) && !quorum.must_hand_over(&cx) {
+        if quorum.vote(&mut cx, evidence, input) && quorum.hand_over().is_zero() {
             self.lifecycle
                 .on_handed_over(&mut self.shared.at(now), self.quorum.is_resigning());
+        }
+        while let Some((id, life)) = self.quorum.take_removal() {
+            self.announce_removal(now, id, life);
         }
     }
 
@@ -178,6 +190,7 @@ impl Engine {
                 .unwrap_or_else(|| cx.rings().adjacent().to_vec()),
             false => Vec::new(),
         };
+        self.lifecycle.tell_of_leave(cx, &neighbors);
         self.vote(now, |election, fleet| election.on_timer(fleet, &neighbors));
     }
 

@@ -24,9 +24,11 @@ pub enum Departure {
 #[derive(Debug)]
 pub(super) struct Leaving {
     departure: Departure,
+    /// The recipients of the first leave message.
+    told: Vec<NodeId>,
     acked: BTreeSet<NodeId>,
     acks_needed: usize,
-    deadline: Instant,
+    began: Instant,
 }
 
 impl Leaving {
@@ -35,9 +37,10 @@ impl Leaving {
         send(cx, neighbors, Class::Datagram);
         Self {
             departure,
+            told: neighbors.to_vec(),
             acked: BTreeSet::new(),
             acks_needed: neighbors.len().min(cx.config.fanout),
-            deadline: cx.now + cx.config.leave_linger,
+            began: cx.now,
         }
     }
 
@@ -60,14 +63,23 @@ impl Leaving {
         send(cx, &others, Class::Reliable);
     }
 
-    /// The departure, once there is nothing left to wait for.
-    pub(super) fn outcome(&self, cx: &Context<'_>, must_hand_over: bool) -> Option<Departure> {
-        let waits = match self.acked.len() < self.acks_needed {
-            true => cx.now < self.deadline,
-            // The others are reachable, and may lose quorum unless the vote completes.
-            false => must_hand_over && cx.now < self.deadline + cx.config.leave_linger,
+    /// Repeats the leave message to those of `members` that have not acknowledged it.
+    pub(super) fn tell(&self, cx: &mut Context<'_>, members: &[NodeId]) {
+        let mut members = members.to_vec();
+        let is_fresh = cx.now.since(self.began) < RETRY_INTERVAL;
+        members.retain(|id| !(self.acked.contains(id) || (is_fresh && self.told.contains(id))));
+        send(cx, &members, Class::Datagram);
+    }
+
+    /// The departure, once there is nothing left to wait for. `hand_over` is how long the voters
+    /// need this node; that applies only if some member is reachable.
+    pub(super) fn outcome(&self, cx: &Context<'_>, hand_over: Duration) -> Option<Departure> {
+        let limit = match self.acked.len() {
+            acks if acks >= self.acks_needed => hand_over,
+            0 => cx.config.leave_linger,
+            _ => cx.config.leave_linger.max(hand_over),
         };
-        (!waits).then_some(self.departure)
+        (cx.now.since(self.began) >= limit).then_some(self.departure)
     }
 }
 
@@ -80,7 +92,7 @@ fn send(cx: &mut Context<'_>, to: &[NodeId], class: Class) {
             vec![Message::Rumor(cx.local.leave_rumor()), ping],
         );
     }
-    cx.timers.set(Timer::Leave, cx.now + RETRY_INTERVAL);
+    cx.timers.set_by(Timer::Leave, cx.now + RETRY_INTERVAL);
 }
 
 /// Sends the leave message to the first successors over streams, without waiting for acks.

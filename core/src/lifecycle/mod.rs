@@ -499,14 +499,17 @@ impl Lifecycle {
         }
     }
 
+    /// Makes sure that these members know of a leave in progress, so that none votes this node in.
+    pub(crate) fn tell_of_leave(&self, cx: &mut Context<'_>, members: &[NodeId]) {
+        if let Phase::Leaving(leaving) = &self.phase {
+            leaving.tell(cx, members);
+        }
+    }
+
     /// The departure to complete, once the leave has nothing left to wait for.
-    pub(crate) fn leave_outcome(
-        &self,
-        cx: &Context<'_>,
-        must_hand_over: bool,
-    ) -> Option<Departure> {
+    pub(crate) fn leave_outcome(&self, cx: &Context<'_>, hand_over: Duration) -> Option<Departure> {
         match &self.phase {
-            Phase::Leaving(leaving) => leaving.outcome(cx, must_hand_over),
+            Phase::Leaving(leaving) => leaving.outcome(cx, hand_over),
             _ => None,
         }
     }

@@ -103,12 +103,12 @@ fn a_leave_waits_for_acks_and_then_for_the_vote() {
     let (mut node, mut lifecycle) = (Fixture::new(3), Lifecycle::default());
     lifecycle.begin_leave(&mut node.cx(), Departure::Leave, &[id(1), id(2)]);
     for n in [1, 2] {
-        assert_eq!(lifecycle.leave_outcome(&node.cx(), false), None);
+        assert_eq!(lifecycle.leave_outcome(&node.cx(), Duration::ZERO), None);
         lifecycle.on_leave_ack(&mut node.cx(), id(n));
     }
-    assert_eq!(lifecycle.leave_outcome(&node.cx(), true), None);
+    assert_eq!(lifecycle.leave_outcome(&node.cx(), Duration::MAX), None);
     assert_eq!(
-        lifecycle.leave_outcome(&node.cx(), false),
+        lifecycle.leave_outcome(&node.cx(), Duration::ZERO),
         Some(Departure::Leave)
     );
 }

@@ -18,8 +18,11 @@ mod guard;
 mod sides;
 mod split_brain;
 
-use crate::config::{QuorumRule, SplitBrain};
+use std::time::Duration;
+
+use crate::config::{Config, QuorumRule, SplitBrain};
 use crate::context::{Context, Timer};
+use crate::member::Life;
 use crate::members::Roster;
 use crate::message::Contact;
 use crate::name::NodeId;
@@ -97,8 +100,13 @@ impl Quorum {
         self.down().is_some() && !self.is_voter(id)
     }
 
-    /// Whether the members that stay still have to vote the local node out.
-    pub(crate) fn must_hand_over(&self, cx: &Context<'_>) -> bool {
+    /// For how long in all the local node should stay after it began to leave or resign.
+    pub(crate) fn hand_over(&self) -> Duration {
+        self.outcome().unwrap_or_default().hand_over
+    }
+
+    /// Whether the local node has to be voted out before it joins another cluster.
+    pub(crate) fn must_resign(&self, cx: &Context<'_>) -> bool {
         let others = cx.roster.present() - usize::from(cx.roster.is_present(cx.me));
         let outcome = self
             .outcome()
@@ -112,9 +120,18 @@ impl Quorum {
         self.held && self.down().is_none() && by_vote.is_none_or(|rule| rule.keeps())
     }
 
-    pub(crate) fn status(&self, rule: QuorumRule, roster: &Roster) -> QuorumStatus {
-        let status = self.election().map(|election| election.status(roster));
+    pub(crate) fn status(&self, config: &Config, roster: &Roster, me: NodeId) -> QuorumStatus {
+        let (rule, election) = (config.quorum, self.election());
+        let status = election.map(|election| election.status(config, roster, me));
         let mut status = status.unwrap_or_default();
+        if !self.is_voting() || matches!(rule, QuorumRule::Static(_)) {
+            let (margin, is_spare) = sides::margin(rule, roster.present(), roster.missing());
+            (status.margin, status.is_spare) = (Some(margin), is_spare);
+        }
+        if !self.held || self.down().is_some() {
+            (status.margin, status.is_spare) = (None, false);
+        }
+        status.is_spare |= rule == QuorumRule::None && config.split_brain == SplitBrain::Off;
         let by_vote = status
             .reason
             .take()
@@ -222,6 +239,11 @@ impl Quorum {
             self.apply_voted_policy(cx, evidence);
         }
         changed
+    }
+
+    /// A member whose removal the voters have agreed to.
+    pub(crate) fn take_removal(&mut self) -> Option<(NodeId, Life)> {
+        self.election.as_mut()?.take_removal()
     }
 
     pub(crate) fn poll_vote(&mut self) -> Option<(Contact, VotePacket)> {

@@ -37,9 +37,30 @@ impl Sides {
     }
 }
 
+/// For a side that has quorum: how many of its members may crash, and whether one may leave.
+pub(super) fn margin(rule: QuorumRule, present: usize, lost: usize) -> (usize, bool) {
+    let (margin, may_leave) = match rule {
+        QuorumRule::Static(least) => (
+            present.saturating_sub(least as usize),
+            present > least as usize,
+        ),
+        _ => (present.saturating_sub(lost + 1) / 2, present > lost + 1),
+    };
+    (margin, may_leave || (present, lost) == (1, 0))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_leave_costs_less_margin_than_a_crash_unless_the_rule_is_static() {
+        let majority = |present, lost| margin(QuorumRule::Majority, present, lost);
+        assert_eq!([majority(1, 0), majority(2, 0)], [(0, true); 2]);
+        assert_eq!([majority(5, 0), majority(3, 2)], [(2, true), (0, false)]);
+        assert_eq!(margin(QuorumRule::Static(3), 4, 0), (1, true));
+        assert_eq!(margin(QuorumRule::Static(3), 3, 0), (0, false));
+    }
 
     fn has(rule: QuorumRule, present: usize, lost: usize) -> bool {
         let sides = Sides {

@@ -369,8 +369,8 @@ impl World<Engine> {
             let mut signals = world.nodes[leaver].signals.iter().rev();
             signals.any(|(at, signal)| *at >= begun && *signal == Signal::LeaveEnded)
         };
-        self.run_until(Duration::from_secs(5), ended)
-            .expect("a leave ends within its linger");
+        self.run_until(Duration::from_secs(5) + self.config.suspicion_max, ended)
+            .expect("a leave ends within its limit");
     }
 
     /// The graceful end of a process.

@@ -33,4 +33,5 @@ pub use network::{Delay, Network};
 pub use node::{Dropped, Life, Node, Process, SOCKET_PACKETS_MAX, Sent};
 pub use protocol::{Health, Protocol};
 pub use scenario::{run, run_overload};
+pub use voting::Disk;
 pub use world::{Machine, World};

@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::hail::TRIED_EVERY;
 use super::network::Pipe;
 use super::protocol::{Identity, Protocol};
-use super::voting::Payload;
+use super::voting::{Disk, Payload};
 use crate::member::{Instance, Standing};
 use crate::message::Contact;
 use crate::name::{NodeId, NodeName};
@@ -50,6 +50,9 @@ pub struct Node<P: Protocol> {
     pub bootstrap: Bootstrap,
     /// Its stored vote record, with the cluster that the record belongs to.
     pub(super) votes: Option<(u128, VoteRecord)>,
+    pub(super) disk: Disk,
+    /// How often its processes wrote the vote record.
+    pub vote_writes: u64,
     /// The process, while there is one.
     pub process: Option<Process<P>>,
     /// While it is down: whether its host says so.
@@ -87,8 +90,8 @@ pub struct Process<P: Protocol> {
     /// When the engine wants to be woken, by the world's clock.
     pub(super) wake: Option<Instant>,
     pub(super) preparing: bool,
-    /// The latest revision of the vote record that it began to write.
-    pub(super) writing: u64,
+    /// Whether a write of the vote record is in progress.
+    pub(super) writing: bool,
     /// When a handshake or a hail of its own last went unanswered.
     pub(super) unanswered: Option<Instant>,
     /// How many peers did not answer its hails.
@@ -182,6 +185,8 @@ impl<P: Protocol> Node<P> {
             memory: P::blank(seed),
             bootstrap: Bootstrap::Alone,
             votes: None,
+            disk: Disk::Fast,
+            vote_writes: 0,
             process: None,
             refuses: false,
             events: Vec::new(),
@@ -252,7 +257,7 @@ impl<P: Protocol> Node<P> {
             busy_until: now,
             wake: None,
             preparing: false,
-            writing: 0,
+            writing: false,
             unanswered: None,
             silent: 0,
             tried_every: TRIED_EVERY,

@@ -11,8 +11,21 @@ use crate::output::{Class, Target};
 use crate::time::Instant;
 use crate::voting::{VotePacket, VoteRecord};
 
-/// How long a write takes. A process that ends sooner loses it.
+/// How long a write to a fast disk takes. A process that ends sooner loses it.
 const WRITE_TIME: Duration = Duration::from_millis(2);
+
+/// The disk that holds a node's vote record.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Disk {
+    /// A write takes 2 ms.
+    #[default]
+    Fast,
+    /// A write takes this long.
+    Slow(Duration),
+    /// Every write fails.
+    Full,
+}
 
 /// What a simulated packet carries.
 #[derive(Clone, Debug)]
@@ -71,7 +84,18 @@ pub(super) struct Write {
 }
 
 impl<P: Protocol> World<P> {
-    /// Sends a process's votes, and starts writing its record if that changed.
+    /// Changes how a node's disk behaves, from its next write on.
+    pub fn set_disk(&mut self, node: usize, disk: Disk) {
+        self.nodes[node].disk = disk;
+        if self.nodes[node].is_running() {
+            self.tell(node, |process, now| {
+                let engine = process.as_engine();
+                engine.map(|engine| engine.set_storage_failing(now, disk == Disk::Full))
+            });
+        }
+    }
+
+    /// Sends a process's votes, and starts writing its record if that changed and the disk is idle.
     pub(super) fn drain_votes(&mut self, node: usize) {
         while let Some((to, packet)) = self.nodes[node]
             .process_mut()
@@ -86,17 +110,15 @@ impl<P: Protocol> World<P> {
                 Payload::Vote(Box::new(packet)),
             );
         }
+        let disk = self.nodes[node].disk;
         let process = self.nodes[node].process_mut();
         let Some(engine) = process.engine.as_engine() else {
             return;
         };
-        let revision = engine
-            .unstored_votes()
-            .filter(|&revision| revision > process.writing);
-        let Some((revision, record)) = revision.zip(engine.vote_record()) else {
+        let Some((revision, record)) = engine.unstored_votes().zip(engine.vote_record()) else {
             return;
         };
-        process.writing = revision;
+        let is_idle = !process.writing;
         let write = Write {
             node,
             life: process.life,
@@ -112,8 +134,15 @@ impl<P: Protocol> World<P> {
         {
             *stored = Some((write.cluster, write.record.clone()));
         }
+        let time = match disk {
+            Disk::Fast if is_idle => WRITE_TIME,
+            Disk::Slow(time) if is_idle => time,
+            _ => return,
+        };
+        self.nodes[node].process_mut().writing = true;
+        self.nodes[node].vote_writes += 1;
         self.queue
-            .schedule(self.now + WRITE_TIME, Happening::Written(Box::new(write)));
+            .schedule(self.now + time, Happening::Written(Box::new(write)));
     }
 
     pub(super) fn end_write(&mut self, write: Write) {
@@ -125,12 +154,12 @@ impl<P: Protocol> World<P> {
         else {
             return;
         };
+        process.writing = false;
         if process.engine.cluster() == write.cluster {
             node.votes = Some((write.cluster, write.record));
         }
         if process.is_frozen() {
             // It writes again when it resumes.
-            process.writing = 0;
             return;
         }
         self.tell(write.node, |process, now| {

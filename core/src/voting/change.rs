@@ -1,12 +1,14 @@
 //! Whether this node wants another voter set, who votes on it, and when they have decided.
 
 use super::bootstrap::Bootstrap;
+use super::disks::Disks;
 use super::fleet::Fleet;
 use super::record::{Basis, VoteRecord};
+use super::removals::Removals;
 use super::round::Answers;
 use super::selection;
 use super::tally::Tally;
-use super::voters::{VOTERS_MAX, Version, Voter, VoterSet};
+use super::voters::{Seats, VOTERS_MAX, Version, Voter, VoterSet};
 use crate::config::SplitBrain;
 use crate::member::State;
 use crate::name::NodeId;
@@ -16,6 +18,10 @@ pub(super) struct Change<'a> {
     pub(super) record: &'a VoteRecord,
     pub(super) tally: &'a Tally,
     pub(super) bootstrap: &'a Bootstrap,
+    pub(super) disks: &'a Disks,
+    pub(super) removals: &'a Removals,
+    /// A version of another history that the next set must outrank.
+    pub(super) rival: Option<Version>,
     /// The node is about to join another cluster.
     pub(super) resigning: bool,
     /// A vote is needed even if the voters stay the same.
@@ -27,38 +33,77 @@ impl Change<'_> {
     pub(super) fn wanted(&self, random: u64) -> Option<VoterSet> {
         let (fleet, current) = (self.fleet, self.record.set());
         let policy = fleet.config.split_brain;
-        let mut voters = selection::successors(fleet, self.record, self.tally);
-        voters.retain(|voter| !self.resigning || voter.id() != fleet.me());
         // Only the first-ranked voter applies its policy, or mixed configurations would alternate.
         let keep_oldest = match current {
             Some(set) if fleet.rank(Some(set)) > 0 => set.keep_oldest,
             _ => policy == SplitBrain::KeepOldest,
         };
-        let same =
-            current.is_some_and(|set| set.voters == voters && set.keep_oldest == keep_oldest);
-        if (same && !self.renewing) || voters.is_empty() {
-            return None;
-        }
         let version = self.record.version().found(fleet.now, random).next();
-        let set = VoterSet::new(version, keep_oldest, voters);
-        let healthy = set.seats(|voter| fleet.is_healthy(voter.id()));
-        set.is_quorum(healthy, set.seats(|_| true), fleet.config.quorum_tie)
-            .then_some(set)
+        let version = self
+            .rival
+            .map_or(version, |rival| version.outranking(rival));
+        let seat = |voters| VoterSet::new(version, keep_oldest, voters);
+        let set = match current {
+            Some(current) => selection::successor(self, current, seat),
+            None => seat(selection::founders(fleet)),
+        };
+        let is_needed = self.renewing
+            || self.rival.is_some()
+            || current.is_none_or(|current| self.differs(current, &set));
+        let is_viable = !set.voters.is_empty()
+            && set.is_quorum(self.healthy(&set), set.all(), fleet.config.quorum_tie);
+        (is_needed && is_viable).then_some(set)
     }
 
-    /// Whether the current set is sound, so that a change can only admit new voters.
-    pub(super) fn is_growth(&self) -> bool {
+    /// Whether two sets have different quorums. A restart changes only a voter's age.
+    fn differs(&self, a: &VoterSet, b: &VoterSet) -> bool {
+        a.keep_oldest != b.keep_oldest
+            || match self.fleet.age_decides(a) {
+                true => a.voters != b.voters,
+                false => !a
+                    .voters
+                    .iter()
+                    .map(Voter::id)
+                    .eq(b.voters.iter().map(Voter::id)),
+            }
+    }
+
+    /// Whether the current set is sound, so that the change to `wanted` only admits new voters.
+    pub(super) fn is_growth(&self, wanted: &VoterSet) -> bool {
         let (fleet, policy) = (self.fleet, self.fleet.config.split_brain);
-        let is_sound = |voter: &Voter| {
-            fleet.state(voter.id()) == Some(State::Alive) && !fleet.is_removed(voter)
+        let is_sound = |voter: &Voter| match fleet.state(voter.id()) {
+            _ if fleet.is_removed(voter) || self.dismisses(voter.id()) => false,
+            Some(State::Alive) => !fleet.age_decides(wanted) || fleet.restarted(voter).is_none(),
+            Some(State::Left) => wanted.seat(voter.id()).is_some(),
+            _ => false,
         };
         !self.renewing
             && !self.resigning
-            && self.record.is_intact(fleet.me())
+            && self.rival.is_none()
             && self.record.set().is_some_and(|set| {
                 set.keep_oldest == (policy == SplitBrain::KeepOldest)
                     && set.voters.iter().all(is_sound)
             })
+    }
+
+    /// Whether this node wants a member voted out whatever its state.
+    pub(super) fn dismisses(&self, id: NodeId) -> bool {
+        (self.resigning && id == self.fleet.me()) || self.removals.contains(id)
+    }
+
+    /// Whether a member is healthy and can store a vote.
+    pub(super) fn works(&self, id: NodeId) -> bool {
+        self.fleet.is_healthy(id) && !self.disks.fails(id)
+    }
+
+    /// The healthy voters that are to stay.
+    pub(super) fn healthy(&self, set: &VoterSet) -> Seats {
+        set.seats(|voter| self.fleet.is_healthy(voter.id()) && !self.dismisses(voter.id()))
+    }
+
+    /// How many working voters a set could lose. `None` if they are too few already.
+    pub(super) fn margin(&self, set: &VoterSet) -> Option<usize> {
+        set.margin(set.seats(|voter| self.works(voter.id())), self.fleet.config)
     }
 
     /// The nodes that vote, if enough of them may answer.

@@ -72,12 +72,13 @@ impl Inquiry {
         self.polled
     }
 
-    /// Whom to query now.
+    /// Whom to query now. `alone`: no other node counts as this one does, so none can confirm it.
     pub(super) fn retry(
         &mut self,
         fleet: Fleet<'_>,
         set: &VoterSet,
         neighbours: &[NodeId],
+        alone: bool,
     ) -> Vec<NodeId> {
         // A neighbor that gains quorum says so, which leaves only lost packets to make up for.
         let neighbours = match self.attempts < EAGER_ATTEMPTS && fleet.slowdown == 1 {
@@ -88,7 +89,8 @@ impl Inquiry {
                 .unwrap_or_default(),
         };
         let mut targets = neighbours.to_vec();
-        if set.seat(fleet.me()).is_some() && self.is_turn_to_poll(fleet.rank(Some(set))) {
+        if alone || (set.seat(fleet.me()).is_some() && self.is_turn_to_poll(fleet.rank(Some(set))))
+        {
             self.polled = true;
             let voters = set.voters.iter().map(|voter| voter.id());
             targets.extend(voters.filter(|&id| {

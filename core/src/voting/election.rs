@@ -1,25 +1,31 @@
 //! The voting state machine of one node: routes membership changes, timers and messages to the
 //! parts of this module. After every input the engine calls [`Election::settle`].
 
+mod departures;
+mod histories;
 mod paxos;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::bootstrap::Bootstrap;
 use super::change::Change;
 use super::confirm::Inquiry;
+use super::disks::Disks;
 use super::fleet::{Fleet, cannot_vote};
+use super::leaving::Leaving;
 use super::message::{Body, Sender, Vote, VotePacket};
 use super::outbox::Outbox;
 use super::proposer::Proposer;
 use super::record::{Basis, VoteRecord};
+use super::removals::Removals;
 use super::renewal::Renewal;
 use super::spread::Spread;
 use super::status::{NoQuorum, QuorumStatus};
 use super::tally::Tally;
 use super::voters::{Seats, Version, Voter, VoterSet};
-use crate::config::SplitBrain;
+use crate::config::{Config, QuorumRule, SplitBrain};
 use crate::member::{Life, State};
 use crate::members::Roster;
 use crate::message::Contact;
@@ -43,7 +49,14 @@ pub(crate) struct Election {
     outbox: Outbox,
     /// Members that cannot vote. While there are any, voting is suspended.
     non_voting: BTreeSet<NodeId>,
+    disks: Disks,
+    /// The greatest version of another history that this node has refused to adopt.
+    rival: Option<Version>,
+    removals: Removals,
+    leaving: Option<Leaving>,
     resigning: bool,
+    /// Until when a node that was granted a join may still appear.
+    joiner_due: Instant,
 }
 
 /// Where this node's side stands.
@@ -57,7 +70,11 @@ pub(crate) struct Outcome {
     pub(crate) doubtful: bool,
     /// Another node is known to have this voter set.
     pub(crate) shared: bool,
+    /// For how long in all the node should stay after it began to leave or resign.
+    pub(crate) hand_over: Duration,
     missing: Seats,
+    healthy: Seats,
+    unwritable: Seats,
     version: Version,
 }
 
@@ -98,7 +115,12 @@ impl Election {
             spread: Spread::default(),
             outbox: Outbox::default(),
             non_voting: BTreeSet::new(),
+            disks: Disks::default(),
+            rival: None,
+            removals: Removals::default(),
+            leaving: None,
             resigning: false,
+            joiner_due: fleet.now,
         };
         let suffices = election.bootstrap.weight(fleet.local) >= election.bootstrap.needed();
         match is_new && suffices && !has_voted(&election.record) {
@@ -169,12 +191,20 @@ impl Election {
         Some(set.voters[seat].life)
     }
 
-    pub(crate) fn status(&self, roster: &Roster) -> QuorumStatus {
+    pub(crate) fn status(&self, config: &Config, roster: &Roster, me: NodeId) -> QuorumStatus {
         let mut status = QuorumStatus {
             set: self.record.set().cloned(),
             missing: self.outcome.missing,
-            reason: None,
+            unwritable: self.outcome.unwritable,
+            working: self.outcome.healthy.without(self.outcome.unwritable),
+            ..QuorumStatus::default()
         };
+        if self.outcome.confirmed {
+            let mut others = roster.present_ids().filter(|&id| id != me);
+            let has_heir = roster.present() <= 1
+                || others.any(|id| roster.is_healthy(id) && !self.disks.fails(id));
+            status.assess(config, me, has_heir);
+        }
         status.reason = match self.record.basis() {
             _ if self.outcome.majority => None,
             Basis::Members => None,
@@ -193,6 +223,7 @@ impl Election {
             self.tally.expires(),
             self.renewal.deadline(fleet),
             self.proposer.deadline(),
+            self.removals.deadline(),
             self.query_at(),
         ];
         others.into_iter().flatten().min()
@@ -204,6 +235,7 @@ impl Election {
             .iter()
             .map(Inquiry::retry_at)
             .chain(self.spread.due())
+            .chain(self.leaving.as_ref().map(Leaving::retry_at))
             .min()
     }
 
@@ -227,12 +259,20 @@ impl Election {
 
     /// The node moved to another cluster, through a member that has `quorum` or not.
     pub(crate) fn on_joined(&mut self, fleet: Fleet<'_>, quorum: bool) {
-        self.restart(fleet, Basis::Joined, quorum);
+        // The members there may be waiting for the same bootstrap condition, and unable to propose.
+        // Only the majority rule makes their quorum evidence of a voter set.
+        let has_set = quorum && fleet.config.quorum == QuorumRule::Majority;
+        let basis = match self.is_bootstrapping() && !has_set {
+            true => Basis::Bootstrap,
+            false => Basis::Joined,
+        };
+        self.restart(fleet, basis, quorum);
     }
 
     fn restart(&mut self, fleet: Fleet<'_>, basis: Basis, confirmed: bool) {
         self.record = VoteRecord::new(fleet.local.life.incarnation, basis);
         self.non_voting.clear();
+        (self.rival, self.removals, self.leaving) = Default::default();
         (self.outcome.confirmed, self.resigning) = (confirmed, false);
         self.on_basis_changed(fleet);
     }
@@ -260,21 +300,14 @@ impl Election {
         let seated = self.record.set().and_then(|set| Some((set, set.seat(id)?)));
         if let Some((set, seat)) = seated {
             self.tally.count(fleet, seat, &set.voters[seat]);
-            if fleet.restarted(&set.voters[seat]).is_some() {
-                self.renewal.require(fleet.now);
-            }
+        }
+        if let Some(leaving) = self.leaving.as_mut().filter(|_| fleet.is_healthy(id)) {
+            leaving.on_member_added(fleet.now);
         }
         self.review_soon(
             fleet,
             seated.is_some() && fleet.state(id) == Some(State::Left),
         );
-    }
-
-    /// An operator removed a member: stop waiting for a voter set that may never arrive.
-    pub(crate) fn on_force_leave(&mut self, fleet: Fleet<'_>) {
-        if matches!(self.record.basis(), Basis::Joined) && !self.outcome.confirmed {
-            self.suspend(fleet, self.record.version().generation);
-        }
     }
 
     /// The node was paused for long enough to have been declared failed.
@@ -291,22 +324,24 @@ impl Election {
         }
     }
 
-    /// Proposes a set without this node.
-    pub(crate) fn resign(&mut self, fleet: Fleet<'_>) {
-        self.resigning = true;
-        self.review_soon(fleet, true);
-    }
-
-    pub(crate) fn is_resigning(&self) -> bool {
-        self.resigning
-    }
-
     pub(crate) fn set_bootstrap(&mut self, fleet: Fleet<'_>, bootstrap: Bootstrap) {
         self.bootstrap = bootstrap.normalized();
         self.review_soon(fleet, false);
     }
 
-    pub(crate) fn on_stored(&mut self, revision: u64) {
+    pub(crate) fn set_disk_failing(&mut self, fleet: Fleet<'_>, fails: bool) {
+        if self.disks.set_local(fleet, fails) {
+            self.on_disks_changed(fleet);
+        }
+    }
+
+    fn on_disks_changed(&mut self, fleet: Fleet<'_>) {
+        self.spread.announce(fleet.now);
+        self.review_soon(fleet, false);
+    }
+
+    pub(crate) fn on_stored(&mut self, fleet: Fleet<'_>, revision: u64) {
+        self.proposer.on_progress(fleet);
         self.outbox.on_stored(revision);
     }
 
@@ -317,6 +352,12 @@ impl Election {
         if is_due(self.tally.expires()) {
             self.tally
                 .recount(fleet, self.record.set().map(Arc::as_ref));
+        }
+        if let Some(leaving) = &mut self.leaving
+            && leaving.retry_at() <= fleet.now
+        {
+            let (query, targets) = leaving.retry(fleet.now, neighbours);
+            self.send(fleet, targets, &query);
         }
         if is_due(self.renewal.deadline(fleet)) {
             self.renewal.escalate();
@@ -331,7 +372,7 @@ impl Election {
             && inquiry.retry_at() <= fleet.now
         {
             inquiry.expire(fleet);
-            let targets = inquiry.retry(fleet, set, neighbours);
+            let targets = inquiry.retry(fleet, set, neighbours, self.tally.is_overridden());
             self.query(fleet, targets);
         }
         if is_due(self.proposer.deadline()) {
@@ -344,6 +385,9 @@ impl Election {
 
     /// Periodic work; sends nothing once the neighbours agree.
     pub(crate) fn on_sweep(&mut self, fleet: Fleet<'_>, neighbours: Option<&[NodeId]>) {
+        if self.disks.merge(fleet, &Default::default()) {
+            self.on_disks_changed(fleet);
+        }
         if let Some(neighbours) = neighbours {
             let targets = self.spread.targets(neighbours);
             self.query(fleet, targets);
@@ -359,8 +403,14 @@ impl Election {
     /// Delivers the node's messages to itself, and updates the outcome.
     pub(crate) fn settle(&mut self, fleet: Fleet<'_>) {
         while let Some((me, packet)) = self.outbox.pop_own(fleet.me()) {
-            self.on_vote(fleet, &me, packet.vote);
+            self.on_vote(fleet, &me, packet);
         }
+        self.removals.expire(fleet.now);
+        self.count(fleet);
+        self.outcome.hand_over = self.hand_over(fleet);
+    }
+
+    fn count(&mut self, fleet: Fleet<'_>) {
         let (me, version) = (self.sender(fleet), self.record.version());
         let Some(set) = self.record.set() else {
             let confirmed = me.confirmed && self.tally.is_learning(fleet);
@@ -391,6 +441,10 @@ impl Election {
         if confirmed || !is_quorum {
             self.inquiry = None;
         }
+        let mut unwritable = Seats::default();
+        for seat in self.disks.failing().filter_map(|id| set.seat(id)) {
+            unwritable.set(seat, true);
+        }
         let was_doubtful = self.outcome.doubtful;
         let majority = confirmed && set.is_majority(side, base, tie);
         self.outcome = Outcome {
@@ -398,7 +452,10 @@ impl Election {
             majority,
             doubtful: looks_quorate && !confirmed,
             shared: self.outcome.shared,
+            hand_over: Duration::ZERO,
             missing: base.without(side),
+            healthy: self.tally.healthy().and(side),
+            unwritable,
             version,
         };
         let needs_vote = self.outcome.doubtful && !is_quorum && !was_doubtful;
@@ -410,25 +467,27 @@ impl Election {
 
     // ---- messages ----
 
-    pub(crate) fn on_vote(&mut self, fleet: Fleet<'_>, from: &Contact, vote: Vote) {
-        if !self.non_voting.is_empty() || !vote.is_consistent() {
+    pub(crate) fn on_vote(&mut self, fleet: Fleet<'_>, from: &Contact, packet: VotePacket) {
+        if !self.non_voting.is_empty() || !packet.vote.is_consistent() {
             return;
         }
-        let Vote { sender, body } = vote;
-        match &body {
-            Body::Chosen(set) => self.adopt(fleet, set.clone(), sender.confirmed),
-            _ if sender.version <= self.record.version() => {}
-            _ if sender.version.founded.is_none() => self.suspend(fleet, sender.version.generation),
-            _ if self.spread.may_fetch(fleet) => self.reply(fleet, from, Body::Fetch),
-            _ => {}
+        let Vote { sender, body } = packet.vote;
+        self.on_version(fleet, from, sender, &body);
+        if self.disks.merge(fleet, &packet.disks) {
+            self.on_disks_changed(fleet);
         }
         let agrees = sender.version == self.record.version();
         if agrees && from.id() != fleet.me() {
             self.on_agreement(fleet, from.id(), sender, &body);
+            if sender.overdue == self.renewal.is_overdue()
+                && (packet.disks == *self.disks.reports() || fleet.ignores_disks(from.id()))
+            {
+                self.spread.on_agreed(from.id());
+            }
         }
         let reply = match body {
             Body::Query(nonce) => Some(Body::Status(Some(nonce))),
-            Body::Fetch => self.record.set().cloned().map(Body::Chosen),
+            Body::Fetch => self.offer(sender).map(Body::Chosen),
             Body::Status(_) => None,
             Body::Chosen(_) => Some(Body::Status(None)),
             _ if !agrees => Some(Body::Status(None)),
@@ -443,9 +502,11 @@ impl Election {
     fn on_agreement(&mut self, fleet: Fleet<'_>, from: NodeId, sender: Sender, body: &Body) {
         if sender.overdue {
             self.require_renewal(fleet, fleet.now.before(fleet.config.suspicion_min));
+        } else if !sender.intact {
+            self.require_renewal(fleet, fleet.now);
         }
-        if sender.overdue == self.renewal.is_overdue() {
-            self.spread.on_agreed(from);
+        if let Some(leaving) = &mut self.leaving {
+            leaving.on_message(from, sender, body);
         }
         if !std::mem::replace(&mut self.outcome.shared, true) {
             self.review_soon(fleet, false);
@@ -464,45 +525,29 @@ impl Election {
 
     // ---- changing the voter set ----
 
-    /// `vouched`: the node that the set came from is confirmed.
-    fn adopt(&mut self, fleet: Fleet<'_>, set: Arc<VoterSet>, vouched: bool) {
-        let same_history = set.version.founded == self.record.version().founded;
-        let was_counting = self.outcome().is_none();
-        let outnumbered = fleet.roster.present() > set.voters.len();
-        if !self.record.adopt(set) {
-            return;
-        }
-        if !same_history {
-            self.outcome.confirmed = vouched && (self.outcome.confirmed || was_counting);
-        }
-        self.on_basis_changed(fleet);
-        // The proposer tells the voters; other members hear from their neighbours.
-        if outnumbered && same_history {
-            self.spread
-                .announce(fleet.now + fleet.config.gossip_interval.mul_f64(self.rng.f64()));
-        }
-    }
-
-    fn suspend(&mut self, fleet: Fleet<'_>, generation: u32) {
-        self.record.suspend(generation);
-        self.outcome.confirmed = false;
-        self.on_basis_changed(fleet);
-    }
-
     fn on_basis_changed(&mut self, fleet: Fleet<'_>) {
         let set = self.record.set().map(Arc::as_ref);
         let mut voters = set.iter().flat_map(|set| &set.voters);
-        let restarted = voters.clone().any(|voter| fleet.restarted(voter).is_some());
         let leaving = voters.any(|voter| fleet.state(voter.id()) == Some(State::Left));
-        self.tally = Tally::new(fleet, set);
+        self.tally = self.tally.next(fleet, set);
         (self.inquiry, self.renewal, self.proposer, self.spread) = Default::default();
         self.outcome.shared = false;
-        if restarted || self.record.accepted().is_some() {
+        let version = self.record.version();
+        self.rival
+            .take_if(|rival| *rival < version || !rival.is_foreign_to(version));
+        if let Some(leaving) = &mut self.leaving {
+            leaving.restart(fleet.now);
+        }
+        if self.record.needs_successor(fleet.me()) {
             self.require_renewal(fleet, fleet.now);
+            self.spread.announce(fleet.now);
         }
         self.outbox.drop_held();
         self.outbox.on_record_changed();
-        self.review_soon(fleet, leaving || self.resigning);
+        self.review_soon(
+            fleet,
+            leaving || self.resigning || !self.removals.is_empty(),
+        );
     }
 
     fn change<'a>(&'a self, fleet: Fleet<'a>) -> Change<'a> {
@@ -511,6 +556,9 @@ impl Election {
             record: &self.record,
             tally: &self.tally,
             bootstrap: &self.bootstrap,
+            disks: &self.disks,
+            removals: &self.removals,
+            rival: self.rival,
             resigning: self.resigning,
             renewing: self.renewal != Renewal::Unneeded,
         }
@@ -550,6 +598,7 @@ impl Election {
                 VotePacket {
                     cluster: fleet.cluster,
                     vote: Vote { sender, body },
+                    disks: self.disks.reports().clone(),
                 },
             );
         }

@@ -1,7 +1,7 @@
 //! The read-only view of membership that voting works from.
 
 use super::voters::{Voter, VoterSet};
-use crate::config::Config;
+use crate::config::{Config, QuorumTie};
 use crate::member::{Member, Profile, State};
 use crate::members::Roster;
 use crate::message::ClusterTag;
@@ -59,6 +59,17 @@ impl Fleet<'_> {
         (differs && profile.life > voter.life).then_some(profile)
     }
 
+    /// Whether the age of the voters can decide a quorum, so that a restart changes the set.
+    pub(super) fn age_decides(&self, set: &VoterSet) -> bool {
+        set.keep_oldest || self.config.quorum_tie == QuorumTie::Oldest
+    }
+
+    /// Whether a member runs the release that neither stores nor repeats disk reports.
+    pub(super) fn ignores_disks(&self, id: NodeId) -> bool {
+        let member = self.roster.member(id);
+        member.is_some_and(|member| &*member.profile.version == "0.1.1")
+    }
+
     pub(super) fn is_reaped(&self, id: NodeId) -> bool {
         self.roster
             .acquaintance(id)
@@ -70,7 +81,7 @@ impl Fleet<'_> {
         self.roster
             .member(id)
             .is_some_and(|member| match member.standing.state {
-                State::Left => self.now.since(member.since) <= self.config.suspicion_min,
+                State::Left => self.now.since(member.since) <= self.config.suspicion_max,
                 state => state == State::Alive,
             })
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::disks::DiskReports;
 use super::record::{Ballot, Proposal};
 use super::voters::{Version, VoterSet};
 use crate::message::ClusterTag;
@@ -15,6 +16,8 @@ use crate::output::Class;
 pub struct VotePacket {
     pub(crate) cluster: ClusterTag,
     pub(crate) vote: Vote,
+    /// Follows the vote unless it is empty. Version 0.1.1 ignores it.
+    pub(crate) disks: DiskReports,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

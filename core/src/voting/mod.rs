@@ -14,6 +14,8 @@
 //! 4. A node loses quorum on the failure detector's evidence (`tally`), but gains it only through
 //!    a fresh round trip (`confirm`).
 //! 5. A set that may have been replaced unnoticed gives quorum for a bounded time (`renewal`).
+//! 6. A node's version never falls, and a history without quorum displaces none that has it.
+//! 7. A voter is left out of the count without a vote only where an operator asserted that (`tally`).
 //!
 //! An idle cluster sends no voting messages. Sources: Jajodia and Mutchler, "Dynamic Voting";
 //! Lamport, "Paxos Made Simple".
@@ -23,16 +25,19 @@
 mod bootstrap;
 mod change;
 mod confirm;
+mod disks;
 mod election;
 mod fleet;
 #[cfg(test)]
 mod golden;
+mod leaving;
 mod message;
 #[cfg(test)]
 mod model;
 mod outbox;
 mod proposer;
 mod record;
+mod removals;
 mod renewal;
 mod round;
 mod selection;
@@ -46,5 +51,6 @@ pub(crate) use election::{Election, Outcome};
 pub(crate) use fleet::Fleet;
 pub use message::VotePacket;
 pub use record::VoteRecord;
-pub use status::{NoQuorum, QuorumStatus};
+pub use removals::Removal;
+pub use status::{NoQuorum, QuorumStatus, UnsafeStop};
 pub use voters::VOTERS_MAX;

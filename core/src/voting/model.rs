@@ -2,9 +2,11 @@
 //!
 //! The search runs the production `VoteRecord`, `Round`, `Answers` and `VoterSet`, and checks that
 //!
-//! 1. no voter set has two successors, and
+//! 1. no voter set has two successors,
 //! 2. in no state can two disjoint sides each collect a quorum of answers that have one version
-//!    and no pending proposal.
+//!    and no pending proposal, and
+//! 3. every quorum of a replaced set has a voter that has moved on or asks for a successor. This is
+//!    why a voter that keeps its record may restart without a vote.
 //!
 //! # Faults
 //!
@@ -12,6 +14,9 @@
 //! or never. A proposer may act on any subset of the answers sent to it, which it receives in one
 //! fixed order. It may also never act again, which is a crash; after a restart it is another
 //! ballot. One node may lose its record at any time, unless it has been a quorum by itself.
+//!
+//! A successor may drop or keep any voter, which covers kept seats and `force-leave` by vote. It may
+//! also raise the generation, as it does to outrank a rival.
 //!
 //! # Bounds
 //!
@@ -25,8 +30,8 @@
 //!
 //! `Election` is not run: the model restates its version check and its exclusion of pending voters.
 //! Records are stored at once. Time, the failure detector, confirmation by a neighbour, how long a
-//! node stays confirmed, renewal, bootstrap, merging histories, suspension and `force-leave` are
-//! absent, and liveness is checked only as reachability.
+//! node stays confirmed, the deadline of a renewal, bootstrap, a second history, suspension and
+//! `force-leave` without quorum are absent, and liveness is checked only as reachability.
 
 mod cluster;
 mod scope;
@@ -50,6 +55,7 @@ fn scope(nodes: usize, ballots: &'static [u32]) -> Scope {
         ballots,
         successors: None,
         may_lose: 0,
+        outranks: false,
         defect: None,
     }
 }
@@ -58,6 +64,13 @@ impl Scope {
     fn among(self, successors: &'static [Nodes]) -> Self {
         Self {
             successors: Some(successors),
+            ..self
+        }
+    }
+
+    fn outranking(self) -> Self {
+        Self {
+            outranks: true,
             ..self
         }
     }
@@ -113,6 +126,11 @@ fn three_nodes_never_have_two_quorums() {
             (scope(3, &[3]).among(PAIRS), &[Majority]),
             (scope(3, &[2, 2]).among(PAIRS), &[Alternating]),
             (scope(3, &[1, 1]).losing(0b111), RULES),
+            (scope(3, &[2]).among(PAIRS).outranking(), RULES),
+            (
+                scope(3, &[1, 1]).among(PAIRS).losing(0b111).outranking(),
+                RULES,
+            ),
         ],
         &[
             (scope(3, &[2, 1]), RULES),
@@ -180,6 +198,18 @@ fn confirmation_by_a_pending_voter_is_caught() {
 #[test]
 fn counting_a_voter_that_lost_its_record_is_caught() {
     let found = violation(Defect::LostRecordCounts, scope(3, &[1]).losing(0b111));
+    assert_eq!(found, Some(Violation::TwoSidesConfirmed));
+}
+
+#[test]
+fn a_restart_without_a_record_and_without_a_vote_is_caught() {
+    let found = violation(Defect::LostRecordIsQuiet, scope(3, &[1]).losing(0b111));
+    assert_eq!(found, Some(Violation::ReplacedSetKept));
+}
+
+#[test]
+fn a_removal_without_a_vote_is_caught() {
+    let found = violation(Defect::RemovalWithoutVote, scope(5, &[1]));
     assert_eq!(found, Some(Violation::TwoSidesConfirmed));
 }
 

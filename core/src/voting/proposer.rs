@@ -143,11 +143,17 @@ impl Proposer {
     /// Yields to a higher ballot. Later rounds get more time, so that slow disks can finish one.
     pub(super) fn on_ballot(&mut self, fleet: Fleet<'_>, ballot: Ballot) {
         if ballot > self.highest.0 {
-            let timeout = fleet.config.probe_interval
-                * ballot.round.saturating_add(1).min(8).max(fleet.slowdown);
-            self.highest = (ballot, fleet.now + timeout);
+            self.highest = (ballot, fleet.now + timeout(fleet, ballot));
             self.attempt
                 .take_if(|attempt| attempt.round.ballot() < ballot);
+        }
+    }
+
+    /// A ballot that is still running completed a phase or a write, and gets its full time again.
+    pub(super) fn on_progress(&mut self, fleet: Fleet<'_>) {
+        let (ballot, deadline) = &mut self.highest;
+        if fleet.now < *deadline {
+            *deadline = fleet.now + timeout(fleet, *ballot);
         }
     }
 
@@ -169,6 +175,10 @@ impl Proposer {
         };
         per_voter * fleet.roster.present().clamp(1, VOTERS_MAX) as u32 * fleet.slowdown
     }
+}
+
+fn timeout(fleet: Fleet<'_>, ballot: Ballot) -> Duration {
+    fleet.config.probe_interval * ballot.round.saturating_add(1).min(8).max(fleet.slowdown)
 }
 
 impl Attempt {

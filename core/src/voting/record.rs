@@ -95,6 +95,25 @@ impl VoteRecord {
         voter.is_none_or(|voter| voter.life.incarnation >= self.since)
     }
 
+    /// Whether this record's set may have been replaced with a vote of `me`. Such a node asks for
+    /// a successor. Any other may restart without one.
+    pub(super) fn needs_successor(&self, me: NodeId) -> bool {
+        self.accepted.is_some() || !self.is_intact(me)
+    }
+
+    /// Whether a member is in the set, or in a successor that may have been chosen.
+    pub(super) fn may_seat(&self, id: NodeId) -> bool {
+        let accepted = self.accepted.as_ref().map(|proposal| &proposal.set);
+        let mut sets = self.set().into_iter().chain(accepted);
+        sets.any(|set| set.seat(id).is_some())
+    }
+
+    /// Whether `set` seated `me` since this record was created.
+    pub(super) fn is_known_to(&self, set: &VoterSet, me: NodeId) -> bool {
+        set.voter(me)
+            .is_some_and(|voter| voter.life.incarnation >= self.since)
+    }
+
     /// Answers a `Prepare` or an `Accept` for this record's version. `None` for other messages.
     pub(super) fn vote(&mut self, request: &Body) -> Option<Body> {
         let (Body::Prepare(ballot) | Body::Accept(Proposal { ballot, .. })) = *request else {

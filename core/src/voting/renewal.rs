@@ -1,7 +1,7 @@
 //! A deadline for replacing a voter set that the tally can no longer be trusted on.
 //!
-//! A voter that accepted a successor, or that restarted and may have forgotten one, still looks
-//! alive. If the successor was chosen across a partition, this side holds a quorum of a replaced
+//! A voter that accepted a successor, or that lost its record and may have forgotten one, still
+//! looks alive. If the successor was chosen across a partition, this side holds a quorum of a replaced
 //! set. The next vote settles the question, normally within milliseconds. A side that cannot
 //! complete one within `suspicion_max` gives up quorum. A node whose probes nearly all go
 //! unanswered asks for the same proof.

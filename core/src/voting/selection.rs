@@ -1,11 +1,17 @@
 //! Which voters the cluster should have next. Safety does not depend on this choice.
 
+use super::change::Change;
 use super::fleet::Fleet;
 use super::record::VoteRecord;
 use super::tally::Tally;
-use super::voters::{VOTERS_MAX, Voter};
-use crate::config::{QuorumTie, SplitBrain};
+use super::voters::{VOTERS_MAX, Voter, VoterSet};
+use crate::config::SplitBrain;
 use crate::member::State;
+use crate::name::NodeId;
+
+/// The most voters that keep their seats after a leave. A leaving node knows of concurrent leaves
+/// mainly from its neighbors, so the limit must be lower than half of those.
+const SEATS_KEPT_MAX: usize = 3;
 
 /// The members with the lowest ids, failed ones included. Ids are hashes, so this is a random
 /// sample on which all nodes with the same member list agree.
@@ -18,24 +24,79 @@ pub(super) fn founders(fleet: Fleet<'_>) -> Vec<Voter> {
         .collect()
 }
 
-/// The voters that match the member list, sorted by id.
-pub(super) fn successors(fleet: Fleet<'_>, record: &VoteRecord, tally: &Tally) -> Vec<Voter> {
-    let Some(set) = record.set() else {
-        return founders(fleet);
+/// The successor of `set`. `seat` makes a set of voters.
+pub(super) fn successor(
+    change: &Change<'_>,
+    set: &VoterSet,
+    seat: impl Fn(Vec<Voter>) -> VoterSet,
+) -> VoterSet {
+    let (fleet, config) = (change.fleet, change.fleet.config);
+    let among = |fits: &dyn Fn(NodeId) -> bool| {
+        seat(members(change, set, &|id| {
+            !change.dismisses(id) && fits(id)
+        }))
     };
-    let staying = set.voters.iter().filter(|voter| stays(fleet, voter, tally));
+    let has_left = |id| fleet.state(id) == Some(State::Left);
+    let without_left = among(&|id| !has_left(id));
+    let departs = |voter: &Voter| has_left(voter.id()) || change.dismisses(voter.id());
+    if !set.voters.iter().any(departs) {
+        return without_left;
+    }
+    let with_left = among(&|_| true);
+    if keeps_seats(change, &with_left, &without_left) {
+        return with_left;
+    }
+    // A departure must not leave a side that serves with a set in which it cannot, or cannot vote.
+    let only_working = among(&|id| change.works(id));
+    let strands = set.serves(change.tally.side(fleet, set), config)
+        && change.margin(&without_left).is_none()
+        && !only_working.voters.is_empty();
+    if strands { only_working } else { without_left }
+}
+
+/// Whether the voters that left keep their seats, so that their restart needs no vote. They do for
+/// a short while if that costs at most a quarter of the margin, and for as long as the remaining
+/// voters would be unable to vote.
+fn keeps_seats(change: &Change<'_>, with_left: &VoterSet, without_left: &VoterSet) -> bool {
+    let (fleet, config) = (change.fleet, change.fleet.config);
+    let Some(full_margin) = change.margin(without_left) else {
+        return with_left.serves(change.healthy(with_left), config);
+    };
+    let members = with_left.voters.iter();
+    let absences: Vec<_> = members
+        .filter_map(|voter| fleet.roster.member(voter.id()))
+        .filter(|member| member.standing.state == State::Left)
+        .map(|member| fleet.now.since(member.since))
+        .collect();
+    !fleet.age_decides(with_left)
+        && absences.len() <= SEATS_KEPT_MAX
+        && absences.iter().all(|&time| time < config.suspicion_max * 2)
+        && change
+            .margin(with_left)
+            .is_some_and(|margin| margin * 4 >= full_margin * 3)
+}
+
+/// The voters that match the members that `fit`, sorted by id.
+fn members(change: &Change<'_>, set: &VoterSet, fits: &dyn Fn(NodeId) -> bool) -> Vec<Voter> {
+    let Change {
+        fleet,
+        record,
+        tally,
+        ..
+    } = *change;
+    let staying = set.voters.iter();
+    let staying = staying.filter(|voter| fits(voter.id()) && stays(fleet, voter, tally));
     let mut voters: Vec<_> = staying.map(|voter| renewed(fleet, record, voter)).collect();
-    let healthy = || {
-        fleet
-            .roster
-            .by_id()
+    let working = || {
+        let members = fleet.roster.by_id();
+        members
+            .filter(|&(id, _)| change.works(id) && fits(id))
             .map(|(_, member)| member)
-            .filter(|member| member.is_healthy())
     };
-    let age_decides = set.keep_oldest || fleet.config.quorum_tie == QuorumTie::Oldest;
+    let age_decides = fleet.age_decides(set);
     let oldest =
-        age_decides.then(|| healthy().min_by_key(|member| member.profile.instance.started_ms()));
-    let candidates = healthy().take(VOTERS_MAX).chain(oldest.flatten());
+        age_decides.then(|| working().min_by_key(|member| member.profile.instance.started_ms()));
+    let candidates = working().take(VOTERS_MAX).chain(oldest.flatten());
     voters.extend(candidates.map(|member| Voter::of(&member.profile)));
     // Seniority must not pass to a voter on another side when the oldest leaves or restarts.
     if age_decides {
@@ -79,7 +140,7 @@ fn stays(fleet: Fleet<'_>, voter: &Voter, tally: &Tally) -> bool {
             ) || tally.missing().len() > 1
                 || fleet.now.since(member.since) < config.stable_after
         }
-        Some(member) => member.is_present(),
+        Some(_) => true,
         None if fleet.is_reaped(voter.id()) => false,
         None => {
             fleet.catching_up
@@ -89,7 +150,7 @@ fn stays(fleet: Fleet<'_>, voter: &Voter, tally: &Tally) -> bool {
     }
 }
 
-/// A voter that restarted or rejoined is seated again, in case it lost its record.
+/// A voter that restarted or rejoined is seated again, which dates it and vouches for its record.
 fn renewed(fleet: Fleet<'_>, record: &VoteRecord, voter: &Voter) -> Voter {
     let lost_record = voter.id() == fleet.me() && !record.is_intact(fleet.me());
     let profile = lost_record

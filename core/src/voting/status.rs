@@ -5,18 +5,35 @@ use std::sync::Arc;
 
 use super::bootstrap::{Bootstrap, Seed};
 use super::voters::{Seats, VoterSet};
+use crate::config::Config;
 use crate::members::Roster;
-use crate::name::NodeName;
+use crate::name::{NodeId, NodeName};
 
 /// The most names that one message lists.
 const NAMES_SHOWN_MAX: usize = 8;
 
-/// A node's voter set, and why the node has no quorum if it has none.
+/// A node's voter set, how many voters it may lose, and why it has no quorum if it has none.
 #[derive(Clone, Debug, Default)]
 pub struct QuorumStatus {
     pub(super) set: Option<Arc<VoterSet>>,
     pub(super) missing: Seats,
+    pub(super) unwritable: Seats,
+    /// The voters that are healthy and can write.
+    pub(super) working: Seats,
+    pub(crate) margin: Option<usize>,
+    /// The other members would keep quorum after a graceful stop of this node.
+    pub(crate) is_spare: bool,
     pub(crate) reason: Option<NoQuorum>,
+}
+
+/// Why stopping a node now could cost the other members their quorum. `Display` also gives the remedy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum UnsafeStop {
+    /// The node has no quorum, or cannot tell yet.
+    NoQuorum,
+    /// Too few would remain. The listed voters are stopped, suspected or unable to write.
+    NoMargin(Vec<NodeName>),
 }
 
 /// Why a node has no quorum. `Display` also gives the remedy.
@@ -61,8 +78,50 @@ impl QuorumStatus {
 
     /// The voters that are not on this node's side, sorted.
     pub fn unreachable(&self) -> Vec<NodeName> {
-        let missing = self.set.iter().flat_map(|set| set.seated(self.missing));
-        let mut names: Vec<_> = missing.map(|voter| voter.name.clone()).collect();
+        self.names(self.missing)
+    }
+
+    /// The voters that have reported a failing disk, sorted. They cannot vote.
+    pub fn unwritable(&self) -> Vec<NodeName> {
+        self.names(self.unwritable)
+    }
+
+    /// How many more voters may crash, whichever they are, before the rest lose quorum or the ability
+    /// to vote. Under a static rule it counts members. `None` without quorum.
+    pub fn margin(&self) -> Option<usize> {
+        self.margin
+    }
+
+    /// Checks that the other members would keep quorum if this node stopped gracefully now.
+    ///
+    /// # Errors
+    /// When they might not.
+    pub fn check_stop(&self) -> Result<(), UnsafeStop> {
+        match self.margin {
+            _ if self.is_spare => Ok(()),
+            None => Err(UnsafeStop::NoQuorum),
+            Some(_) => {
+                let all = self.set.as_ref().map(|set| set.all()).unwrap_or_default();
+                Err(UnsafeStop::NoMargin(self.names(all.without(self.working))))
+            }
+        }
+    }
+
+    /// Computes the margin of a side that has quorum. `has_heir`: the node is alone, or another member
+    /// could take over its seat.
+    pub(super) fn assess(&mut self, config: &Config, me: NodeId, has_heir: bool) {
+        let Some(set) = &self.set else {
+            return;
+        };
+        let others = self.working.without(set.seats(|voter| voter.id() == me));
+        self.margin = Some(set.margin(self.working, config).unwrap_or(0));
+        // If all voters work, the node can be voted out even where the others are no quorum now.
+        self.is_spare = set.serves(others, config) || (self.working == set.all() && has_heir);
+    }
+
+    fn names(&self, seats: Seats) -> Vec<NodeName> {
+        let voters = self.set.iter().flat_map(|set| set.seated(seats));
+        let mut names: Vec<_> = voters.map(|voter| voter.name.clone()).collect();
         names.sort_unstable();
         names
     }
@@ -115,7 +174,7 @@ impl fmt::Display for NoQuorum {
             Self::Unconfirmed(names) => {
                 f.write_str("waiting for the voters to confirm quorum")?;
                 match names.is_empty() {
-                    true => Ok(()),
+                    true => f.write_str(". If this lasts, repair the voters' disks, or run `convoke cluster force-leave NODE` for each voter that cannot write or has the data directory of another cluster"),
                     false => write!(f, "; unreachable: {}. {WAY_OUT}", list(names)),
                 }
             }
@@ -124,6 +183,26 @@ impl fmt::Display for NoQuorum {
         }
     }
 }
+
+impl fmt::Display for UnsafeStop {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoQuorum => f.write_str(
+                "this node has no confirmed quorum, so it cannot tell whether the others need it",
+            ),
+            Self::NoMargin(names) if names.is_empty() => {
+                f.write_str("too few members would remain for quorum. Add a member first")
+            }
+            Self::NoMargin(names) => write!(
+                f,
+                "too few working voters would remain for quorum. First start, repair or force-leave the voters that are unreachable or cannot write: {}",
+                list(names)
+            ),
+        }
+    }
+}
+
+impl std::error::Error for UnsafeStop {}
 
 fn list(items: &[impl ToString]) -> String {
     let shown: Vec<_> = items

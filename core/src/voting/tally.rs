@@ -1,8 +1,11 @@
 //! Which voters are on this node's side, according to the failure detector.
 //!
-//! A voter that is suspected, leaving or not yet known still counts for a grace period of
-//! `suspicion_min`. The tally does not wait for a failure declaration, which takes a small minority
-//! up to `suspicion_max` because it lacks confirmations.
+//! A voter that is suspected or not yet known still counts for a grace period of `suspicion_min`.
+//! The tally does not wait for a failure declaration, which takes a small minority up to
+//! `suspicion_max` because it lacks confirmations. A leaving voter counts for `suspicion_max`, the
+//! longest that it stays to be voted out.
+
+use std::time::Duration;
 
 use super::fleet::Fleet;
 use super::voters::{Seats, Voter, VoterSet};
@@ -11,9 +14,14 @@ use crate::time::Instant;
 
 #[derive(Debug, Default)]
 pub(super) struct Tally {
-    /// The voters that no operator has removed.
+    /// The voters that count: all, unless `overridden`.
     base: Seats,
     reachable: Seats,
+    /// The reachable voters that need no grace period.
+    healthy: Seats,
+    /// An operator ran `force-leave` on this node while it had no quorum, so removed voters are left
+    /// out. A removal that arrives by gossip asserts nothing, and its voter counts as missing.
+    overridden: bool,
     /// When the node took up the set.
     since: Instant,
     /// When the next grace period ends.
@@ -21,8 +29,11 @@ pub(super) struct Tally {
 }
 
 impl Tally {
-    pub(super) fn new(fleet: Fleet<'_>, set: Option<&VoterSet>) -> Self {
+    /// The tally of the next set. An override lasts until the removed voters are out of the set.
+    pub(super) fn next(&self, fleet: Fleet<'_>, set: Option<&VoterSet>) -> Self {
+        let mut voters = set.iter().flat_map(|set| &set.voters);
         let mut tally = Self {
+            overridden: self.overridden && voters.any(|voter| fleet.is_removed(voter)),
             since: fleet.now,
             ..Self::default()
         };
@@ -32,6 +43,19 @@ impl Tally {
 
     pub(super) fn base(&self) -> Seats {
         self.base
+    }
+
+    pub(super) fn healthy(&self) -> Seats {
+        self.healthy
+    }
+
+    pub(super) fn is_overridden(&self) -> bool {
+        self.overridden
+    }
+
+    pub(super) fn override_base(&mut self, fleet: Fleet<'_>, set: &VoterSet) {
+        self.overridden = true;
+        self.recount(fleet, Some(set));
     }
 
     pub(super) fn since(&self) -> Instant {
@@ -61,31 +85,34 @@ impl Tally {
     }
 
     pub(super) fn count(&mut self, fleet: Fleet<'_>, seat: usize, voter: &Voter) {
+        let config = fleet.config;
         let reachable = match fleet.roster.member(voter.id()) {
             Some(member) if member.is_healthy() || voter.id() == fleet.me() => true,
-            Some(member) if member.standing.state == State::Failed => false,
-            Some(member) => self.in_grace(fleet, member.since),
-            None if fleet.is_reaped(voter.id()) => false,
+            Some(member) => match member.standing.state {
+                State::Failed => false,
+                State::Left => self.in_grace(fleet, member.since, config.suspicion_max),
+                _ => self.in_grace(fleet, member.since, config.suspicion_min),
+            },
+            None if fleet.is_reaped(voter.id()) || fleet.is_removed(voter) => false,
             None => self.is_learning(fleet),
         };
         self.reachable.set(seat, reachable);
-        self.base.set(seat, !fleet.is_removed(voter));
+        self.healthy.set(seat, fleet.is_healthy(voter.id()));
+        self.base
+            .set(seat, !(self.overridden && fleet.is_removed(voter)));
     }
 
     /// Whether the member list or the voter set may still be on its way to this node.
     pub(super) fn is_learning(&mut self, fleet: Fleet<'_>) -> bool {
-        self.in_grace(
-            fleet,
-            if fleet.catching_up {
-                fleet.now
-            } else {
-                self.since
-            },
-        )
+        let since = match fleet.catching_up {
+            true => fleet.now,
+            false => self.since,
+        };
+        self.in_grace(fleet, since, fleet.config.suspicion_min)
     }
 
-    fn in_grace(&mut self, fleet: Fleet<'_>, since: Instant) -> bool {
-        let end = since + fleet.config.suspicion_min;
+    fn in_grace(&mut self, fleet: Fleet<'_>, since: Instant, grace: Duration) -> bool {
+        let end = since + grace;
         if fleet.now < end {
             self.expires = Some(self.expires.map_or(end, |at| at.min(end)));
         }

@@ -5,7 +5,7 @@ use std::cmp::{Ordering, Reverse};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::config::QuorumTie;
+use crate::config::{Config, QuorumRule, QuorumTie, SplitBrain};
 use crate::member::{Instance, Life, Profile};
 use crate::name::{NodeId, NodeName};
 use crate::time::Instant;
@@ -26,7 +26,7 @@ pub(super) struct Voter {
 /// Identifies a voter set. Nodes adopt the greatest version they hear of.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct Version {
-    /// How often voting was suspended for a member that cannot vote.
+    /// Raised when voting is suspended for a member that cannot vote, and to outrank a rival.
     pub(super) generation: u32,
     /// When the first set of this history was formed. `None`: the node has no set.
     pub(super) founded: Option<Instance>,
@@ -92,6 +92,19 @@ impl Version {
     pub(super) fn next(self) -> Self {
         Self {
             epoch: self.epoch.saturating_add(1),
+            ..self
+        }
+    }
+
+    /// Whether both versions belong to voted histories, and to different ones.
+    pub(super) fn is_foreign_to(self, other: Self) -> bool {
+        self.epoch > 0 && other.epoch > 0 && self.founded != other.founded
+    }
+
+    /// The same place in the same history, but greater than `rival`.
+    pub(super) fn outranking(self, rival: Self) -> Self {
+        Self {
+            generation: self.generation.max(rival.generation.saturating_add(1)),
             ..self
         }
     }
@@ -184,6 +197,32 @@ impl VoterSet {
             Ordering::Equal => tie == QuorumTie::Oldest && self.has_oldest(side, base),
             Ordering::Less => false,
         }
+    }
+
+    /// Whether `side` has quorum and stays up under the configured rule and policy.
+    pub(super) fn serves(&self, side: Seats, config: &Config) -> bool {
+        let (all, tie) = (self.all(), config.quorum_tie);
+        self.is_quorum(side, all, tie)
+            && (config.quorum != QuorumRule::Majority || self.is_majority(side, all, tie))
+            && (config.split_brain != SplitBrain::DownAll || all.without(side).len() <= 1)
+    }
+
+    /// How many voters of `side` may be lost in the worst order, which is the oldest first, with the
+    /// rest still serving. `None` if `side` does not serve.
+    pub(super) fn margin(&self, mut side: Seats, config: &Config) -> Option<usize> {
+        let mut seats: Vec<_> = (0..self.voters.len()).collect();
+        seats.retain(|&seat| side.contains(seat));
+        seats.sort_by_cached_key(|&seat| self.voters[seat].seniority());
+        let serves = self.serves(side, config);
+        let survived = seats.into_iter().take_while(|&seat| {
+            side.set(seat, false);
+            self.serves(side, config)
+        });
+        serves.then(|| survived.count())
+    }
+
+    pub(super) fn all(&self) -> Seats {
+        Seats((1 << self.voters.len()) - 1)
     }
 
     fn has_oldest(&self, side: Seats, base: Seats) -> bool {

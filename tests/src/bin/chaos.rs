@@ -21,7 +21,7 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
 /// Runs random storms over fleets of the engine in virtual time: crashes, restarts, pauses, cuts,
 /// loss, joins, leaves, removals. Checks after every step what must always hold, and at the end
-/// that those who belong together find together. Each seed also runs the two quorum trials.
+/// that those who belong together find together. Each seed also runs the three quorum trials.
 /// Exits with status 1 on a violation.
 #[derive(Parser)]
 #[command(name = "tests/chaos", allow_negative_numbers = true)]
@@ -124,7 +124,7 @@ fn replay(seed: u64, out: &mut impl Write) -> std::io::Result<bool> {
     Ok(false)
 }
 
-fn quorum_trials(seed: u64) -> [(&'static str, Report); 2] {
+fn quorum_trials(seed: u64) -> [(&'static str, Report); 3] {
     let run = |trial: fn(u64, Rule) -> Report| {
         std::panic::catch_unwind(|| trial(seed, Rule::Voting)).unwrap_or_else(|_| {
             let mut report = Report::default();
@@ -135,6 +135,7 @@ fn quorum_trials(seed: u64) -> [(&'static str, Report); 2] {
     [
         ("partitions", run(quorum::partitions)),
         ("replacements", run(quorum::replacements)),
+        ("operations", run(quorum::operations)),
     ]
 }
 
@@ -207,9 +208,10 @@ impl Campaign {
             for (seed, outcome, trials) in outcomes {
                 for (_, report) in trials {
                     campaign.overlap = campaign.overlap.max(report.overlap);
-                    campaign
-                        .quorum_broken
-                        .extend(report.violation.map(|violation| (seed, violation)));
+                    if let Some(violation) = report.violation {
+                        let _ = writeln!(std::io::stderr(), "seed {seed} violates: {violation}");
+                        campaign.quorum_broken.insert(seed, violation);
+                    }
                 }
                 campaign.note(seed, outcome);
                 if told.elapsed() >= PROGRESS_EVERY {

@@ -82,8 +82,9 @@ fn a_second_signal_ends_a_node_whose_main_thread_is_blocked() {
 #[test]
 fn commands_fail_while_the_state_file_cannot_be_written() {
     let fleet = Fleet::new();
-    let mut others = fleet.start_cluster(3);
-    let node = fleet.launch(4).args(&["--seed", &fleet.name(1)]).start();
+    // The removal takes a vote, which needs three of the five disks.
+    let mut others = fleet.start_cluster(4);
+    let node = fleet.launch(5).args(&["--seed", &fleet.name(1)]).start();
     Node::wait_until_one_within(&others.iter().chain([&node]).collect::<Vec<_>>(), PATIENCE);
     others[2].kill();
     // Not even root can rename a file over a directory.

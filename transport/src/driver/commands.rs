@@ -1,10 +1,12 @@
 //! Applies the application's commands to the engine.
 
-use convoke_core::Instant;
+use convoke_core::output::ForceLeaveError;
 use convoke_core::services::announced_version;
+use convoke_core::voting::Removal;
+use convoke_core::{Instant, NodeName};
 
 use super::Driver;
-use crate::command::Command;
+use crate::command::{Command, Reply};
 use crate::driver::replies::answer;
 
 impl Driver {
@@ -20,17 +22,14 @@ impl Driver {
                 Ok(()) => self.replies.await_leave(departure, reply),
                 Err(error) => answer(reply, Err(error)),
             },
-            Command::ForceLeave(name, reply) => {
-                let removed = self.engine.force_leave(now, &name);
-                self.drain();
-                match removed {
-                    Ok(()) => {
-                        self.checkpointer.write(&self.engine);
-                        self.replies.answer_when_written(reply, Ok(()));
-                    }
-                    refused => answer(reply, refused),
+            Command::ForceLeave(name, reply) => match self.engine.remove(now, &name) {
+                Ok(Removal::Pending) => self.replies.await_removal(name, reply),
+                Ok(removal) => {
+                    self.drain();
+                    self.end_removal(&name, removal, reply);
                 }
-            }
+                refused => answer(reply, refused),
+            },
             Command::SetTags(tags, reply) => {
                 let set = self.engine.set_tags(now, tags);
                 self.drain();
@@ -66,5 +65,26 @@ impl Driver {
                 answer(reply, self.checkpointer.writer());
             }
         }
+    }
+
+    pub(super) fn end_removal(
+        &mut self,
+        name: &NodeName,
+        removal: Removal,
+        reply: Reply<Result<Removal, ForceLeaveError>>,
+    ) {
+        let node = self.shared.name();
+        match removal {
+            Removal::Unconfirmed => {
+                tracing::warn!(%node, "{name} was not removed: a quorum of the voters did not confirm it");
+                return answer(reply, Ok(removal));
+            }
+            Removal::Asserted => {
+                tracing::warn!(%node, "{name} was removed without quorum: the operator asserts that no other side has it");
+            }
+            _ => {}
+        }
+        self.checkpointer.write(&self.engine);
+        self.replies.answer_when_written(reply, Ok(removal));
     }
 }

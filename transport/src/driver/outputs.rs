@@ -67,6 +67,9 @@ impl Driver {
                 Outcome::Leave => self.replies.end_leave(self.engine.membership().withdrawn),
             }
         }
+        for (name, reply) in self.replies.ended_removals(&self.engine) {
+            self.end_removal(&name, self.engine.removal(&name), reply);
+        }
     }
 
     fn on_event(&mut self, now: Instant, event: Event) {
@@ -96,7 +99,7 @@ impl Driver {
                 }
                 // Most nodes have none to it.
                 if self.shared.pool.knows(id) {
-                    // A leaving voter needs its connections until it has been voted out.
+                    // A leaving voter needs its connections for a vote. It redials for a slow one.
                     let linger = match event {
                         Event::MemberLeft(_) => self.engine.config().leave_linger.saturating_mul(2),
                         _ => Duration::ZERO,

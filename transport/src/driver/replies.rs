@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use convoke_core::Departure;
-use convoke_core::output::{JoinError, LeaveError};
+use convoke_core::output::{ForceLeaveError, JoinError, LeaveError};
+use convoke_core::voting::Removal;
+use convoke_core::{Departure, Engine, NodeName};
 
 use crate::command::Reply;
 use crate::runtime::tasks::Tasks;
@@ -11,6 +12,8 @@ use crate::storage::writer::StateWriter;
 
 /// How long a reply waits for the disk.
 const DISK_TIMEOUT: Duration = Duration::from_secs(2);
+
+type RemovalReply = Reply<Result<Removal, ForceLeaveError>>;
 
 /// The callers that wait for a command to finish.
 pub(crate) struct Replies {
@@ -20,6 +23,8 @@ pub(crate) struct Replies {
     joining: Option<Reply<Result<(), JoinError>>>,
     /// Shutdowns can overlap a leave and each other. One signal ends them all.
     leaving: Vec<(Departure, Reply<Result<(), LeaveError>>)>,
+    /// Each ends within `suspicion_max` of the last command for its member.
+    removing: Vec<(NodeName, RemovalReply)>,
 }
 
 impl Replies {
@@ -29,6 +34,7 @@ impl Replies {
             tasks,
             joining: None,
             leaving: Vec::new(),
+            removing: Vec::new(),
         }
     }
 
@@ -47,6 +53,16 @@ impl Replies {
     ) {
         self.leaving.retain(|(_, reply)| !reply.is_closed());
         self.leaving.push((departure, reply));
+    }
+
+    pub(crate) fn await_removal(&mut self, name: NodeName, reply: RemovalReply) {
+        self.removing.push((name, reply));
+    }
+
+    /// Takes the removals that no longer wait for a vote.
+    pub(crate) fn ended_removals(&mut self, engine: &Engine) -> Vec<(NodeName, RemovalReply)> {
+        let has_ended = |(name, _): &mut (NodeName, _)| engine.removal(name) != Removal::Pending;
+        self.removing.extract_if(.., has_ended).collect()
     }
 
     pub(crate) fn end_join(&mut self, result: Result<(), JoinError>) {

@@ -84,6 +84,16 @@ fn quorum(view: &View, out: &mut Writer<'_>) -> fmt::Result {
             status.unreachable().len(),
         ),
         (
+            "voters_unwritable",
+            "Voters that cannot write to their data directories",
+            status.unwritable().len(),
+        ),
+        (
+            "quorum_margin",
+            "Further voters that may be lost; 0 without quorum",
+            status.margin().unwrap_or(0),
+        ),
+        (
             "partition_unreachable_members",
             "Members beyond the current partition",
             unreachable,

@@ -63,16 +63,15 @@ impl Node {
     /// [Drains](Node::drain) the node, sends a leave message, so that the others see it as left at
     /// once, and stops it. A node that starts on the same data directory returns to the cluster.
     ///
-    /// Returns when the ports are free. After the drain, that takes at most about 6 s plus twice
-    /// `leave_linger`, which a voter may need to have itself voted out.
+    /// Returns when the ports are free. After the drain, that takes at most about 6 s plus
+    /// [`leave_max`](crate::EngineConfig::leave_max), which a voter may need to have itself voted out.
     ///
     /// Not cancel safe: a shutdown that is dropped leaves the node somewhere on the way.
     pub async fn shutdown(&self) {
         self.drain().await;
         self.0.started.services.finish_sending().await;
         let leave = self.command(|reply| Command::Leave(Departure::Shutdown, reply));
-        let linger = self.0.started.leave_linger.saturating_mul(2);
-        let limit = linger.saturating_add(LEAVE_MARGIN);
+        let limit = self.0.started.leave_max.saturating_add(LEAVE_MARGIN);
         let _ = tokio::join!(
             timeout(limit, leave),
             timeout(WITHDRAW_TIMEOUT, self.end_discovery())

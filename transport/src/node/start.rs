@@ -52,7 +52,8 @@ pub(crate) struct Started {
     pub(crate) traffic: Arc<Traffic>,
     pub(crate) warnings: Vec<String>,
     pub(crate) port_map: Arc<dyn PortMap>,
-    pub(crate) leave_linger: Duration,
+    /// The longest that the engine's leave takes.
+    pub(crate) leave_max: Duration,
     pub(crate) writer: StateWriter,
     pub(crate) services: services::Handle,
     pub(crate) tags: Mutex<StoredTags>,
@@ -151,7 +152,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
         traffic,
         warnings,
         port_map,
-        leave_linger: options.engine.leave_linger,
+        leave_max: options.engine.leave_max(),
         writer,
         services,
         tags: Mutex::new(tags),

@@ -65,6 +65,7 @@ async fn metrics_follow_a_leave_a_crash_and_a_removal() {
     assert_eq!(scrape(&nodes[1])["engine_up"], 0.0);
     equals(node, "members{state=failed}", 1.0).await;
     equals(node, "quorum", 0.0).await;
+    equals(node, "quorum_margin", 0.0).await;
     for series in [
         "probe_failures_total",
         "suspicions_total",

@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use convoke::{ForceLeaveError, JoinError, LeaveError, Node, PartitionKind, Peer};
+use convoke::{ForceLeaveError, JoinError, LeaveError, Node, PartitionKind, Peer, Removal};
 use convoke_core::output;
 
 use super::extract::Body;
@@ -109,12 +109,15 @@ pub(in crate::api) async fn leave(State(service): State<Service>) -> Answer<Done
     Ok(done(true, note.into_iter().collect()))
 }
 
+const ASSERTION: &str = "This node had no quorum, so no vote confirmed the removal. You have asserted \
+    that no other side has quorum. If one has, both may now serve: stop the nodes of one side.";
+
 /// Remove a member, whether or not it is running
 #[utoipa::path(post, path = "/v1/cluster/force-leave", request_body = NodeRequest, responses(
     (status = 200, description = "Removed, unless the target is this node", body = Done),
     (status = 404, description = "No member has this name"),
     (status = 409, description = "security.force_leave_by does not include this node"),
-    (status = 503, description = "The node has stopped"),
+    (status = 503, description = "The voters did not confirm the removal, or the node has stopped"),
     (status = 507, description = "The change took effect but was not written to disk"),
 ))]
 pub(in crate::api) async fn force_leave(
@@ -126,12 +129,22 @@ pub(in crate::api) async fn force_leave(
     service.node.check_force_leave().map_err(refused)?;
     let runs = |member: &convoke::MemberView| member.state == convoke::MemberState::Alive;
     let hears = service.node.view().member(&name).is_some_and(runs);
-    match service.node.force_leave(&name).await {
-        Ok(()) => {
+    match service.node.remove(&name).await {
+        Ok(Removal::Unconfirmed) => Err(Problem::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "unconfirmed",
+            format!(
+                "{name} was not removed: a quorum of the voters did not confirm it. This node may be \
+                 cut off from them, or their disks may be failing. Check `convoke cluster status` \
+                 before you repeat the command: on a node without quorum it takes no vote"
+            ),
+        )),
+        Ok(removal) => {
             persist(&service.node, "removal").await?;
             // A running member is told directly, and does not come back.
             let note = unheard(&service.node).filter(|_| !hears);
-            Ok(done(true, note.into_iter().collect()))
+            let warning = (removal == Removal::Asserted).then(|| ASSERTION.to_owned());
+            Ok(done(true, note.into_iter().chain(warning).collect()))
         }
         Err(ForceLeaveError::Cluster(output::ForceLeaveError::Myself)) => {
             Ok(done(false, Vec::new()))

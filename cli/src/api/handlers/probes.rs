@@ -14,6 +14,8 @@ use crate::api::voting::Voting;
 
 /// How long the engine may take to answer a liveness probe.
 const LIVENESS_WAIT: Duration = Duration::from_secs(1);
+/// How long another member may take to confirm that it holds this node's data.
+const REPLICATION_WAIT: Duration = Duration::from_secs(5);
 
 /// Check liveness
 #[utoipa::path(get, path = "/livez", security(()), responses(
@@ -53,6 +55,26 @@ pub(in crate::api) async fn ready(State(service): State<Service>) -> Result<&'st
         )),
         None => Ok("ok\n"),
     }
+}
+
+/// Check that the node may be stopped
+#[utoipa::path(get, path = "/v1/safe-to-stop", responses(
+    (status = 200, description = "The other members would keep quorum and all data", body = String),
+    (status = 503, description = "They might not; `detail` gives the reason"),
+))]
+pub(in crate::api) async fn safe_to_stop(
+    State(service): State<Service>,
+) -> Result<&'static str, Problem> {
+    let refuse = |reason| Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unsafe-to-stop", reason);
+    if let Some(reason) = Health::of(&service.node).reason {
+        return Err(refuse(reason));
+    }
+    // Quorum is checked last, because it may change during the wait.
+    let data = service.node.confirm_replicated(REPLICATION_WAIT).await;
+    let quorum = service.node.view().quorum_status().check_stop();
+    quorum.map_err(|error| refuse(error.to_string()))?;
+    data.map_err(|error| refuse(error.to_string()))?;
+    Ok("ok\n")
 }
 
 fn not_ready(service: &Service) -> Option<String> {

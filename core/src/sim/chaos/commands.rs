@@ -7,6 +7,7 @@ use super::storm::Storm;
 use crate::engine::Departure;
 use crate::member::Admission;
 use crate::output::Target;
+use crate::voting::Removal;
 
 /// A member that removed another is heard for this long before anything else happens: one who
 /// falls silent at once has told nobody.
@@ -95,7 +96,7 @@ impl Storm {
     }
 
     pub(super) fn force_leave(&mut self, node: usize, by: usize) {
-        let name = self.world.nodes[node].name.clone();
+        let (name, stay) = (self.world.nodes[node].name.clone(), self.stay_of(node));
         let done = self
             .world
             .tell(by, |engine, now| engine.force_leave(now, &name));
@@ -104,10 +105,15 @@ impl Storm {
             return;
         }
         self.removers.insert(by);
+        // The remover's clock may be slow, or it may be too busy to notice its deadline.
+        let limit = self.world.config.suspicion_max * 2;
+        self.world.run_until(limit, |world| {
+            world.nodes[by].engine().removal(&name) != Removal::Pending
+        });
         let ended = self.world.nodes[by].engine().tombstone(name.id());
         let ended = ended.unwrap_or_default();
         // Who knows of an earlier stay only has ended that one.
-        if ended >= self.stay_of(node) {
+        if ended >= stay {
             self.inside.remove(&node);
             self.removed.insert(node, ended);
         } else {

@@ -12,6 +12,9 @@ use crate::voting::proposer::Attempt;
 use crate::voting::round::Progress;
 use crate::voting::voters::Voter;
 
+/// The latest turn of a node that has met a rival. Those before it may not know of the rival.
+const RIVAL_RANK_MAX: usize = 4;
+
 impl Election {
     pub(super) fn on_paxos(
         &mut self,
@@ -33,6 +36,7 @@ impl Election {
         };
         if self.record != before {
             self.outbox.on_record_changed();
+            self.proposer.on_progress(fleet);
         }
         if self.record.accepted().is_some() {
             self.require_renewal(fleet, fleet.now);
@@ -51,36 +55,45 @@ impl Election {
     }
 
     pub(super) fn review_soon(&mut self, fleet: Fleet<'_>, urgent: bool) {
-        // Without a set, or once every voter was removed, any member may propose.
-        let may_propose = self.tally.base().len() == 0 || self.seated_at(fleet.me()).is_some();
+        let may_propose = !self.has_voters()
+            || self.seated_at(fleet.me()).is_some()
+            || self.is_commanded()
+            || self.rival.is_some();
         if may_propose && self.non_voting.is_empty() {
             self.proposer
                 .review_soon(fleet, urgent || self.renewal.is_overdue());
         }
     }
 
+    /// Whether an operator asked this node for a change, of which no other node knows.
+    fn is_commanded(&self) -> bool {
+        !self.removals.is_empty() || self.tally.is_overridden()
+    }
+
     /// Starts a vote if one is needed, can succeed, and is this node's to start.
     pub(super) fn review(&mut self, fleet: Fleet<'_>) -> Option<Attempt> {
         let (change, pending) = (self.change(fleet), self.record.accepted().is_some());
-        let may_change = match self.record.set() {
-            None => true,
-            // The members that a lone node meets may belong to a cluster whose set is on its way.
-            Some(set) if set.version.epoch == 0 => self.outcome.shared || change.renewing,
-            Some(_) => self.outcome.confirmed || change.renewing,
-        };
-        let needed =
-            self.non_voting.is_empty() && (pending || (may_change && change.wanted(0).is_some()));
+        let may_change = self.record.set().is_none_or(|set| {
+            // The members that a lone voter meets may belong to a cluster whose set is on its way.
+            let waits = set.voters.len() == 1
+                && !(self.outcome.shared || self.is_commanded() || self.rival.is_some());
+            change.renewing || (!waits && (self.outcome.confirmed || set.version.epoch == 0))
+        });
+        let wanted = may_change.then(|| change.wanted(0)).flatten();
+        let needed = self.non_voting.is_empty() && (pending || wanted.is_some());
         let Some(electorate) = needed.then(|| change.electorate()).flatten() else {
             self.proposer.rest();
             return None;
         };
-        if let Some(set) = self.record.set().filter(|_| !pending && change.is_growth())
+        let is_growth = !pending && wanted.is_some_and(|wanted| change.is_growth(&wanted));
+        if let Some(set) = self.record.set().filter(|_| is_growth)
             && self.proposer.defers_growth(fleet, set.voters.len())
         {
             return None;
         }
         let rank = match fleet.rank(self.record.set().map(Arc::as_ref)) {
-            _ if self.resigning => 0,
+            _ if self.resigning || self.is_commanded() => 0,
+            rank if self.rival.is_some() => rank.min(RIVAL_RANK_MAX),
             // The voters ranked before this one may not know of the unfinished vote.
             rank if pending => (rank + 1).ilog2() as usize,
             rank => rank,
@@ -93,8 +106,8 @@ impl Election {
     }
 
     /// Advances an attempt as far as its answers allow. `send`: its request is due.
-    pub(super) fn drive(&mut self, fleet: Fleet<'_>, mut attempt: Attempt, mut send: bool) {
-        let change = self.change(fleet);
+    pub(super) fn drive(&mut self, fleet: Fleet<'_>, mut attempt: Attempt, send: bool) {
+        let (change, mut is_proposed) = (self.change(fleet), false);
         while change.is_decided(&attempt.electorate, attempt.round.answers()) {
             let random = attempt.round.ballot().nonce;
             let accepted = || {
@@ -106,7 +119,7 @@ impl Election {
                 .round
                 .advance(|| change.wanted(random).or_else(accepted))
             {
-                Progress::Proposed => send = true,
+                Progress::Proposed => is_proposed = true,
                 Progress::Abandoned => return,
                 Progress::Chosen(set) => {
                     let told: BTreeSet<_> = set
@@ -125,7 +138,10 @@ impl Election {
                 }
             }
         }
-        if send {
+        if is_proposed {
+            self.proposer.on_progress(fleet);
+        }
+        if send || is_proposed {
             let (request, targets) = attempt.requests(fleet);
             self.send(fleet, targets, &request);
         }

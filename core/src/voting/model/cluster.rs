@@ -35,14 +35,24 @@ pub(super) struct Answer {
     body: Body,
 }
 
-/// A node's answer to a query: the index of its set, and whether its record is intact. `None` if
-/// the answer confirms nothing.
-pub(super) type Status = Option<(u8, bool)>;
+/// What a node that has a set shows of its record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Shown {
+    /// An index into [`History::chosen`].
+    set: u8,
+    /// Its answer to a query: whether its record is intact. `None` if the answer confirms nothing.
+    intact: Option<bool>,
+    /// It asks for no successor, so its side keeps quorum without a vote.
+    quiet: bool,
+}
+
+pub(super) type Status = Option<Shown>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Violation {
     TwoSuccessors,
     TwoSidesConfirmed,
+    ReplacedSetKept,
 }
 
 /// Situations that an exploration must reach for its result to mean anything.
@@ -260,7 +270,12 @@ impl Cluster {
             .iter()
             .position(|set| set.version == record.version())?;
         let counts = record.accepted().is_none() || self.has(Defect::PendingVoterConfirms);
-        counts.then(|| (set as u8, self.is_intact(node, record)))
+        let is_excused = self.has(Defect::LostRecordIsQuiet) && record.accepted().is_none();
+        Some(Shown {
+            set: set as u8,
+            intact: counts.then(|| self.is_intact(node, record)),
+            quiet: is_excused || !record.needs_successor(self.ids[node]),
+        })
     }
 
     /// Tries every pair of disjoint sides.
@@ -271,11 +286,14 @@ impl Cluster {
     ) -> Result<(), Violation> {
         let mut confirmed: Vec<Nodes> = Vec::new();
         for (index, set) in chosen.iter().enumerate() {
-            let intact = |node: usize| {
-                statuses[node]
-                    .filter(|status| usize::from(status.0) == index)
-                    .map(|status| status.1)
-            };
+            let shown = |node: usize| statuses[node].filter(|it| usize::from(it.set) == index);
+            let intact = |node: usize| shown(node)?.intact;
+            let is_quiet = |node: &usize| shown(*node).is_some_and(|it| it.quiet);
+            let quiet: Vec<_> = (0..self.scope.nodes).filter(is_quiet).collect();
+            let quiet = set.seats(|voter| quiet.iter().any(|&node| self.ids[node] == voter.id()));
+            if index + 1 < chosen.len() && set.is_quorum(quiet, set.all(), self.scope.tie()) {
+                return Err(Violation::ReplacedSetKept);
+            }
             let agrees = |side: &Nodes| each(*side).all(|node| intact(node).is_some());
             for side in (1..=self.scope.everyone()).filter(agrees) {
                 let mut answers = Answers::default();
@@ -307,7 +325,10 @@ impl Cluster {
         if self.has(Defect::HalfIsQuorum) {
             return set.seats(|voter| answers.contains(voter.id())).len() * 2 >= set.voters.len();
         }
-        answers.are_quorum(set, set.seats(|_| true), self.scope.tie())
+        let has_removed = self.has(Defect::RemovalWithoutVote) && answers.contains(self.ids[0]);
+        let removed = &self.ids[self.ids.len() - 2..];
+        let base = set.seats(|voter| !(has_removed && removed.contains(&voter.id())));
+        answers.are_quorum(set, base, self.scope.tie())
     }
 
     fn is_intact(&self, node: usize, record: &VoteRecord) -> bool {

@@ -20,6 +20,8 @@ pub(super) struct Scope {
     pub(super) successors: Option<&'static [Nodes]>,
     /// The nodes of which one may lose its record.
     pub(super) may_lose: Nodes,
+    /// Whether a successor may also outrank a rival, by a higher generation.
+    pub(super) outranks: bool,
     pub(super) defect: Option<Defect>,
 }
 
@@ -42,6 +44,10 @@ pub(super) enum Defect {
     HalfIsQuorum,
     /// A voter that is a quorum by itself may lose its record.
     QuorumLosesRecord,
+    /// A voter that lost its record asks for no successor.
+    LostRecordIsQuiet,
+    /// The side of the oldest node leaves the two youngest out of its count without a vote.
+    RemovalWithoutVote,
 }
 
 impl Scope {
@@ -70,14 +76,15 @@ impl Scope {
         let mut sets = Vec::new();
         for nodes in (1..=self.everyone()).filter(allowed) {
             for renewed in [None, lost] {
-                let voters = each(nodes).map(|node| voter(node, renewed == Some(node)));
-                sets.push(VoterSet::new(
-                    set.version.next(),
-                    keep_oldest,
-                    voters.collect(),
-                ));
+                let next = set.version.next();
+                let outranking = self.outranks.then(|| next.outranking(next));
+                for version in std::iter::once(next).chain(outranking) {
+                    let voters = each(nodes).map(|node| voter(node, renewed == Some(node)));
+                    sets.push(VoterSet::new(version, keep_oldest, voters.collect()));
+                }
             }
         }
+        sets.sort_by_key(|set| set.version);
         sets.dedup();
         sets
     }

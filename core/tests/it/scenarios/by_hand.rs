@@ -103,12 +103,13 @@ fn a_side_that_leaves_is_no_side_any_more() {
         world
             .tell(number, |engine, now| engine.leave(now, Departure::Leave))
             .expect("it is a member");
-        world.run_for(s(3));
-        let mut events = world.nodes[number].events.iter();
-        let healed = events.any(|(at, event)| {
-            *at >= since && matches!(event, Event::PartitionHealed { sides: 1, .. })
+        // The last of the side is alone, and would return to the other one if it were given time.
+        let healed = world.run_until(s(3), |world| {
+            world.nodes[number].events.iter().any(|(at, event)| {
+                *at >= since && matches!(event, Event::PartitionHealed { sides: 1, .. })
+            })
         });
-        assert!(healed, "n{number}: to itself it is over");
+        assert!(healed.is_some(), "n{number}: to itself it is over");
     }
     world.run_for(s(20));
     for &number in &sides[0] {

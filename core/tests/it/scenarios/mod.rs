@@ -16,6 +16,7 @@ mod joining;
 mod leaving;
 mod links;
 mod moving;
+mod operating;
 mod overload;
 mod partitions;
 mod refusing;

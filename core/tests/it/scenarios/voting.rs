@@ -1,13 +1,13 @@
 //! Quorum by dynamic voting: at most one side has it, and a connected cluster keeps it.
 
 use convoke_core::config::{QuorumRule, SplitBrain};
-use convoke_core::sim::chaos::quorum::{Rule, partitions, replacements};
+use convoke_core::sim::chaos::quorum::{Rule, operations, partitions, replacements};
 use convoke_core::voting::{Bootstrap, NoQuorum, Seed, VOTERS_MAX};
 use convoke_core::{ClusterId, Config, Departure, Event, Incarnation, Membership, Target};
 
 use super::{World, count_anew, group, ms, s, settled, sum};
 
-fn with_quorum(world: &World) -> Vec<usize> {
+pub(super) fn with_quorum(world: &World) -> Vec<usize> {
     let mut nodes = world.running();
     nodes.retain(|&node| world.nodes[node].engine().has_quorum());
     nodes
@@ -19,11 +19,11 @@ fn down(world: &World) -> Vec<usize> {
     nodes
 }
 
-fn voters(world: &World, node: usize) -> usize {
+pub(super) fn voters(world: &World, node: usize) -> usize {
     world.nodes[node].engine().quorum_status().voters().count()
 }
 
-fn ever_lost_quorum(world: &World, node: usize) -> bool {
+pub(super) fn ever_lost_quorum(world: &World, node: usize) -> bool {
     world.nodes[node]
         .events
         .iter()
@@ -56,6 +56,7 @@ fn the_quorum_campaign_passes() {
         for report in [
             partitions(seed, Rule::Voting),
             replacements(seed, Rule::Voting),
+            operations(seed, Rule::Voting),
         ] {
             assert_eq!(
                 report.violation, None,

@@ -50,6 +50,14 @@ tests:
   - interval: 1m
     input_series:
       - *up
+      - {series: 'convoke_quorum', values: '1x40'}
+      - {series: 'convoke_voters_unwritable', values: '1x40'}
+      - {series: 'convoke_quorum_margin', values: '0x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeQuorumAtRisk"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
       - {series: 'convoke_members{state="failed"}', values: '1x40'}
     promql_expr_test:
       - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeMembersFailed"}', value: 1}]}

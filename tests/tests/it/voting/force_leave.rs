@@ -1,8 +1,11 @@
-//! Recovery after the permanent loss of a majority.
+//! Removing voters: by vote on a node with quorum, and by assertion after the loss of a majority.
 
-use convoke_tests::{Fleet, Node};
+use convoke_tests::{Cut, Fleet, Network, Node};
 
-use super::support::{is_down, reaping, wait, wait_for_explanation, wait_until_settled};
+use super::support::{
+    all, is_down, lacks_quorum, observe, reaping, serves, wait, wait_for_explanation,
+    wait_until_settled,
+};
 
 /// Starts five nodes and kills all but two.
 fn lose_majority(fleet: &Fleet) -> Vec<Node> {
@@ -27,9 +30,9 @@ fn recover(fleet: &Fleet, survivors: &[Node]) {
     let epoch = || survivors[0].view().cluster.voting.epoch;
     let before = epoch();
     for name in &lost[..2] {
-        survivors[0]
-            .convoke(&["cluster", "force-leave", name])
-            .expect_code(0);
+        let run = survivors[0].convoke(&["cluster", "force-leave", name]);
+        assert!(run.stdout.contains("You have asserted"), "{}", run.stdout);
+        run.expect_code(0);
     }
     // Two of the remaining three are a quorum, and autoclean removes the third.
     wait_until_settled(survivors);
@@ -50,4 +53,30 @@ fn force_leave_accepts_a_voter_that_is_not_in_the_member_list() {
     survivors.iter_mut().for_each(Node::restart);
     assert_eq!(survivors[0].view().state_of(&fleet.name(3)), "unknown");
     recover(&fleet, &survivors);
+}
+
+#[test]
+fn force_leave_on_a_node_that_has_not_noticed_a_cut_is_not_confirmed() {
+    let network = Network::new(5);
+    // The node must still have quorum when the commands reach it.
+    let nodes =
+        network.start_cluster_as(|launch| launch.env("CONVOKE_DETECTOR_SUSPICION_MIN", "8s"));
+    wait_until_settled(&nodes);
+    network.cut(&Cut::sides(&[1..=2, 3..=5]));
+    std::thread::scope(|scope| {
+        for removed in &nodes[3..] {
+            scope.spawn(|| {
+                let run = nodes[0].convoke(&["cluster", "force-leave", &removed.name]);
+                assert!(run.stderr.contains("did not confirm"), "{}", run.stderr);
+                run.expect_code(1);
+            });
+        }
+    });
+    wait("the minority loses quorum", &nodes[..2], lacks_quorum);
+    observe("only the majority serves", || {
+        all(&nodes[..2], lacks_quorum)?;
+        all(&nodes[2..], serves)
+    });
+    network.mend();
+    wait_until_settled(&nodes);
 }

@@ -3,6 +3,7 @@
 
 mod bootstrap;
 mod force_leave;
+mod operations;
 mod partitions;
 mod replacement;
-mod support;
+pub(crate) mod support;

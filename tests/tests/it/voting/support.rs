@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use convoke_tests::{Launch, Node, Status, eventually, throughout};
+use convoke_tests::{Fleet, Launch, Node, Status, eventually, throughout};
 
-pub(super) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 /// Longer than `stable_after` and `autoclean` together.
 const OBSERVATION: Duration = Duration::from_secs(8);
 
-pub(super) fn short_timers(launch: Launch) -> Launch {
+pub(crate) fn short_timers(launch: Launch) -> Launch {
     launch
         .env("CONVOKE_DETECTOR_SUSPICION_MIN", "2s")
         .env("CONVOKE_DETECTOR_SUSPICION_MAX", "5s")
@@ -16,27 +16,42 @@ pub(super) fn short_timers(launch: Launch) -> Launch {
         .env("CONVOKE_CLUSTER_DISCOVERY_INTERVAL", "500ms")
 }
 
-pub(super) fn keep_majority(launch: Launch) -> Launch {
+pub(crate) fn keep_majority(launch: Launch) -> Launch {
     short_timers(launch).env("CONVOKE_CLUSTER_SPLIT_BRAIN", "keep-majority")
 }
 
-pub(super) fn reaping(launch: Launch) -> Launch {
+pub(crate) fn reaping(launch: Launch) -> Launch {
     keep_majority(launch).env("CONVOKE_CLUSTER_AUTOCLEAN", "2s")
 }
 
-pub(super) fn serves(status: &Status) -> bool {
+pub(crate) fn with_seeds(launch: Launch, fleet: &Fleet, seeds: &[u8]) -> Launch {
+    seeds.iter().fold(launch, |launch, &n| {
+        launch.args(&["--seed", &fleet.name(n)])
+    })
+}
+
+/// Asserts that none of these processes has ever lost quorum or gone down.
+pub(crate) fn expect_no_lapse(nodes: &[Node]) {
+    for node in nodes {
+        let mut events = node.events();
+        events.retain(|event| ["quorum_lost", "downed"].contains(&event.event.as_str()));
+        assert!(events.is_empty(), "{}: {events:?}", node.name);
+    }
+}
+
+pub(crate) fn serves(status: &Status) -> bool {
     status.cluster.quorum && !is_down(status)
 }
 
-pub(super) fn lacks_quorum(status: &Status) -> bool {
+pub(crate) fn lacks_quorum(status: &Status) -> bool {
     !status.cluster.quorum
 }
 
-pub(super) fn is_down(status: &Status) -> bool {
+pub(crate) fn is_down(status: &Status) -> bool {
     status.cluster.down.is_some()
 }
 
-pub(super) fn all(nodes: &[Node], holds: impl Fn(&Status) -> bool) -> Result<(), String> {
+pub(crate) fn all(nodes: &[Node], holds: impl Fn(&Status) -> bool) -> Result<(), String> {
     nodes.iter().try_for_each(|node| {
         let status = node.status()?;
         holds(&status)
@@ -45,16 +60,16 @@ pub(super) fn all(nodes: &[Node], holds: impl Fn(&Status) -> bool) -> Result<(),
     })
 }
 
-pub(super) fn wait(what: &str, nodes: &[Node], holds: impl Fn(&Status) -> bool) {
+pub(crate) fn wait(what: &str, nodes: &[Node], holds: impl Fn(&Status) -> bool) {
     eventually(what, PATIENCE, || all(nodes, &holds));
 }
 
-pub(super) fn observe(what: &str, probe: impl FnMut() -> Result<(), String>) {
+pub(crate) fn observe(what: &str, probe: impl FnMut() -> Result<(), String>) {
     throughout(what, OBSERVATION, probe);
 }
 
 /// Waits until exactly these nodes are the members and the voters, and all of them serve.
-pub(super) fn wait_until_settled(nodes: &[Node]) {
+pub(crate) fn wait_until_settled(nodes: &[Node]) {
     let size = nodes.len();
     wait(&format!("{size} nodes are the voters"), nodes, |status| {
         let voting = &status.cluster.voting;
@@ -70,7 +85,7 @@ pub(super) fn wait_until_settled(nodes: &[Node]) {
 }
 
 /// Waits until `/readyz` and both forms of `cluster status` explain the missing quorum in these words.
-pub(super) fn wait_for_explanation(node: &Node, words: &[&str]) {
+pub(crate) fn wait_for_explanation(node: &Node, words: &[&str]) {
     eventually(
         &format!("{} reports {words:?}", node.name),
         PATIENCE,

@@ -1,13 +1,16 @@
 //! The quorum campaign: random partitions and replacements, under every split-brain policy.
 //!
-//! Each seed draws a configuration and runs two trials on it, one for each checker:
+//! Each seed draws a configuration and runs three trials on it, one for each checker:
 //!
 //! - Safety ([`partitions`]): disconnected nodes never both have quorum for longer than
 //!   [`Config::quorum_overlap_max`], nor both stay up for `stable_after` beyond that. When the
 //!   network heals, every node regains quorum.
 //! - Availability ([`replacements`]): a connected cluster that replaces a minority at a time keeps
 //!   quorum.
+//! - Liveness ([`operations`]): no routine operation takes quorum from a node that keeps running,
+//!   and every node of a connected cluster gains it. This trial also checks the safety bound.
 
+mod operations;
 mod overlap;
 mod partition;
 mod replacement;
@@ -20,6 +23,7 @@ use crate::engine::Engine;
 use crate::output::Target;
 use crate::sim::World;
 
+pub use operations::operations;
 pub use partition::partitions;
 pub use replacement::replacements;
 
@@ -61,6 +65,11 @@ struct Trial {
 
 impl Trial {
     fn new(seed: u64, rule: Rule) -> Self {
+        Self::with_policy(seed, rule, seed % 6)
+    }
+
+    /// Policies 0 to 4 count voters, and 5 is a static quorum.
+    fn with_policy(seed: u64, rule: Rule, policy: u64) -> Self {
         let mut rng = fastrand::Rng::with_seed(!seed);
         let nodes = if rng.u8(..16) == 0 {
             rng.u32(10..32)
@@ -68,7 +77,7 @@ impl Trial {
             rng.u32(3..10)
         };
         let least = nodes / 2 + 1;
-        let (split_brain, quorum) = match seed % 6 {
+        let (split_brain, quorum) = match policy {
             0 => (SplitBrain::Off, QuorumRule::Majority),
             1 => (SplitBrain::KeepMajority, QuorumRule::Majority),
             2 => (SplitBrain::KeepOldest, QuorumRule::Majority),

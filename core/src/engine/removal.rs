@@ -1,0 +1,77 @@
+//! `force-leave`: removing another member.
+
+use super::Engine;
+use crate::case::What;
+use crate::member::Life;
+use crate::message::{Message, Rumor};
+use crate::name::{NodeId, NodeName};
+use crate::output::{Class, ForceLeaveError};
+use crate::time::Instant;
+use crate::voting::Removal;
+
+impl Engine {
+    /// [`Engine::remove`], without the report on how far the removal has come.
+    ///
+    /// # Errors
+    /// When it is this node, or unknown.
+    pub fn force_leave(&mut self, now: Instant, name: &NodeName) -> Result<(), ForceLeaveError> {
+        self.remove(now, name).map(drop)
+    }
+
+    /// Removes a member, running or not. It cannot refute that. A stored member that has not been
+    /// seen since this node started can be removed too.
+    ///
+    /// On a node with quorum, a voter is voted out first. The result is then [`Removal::Pending`], and
+    /// [`Engine::removal`] gives the final one within [`crate::Config::suspicion_max`].
+    ///
+    /// # Errors
+    /// When it is this node, or unknown.
+    pub fn remove(&mut self, now: Instant, name: &NodeName) -> Result<Removal, ForceLeaveError> {
+        let (id, roster) = (name.id(), &self.shared.roster);
+        if id == self.shared.local.id() {
+            return Err(ForceLeaveError::Myself);
+        }
+        let member = roster.member(id).map(|member| member.standing.life);
+        let unseen = roster.acquaintance(id).filter(|_| roster.is_unseen(id));
+        let election = self.quorum.election();
+        let voter = election.and_then(|election| election.removable(roster, id));
+        let life = member
+            .or(unseen.map(|entry| entry.standing.life))
+            .max(voter);
+        let life = life.ok_or(ForceLeaveError::NotInCluster)?;
+        if election.is_some_and(|election| election.votes_on_removal(id)) {
+            self.vote(now, |election, fleet| election.dismiss(fleet, id, life));
+            return Ok(Removal::Pending);
+        }
+        let asserts = voter.is_some() || !self.has_quorum();
+        self.announce_removal(now, id, life);
+        self.vote(now, |election, fleet| election.on_force_leave(fleet, id));
+        Ok(match asserts {
+            true => Removal::Asserted,
+            false => Removal::Done,
+        })
+    }
+
+    /// What became of a removal that was [`Removal::Pending`]. Call it after every input until it
+    /// returns something else.
+    pub fn removal(&self, name: &NodeName) -> Removal {
+        let (id, election) = (name.id(), self.quorum.election());
+        match self.shared.roster.tombstone(id) {
+            _ if election.is_some_and(|election| election.is_dismissing(id)) => Removal::Pending,
+            Some(_) => Removal::Done,
+            None => Removal::Unconfirmed,
+        }
+    }
+
+    pub(super) fn announce_removal(&mut self, now: Instant, id: NodeId, life: Life) {
+        let cx = &mut self.shared.at(now);
+        cx.record(id, life, What::Removed { via: None });
+        let admission = life.admission;
+        let rumor = Rumor::Removed { id, admission };
+        cx.send(id, Class::Reliable, [Message::Rumor(rumor.clone())]);
+        self.merge(now, &rumor, None, true);
+        if self.shared.local.is_leaving() {
+            self.flush(now);
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! How members leave the voter set: by a graceful leave, a change of cluster, or `force-leave`.
+
+use std::time::Duration;
+
+use super::Election;
+use crate::member::Life;
+use crate::members::Roster;
+use crate::name::NodeId;
+use crate::voting::fleet::Fleet;
+use crate::voting::leaving::Leaving;
+use crate::voting::record::Basis;
+
+impl Election {
+    // ---- the local node ----
+
+    /// The node has announced its leave.
+    pub(crate) fn on_leaving(&mut self, fleet: Fleet<'_>) {
+        self.leaving = Some(Leaving::new(fleet.now, self.rng.u64(..)));
+    }
+
+    /// The node granted a join. The joiner appears in the member list a little later.
+    pub(crate) fn on_granted(&mut self, fleet: Fleet<'_>) {
+        self.joiner_due = fleet.now + fleet.config.leave_linger;
+    }
+
+    /// Proposes a set without this node, which is about to join another cluster.
+    pub(crate) fn resign(&mut self, fleet: Fleet<'_>) {
+        self.resigning = true;
+        self.review_soon(fleet, true);
+    }
+
+    pub(crate) fn is_resigning(&self) -> bool {
+        self.resigning
+    }
+
+    /// For how long in all a node that is leaving or resigning should stay for the others' sake.
+    pub(super) fn hand_over(&self, fleet: Fleet<'_>) -> Duration {
+        let (config, me) = (fleet.config, fleet.me());
+        if self.leaving.is_none() && !self.resigning {
+            return Duration::ZERO;
+        }
+        if fleet.roster.present() == usize::from(fleet.roster.is_present(me)) {
+            return config.leave_linger * u32::from(fleet.now < self.joiner_due);
+        }
+        let has_side = self.outcome.confirmed || self.inquiry.is_some();
+        let seated = self
+            .record
+            .set()
+            .filter(|set| has_side && set.seat(me).is_some());
+        let change = self.change(fleet);
+        let is_needed = seated.is_some_and(|set| !set.serves(change.healthy(set), config));
+        let is_voting = (has_side && self.record.accepted().is_some())
+            || !self.removals.is_empty()
+            || self.leaving.as_ref().is_some_and(Leaving::sees_vote);
+        let wanted = seated.and_then(|_| change.wanted(0));
+        let usual = config.leave_linger.saturating_mul(2);
+        match &self.leaving {
+            _ if is_voting || (is_needed && wanted.is_some()) => config.leave_max(),
+            _ if wanted.is_some_and(|set| set.seat(me).is_none()) => usual,
+            Some(leaving) if !leaving.is_answered(fleet) => config.leave_linger,
+            None if self.outcome.confirmed && !self.outcome.shared => usual,
+            _ => Duration::ZERO,
+        }
+    }
+
+    // ---- force-leave ----
+
+    /// Whether removing a member takes a vote.
+    pub(crate) fn votes_on_removal(&self, id: NodeId) -> bool {
+        self.outcome.confirmed && self.record.may_seat(id)
+    }
+
+    /// The version to remove of a voter. A side with quorum votes out one that is already removed.
+    pub(crate) fn removable(&self, roster: &Roster, id: NodeId) -> Option<Life> {
+        let is_done =
+            |life: &Life| self.outcome.confirmed && roster.ended(id, life.admission).is_some();
+        self.seated_at(id).filter(|life| !is_done(life))
+    }
+
+    /// Proposes a set without a voter. [`Self::take_removal`] returns it once that is chosen.
+    pub(crate) fn dismiss(&mut self, fleet: Fleet<'_>, id: NodeId, life: Life) {
+        let deadline = fleet.now + fleet.config.suspicion_max;
+        self.removals.insert(id, life, deadline);
+        self.review_soon(fleet, true);
+    }
+
+    pub(crate) fn is_dismissing(&self, id: NodeId) -> bool {
+        self.removals.contains(id)
+    }
+
+    pub(crate) fn take_removal(&mut self) -> Option<(NodeId, Life)> {
+        self.removals.take_unseated(&self.record)
+    }
+
+    /// An operator removed a member without a vote, and so asserts that no other side has quorum.
+    pub(crate) fn on_force_leave(&mut self, fleet: Fleet<'_>, id: NodeId) {
+        match self.record.basis() {
+            _ if self.outcome.confirmed => {}
+            // The voter set may never arrive.
+            Basis::Joined => self.suspend(fleet, self.record.version().generation),
+            Basis::Voters(set) if set.seat(id).is_some() => {
+                self.tally.override_base(fleet, set);
+                self.review_soon(fleet, true);
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Which voter set a node takes up when it hears of a greater version.
+//!
+//! Within one history it always adopts the greater version. A *rival* is a greater version of
+//! another history, from a node without quorum: typically a host of an earlier cluster that was
+//! switched on again. It is not adopted. A side with quorum instead votes for a successor that
+//! outranks it, which the stale node adopts. A node's version therefore never falls, and no node
+//! returns to a set whose votes it has forgotten.
+
+use std::sync::Arc;
+
+use super::Election;
+use crate::message::Contact;
+use crate::voting::fleet::Fleet;
+use crate::voting::message::{Body, Sender};
+use crate::voting::voters::{Version, VoterSet};
+
+impl Election {
+    /// Compares the version in a message with the local one.
+    pub(super) fn on_version(
+        &mut self,
+        fleet: Fleet<'_>,
+        from: &Contact,
+        sender: Sender,
+        body: &Body,
+    ) {
+        let (ours, theirs) = match body {
+            Body::Chosen(set) => (self.record.version(), set.version),
+            _ => (self.record.version(), sender.version),
+        };
+        if theirs <= ours {
+            return;
+        }
+        let is_rival = theirs.is_foreign_to(ours) && !sender.confirmed;
+        if is_rival {
+            self.on_rival(fleet, from, theirs);
+        }
+        match body {
+            _ if is_rival && self.outcome.confirmed => {}
+            // Founding votes that raced leave sets that know the same nodes, and may both lack quorum.
+            Body::Chosen(set) if is_rival && !self.record.is_known_to(set, fleet.me()) => {}
+            Body::Chosen(set) => self.adopt(fleet, set.clone(), sender.confirmed),
+            _ if theirs.founded.is_none() => self.suspend(fleet, theirs.generation),
+            _ if self.spread.may_fetch(fleet) => self.reply(fleet, from, Body::Fetch),
+            _ => {}
+        }
+    }
+
+    fn on_rival(&mut self, fleet: Fleet<'_>, from: &Contact, version: Version) {
+        self.rival = self.rival.max(Some(version));
+        self.review_soon(fleet, false);
+        // A voter in another history has forgotten its votes in this one.
+        if self.seated_at(from.id()).is_some() {
+            self.require_renewal(fleet, fleet.now);
+        }
+    }
+
+    /// The set to give to a node that asks for it. Version 0.1.1 would adopt a rival.
+    pub(super) fn offer(&self, to: Sender) -> Option<Arc<VoterSet>> {
+        let is_rival = to.version.is_foreign_to(self.record.version()) && !self.outcome.confirmed;
+        let set = self.record.set().filter(|_| !(is_rival && to.confirmed));
+        set.cloned()
+    }
+
+    /// `vouched`: the node that the set came from is confirmed.
+    pub(super) fn adopt(&mut self, fleet: Fleet<'_>, set: Arc<VoterSet>, vouched: bool) {
+        let same_history = set.version.founded == self.record.version().founded;
+        let was_counting = self.outcome().is_none();
+        let outnumbered = fleet.roster.present() > set.voters.len();
+        if !self.record.adopt(set) {
+            return;
+        }
+        if !same_history {
+            self.outcome.confirmed = vouched && (self.outcome.confirmed || was_counting);
+        }
+        self.on_basis_changed(fleet);
+        // The proposer tells the voters; other members hear from their neighbours.
+        if outnumbered && same_history {
+            self.spread
+                .announce(fleet.now + fleet.config.gossip_interval.mul_f64(self.rng.f64()));
+        }
+    }
+
+    pub(super) fn suspend(&mut self, fleet: Fleet<'_>, generation: u32) {
+        self.record.suspend(generation);
+        self.outcome.confirmed = false;
+        self.on_basis_changed(fleet);
+    }
+}

@@ -1,0 +1,79 @@
+//! What a leaving node asks its ring neighbors before it goes.
+//!
+//! Most leaves need no vote, but the node's own view cannot show that: a vote that seats it may be
+//! under way, and other voters may be leaving too. A neighbor's answer follows that neighbor's own
+//! leave message, and tells whether it has accepted a successor.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::fleet::Fleet;
+use super::message::{Body, Sender};
+use crate::name::NodeId;
+use crate::time::Instant;
+
+/// Time between two queries to a neighbor that is silent or voting.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+#[derive(Debug)]
+pub(super) struct Leaving {
+    nonce: u64,
+    /// `None` until the current neighbors have been asked.
+    neighbors: Option<Vec<NodeId>>,
+    /// The neighbors that answered at this node's version, and whether each is in a vote.
+    answers: BTreeMap<NodeId, bool>,
+    retry_at: Instant,
+}
+
+impl Leaving {
+    pub(super) fn new(now: Instant, nonce: u64) -> Self {
+        Self {
+            nonce,
+            neighbors: None,
+            answers: BTreeMap::new(),
+            retry_at: now,
+        }
+    }
+
+    pub(super) fn retry_at(&self) -> Instant {
+        self.retry_at
+    }
+
+    /// The voter set changed, so the answers are void.
+    pub(super) fn restart(&mut self, now: Instant) {
+        *self = Self::new(now, self.nonce.wrapping_add(1));
+    }
+
+    /// A member appeared that may be a neighbor.
+    pub(super) fn on_member_added(&mut self, now: Instant) {
+        (self.neighbors, self.retry_at) = (None, now);
+    }
+
+    /// The query to send now, and to whom.
+    pub(super) fn retry(&mut self, now: Instant, neighbors: &[NodeId]) -> (Body, Vec<NodeId>) {
+        (self.neighbors, self.retry_at) = (Some(neighbors.to_vec()), now + RETRY_INTERVAL);
+        self.answers.retain(|id, _| neighbors.contains(id));
+        let mut targets = neighbors.to_vec();
+        targets.retain(|id| self.answers.get(id) != Some(&false));
+        (Body::Query(self.nonce), targets)
+    }
+
+    /// Handles a message from a node with the same voter set.
+    pub(super) fn on_message(&mut self, from: NodeId, sender: Sender, body: &Body) {
+        if *body == Body::Status(Some(self.nonce)) {
+            self.answers
+                .insert(from, sender.pending && sender.confirmed);
+        }
+    }
+
+    pub(super) fn sees_vote(&self) -> bool {
+        self.answers.values().any(|&is_voting| is_voting)
+    }
+
+    pub(super) fn is_answered(&self, fleet: Fleet<'_>) -> bool {
+        let is_done = |id: &NodeId| self.answers.contains_key(id) || !fleet.is_healthy(*id);
+        self.neighbors
+            .as_ref()
+            .is_some_and(|neighbors| neighbors.iter().all(is_done))
+    }
+}

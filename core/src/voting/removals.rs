@@ -1,0 +1,58 @@
+//! The `force-leave` commands that wait for a vote.
+//!
+//! A node that has quorum may be on the losing side of a partition that it has not noticed. It
+//! therefore has a voter voted out first, and announces the removal afterwards.
+
+use std::collections::BTreeMap;
+
+use super::record::VoteRecord;
+use crate::member::Life;
+use crate::name::NodeId;
+use crate::time::Instant;
+
+/// How far the removal of a member has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Removal {
+    /// The member is removed.
+    Done,
+    /// The member is removed without a vote, because this node had no quorum. The operator has
+    /// asserted that no other side has it.
+    Asserted,
+    /// The voters have yet to agree.
+    Pending,
+    /// The voters did not agree in time, and the member is not removed.
+    Unconfirmed,
+}
+
+/// At most one entry per voter: the version to remove, and when to give up.
+#[derive(Debug, Default)]
+pub(super) struct Removals(BTreeMap<NodeId, (Life, Instant)>);
+
+impl Removals {
+    pub(super) fn insert(&mut self, id: NodeId, life: Life, deadline: Instant) {
+        self.0.insert(id, (life, deadline));
+    }
+
+    pub(super) fn contains(&self, id: NodeId) -> bool {
+        self.0.contains_key(&id)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.0.values().map(|&(_, deadline)| deadline).min()
+    }
+
+    pub(super) fn expire(&mut self, now: Instant) {
+        self.0.retain(|_, (_, deadline)| now < *deadline);
+    }
+
+    /// Takes a member that is no longer in the voter set.
+    pub(super) fn take_unseated(&mut self, record: &VoteRecord) -> Option<(NodeId, Life)> {
+        let id = *self.0.keys().find(|&&id| !record.may_seat(id))?;
+        self.0.remove(&id).map(|(life, _)| (id, life))
+    }
+}
