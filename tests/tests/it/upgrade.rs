@@ -4,6 +4,7 @@
 //! it, the tests use 0.1.1. Those in this file take either release.
 
 mod services;
+mod voting;
 mod without_services;
 
 use std::path::{Path, PathBuf};
