@@ -16,7 +16,7 @@ fn remove(world: &mut World, by: usize, node: usize) -> Removal {
     let name = world.nodes[node].name.clone();
     world
         .tell(by, |engine, now| engine.remove(now, &name))
-        .unwrap()
+        .expect("it is a member")
 }
 
 fn removal(world: &World, by: usize, node: usize) -> Removal {
