@@ -79,6 +79,9 @@ spec:
     - name: gossip
       protocol: UDP
       port: 4370
+    - name: crash-hints
+      protocol: TCP
+      port: 4370
     - name: rpc
       protocol: UDP
       port: 5370
@@ -155,6 +158,9 @@ spec:
           ports:
             - name: gossip
               protocol: UDP
+              containerPort: 4370
+            - name: crash-hints
+              protocol: TCP
               containerPort: 4370
             - name: rpc
               protocol: UDP

@@ -126,6 +126,15 @@ pub enum What {
     Admitted,
 }
 
+impl What {
+    /// This node received a crash hint, and probes the member. It is a value that no other finding
+    /// has, because a new variant would break exhaustive matches and older readers.
+    pub const CRASH_HINT: Self = Self::Silent {
+        way: Way::Knock,
+        refused: false,
+    };
+}
+
 /// How a member was found silent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Way {

@@ -57,6 +57,10 @@ pub struct Config {
     pub silence_max: Duration,
     /// A wake-up this late is a stall of this node's own, and shifts its verdicts. Default 50 ms.
     pub stall_min: Duration,
+    /// Whether primary observers hold an idle TCP connection to the gossip port's number, which
+    /// the kernel closes when the process dies: see [`Engine::watched`](crate::Engine::watched).
+    /// Detects a crash in milliseconds, for about nine descriptors. Default yes.
+    pub crash_hints: bool,
 
     /// How many ring neighbours get news at once. Default 4 (one more above 10 % loss).
     pub fanout: usize,
@@ -194,6 +198,7 @@ impl Config {
             silence_min: ms(1500),
             silence_max: ms(180_000),
             stall_min: ms(50),
+            crash_hints: true,
             fanout: 4,
             goodbye_fanout: 2,
             coalesce_min: ms(3),

@@ -24,6 +24,8 @@ pub struct Stats {
     pub knocks: u64,
     /// Times that the host answered that nothing does.
     pub refusals: u64,
+    /// Crash hints that started a probe.
+    pub crash_hints: u64,
     /// Packets of another cluster, dropped.
     pub foreign_packets: u64,
     /// Messages from members that are not believed (failed, left or removed), dropped.

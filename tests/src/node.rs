@@ -140,6 +140,12 @@ impl Node {
         Some(line.trim().strip_suffix(" kB")?.parse::<u64>().ok()? * 1024)
     }
 
+    /// The number of its open file descriptors.
+    pub fn descriptors(&self) -> usize {
+        let open = std::fs::read_dir(format!("/proc/{}/fd", self.child.id()));
+        open.expect("the child is ours and not waited for").count()
+    }
+
     /// Its data directory.
     pub fn data_dir(&self) -> PathBuf {
         self.launch.data_dir()
@@ -154,6 +160,15 @@ impl Node {
     /// Whether it is ready to serve, as a load balancer asks; else why not.
     pub fn ready(&self) -> Result<(), String> {
         http::get(&self.data_dir().join("control.sock"), "/readyz").map(drop)
+    }
+
+    /// The value of a metric without labels.
+    pub fn metric(&self, name: &str) -> Result<u64, String> {
+        let body = http::get(&self.data_dir().join("control.sock"), "/metrics")?;
+        let value = |line: &str| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok();
+        body.lines()
+            .find_map(value)
+            .ok_or_else(|| format!("no {name} in {body}"))
     }
 
     /// As [`Node::status`], of a node that must answer.

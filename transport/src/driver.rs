@@ -26,6 +26,7 @@ use convoke_core::{Engine, Instant};
 use futures_util::FutureExt;
 use tokio::sync::mpsc;
 
+use crate::crash_hints::Observer;
 use crate::driver::callbacks::CallbackRunner;
 use crate::driver::replies::Replies;
 use crate::driver::seeds::Seeds;
@@ -62,6 +63,7 @@ pub(crate) struct Driver {
     datagrams: Datagrams,
     dials: Dials,
     checker: Arc<PeerChecker>,
+    observer: Observer,
     seeds: Seeds,
     publisher: Publisher,
     checkpointer: Checkpointer,
@@ -93,6 +95,7 @@ impl Driver {
             caller: CallbackRunner::start(options.callbacks.clone(), shared.clone()),
             replies: Replies::new(checkpointer.writer(), shared.tasks.clone()),
             swept: now,
+            observer: Observer::new(shared.clone()),
             shared,
             engine,
             datagrams: Datagrams::new(),
@@ -230,12 +233,16 @@ impl Driver {
             }
             Input::Vote(from, packet) => self.engine.handle_vote(now, &from, *packet),
             Input::VotesStored(revision) => self.engine.votes_stored(now, revision),
-            Input::Opened(link) => self.datagrams.open(&self.shared, link),
+            Input::Opened(link) => {
+                self.observer.on_link(link.contact().id());
+                self.datagrams.open(&self.shared, link);
+            }
             Input::Dialed { target, result } => self.on_dialed(now, &target, result),
             Input::Unreachable { target, cause } => {
                 self.on_unreachable(now, &target, &cause);
             }
             Input::Refused(contact) => self.engine.handle_refused(now, &contact),
+            Input::CrashHint(contact) => self.engine.handle_crash_hint(now, &contact),
             Input::HungUp(contact) => self.engine.handle_hung_up(now, &contact),
             Input::Prepared => {
                 if self.caller.on_prepared() {

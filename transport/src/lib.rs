@@ -41,6 +41,7 @@ pub mod ca;
 mod command;
 #[cfg(test)]
 mod compatibility;
+mod crash_hints;
 pub mod diagnose;
 pub mod discovery;
 mod driver;

@@ -27,6 +27,12 @@ pub trait Network: fmt::Debug + Send + Sync + 'static {
     fn carries_knock(&self, _from: SocketAddr, _to: SocketAddr) -> bool {
         true
     }
+
+    /// Whether TCP reaches the same peers at the same addresses. If not, the node neither gives nor
+    /// takes [crash hints](convoke_core::Config::crash_hints), which would bypass this network.
+    fn carries_tcp(&self) -> bool {
+        false
+    }
 }
 
 /// Plain UDP, with segmentation offload where the system has it.
@@ -41,5 +47,9 @@ impl Network for Udp {
         let _ = options.set_recv_buffer_size(SOCKET_BUFFER_BYTES);
         let _ = options.set_send_buffer_size(SOCKET_BUFFER_BYTES);
         TokioRuntime.wrap_udp_socket(socket)
+    }
+
+    fn carries_tcp(&self) -> bool {
+        true
     }
 }

@@ -358,6 +358,7 @@ impl Node {
             &self.view(),
             self.gossip_address(),
             &**port_map,
+            self.0.started.hints.is_some(),
             peer,
         )
         .await

@@ -16,6 +16,8 @@ pub struct NodeStats {
     pub slowdown: u32,
     /// Connections that are open now.
     pub connections: u64,
+    /// Members to which this node now holds a TCP connection for crash hints: up to four.
+    pub crash_hint_connections: u64,
     /// Connections that this node tried to open.
     pub dials: u64,
     /// Those that failed.
@@ -186,6 +188,7 @@ pub(crate) struct Counters {
     pub(crate) handshakes_received: Counter,
     pub(crate) removals_unconfirmed: Counter,
     pub(crate) dials_queued: Gauge,
+    pub(crate) crash_hint_connections: AtomicU64,
 }
 
 /// A number that only grows.
@@ -227,6 +230,7 @@ impl Counters {
             malformed: self.malformed.value(),
             handshakes_received: self.handshakes_received.value(),
             dials_queued: self.dials_queued.0.load(Ordering::Relaxed),
+            crash_hint_connections: self.crash_hint_connections.load(Ordering::Relaxed),
             removals_unconfirmed: self.removals_unconfirmed.value(),
             ..published
         }

@@ -31,9 +31,20 @@ pub(crate) fn options(
     };
     // Validation requires explicit ports for a name that gives none.
     let rpc_port = port_map.rpc_port(&node.name).unwrap_or_default();
+    let listen = node.listen.and_then(|address| address.socket());
+    let gossip_ports = match listen {
+        Some(listen) => Some(listen.port()..=listen.port()),
+        None => port_map.gossip_ports(&node.name).ok(),
+    };
+    let mut engine = settings.engine();
+    // The HTTP API may be configured for the TCP port of the same number, and then keeps it.
+    if let Some(config::http::Listen::Address(http)) = settings.http.listen {
+        let is_shared = gossip_ports.is_some_and(|ports| ports.contains(&http.port()));
+        engine.crash_hints &= !is_shared || http.port() == 0;
+    }
     Options {
         cluster_name: settings.cluster.name.0.clone(),
-        listen: node.listen.and_then(|address| address.socket()),
+        listen,
         listen_ip: node.listen.map(|address| address.ip()),
         interface: node.interface.clone(),
         rpc_listen: node.rpc_listen.map(|address| address.or_port(rpc_port)),
@@ -42,7 +53,7 @@ pub(crate) fn options(
         data_dir,
         security,
         limits: settings.limits,
-        engine: settings.engine(),
+        engine,
         services: settings.services.clone(),
         bootstrap: settings.bootstrap(),
         tags: node

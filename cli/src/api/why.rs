@@ -128,6 +128,7 @@ impl Found {
             ..found
         };
         match what {
+            _ if what == What::CRASH_HINT => named("crash_hint", self),
             What::Silent { way, refused } => named("silent", self.tried(way, refused)),
             What::Accused { by, via, refused } => Self {
                 by,

@@ -121,6 +121,11 @@ fn probing() -> Vec<Key> {
         )
         .within(1, HOUR),
         key(
+            "detector.crash_hints",
+            |s| &mut s.engine.crash_hints,
+            "Detect a crashed process in milliseconds through idle TCP connections on the gossip port's number. If false, this node opens no such connection and leaves that TCP port free.",
+        ),
+        key(
             "detector.stall_min",
             |s| &mut s.engine.stall_min,
             "A timer that fires this late counts as a local stall and postpones failure declarations.",

@@ -29,6 +29,8 @@ pub(crate) enum Timer {
     Escalate(NodeId),
     /// Advance a confirmation probe to its next stage.
     Confirm(NodeId),
+    /// End the probe that follows a crash hint.
+    Hint(NodeId),
     /// Apply another node's failure declaration.
     Grace(NodeId),
     /// The holder of a joiner's name has not answered.
@@ -118,7 +120,11 @@ impl Timer {
     fn is_detection(self) -> bool {
         matches!(
             self,
-            Self::ProbeStage(_) | Self::Suspicion(_) | Self::Confirm(_) | Self::Grace(_)
+            Self::ProbeStage(_)
+                | Self::Suspicion(_)
+                | Self::Confirm(_)
+                | Self::Hint(_)
+                | Self::Grace(_)
         )
     }
 }

@@ -21,6 +21,7 @@ mod confirm;
 mod declarations;
 mod escalation;
 mod flaps;
+mod hints;
 mod history;
 mod observations;
 mod paths;
@@ -49,6 +50,7 @@ use crate::output::Class;
 use crate::time::Instant;
 use confirm::{Confirmations, Reason};
 use declarations::{Declarations, Held, Released};
+use hints::Hints;
 use observations::Observations;
 use probe::{Acked, Prober};
 pub(crate) use report::Report;
@@ -67,6 +69,7 @@ pub(crate) struct Detector {
     suspects: Suspects,
     confirmations: Confirmations,
     declarations: Declarations,
+    hints: Hints,
 }
 
 /// What the detector asks the engine to do.
@@ -97,6 +100,7 @@ impl Detector {
             suspects: Suspects::default(),
             confirmations: Confirmations::default(),
             declarations: Declarations::default(),
+            hints: Hints::default(),
         }
     }
 
@@ -111,6 +115,7 @@ impl Detector {
         self.seen.reset();
         self.prober.reset();
         (self.suspects, self.confirmations, self.declarations) = Default::default();
+        self.hints = Hints::default();
     }
 
     pub(crate) fn sweep(&mut self, cx: &mut Context<'_>) {
@@ -214,6 +219,10 @@ impl Detector {
             Timer::RelayNack(seq) => relay::send_nack(cx, seq),
             Timer::ProbeStage(seq) => {
                 let report = self.prober.on_stage_timer(cx, seen, suspects, seq)?;
+                return self.report(cx, report);
+            }
+            Timer::Hint(id) => {
+                let report = self.hints.on_timer(cx, seen, id)?;
                 return self.report(cx, report);
             }
             Timer::Escalate(id) if suspects.reported_by(id, cx.me).is_some() => {
@@ -351,6 +360,7 @@ impl Detector {
         ack: &Ack,
     ) -> Vec<Decision> {
         let direct = request.to == from;
+        self.hints.on_ack(cx, request);
         match request.purpose {
             Purpose::Probe => match self
                 .prober
@@ -385,6 +395,7 @@ impl Detector {
     /// Abandons the probes of a member, because a packet to it was dropped before it was sent.
     pub(crate) fn on_unsent(&mut self, cx: &mut Context<'_>, id: NodeId) {
         self.prober.abandon_direct(cx, id);
+        self.hints.stop(cx, id);
         if let Some(stopped) = self.confirmations.stop(cx, id)
             && let Reason::Declaration { refused } = stopped.reason
         {
@@ -395,6 +406,12 @@ impl Detector {
     /// Returns whether the nack belongs to a probe in progress.
     pub(crate) fn on_nack(&mut self, from: NodeId, seq: SeqNo) -> bool {
         self.prober.on_nack(&mut self.seen, from, seq)
+    }
+
+    pub(crate) fn on_crash_hint(&mut self, cx: &mut Context<'_>, at: &Contact) {
+        if !cx.local.is_leaving() && cx.roster.contact(at.id()).as_ref() == Some(at) {
+            self.hints.start(cx, &mut self.seen, at.id());
+        }
     }
 
     /// Handles the refusal of a port check.
@@ -408,6 +425,7 @@ impl Detector {
             return None;
         }
         cx.stats.refusals += 1;
+        self.hints.on_port_closed(cx, &self.seen, id);
         self.prober.shorten(cx, &self.seen, id);
         self.confirmations.hasten(cx, &self.seen, id);
         // Processes are often killed together, and gossip sent to the others would use up their
@@ -490,6 +508,11 @@ impl Detector {
                 cx.record(id, life, What::Silent { way, refused });
                 escalation::announce(cx, &self.seen, id, suspicion, refused);
             }
+            (Some(suspicion), Source::Hint { .. }) => {
+                let way = Way::Trial;
+                cx.record(id, life, What::Silent { way, refused });
+                escalation::announce(cx, &self.seen, id, suspicion, refused);
+            }
             (Some(suspicion), &Source::Peer { by, via }) => {
                 let what = What::Accused {
                     by: cx.name_of(by),
@@ -517,7 +540,7 @@ impl Detector {
                 }
             }
             Source::Local(Way::Trial) => self.start_queued(cx),
-            Source::Local(Way::Knock) => {}
+            Source::Local(Way::Knock) | Source::Hint { .. } => {}
             Source::Peer { .. } => {
                 let unchecked = self.suspects.get(id).is_some_and(|held| !held.checked);
                 if unchecked && cx.rings().subjects().contains(&id) {
@@ -659,6 +682,7 @@ impl Detector {
         restarted: bool,
     ) -> bool {
         self.declarations.on_renewed(cx, id, life);
+        self.hints.stop(cx, id);
         let still_suspected = self.suspects.life(id) >= Some(life);
         if !still_suspected {
             if !restarted && self.suspects.reported_by(id, cx.me).is_some() {
@@ -696,6 +720,7 @@ impl Detector {
         self.end_suspicion(cx, id);
         self.suspects.discount_observer(cx, id);
         self.forget(id);
+        self.hints.stop(cx, id);
     }
 
     fn forget(&mut self, id: NodeId) {
@@ -755,6 +780,7 @@ impl Detector {
             let started = match timer {
                 Timer::ProbeStage(seq) => self.prober.started(seq),
                 Timer::Confirm(id) => self.confirmations.started(id),
+                Timer::Hint(id) => self.hints.started(id),
                 _ => None,
             };
             started.map_or(Duration::ZERO, |started| now.since(started).min(lost))
@@ -771,7 +797,7 @@ impl Detector {
             .chain(self.declarations.limits(members_max))
             .chain(self.seen.history.limits(members_max))
             .chain(self.seen.paths.limits())
-            .chain([self.seen.ports.limit()])
+            .chain([self.seen.ports.limit(), self.hints.limit(members_max)])
     }
 }
 

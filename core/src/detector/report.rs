@@ -16,6 +16,10 @@ pub(crate) struct Report {
 #[derive(Debug)]
 pub(super) enum Source {
     Local(Way),
+    /// The local probe after a crash hint. It is `conclusive` if the port check was refused too.
+    Hint {
+        conclusive: bool,
+    },
     /// A suspect message from `by`, or its unconfirmed declaration as forwarded by `via`.
     Peer {
         by: NodeId,

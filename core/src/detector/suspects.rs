@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::flaps::Flaps;
+use super::hints::REFUSED_WAIT;
 use super::observations::{Observations, unconfirmed_wait};
 use super::peers::failure_quorum;
 use super::report::{Report, Source};
@@ -93,12 +94,13 @@ impl Suspects {
     ) -> Option<&mut Suspicion> {
         let suspicion = self.suspicions.get_mut(&report.id)?;
         let by = match report.source {
-            Source::Local(_) => cx.me,
+            Source::Local(_) | Source::Hint { .. } => cx.me,
             Source::Peer { by, .. } => by,
         };
         if by == cx.me {
             suspicion.probe_failed = Some(cx.now);
         }
+        suspicion.conclusive |= matches!(report.source, Source::Hint { conclusive: true });
         let is_new = suspicion.add_reporter(by, report.refused);
         let deadline = deadline(cx, &self.flaps, report.id, suspicion);
         cx.timers.end_slack(cx.now);
@@ -152,7 +154,12 @@ impl Suspects {
         let is_early = cx.overload.is_slowed() && now < deadline(cx, &self.flaps, id, suspicion);
         let is_overloaded = is_early || cx.overload.is_saturated(now);
         if !connected || seen.is_unreliable(cx) || must_wait || is_overloaded {
-            cx.timers.set(Timer::Suspicion(id), now + RETRY_INTERVAL);
+            // A conclusive hint can be faster than the reply that shows connectivity.
+            let retry = match refused && suspicion.conclusive {
+                true => now.since(since).clamp(REFUSED_WAIT, RETRY_INTERVAL),
+                false => RETRY_INTERVAL,
+            };
+            cx.timers.set(Timer::Suspicion(id), now + retry);
             return None;
         }
         // The suspect, or the local node's connectivity, may have recovered since the last probe.

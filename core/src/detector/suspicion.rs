@@ -44,6 +44,8 @@ pub(super) struct Suspicion {
     pub(super) probe_failed: Option<Instant>,
     /// Whether members other than its observers were asked to probe it.
     pub(super) detoured: bool,
+    /// Whether the local node had a crash hint, a refused port check and no ack.
+    pub(super) conclusive: bool,
     /// When its last packet arrived.
     spoke: Option<Instant>,
     reporters: Vec<NodeId>,
@@ -63,6 +65,7 @@ impl Suspicion {
             checked: false,
             probe_failed: None,
             detoured: false,
+            conclusive: false,
             spoke: None,
             reporters: Vec::new(),
             refused: Vec::new(),
@@ -161,7 +164,10 @@ impl Suspicion {
     /// When the time to refute ends.
     pub(super) fn deadline(&self, config: &Config, present: usize, flaps: u32) -> Instant {
         if self.is_refused(config) {
-            return self.started + config.probe_timeout_min / REFUSED_TIMEOUT_DIVISOR;
+            return match self.conclusive {
+                true => self.started,
+                false => self.started + config.probe_timeout_min / REFUSED_TIMEOUT_DIVISOR,
+            };
         }
         let observers = self.observers.len();
         self.started + timeout(config, self.reporters.len(), observers, present, flaps)

@@ -56,9 +56,15 @@ impl Pacing {
         }
     }
 
-    /// Whether a rumor is a single leave, which is flushed at once. At most one is per instant.
+    /// Whether a rumor is a single leave or a single crash, which is flushed at once. At most one
+    /// is per instant.
     pub(super) fn is_immediate(&self, rumor: &Rumor, now: Instant) -> bool {
-        rumor.is_leave() && self.updates.flushed < now && !self.updates.is_busy(now)
+        let delay = match rumor {
+            Rumor::Failed(failed) if failed.refused => &self.failures,
+            _ if rumor.is_leave() => &self.updates,
+            _ => return false,
+        };
+        delay.flushed < now && !delay.is_busy(now)
     }
 
     /// When to flush a new rumor: after 0.5 to 1.5 times its delay, which is at least `min`.

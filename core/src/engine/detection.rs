@@ -1,13 +1,16 @@
 //! Feeds the failure detector, applies its decisions, and refutes suspicions of the local node.
 
+use std::sync::Arc;
+
 use super::Engine;
 use crate::case::What;
 use crate::detector::Decision;
-use crate::member::Life;
+use crate::member::{Life, Profile};
 use crate::message::{Contact, Failed, Message, Messages, Ping, Rumor, Suspect};
 use crate::name::NodeId;
 use crate::output::{Class, Event, MemberEvent};
 use crate::partition::is_deaf;
+use crate::services::is_current_release;
 use crate::time::Instant;
 
 impl Engine {
@@ -15,6 +18,29 @@ impl Engine {
     pub fn handle_refused(&mut self, now: Instant, at: &Contact) {
         let decision = self.detector.on_port_closed(&mut self.shared.at(now), at);
         self.apply(now, decision);
+    }
+
+    /// The members to hold an idle TCP connection to: those of which this node is a primary observer,
+    /// unless their release predates crash hints. It changes only with an
+    /// [`Output::Changed`](crate::Output::Changed).
+    pub fn watched(&mut self, now: Instant) -> Vec<Arc<Profile>> {
+        let cx = &mut self.shared.at(now);
+        if !cx.config.crash_hints {
+            return Vec::new();
+        }
+        let roster = cx.roster;
+        let nearest = cx.rings().nearest().iter();
+        nearest
+            .filter_map(|&id| Some(&roster.member(id)?.profile))
+            .filter(|profile| is_current_release(&profile.version))
+            .cloned()
+            .collect()
+    }
+
+    /// Reports that the connection to a [watched](Self::watched) member was closed in order, not
+    /// reset, and that a new one was refused. A member that answers the resulting probe is unaffected.
+    pub fn handle_crash_hint(&mut self, now: Instant, at: &Contact) {
+        self.detector.on_crash_hint(&mut self.shared.at(now), at);
     }
 
     /// Reports that a member closed its connection because it considers this node failed. If that

@@ -339,6 +339,7 @@ impl Engine {
             | Timer::Suspicion(_)
             | Timer::Escalate(_)
             | Timer::Confirm(_)
+            | Timer::Hint(_)
             | Timer::Grace(_) => {
                 let decision =
                     self.detector

@@ -48,6 +48,7 @@ pub(crate) struct Rings {
     successors: Vec<NodeId>,
     adjacent: Vec<NodeId>,
     subjects: Vec<NodeId>,
+    nearest: Vec<NodeId>,
     stale: bool,
     /// Cached while many members are suspected.
     order: Option<Order>,
@@ -63,6 +64,7 @@ impl Rings {
             successors: Vec::new(),
             adjacent: Vec::new(),
             subjects: Vec::new(),
+            nearest: Vec::new(),
             stale: false,
             order: None,
         }
@@ -84,6 +86,13 @@ impl Rings {
     pub(crate) fn subjects(&self) -> &[NodeId] {
         debug_assert!(!self.stale, "refreshed before use");
         &self.subjects
+    }
+
+    /// The live members of which the local node is a primary observer while nobody is suspected.
+    /// The relation is symmetric, and a suspicion does not change it.
+    pub(crate) fn nearest(&self) -> &[NodeId] {
+        debug_assert!(!self.stale, "refreshed before use");
+        &self.nearest
     }
 
     /// Records that a member joined, went, or changed between healthy and suspected.
@@ -132,6 +141,12 @@ impl Rings {
         }
         (self.ahead, self.behind) = (ahead.reach(), behind.reach());
         self.successors = distinct(next.rings.iter().flatten().map(|&(_, id)| id));
+        let (ring, each_way) = (RINGS - 1, PRIMARY_OBSERVERS / 2);
+        let mut before: Vec<_> = behind.rings[ring].iter().map(|&(_, id)| id).collect();
+        before.extend(suspects.iter().filter(|&&id| self.is_near(id)));
+        before.sort_by_key(|&id| self.positions[ring].wrapping_sub(positions(id)[ring]));
+        let after = next.rings[ring].iter().map(|&(_, id)| id).take(each_way);
+        self.nearest = distinct(after.chain(before.into_iter().take(each_way)));
         let next = |ring: usize| next.rings[ring].first().map(|&(_, id)| id);
         let last = |ring: usize| {
             let healthy = behind.rings[ring].first().map(|&(_, id)| id);

@@ -36,6 +36,7 @@ pub use ownership::{ZONE_TAG, owners};
 pub use payload::{
     KEY_BYTES_MAX, NAME_BYTES_MAX, PAYLOAD_BYTES_MAX, Payload, VALUE_BYTES_MAX, check_name,
 };
+pub(crate) use peers::is_current_release;
 pub use peers::{Peer, announced_version, is_supported_by, release_of};
 pub use query::{QUERY_TIMEOUT_MAX, Query, QueryId, QueryReply, QuerySummary, QueryUpdate};
 pub use user_event::{Gap, UserEvent};

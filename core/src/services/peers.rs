@@ -22,6 +22,11 @@ pub fn is_supported_by(version: &str) -> bool {
     Release::of(version).is_some()
 }
 
+/// Whether a member with this version runs 0.1.2 or later.
+pub(crate) fn is_current_release(version: &str) -> bool {
+    matches!(Release::of(version), Some(Release::Current { .. }))
+}
+
 /// The [`Profile::version`](crate::Profile::version) of a node that runs `release`, given
 /// [`Services::holds_keys`](super::Services::holds_keys).
 pub fn announced_version(release: &str, holds_keys: bool) -> String {

@@ -57,7 +57,7 @@ impl<P: Protocol> World<P> {
             return;
         };
         self.nodes[host].sent.bytes += REFUSAL_BYTES;
-        if self.passes(host, knock.from) {
+        if !self.network.icmp_blocked && self.passes(host, knock.from) {
             let delay = self.network.delay(host, knock.from, &mut self.knocks);
             self.queue
                 .schedule(self.now + delay, Happening::Refused(knock));

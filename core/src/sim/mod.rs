@@ -13,6 +13,7 @@ mod connection;
 mod convoke;
 mod differences;
 mod hail;
+mod hint;
 mod knock;
 mod ledger;
 mod network;

@@ -24,6 +24,10 @@ pub struct Network {
     pub refusals_forged: bool,
     /// Whether a cut answers port checks with a refusal, like a firewall that rejects.
     pub cuts_reject: bool,
+    /// Whether ICMP is dropped, so that no port check is refused.
+    pub icmp_blocked: bool,
+    /// Whether TCP is dropped, so that there are no crash hints.
+    pub tcp_blocked: bool,
     /// The share of datagrams that arrive twice.
     pub repeated: f64,
     /// The share of packets that are held up for 1 to 20 ms, so that later ones overtake them.
@@ -97,6 +101,8 @@ impl Network {
             host_loss: Vec::new(),
             refusals_forged: false,
             cuts_reject: false,
+            icmp_blocked: false,
+            tcp_blocked: false,
             repeated: 0.0,
             held_up: 0.0,
             bandwidth: None,

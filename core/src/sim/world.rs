@@ -14,6 +14,7 @@ use std::time::Duration;
 use super::carriage::{Dial, Flight};
 use super::check::Checks;
 use super::connection::Connections;
+use super::hint::Hint;
 use super::knock::Knock;
 use super::ledger::Ledger;
 use super::network::Network;
@@ -60,6 +61,8 @@ pub struct World<P: Protocol> {
     wakes: fastrand::Rng,
     /// For what becomes of knocks: what else is drawn does not depend on them.
     pub(super) knocks: fastrand::Rng,
+    /// The same for crash hints.
+    pub(super) hints: fastrand::Rng,
     pub(super) queue: Queue<Happening<P>>,
     /// When each of the cores that processes share is free.
     cores: [Instant; CORES_MAX],
@@ -147,6 +150,8 @@ pub(super) enum Happening<P: Protocol> {
     Knock(Knock),
     /// The host's refusal is back.
     Refused(Knock),
+    /// A crash hint is at an observer.
+    Hint(Hint),
     /// A process hears that a peer closed its connection.
     HungUp {
         node: usize,
@@ -182,6 +187,7 @@ impl<P: Protocol> World<P> {
             rng,
             wakes: fastrand::Rng::with_seed(!seed),
             knocks: fastrand::Rng::with_seed(seed.rotate_left(32)),
+            hints: fastrand::Rng::with_seed(!seed.rotate_left(16)),
             trace: seed,
         }
     }
@@ -277,6 +283,7 @@ impl<P: Protocol> World<P> {
 
     /// Ends a process without a goodbye on a host that lives on, and refuses what is sent to it.
     pub fn kill(&mut self, number: usize) {
+        self.send_hints(number, true);
         self.end(number, true);
     }
 
@@ -479,6 +486,7 @@ impl<P: Protocol> World<P> {
             Happening::Written(write) => self.end_write(*write),
             Happening::Knock(knock) => self.answer_knock(knock),
             Happening::Refused(knock) => self.end_knock(&knock),
+            Happening::Hint(hint) => self.end_hint(&hint),
             Happening::HungUp { node, life, by } => self.hear_hang_up(node, life, by),
         }
     }

@@ -356,7 +356,7 @@ fn the_container_runs_the_program_as_nobody_special() {
         );
     }
     assert_eq!(all("USER"), ["65532:65532"]);
-    assert_eq!(all("EXPOSE"), ["4370/udp 5370/udp 18083/tcp"]);
+    assert_eq!(all("EXPOSE"), ["4370/udp 4370/tcp 5370/udp 18083/tcp"]);
     let list = |step: &str| -> Vec<String> {
         serde_json::from_str(all(step)[0]).expect("the form without a shell")
     };

@@ -14,6 +14,7 @@ fn patient_cluster(fleet: &Fleet, n: u8, host: Option<&Host>) -> Vec<Node> {
         .map(|n| {
             let launch = fleet
                 .launch(n)
+                .env("CONVOKE_DETECTOR_CRASH_HINTS", "false")
                 .env("CONVOKE_DETECTOR_SUSPICION_MIN", "120s")
                 .env("CONVOKE_DETECTOR_SUSPICION_MAX", "480s");
             match host {

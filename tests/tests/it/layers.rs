@@ -22,6 +22,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
             &["storage", "why"],
             &["command"],
             &["quic"],
+            &["crash_hints"],
             &["rpc", "driver", "diagnose"],
             &["services"],
             &["fuzzing", "node"],

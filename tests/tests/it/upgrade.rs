@@ -110,7 +110,7 @@ fn the_versions_discover_each_other_by_multicast() {
     wait_until_healthy(&nodes);
 }
 
-fn released_binary() -> PathBuf {
+pub(crate) fn released_binary() -> PathBuf {
     if let Some(path) = std::env::var_os("TESTS_RELEASED_BINARY") {
         return path.into();
     }

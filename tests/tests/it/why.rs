@@ -34,7 +34,13 @@ fn of_kind<'a>(account: &'a Value, kind: &str) -> Vec<&'a Value> {
 #[test]
 fn a_killed_node_is_accounted_for_from_the_accusation_to_the_verdict() {
     let fleet = Fleet::new();
-    let mut members = fleet.start_cluster(6);
+    // With crash hints no probe would time out.
+    let launch = |n| fleet.launch(n).env("CONVOKE_DETECTOR_CRASH_HINTS", "false");
+    let mut members = Node::start_all((1..=6).map(launch));
+    for member in &members[1..] {
+        member.join(&members[0].name);
+    }
+    Node::wait_until_one(&members.iter().collect::<Vec<_>>());
     let mut dead = members.pop().expect("six members");
     let mut names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
     names.sort_unstable();

@@ -43,6 +43,13 @@ impl Findings {
         self.steps.push((check, Outcome::Good(found.into())));
     }
 
+    /// Adds a clause to a check that passed.
+    pub(super) fn add(&mut self, check: Check, clause: &str) {
+        if let Some((_, Outcome::Good(found))) = self.steps.iter_mut().find(|it| it.0 == check) {
+            *found = format!("{found}; {clause}");
+        }
+    }
+
     /// Records a failure, which replaces an earlier outcome of the check.
     pub(super) fn bad(&mut self, check: Check, found: impl Into<String>, fix: impl Into<String>) {
         let (found, fix) = (found.into(), fix.into());

@@ -14,6 +14,7 @@ mod advertised;
 mod comparison;
 mod findings;
 mod handshake;
+mod hints;
 mod path;
 mod walk;
 
@@ -166,6 +167,7 @@ pub async fn diagnose(options: &Options, peer: &Peer) -> Result<Diagnosis, Strin
         known: None,
         endpoint: &endpoint,
         ports: &*options.port_map,
+        crash_hints: options.engine.crash_hints && options.network.carries_tcp(),
     };
     Ok(walk.to(peer).await)
 }
@@ -176,6 +178,7 @@ pub(crate) async fn from_node(
     view: &View,
     listen: SocketAddr,
     ports: &dyn PortMap,
+    crash_hints: bool,
     peer: &Peer,
 ) -> Diagnosis {
     let own = shared.name();
@@ -204,6 +207,7 @@ pub(crate) async fn from_node(
         advertised,
         known,
         endpoint: &endpoints.gossip,
+        crash_hints,
         ports,
     };
     walk.to(peer).await

@@ -11,7 +11,7 @@ use super::advertised::name_conflict;
 use super::comparison::other_version;
 use super::findings::Findings;
 use super::handshake::{Shaken, shake};
-use super::{Check, Diagnosis, Outcome, path};
+use super::{Check, Diagnosis, Outcome, hints, path};
 use crate::identity::{self, Identity};
 use crate::peer::Peer;
 use crate::port_map::PortMap;
@@ -35,12 +35,18 @@ pub(super) struct Walk<'a> {
     pub(super) known: Option<SocketAddr>,
     pub(super) endpoint: &'a Endpoint,
     pub(super) ports: &'a dyn PortMap,
+    /// Whether the looking node uses crash hints.
+    pub(super) crash_hints: bool,
 }
 
 impl Walk<'_> {
     /// Walks as far as it goes.
     pub(super) async fn to(&self, peer: &Peer) -> Diagnosis {
-        let findings = self.find(peer).await;
+        let mut findings = self.find(peer).await;
+        if let Some(to) = findings.address.filter(|_| findings.answered.is_some()) {
+            let hints = hints::describe(self.crash_hints, self.local(), to).await;
+            findings.add(Check::Udp, &hints);
+        }
         let steps = Check::ALL.map(|check| {
             let found = findings.steps.iter().find(|(of, _)| *of == check);
             found.cloned().unwrap_or((check, Outcome::Untested))

@@ -24,7 +24,7 @@ impl Driver {
     pub(super) fn drain(&mut self) {
         let now = self.shared.now();
         self.checkpointer.store_votes(&mut self.engine, now);
-        let mut ended = Vec::new();
+        let (mut ended, mut has_changed) = (Vec::new(), false);
         loop {
             match self.engine.poll_output() {
                 Output::Transmit(Transmit { to, class, packet }) => {
@@ -37,6 +37,7 @@ impl Driver {
                 Output::Event(event) => self.on_event(now, event),
                 Output::Signal(signal) => self.on_signal(signal, &mut ended),
                 Output::Changed(id) => {
+                    has_changed = true;
                     self.checkpointer.on_members(&self.engine, now);
                     self.publisher.on_changed(&self.engine, id);
                 }
@@ -53,6 +54,9 @@ impl Driver {
                 vote.class(),
                 codec::encode_vote(&vote),
             );
+        }
+        if has_changed {
+            self.observer.watch(&self.engine.watched(now));
         }
         self.seeds.publish(&self.shared.seed_failures);
         self.publisher.publish(&self.engine, now);

@@ -125,6 +125,11 @@ fn protocol(stats: &NodeStats, out: &mut Writer<'_>) -> fmt::Result {
             engine.probes_failed,
         ),
         (
+            "crash_hints",
+            "Closed TCP connections that started a probe",
+            engine.crash_hints,
+        ),
+        (
             "suspicions",
             "Suspicions of other members",
             engine.suspicions,
@@ -176,6 +181,11 @@ fn protocol(stats: &NodeStats, out: &mut Writer<'_>) -> fmt::Result {
 }
 
 fn transport(stats: &NodeStats, out: &mut Writer<'_>) -> fmt::Result {
+    out.gauge(
+        "crash_hint_connections",
+        "Members that this node watches over an idle TCP connection",
+        stats.crash_hint_connections,
+    )?;
     out.counter("sent_bytes", "UDP payload sent", stats.bytes_sent)?;
     out.counter(
         "received_bytes",

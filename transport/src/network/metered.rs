@@ -47,6 +47,10 @@ impl Network for Metered<dyn Network> {
     fn carries_knock(&self, from: SocketAddr, to: SocketAddr) -> bool {
         self.inner.carries_knock(from, to)
     }
+
+    fn carries_tcp(&self) -> bool {
+        self.inner.carries_tcp()
+    }
 }
 
 impl AsyncUdpSocket for Metered<dyn AsyncUdpSocket> {

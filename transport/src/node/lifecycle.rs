@@ -70,6 +70,9 @@ impl Node {
     pub async fn shutdown(&self) {
         self.drain().await;
         self.0.started.services.finish_sending().await;
+        if let Some(hints) = &self.0.started.hints {
+            hints.on_leaving();
+        }
         let leave = self.command(|reply| Command::Leave(Departure::Shutdown, reply));
         let limit = self.0.started.leave_max.saturating_add(LEAVE_MARGIN);
         let _ = tokio::join!(

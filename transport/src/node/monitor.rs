@@ -11,6 +11,7 @@ use convoke_core::{Contact, Target};
 use super::bind::{Ports, Sockets};
 use crate::address::{Choice, Interfaces, Policy, Source};
 use crate::command::Command;
+use crate::crash_hints::Listener;
 use crate::error::StartError;
 use crate::identity::{self, GOSSIP_ALPN};
 use crate::network::Network;
@@ -34,6 +35,7 @@ pub(super) struct Monitor {
     choice: Choice,
     advertised: SocketAddr,
     sockets: Sockets,
+    hints: Option<Listener>,
     /// Quinn may keep the previous sockets bound, so a return to their address must reuse them.
     previous: Option<Sockets>,
     reported: Option<String>,
@@ -41,7 +43,12 @@ pub(super) struct Monitor {
 
 impl Monitor {
     /// Starts the task, unless the node is configured for loopback.
-    pub(super) fn spawn(shared: &Arc<Shared>, network: Arc<dyn Network>, ports: &Ports) {
+    pub(super) fn spawn(
+        shared: &Arc<Shared>,
+        network: Arc<dyn Network>,
+        ports: &Ports,
+        hints: Option<Listener>,
+    ) {
         if ports.choice.listen.is_loopback() {
             return;
         }
@@ -52,6 +59,7 @@ impl Monitor {
             choice: ports.choice,
             advertised: ports.advertised,
             sockets: ports.sockets.clone(),
+            hints,
             previous: None,
             reported: None,
         };
@@ -125,6 +133,9 @@ impl Monitor {
             let _ = endpoints.rpc.rebind_abstract(sockets.rpc.clone());
         }
         self.shared.set_bound(sockets.bound);
+        if let Some(hints) = &self.hints {
+            hints.move_to(sockets.bound.gossip);
+        }
         self.previous = Some(std::mem::replace(&mut self.sockets, sockets));
         Ok(())
     }

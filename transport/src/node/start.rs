@@ -14,6 +14,7 @@ use convoke_core::{ClusterId, Engine, Incarnation, Instance, Membership, Start, 
 use futures_util::{StreamExt, stream};
 use tokio::sync::{Mutex, mpsc};
 
+use crate::crash_hints::Listener;
 use crate::driver::Driver;
 use crate::driver::seeds::name_seeds;
 use crate::error::{StartError, TagsError};
@@ -54,6 +55,8 @@ pub(crate) struct Started {
     pub(crate) port_map: Arc<dyn PortMap>,
     /// The longest that the engine's leave takes.
     pub(crate) leave_max: Duration,
+    /// Absent if crash hints are off.
+    pub(crate) hints: Option<Listener>,
     pub(crate) writer: StateWriter,
     pub(crate) services: services::Handle,
     pub(crate) tags: Mutex<StoredTags>,
@@ -77,6 +80,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     let (tags, kv, mut warnings) = open_service_files(&options).await?;
     warnings.extend(store.as_mut().and_then(|store| store.warning.take()));
     options.tags = tags.tags();
+    options.engine.crash_hints &= options.network.carries_tcp();
     let traffic = Arc::<Traffic>::default();
     options.network = Arc::new(Metered {
         inner: options.network,
@@ -142,7 +146,8 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     let writer = checkpointer.writer();
     let driver = Driver::new(shared.clone(), engine, publisher, checkpointer, &options);
     shared.tasks.spawn(credentials::maintain(shared.clone()));
-    Monitor::spawn(&shared, options.network, &ports);
+    let hints = options.engine.crash_hints.then(|| Listener::start(&shared));
+    Monitor::spawn(&shared, options.network, &ports, hints.clone());
     shared.tasks.spawn(Box::new(driver).run(inputs));
     unwind.0 = None;
     warnings.extend(ports.warnings);
@@ -153,6 +158,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
         warnings,
         port_map,
         leave_max: options.engine.leave_max(),
+        hints,
         writer,
         services,
         tags: Mutex::new(tags),

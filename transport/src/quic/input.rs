@@ -47,6 +47,8 @@ pub(crate) enum Input {
     },
     /// A port check found the port closed.
     Refused(Contact),
+    /// A member's TCP connection was closed, and a new one was refused.
+    CrashHint(Contact),
     /// A peer closed its connection, for it holds this node as failed.
     HungUp(Contact),
     /// The program has prepared for a change of cluster.

@@ -135,6 +135,15 @@ impl Link {
         &self.liveness
     }
 
+    /// A secret that only the two ends of this connection can derive.
+    pub(crate) fn export(&self, label: &[u8], context: &[u8]) -> Option<[u8; 32]> {
+        let mut secret = [0; 32];
+        let exported = self
+            .connection
+            .export_keying_material(&mut secret, label, context);
+        exported.ok().map(|()| secret)
+    }
+
     /// QUIC's estimate of the round trip.
     pub(crate) fn rtt(&self) -> Duration {
         self.connection.rtt()

@@ -83,6 +83,11 @@ impl Pool {
         best(links.iter().filter(|link| link.leads_to(address)), now).cloned()
     }
 
+    /// All connections to this peer.
+    pub(crate) fn all(&self, id: NodeId) -> Vec<Arc<Link>> {
+        self.peers.get(&id).map_or_else(Vec::new, |it| it.clone())
+    }
+
     /// A connection to this peer at whatever address.
     pub(crate) fn any(&self, id: NodeId, now: Instant) -> Option<Arc<Link>> {
         best(self.peers.get(&id)?.iter(), now).cloned()

@@ -138,7 +138,7 @@ pub(crate) async fn connected(local: IpAddr, to: SocketAddr) -> io::Result<UdpSo
 }
 
 /// The address that gossip comes from; any where that is any, or of the other family.
-pub(super) fn source(local: IpAddr, to: SocketAddr) -> IpAddr {
+pub(crate) fn source(local: IpAddr, to: SocketAddr) -> IpAddr {
     match (local, to) {
         (IpAddr::V4(_), SocketAddr::V4(_)) | (IpAddr::V6(_), SocketAddr::V6(_)) => local,
         (_, SocketAddr::V4(_)) => Ipv4Addr::UNSPECIFIED.into(),

@@ -20,6 +20,9 @@ pub(crate) fn describe(found: &Found) -> String {
             by()
         ),
         "accused" => format!("learned that {} suspects it{}", by(), at_its_port(refused)),
+        "crash_hint" => {
+            "received a crash hint: its TCP connection closed and a new one was refused".to_owned()
+        }
         "answered" => "sent a confirmation probe and received an ack".to_owned(),
         "answered_late" => "received a late ack and withdrew its suspicion".to_owned(),
         "refuted" => format!(

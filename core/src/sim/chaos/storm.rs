@@ -30,6 +30,8 @@ const ANCHORS_MIN: usize = 2;
 const TOLD_MAX: usize = 60;
 /// The loss above which nobody is expected to do well.
 const LOSS_BEARABLE: f64 = 0.1;
+/// Mean number of steps between false crash hints.
+const STEPS_PER_FALSE_HINT: usize = 3;
 
 pub(super) struct Storm {
     pub(super) world: World<Engine>,
@@ -64,6 +66,9 @@ impl Storm {
         let mut world = World::empty(schedule.seed, config);
         world.machine = Machine::MEASURED;
         world.checks = true;
+        // A quarter of the runs each: crashes show by hints alone, or by port checks alone.
+        world.network.icmp_blocked = schedule.seed % 4 == 1;
+        world.network.tcp_blocked = schedule.seed % 4 == 2;
         Self {
             world,
             nodes: schedule.nodes,
@@ -102,8 +107,18 @@ impl Storm {
             }
             if self.apply(step) {
                 self.applied += 1;
+                self.forge_hints();
                 self.look();
             }
+        }
+    }
+
+    /// Some steps coincide with false crash hints about a random node.
+    fn forge_hints(&mut self) {
+        let node = self.world.hints.usize(..self.nodes * STEPS_PER_FALSE_HINT);
+        if node < self.nodes && self.is_up(node) {
+            self.say(format_args!("false crash hints about n{node}"));
+            self.world.forge_hints(node);
         }
     }
 

@@ -10,6 +10,7 @@ mod explaining;
 mod far;
 mod forgetting;
 mod healing;
+mod hints;
 mod hostile;
 mod hosts;
 mod joining;

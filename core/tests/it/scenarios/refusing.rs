@@ -6,8 +6,9 @@ use convoke_core::{Config, Event};
 use super::World;
 use super::{ms, s, settled};
 
-/// How long it takes until all hold these as failed, who are killed now.
+/// How long it takes until all hold these as failed, who are killed now. Only port checks can tell.
 fn kill(world: &mut World, killed: &[usize]) -> std::time::Duration {
+    world.network.tcp_blocked = true;
     killed.iter().for_each(|&number| world.kill(number));
     let known = |w: &World| {
         killed
@@ -91,9 +92,10 @@ fn a_rack_that_restarts_is_no_partition() {
 }
 
 #[test]
-fn a_process_that_is_back_at_its_port_at_once_stays_a_member() {
+fn without_hints_a_process_that_is_back_at_its_port_at_once_stays_a_member() {
     for seed in 0..4 {
         let mut world = World::cluster(5 + seed, 12);
+        world.network.tcp_blocked = true;
         world.run_for(ms(250) * seed as u32);
         let since = world.now;
         world.kill(3);

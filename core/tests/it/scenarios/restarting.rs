@@ -63,7 +63,7 @@ fn one_of_a_fleet_that_is_restarted_alone_has_no_quorum_until_enough_are_back() 
 
 #[test]
 fn a_restart_that_is_faster_than_the_detector_is_never_failed() {
-    // A host that refuses tells sooner than one that says nothing.
+    // A host that refuses tells sooner than one that says nothing. No restart is faster than a hint.
     for (seed, refuses, down) in [
         (2, true, ms(0)),
         (3, true, ms(200)),
@@ -71,6 +71,7 @@ fn a_restart_that_is_faster_than_the_detector_is_never_failed() {
         (5, true, ms(300)),
     ] {
         let mut world = World::cluster(seed, 12);
+        world.network.tcp_blocked = true;
         let since = world.now;
         if refuses {
             world.kill(4);

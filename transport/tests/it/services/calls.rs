@@ -163,6 +163,7 @@ async fn a_restarted_or_removed_member_releases_all_its_connections() {
     (settings.engine, settings.data_dir) = (convoke::EngineConfig::lan(), Some(dir.path().into()));
     let mut own = options("a@127.0.0.1", &secret);
     own.engine = convoke::EngineConfig::lan();
+    own.engine.crash_hints = false;
     let node = Node::start(own).await.unwrap();
     let member = Node::start(settings.clone()).await.unwrap();
     member.join(&address(&node)).await.unwrap();

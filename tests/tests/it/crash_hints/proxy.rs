@@ -1,0 +1,72 @@
+//! A proxy for a node's gossip port, whose TCP half can fail while UDP goes on.
+
+use std::collections::HashMap;
+use std::net::{SocketAddr, UdpSocket};
+use std::thread;
+
+use tokio::io::copy_bidirectional;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Runtime;
+
+/// Forwards datagrams until the test process ends.
+pub(super) fn forward_udp(front: SocketAddr, back: SocketAddr) {
+    let front = UdpSocket::bind(front).expect("loopback works");
+    thread::spawn(move || {
+        let (mut upstreams, mut packet) = (HashMap::new(), vec![0; 1 << 16]);
+        while let Ok((length, client)) = front.recv_from(&mut packet) {
+            let upstream = upstreams
+                .entry(client)
+                .or_insert_with(|| upstream(&front, client));
+            upstream
+                .send_to(&packet[..length], back)
+                .expect("loopback works");
+        }
+    });
+}
+
+fn upstream(front: &UdpSocket, client: SocketAddr) -> UdpSocket {
+    let socket = UdpSocket::bind((front.local_addr().expect("loopback works").ip(), 0))
+        .expect("loopback works");
+    let (replies, front) = (
+        socket.try_clone().expect("loopback works"),
+        front.try_clone().expect("loopback works"),
+    );
+    thread::spawn(move || {
+        let mut packet = vec![0; 1 << 16];
+        while let Ok(length) = replies.recv(&mut packet) {
+            front
+                .send_to(&packet[..length], client)
+                .expect("loopback works");
+        }
+    });
+    socket
+}
+
+/// How the connections of a proxy end.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum End {
+    Close,
+    Reset,
+}
+
+/// Forwards connections until the runtime is dropped. New ones are refused from then on.
+pub(super) fn forward_tcp(front: SocketAddr, back: SocketAddr, end: End) -> Runtime {
+    let runtime = Runtime::new().expect("a runtime starts");
+    let listener = runtime
+        .block_on(TcpListener::bind(front))
+        .expect("loopback works");
+    runtime.spawn(async move {
+        while let Ok((mut client, _)) = listener.accept().await {
+            if end == End::Reset {
+                let socket = socket2::SockRef::from(&client);
+                socket
+                    .set_linger(Some(std::time::Duration::ZERO))
+                    .expect("loopback works");
+            }
+            tokio::spawn(async move {
+                copy_bidirectional(&mut client, &mut TcpStream::connect(back).await?).await
+            });
+        }
+    });
+    runtime
+}

@@ -1,0 +1,81 @@
+//! Crash hints: idle TCP connections that the kernel closes when a process dies.
+//!
+//! Each primary observer holds one, to the number of the member's gossip port. It gives the engine a
+//! hint only if the connection is closed in order and a new one is refused. Firewalls send resets,
+//! and so does a node that leaves, so neither causes a hint.
+//!
+//! ```text
+//!   member ──▶ banner      observer ──▶ its id, its proof      member ──▶ its proof      (silence)
+//! ```
+//!
+//! The proofs are keying material exported from a gossip connection between the two (RFC 8446 §7.5),
+//! so each side knows the process at the other end without a further handshake.
+
+mod listener;
+mod observer;
+mod proof;
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use rustix::process::{Resource, getrlimit};
+use socket2::{SockRef, TcpKeepalive};
+use tokio::io::AsyncReadExt;
+use tokio::net::{TcpSocket, TcpStream};
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+pub(crate) use self::listener::Listener;
+pub(crate) use self::observer::Observer;
+use crate::reachability::port_check::source;
+
+/// Sent first, so that an observer sends nothing to another program that has the port.
+const BANNER: [u8; 16] = *b"convoke-hints/1\n";
+/// Time limit for connecting and for the exchange of proofs.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
+/// Keeps the connection in NAT tables, which may drop it after four minutes, and ends it if the peer's
+/// host is gone. The kernel does this without waking the process.
+const KEEPALIVE: Duration = Duration::from_secs(120);
+
+/// Descriptors for the hints of all nodes in this process: a quarter of its limit.
+static DESCRIPTORS: LazyLock<Semaphore> = LazyLock::new(|| {
+    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    Semaphore::new((limit.min(1 << 20) / 4) as usize)
+});
+
+fn descriptor() -> io::Result<SemaphorePermit<'static>> {
+    let exhausted = "crash hints already use a quarter of the open file limit (ulimit -n)";
+    DESCRIPTORS
+        .try_acquire()
+        .map_err(|_| io::Error::other(exhausted))
+}
+
+/// A socket bound to `address`. Like all of Tokio's, it is closed on `exec`.
+fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    Ok(socket)
+}
+
+/// Connects from the gossip address, and reads the banner.
+pub(crate) async fn connect(local: IpAddr, to: SocketAddr) -> io::Result<TcpStream> {
+    let mut stream = bind((source(local, to), 0).into())?.connect(to).await?;
+    let mut banner = [0; BANNER.len()];
+    stream.read_exact(&mut banner).await?;
+    match banner == BANNER {
+        true => Ok(stream),
+        false => Err(io::Error::other("another program has the port")),
+    }
+}
+
+/// Waits for the end of a connection. Returns whether it was closed in order.
+async fn is_closed_in_order(stream: &mut TcpStream) -> bool {
+    // Best effort: without it, a connection that a NAT has dropped yields no hint.
+    let _ = SockRef::from(&*stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE));
+    matches!(stream.read(&mut [0]).await, Ok(0))
+}

@@ -1,0 +1,27 @@
+//! Whether a peer's TCP port can give crash hints. They are optional, so this fails no check.
+
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use crate::crash_hints::connect;
+use crate::runtime::timeout::within;
+
+/// Long enough for one retransmission of the SYN.
+const TIMEOUT: Duration = Duration::from_millis(1200);
+
+/// A clause about the path to `to`.
+pub(super) async fn describe(is_enabled: bool, local: IpAddr, to: SocketAddr) -> String {
+    if !is_enabled {
+        return "crash hints are off on this node".to_owned();
+    }
+    let port = to.port();
+    let cause = match within(TIMEOUT, connect(local, to)).await {
+        Some(Ok(_)) => return format!("crash hints are available on TCP port {port}"),
+        Some(Err(error)) => error.to_string(),
+        None => "no response".to_owned(),
+    };
+    format!(
+        "no crash hints from TCP port {port} ({cause}), so detecting its crash takes longer: \
+         allow that port, and check the peer's log, detector.crash_hints and version (0.1.2 or later)"
+    )
+}
