@@ -32,6 +32,7 @@ impl Figure {
     fn amount(&self) -> String {
         let decimals = match self.value {
             _ if self.unit.is_empty() => 0,
+            ..1.0 if self.unit == "s" => 3,
             ..10.0 => 2,
             ..100.0 => 1,
             _ => 0,

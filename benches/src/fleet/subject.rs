@@ -13,6 +13,16 @@ use super::views::Change;
 /// Serf encrypts too, as Convoke always does. The fleet never leaves its network namespace.
 const SERF_KEY: &str = "Y29udm9rZS1mbGVldC1iZW5jaG1hcmstb25seS1rZXk=";
 
+/// Joins the seed, after which `global` completes the mesh, and logs each change.
+const ERLANG_AGENT: &str = r#"
+    ok = net_kernel:monitor_nodes(true),
+    io:format("Erlang node running~n"),
+    {ok, [[Seed]]} = init:get_argument(seed),
+    Join = fun Join() -> net_kernel:connect_node(list_to_atom(Seed)) orelse (timer:sleep(1000) =:= ok andalso Join()) end,
+    spawn(Join),
+    Log = fun Log() -> receive {Change, Node} -> io:format("~s ~s~n", [Change, Node]) end, Log() end,
+    Log()."#;
+
 /// A file of defaults beside the data directories. It keeps the host's own configuration out.
 pub(crate) const CONFIG: &str = "convoke.toml";
 
@@ -20,6 +30,8 @@ pub(crate) const CONFIG: &str = "convoke.toml";
 pub(crate) enum Subject {
     Convoke,
     Serf,
+    /// A full mesh of Erlang nodes, without encryption
+    Erlang,
 }
 
 impl Subject {
@@ -27,6 +39,7 @@ impl Subject {
         let (program, flag) = match self {
             Self::Convoke => (convoke, "--version"),
             Self::Serf => (Path::new("serf"), "version"),
+            Self::Erlang => (Path::new("erl"), "+V"),
         };
         let output = Command::new(program).arg(flag).output();
         output.with_context(|| format!("cannot run {}", program.display()))?;
@@ -61,6 +74,17 @@ impl Subject {
                 .arg("-retry-interval=1s")
                 .arg("-snapshot")
                 .arg(home.join("snapshot")),
+            Self::Erlang => command
+                // SIGINT ends the node. All nodes have the same port, so no epmd is needed.
+                .args(["erl", "+Bd", "-noinput", "-setcookie", "fleet"])
+                .args(["-start_epmd", "false", "-erl_epmd_port", "4370"])
+                .args(["-name", &format!("node@{ip}"), "-seed", seed])
+                .args(["-kernel", "inet_dist_use_interface"])
+                .arg(format!("{{{}}}", ip.to_string().replace('.', ",")))
+                // Otherwise a node that lags in a boot is disconnected, and never dials again.
+                .args(["-kernel", "prevent_overlapping_partitions", "false"])
+                .args(["-eval", ERLANG_AGENT])
+                .env("HOME", home),
         };
         command
     }
@@ -68,7 +92,7 @@ impl Subject {
     /// How the agent at this address is named as a seed.
     pub(super) fn seed(self, ip: Ipv4Addr) -> String {
         match self {
-            Self::Convoke => format!("node@{ip}"),
+            Self::Convoke | Self::Erlang => format!("node@{ip}"),
             Self::Serf => ip.to_string(),
         }
     }
@@ -78,6 +102,7 @@ impl Subject {
         match self {
             Self::Convoke => line.ends_with(" is started."),
             Self::Serf => line.contains("Serf agent running"),
+            Self::Erlang => line == "Erlang node running",
         }
     }
 
@@ -95,10 +120,11 @@ impl Subject {
                 .split_once("serf: EventMember")?
                 .1
                 .split_once(": node@")?,
+            Self::Erlang => line.split_once(" node@")?,
         };
         let change = match kind {
-            "joined" | "Join" => Change::Joined,
-            "failed" | "Failed" => Change::Failed,
+            "joined" | "Join" | "nodeup" => Change::Joined,
+            "failed" | "Failed" | "nodedown" => Change::Failed,
             "left" | "Leave" => Change::Left,
             _ => return None,
         };
@@ -111,6 +137,7 @@ impl fmt::Display for Subject {
         f.write_str(match self {
             Self::Convoke => "convoke",
             Self::Serf => "serf",
+            Self::Erlang => "erlang",
         })
     }
 }
@@ -120,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_log_formats_are_read() {
+    fn each_log_format_is_read() {
         let failed = Some((Ipv4Addr::new(127, 77, 0, 4), Change::Failed));
         let convoke = |event| {
             let fields = "node=node@127.77.0.1 member=node@127.77.0.4 incarnation=1";
@@ -129,5 +156,6 @@ mod tests {
         assert_eq!((convoke("failed"), convoke("suspected")), (failed, None));
         let serf = "[INFO] serf: EventMemberFailed: node@127.77.0.4 127.77.0.4";
         assert_eq!(Subject::Serf.change(serf), failed);
+        assert_eq!(Subject::Erlang.change("nodedown node@127.77.0.4"), failed);
     }
 }
