@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use convoke::file_watch::FileWatch;
 use convoke::{Health, Node, View};
 use convoke_core::NodeName;
 use tokio::runtime::Handle;
@@ -106,6 +107,7 @@ struct Agent {
 
 impl Agent {
     async fn start(settings: &Settings, thread: &Handle) -> anyhow::Result<Self> {
+        FileWatch::prepare();
         let places = Places::of_process();
         let data_dir = settings.node.data_dir.clone();
         let data_dir = data_dir.unwrap_or_else(|| places.data_dir(&settings.node.name));

@@ -15,7 +15,7 @@ use convoke_core::NodeName;
 use serde::{Deserialize, Serialize};
 use tokio::net::UnixStream;
 
-/// How often a node checks that its entry and its control socket still exist.
+/// Time within which a node recreates its deleted entry or control socket.
 pub(crate) const REPAIR_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a socket may take to answer before its node counts as silent. It is not cleared away.
 const ANSWER_WAIT: Duration = Duration::from_secs(1);
@@ -134,6 +134,11 @@ impl Registration {
     /// The control socket.
     pub(crate) fn socket(&self) -> &Path {
         &self.entry.socket
+    }
+
+    /// The entry's file.
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
     }
 
     /// Writes the entry again if it was deleted.

@@ -184,6 +184,7 @@ impl Driver {
             let is_failing = self.shared.disk.problem().is_some();
             self.engine
                 .set_storage_failing(self.shared.now(), is_failing);
+            self.shared.swept.notify_waiters();
             // Without quorum, a failure is the explanation, however rarely discovery runs.
             if self.engine.has_quorum() {
                 self.seeds.expire(now);

@@ -20,7 +20,7 @@ use crate::secret::{Keyring, KeyringError, Secret, SecretError, file};
 use crate::security::{CredentialError, CredentialStatus, Mode, Secrets, Security};
 pub(crate) use stamp::Stamps;
 pub(crate) use step::{Step, StepError};
-pub(crate) use watcher::Watcher;
+pub(crate) use watcher::watch_files;
 
 #[derive(Debug)]
 pub(crate) struct Keeper {
@@ -33,6 +33,8 @@ pub(crate) struct Keeper {
     loaded: Mutex<Stamps>,
     /// Signalled after every change.
     pub(crate) changed: Notify,
+    /// Signalled when the settings may name other files.
+    reconfigured: Notify,
 }
 
 impl Keeper {
@@ -50,6 +52,7 @@ impl Keeper {
             status: ArcSwap::from_pointee(status),
             loaded: Mutex::new(stamps),
             changed: Notify::new(),
+            reconfigured: Notify::new(),
         })
     }
 
@@ -77,7 +80,9 @@ impl Keeper {
 
     /// Switches to other settings, or loads the files of the same ones again.
     pub(crate) fn set(&self, settings: Security) -> Result<(), CredentialError> {
-        self.apply(&mut self.lock(), Arc::new(settings))
+        self.apply(&mut self.lock(), Arc::new(settings))?;
+        self.reconfigured.notify_one();
+        Ok(())
     }
 
     /// The state of the files, if it differs from what was loaded or loading has failed.

@@ -49,6 +49,8 @@ pub mod error;
 pub mod events;
 pub mod faults;
 #[doc(hidden)]
+pub mod file_watch;
+#[doc(hidden)]
 pub mod fuzzing;
 mod health;
 pub mod identity;

@@ -4,12 +4,14 @@
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, absolute};
+use std::pin::pin;
+use std::time::Duration;
 use std::{fs, io};
 
 use anyhow::Context as _;
 use axum::serve::Listener;
+use convoke::file_watch::FileWatch;
 use tokio::net::UnixListener;
-use tokio::time::MissedTickBehavior;
 use tracing::warn;
 
 use super::access::{Caller, Role};
@@ -20,6 +22,9 @@ use super::service::Service;
 use crate::exit::{Code, Exit};
 use crate::paths::Places;
 use crate::registry::{Entry, REPAIR_INTERVAL, Registration, Registry};
+
+/// Lets a cleanup job finish with a directory before files reappear in it.
+const REPAIR_DELAY: Duration = Duration::from_secs(2);
 
 /// The socket's file mode authenticates its clients.
 const OWNER: Caller = Caller {
@@ -75,20 +80,24 @@ impl ControlSocket {
     }
 
     async fn run(mut self, mut connections: Connections) {
-        let mut checks = tokio::time::interval(REPAIR_INTERVAL);
-        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut reported = false;
         loop {
-            tokio::select! {
-                (stream, _) = Listener::accept(&mut self.listener) => {
-                    connections.admit(stream, OWNER).await;
-                }
-                _ = checks.tick() => {
-                    let repaired = self.repair();
-                    if let (Err(error), false) = (&repaired, reported) {
-                        warn!("{error:#}; commands may not find this node");
+            let mut watch = FileWatch::arm([self.path(), self.registration.path()]);
+            let repaired = self.repair();
+            if let (Err(error), false) = (&repaired, reported) {
+                warn!("{error:#}; commands may not find this node");
+            }
+            reported = repaired.is_err();
+            let mut changed = pin!(async {
+                watch.changed(REPAIR_INTERVAL - REPAIR_DELAY).await;
+                tokio::time::sleep(REPAIR_DELAY).await;
+            });
+            loop {
+                tokio::select! {
+                    (stream, _) = Listener::accept(&mut self.listener) => {
+                        connections.admit(stream, OWNER).await;
                     }
-                    reported = repaired.is_err();
+                    () = &mut changed => break,
                 }
             }
         }

@@ -14,7 +14,13 @@ const CRATES: &[(&str, &[&[&str]])] = &[
         "transport",
         &[
             &[
-                "runtime", "network", "secret", "port_map", "health", "events",
+                "runtime",
+                "network",
+                "secret",
+                "port_map",
+                "health",
+                "events",
+                "file_watch",
             ],
             &["address", "security"],
             &["faults", "identity", "peer", "stats"],

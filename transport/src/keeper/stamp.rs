@@ -33,7 +33,7 @@ impl Stamps {
     }
 }
 
-fn files(settings: &Security) -> impl Iterator<Item = &Path> {
+pub(super) fn files(settings: &Security) -> impl Iterator<Item = &Path> {
     let pki = settings.pki.iter().filter(|_| settings.accepts(Mode::Pki));
     let pki = pki.flat_map(|pki| [&pki.ca, &pki.cert, &pki.key].into_iter().chain(&pki.crl));
     pki.map(AsRef::as_ref).chain(super::secret_file(settings))

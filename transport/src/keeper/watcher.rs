@@ -1,38 +1,43 @@
 //! Reloads credential files when they change.
-//!
-//! It has its own thread, because reading a file can block. Handing each check to the blocking pool
-//! would wake the node's thread twice, which an idle node otherwise does about twice a second.
 
 use std::sync::Arc;
-use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
-use std::{io, thread};
 
-use super::Keeper;
+use tokio::task::JoinError;
+use tokio::time::sleep;
 
-/// Time between two checks of the files.
-const POLL_INTERVAL: Duration = Duration::from_secs(2);
+use super::{Keeper, stamp};
+use crate::file_watch::FileWatch;
+use crate::runtime::tasks::Tasks;
+
+/// Time between two reloads, and between two checks of files that cannot be watched.
+const INTERVAL: Duration = Duration::from_secs(2);
 /// Changed files are loaded once they have stayed the same for this long.
 const SETTLE_TIME: Duration = Duration::from_millis(200);
 
-/// Dropping it ends the thread.
-pub(crate) struct Watcher {
-    _running: mpsc::Sender<()>,
+/// Runs until the node ends. Files are touched on the blocking pool only.
+pub(crate) async fn watch_files(keeper: Arc<Keeper>, tasks: Tasks) {
+    while turn(&keeper, &tasks).await.is_ok() {}
 }
 
-impl Watcher {
-    pub(crate) fn start(keeper: Arc<Keeper>) -> io::Result<Self> {
-        let (running, stopped) = mpsc::channel();
-        let wait = move |time| stopped.recv_timeout(time) == Err(RecvTimeoutError::Timeout);
-        thread::Builder::new()
-            .name("credentials".into())
-            .spawn(move || {
-                while wait(POLL_INTERVAL) {
-                    if let Some(seen) = keeper.pending().filter(|_| wait(SETTLE_TIME)) {
-                        keeper.reload(&seen);
-                    }
-                }
-            })?;
-        Ok(Self { _running: running })
+async fn turn(keeper: &Arc<Keeper>, tasks: &Tasks) -> Result<(), JoinError> {
+    let (settings, own) = (keeper.settings(), keeper.clone());
+    if !stamp::Stamps::exist_for(&settings) {
+        keeper.reconfigured.notified().await;
+        return Ok(());
     }
+    let check = move || (FileWatch::arm(stamp::files(&settings)), own.pending());
+    let (mut watch, pending) = tasks.spawn_blocking(check).await?;
+    if let Some(seen) = pending {
+        sleep(SETTLE_TIME).await;
+        let own = keeper.clone();
+        tasks.spawn_blocking(move || own.reload(&seen)).await?;
+        sleep(INTERVAL).await;
+    } else {
+        tokio::select! {
+            () = watch.changed(INTERVAL) => {}
+            () = keeper.reconfigured.notified() => {}
+        }
+    }
+    Ok(())
 }

@@ -6,19 +6,18 @@ use std::time::Duration;
 use convoke_core::NodeName;
 use futures_util::{StreamExt, stream};
 use rustls::pki_types::UnixTime;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use zeroize::Zeroizing;
 
 use super::Node;
 use crate::error::{RpcError, StartError};
+use crate::file_watch::FileWatch;
 use crate::identity::following::Following;
-use crate::keeper::{Keeper, Stamps, Watcher};
+use crate::keeper::{Keeper, Stamps, watch_files};
 use crate::options::Options;
 use crate::quic::shared::Shared;
 use crate::security::{CredentialError, CredentialStatus, NotPermitted, Security};
 
-/// Time between two checks of certificates for expiry.
-const EXPIRY_INTERVAL: Duration = Duration::from_secs(2);
 /// The time over which connections begin to drain after the node's certificate has changed.
 pub(super) const RENEW_SPREAD: Duration = Duration::from_secs(2);
 /// Time between two repetitions of a warning about the node's certificate.
@@ -126,6 +125,9 @@ pub(super) async fn open(options: &Options) -> Result<Keeper, StartError> {
         options.security.clone(),
     );
     let has_files = Stamps::exist_for(&security);
+    if has_files {
+        FileWatch::prepare();
+    }
     let open = move || Keeper::open(&name, secret, security);
     let opened = match has_files {
         true => tokio::task::spawn_blocking(open)
@@ -142,23 +144,21 @@ pub(super) async fn open(options: &Options) -> Result<Keeper, StartError> {
 /// Reloads changed files, closes connections that are no longer valid, and warns of expiry.
 pub(super) async fn maintain(shared: Arc<Shared>) {
     let mut current = shared.identity.initial();
-    let (mut warned, mut watcher) = (None, None);
+    let (mut warned, tasks) = (None, &shared.tasks);
+    tasks.spawn(watch_files(shared.keeper.clone(), tasks.clone()));
     loop {
-        let has_files = Stamps::exist_for(&shared.keeper.settings());
-        if has_files && watcher.is_none() {
-            watcher = watch(&shared);
-        }
         warn_of_expiry(&shared, &mut warned);
         tokio::select! {
             () = shared.keeper.changed.notified() => {}
-            () = sleep(EXPIRY_INTERVAL), if current.pki.is_some() || (has_files && watcher.is_none()) => {}
+            // Expiry follows the wall clock, which can be set, so it has no fixed deadline.
+            () = shared.next_check(), if current.pki.is_some() => {}
         }
         let previous = std::mem::replace(&mut current, shared.identity.credentials());
         let has_changed = previous.generation != current.generation;
         if !current.presents_same(&previous) {
             shared.peers.renew(&shared.tasks, &previous, RENEW_SPREAD);
         }
-        if has_changed || current.pki.is_some() {
+        if has_changed || shared.peers.has_expired() {
             let peers = shared.peers.clone();
             let _ = shared
                 .tasks
@@ -166,13 +166,6 @@ pub(super) async fn maintain(shared: Arc<Shared>) {
                 .await;
         }
     }
-}
-
-fn watch(shared: &Shared) -> Option<Watcher> {
-    let log = |error: &std::io::Error| {
-        tracing::error!(node = %shared.name(), "cannot start the thread that reloads credential files: {error}");
-    };
-    Watcher::start(shared.keeper.clone()).inspect_err(log).ok()
 }
 
 /// `warned` holds the time of the last warning, and whether it reported a defect.

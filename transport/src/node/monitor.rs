@@ -21,8 +21,6 @@ use crate::quic::shared::Shared;
 use crate::reachability::route::RouteProblem;
 use crate::runtime::timeout::within;
 
-/// Time between checks that the machine still has the address.
-const INTERVAL: Duration = Duration::from_secs(2);
 /// Lookups and handshakes for a lasting condition, such as NAT, run once in this many checks.
 const SLOW_EVERY: u64 = 15;
 /// Time limit of the check for a clone. Behind NAT, it can delay the start by this much.
@@ -69,7 +67,7 @@ impl Monitor {
     async fn run(mut self) {
         let (mut missed, mut assigned) = (0, Vec::new());
         for check in 1..u64::MAX {
-            tokio::time::sleep(INTERVAL).await;
+            self.shared.next_check().await;
             missed = if self.has_address() { 0 } else { missed + 1 };
             if missed > 0 {
                 // A new address restarts the frequent lookups, because DNS may follow it late.

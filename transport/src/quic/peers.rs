@@ -139,6 +139,12 @@ impl Peers {
         }
     }
 
+    /// Whether [`Self::review`] would find an expired certificate.
+    pub(crate) fn has_expired(&self) -> bool {
+        let now = UnixTime::now().as_secs();
+        (self.snapshot().iter()).any(|it| it.0.expires.load(Relaxed) < now)
+    }
+
     /// Begins to drain the open connections, one by one within `spread`, so that their replacements
     /// carry this node's new certificate instead of the `former` one.
     pub(crate) fn renew(&self, tasks: &Tasks, former: &Credentials, spread: Duration) {

@@ -6,12 +6,13 @@ use std::future::{Future, ready};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use convoke_core::{Instant, NodeName};
 use futures_util::future::Either;
 use tokio::sync::mpsc::error::TrySendError;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{Notify, Semaphore, mpsc};
 
 use crate::health::{Health, Heartbeat};
 use crate::identity::Identity;
@@ -31,6 +32,8 @@ use crate::storage::health::DiskHealth;
 const STREAMS_KILOBYTES_MAX: usize = 32 << 10;
 /// Introductions at a time: each lasts for a moment. Whoever asks beyond is told to come again.
 const HELLOS_MAX: usize = 16;
+/// Minimum time between two periodic checks. The driver sweeps every 1 to 2.5 s.
+const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(1500);
 
 /// The latest failure of each seed, for readers outside the driver.
 pub(crate) type SeedFailures = ArcSwap<Vec<(SocketAddr, String)>>;
@@ -52,6 +55,8 @@ pub(crate) struct Shared {
     pub(crate) streams: Arc<Semaphore>,
     /// Room for hellos.
     pub(crate) hellos: Semaphore,
+    /// Signalled by each sweep of the driver.
+    pub(crate) swept: Notify,
     log_limit: LogLimit,
     /// The sockets live as long as these do.
     endpoints: ArcSwapOption<Endpoints>,
@@ -98,6 +103,7 @@ impl Shared {
             seed_failures: SeedFailures::default(),
             streams: Arc::new(Semaphore::new(STREAMS_KILOBYTES_MAX)),
             hellos: Semaphore::new(HELLOS_MAX),
+            swept: Notify::new(),
             log_limit: LogLimit::default(),
             endpoints: ArcSwapOption::empty(),
             bound: ArcSwap::from_pointee(bound),
@@ -121,6 +127,15 @@ impl Shared {
 
     pub(crate) fn now(&self) -> Instant {
         self.clock.now()
+    }
+
+    /// Waits about two seconds, until the driver is awake anyway. An idle node's cost is in its
+    /// wake-ups, so periodic checks have no timer of their own.
+    pub(crate) async fn next_check(&self) {
+        let earliest = self.now() + CHECK_INTERVAL_MIN;
+        while self.now() < earliest {
+            self.swept.notified().await;
+        }
     }
 
     pub(crate) fn bound(&self) -> Bound {
