@@ -348,6 +348,7 @@ fn status_as_json_has_exactly_the_keys_of_the_contract() {
     };
     let top = [
         "health",
+        "lifecycle",
         "cluster",
         "local",
         "running_nodes",
