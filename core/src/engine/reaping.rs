@@ -24,6 +24,14 @@ impl Engine {
             if retains && self.partitions.reachability().lost.contains(&id) {
                 continue;
             }
+            let (quorum, cx, evidence) = self.quorum_at(now);
+            let fleet = evidence.fleet(&cx);
+            if quorum
+                .election()
+                .is_some_and(|it| it.is_handing_over(fleet, id))
+            {
+                continue;
+            }
             let Some(member) = self.shared.roster.reap(id) else {
                 continue;
             };

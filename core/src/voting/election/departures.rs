@@ -63,6 +63,12 @@ impl Election {
         }
     }
 
+    /// Whether a member that left may still be needed for a vote, and so must not be reaped yet.
+    pub(crate) fn is_handing_over(&self, fleet: Fleet<'_>, id: NodeId) -> bool {
+        let is_voting = self.leaving.is_some() || self.record.promised().round > 0;
+        is_voting && self.seated_at(id).is_some() && fleet.may_answer(id)
+    }
+
     // ---- force-leave ----
 
     /// Whether removing a member takes a vote.
