@@ -19,6 +19,9 @@ use self::inotify as system;
 #[cfg(not(target_os = "linux"))]
 use self::unsupported as system;
 
+/// Time between two checks of watched files, because a new mount causes no event.
+const MOUNT_INTERVAL: Duration = Duration::from_secs(30);
+
 static EVENTS: LazyLock<watch::Sender<()>> = LazyLock::new(watch::Sender::default);
 
 /// Use it in a loop: [`Self::arm`], look at the files, then [`Self::changed`].
@@ -49,10 +52,12 @@ impl FileWatch {
     /// Returns when a file may have changed since [`Self::arm`]. If one cannot be watched, as when it
     /// is missing or on a network file system, returns after `interval` at the latest. Cancel safe.
     pub async fn changed(&mut self, interval: Duration) {
-        tokio::select! {
-            _ = self.events.changed() => {}
-            () = tokio::time::sleep(interval), if !self.is_armed => {}
-        }
+        let limit = if self.is_armed {
+            MOUNT_INTERVAL
+        } else {
+            interval
+        };
+        let _ = tokio::time::timeout(limit, self.events.changed()).await;
     }
 }
 
@@ -82,14 +87,16 @@ mod tests {
                 fs::write(dir.join(version).join("key"), version).unwrap();
                 symlink(version, dir.join(link)).unwrap();
             }
-            symlink("data/key", &key).unwrap();
+            // As tab completion writes it.
+            symlink("data/", dir.join("current")).unwrap();
+            symlink("current/key", &key).unwrap();
             // Lets the events of the previous round pass.
             tokio::time::sleep(Duration::from_millis(50)).await;
             let mut watch = FileWatch::arm([&*key]);
             assert!(watch.is_armed);
             change(dir).unwrap();
             let changed = watch.changed(Duration::ZERO);
-            let reported = tokio::time::timeout(Duration::from_secs(60), changed).await;
+            let reported = tokio::time::timeout(MOUNT_INTERVAL / 2, changed).await;
             assert!(reported.is_ok(), "change {n}");
         }
     }

@@ -74,7 +74,7 @@ impl Port {
             })
         });
         let warn = |error: &io::Error| {
-            tracing::warn!(node = %shared.name(), "cannot listen for crash hints on TCP {address}: {error}. Other members will detect a crash of this node by probes, which is slower");
+            tracing::warn!(node = %shared.name(), "cannot listen for crash hints on TCP {address}: {error}. Until this node restarts, other members will detect its crash by probes, which is slower");
         };
         port.inspect_err(warn).ok()
     }
@@ -144,8 +144,9 @@ impl Accepted {
         let observer = NodeId(self.stream.read_u64_le().await.ok()?);
         let mut proof = Proof::default();
         self.stream.read_exact(&mut proof).await.ok()?;
+        let source = self.stream.peer_addr().ok()?;
         let reply = (shared.pool.all(observer).iter())
-            .filter_map(|link| Key::of(link, observer))
+            .filter_map(|link| Key::of(link, observer, source))
             .find(|key| key.accepts(Role::Observer, &proof))?
             .prove(Role::Member);
         self.stream.write_all(&reply).await.ok()

@@ -1,6 +1,7 @@
 //! Holds a connection to each watched member, and turns its end into a hint.
 
 use std::io::{self, ErrorKind};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -30,6 +31,8 @@ const REFUSAL_ATTEMPTS: usize = 3;
 #[derive(Debug)]
 pub(crate) struct Observer {
     shared: Arc<Shared>,
+    /// The address that the connections come from.
+    local: IpAddr,
     watches: Vec<Watch>,
 }
 
@@ -45,6 +48,7 @@ struct Watch {
 impl Observer {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
         Self {
+            local: shared.bound().gossip.ip(),
             shared,
             watches: Vec::new(),
         }
@@ -52,6 +56,10 @@ impl Observer {
 
     /// Watches exactly these members. One that restarted or moved gets a new connection.
     pub(crate) fn watch(&mut self, members: &[Arc<Profile>]) {
+        let local = self.shared.bound().gossip.ip();
+        if std::mem::replace(&mut self.local, local) != local {
+            self.watches.clear();
+        }
         self.watches
             .retain(|watch| members.iter().any(|member| watch.is_of(member)));
         for member in members {
@@ -101,7 +109,9 @@ async fn run(shared: Arc<Shared>, at: Contact, mut links: watch::Receiver<()>) {
     let mut retry = RETRY_MIN;
     loop {
         // The next probe opens a gossip connection anyway.
-        let Some(link) = shared.pool.best(at.id(), at.address, shared.now()) else {
+        let (pool, now) = (&shared.pool, shared.now());
+        let Some(link) = (pool.best(at.id(), at.address, now)).or_else(|| pool.any(at.id(), now))
+        else {
             match links.changed().await {
                 Ok(()) => continue,
                 Err(_) => return,
@@ -136,9 +146,9 @@ async fn hold(shared: &Shared, at: &Contact, link: Arc<Link>) -> io::Result<()> 
 
 async fn open(shared: &Shared, at: &Contact, link: Arc<Link>) -> io::Result<TcpStream> {
     let (me, unproven) = (shared.name().id(), || io::Error::other("invalid proof"));
-    let key = Key::of(&link, me).ok_or_else(unproven)?;
-    drop(link);
     let mut stream = connect(shared.bound().gossip.ip(), at.address).await?;
+    let key = Key::of(&link, me, stream.local_addr()?).ok_or_else(unproven)?;
+    drop(link);
     let request = [&me.0.to_le_bytes()[..], &key.prove(Role::Observer)].concat();
     stream.write_all(&request).await?;
     let mut proof = Proof::default();

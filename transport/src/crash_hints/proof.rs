@@ -1,4 +1,9 @@
 //! Binds a TCP connection to a gossip connection between the same two processes.
+//!
+//! A proof also covers the observer's end of the TCP connection, so none passes through a proxy. A
+//! proxy that stops would look like a crash of the member.
+
+use std::net::SocketAddr;
 
 use convoke_core::NodeId;
 use ring::hmac;
@@ -16,12 +21,18 @@ pub(super) enum Role {
     Member,
 }
 
-/// The secret of one observer on one gossip connection.
+/// The secret of one observer on one gossip connection, for one TCP source address.
 pub(super) struct Key(hmac::Key);
 
 impl Key {
-    pub(super) fn of(link: &Link, observer: NodeId) -> Option<Self> {
-        let secret = link.export(LABEL, &observer.0.to_le_bytes())?;
+    pub(super) fn of(link: &Link, observer: NodeId, source: SocketAddr) -> Option<Self> {
+        let context = format!(
+            "{} {} {}",
+            observer.0,
+            source.ip().to_canonical(),
+            source.port()
+        );
+        let secret = link.export(LABEL, context.as_bytes())?;
         Some(Self(hmac::Key::new(hmac::HMAC_SHA256, &secret)))
     }
 

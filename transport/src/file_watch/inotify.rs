@@ -5,7 +5,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 use std::thread;
 
@@ -57,6 +57,8 @@ pub(super) fn watch(path: &Path) -> io::Result<()> {
         let Some(path) = paths.pop() else {
             return Ok(());
         };
+        // A trailing slash would make the calls below follow a link.
+        let path = PathBuf::from_iter(path.components());
         for step in path.ancestors() {
             if !LOCAL.contains(&(statfs(step)?.f_type as u32)) {
                 return Err(io::Error::other("its file system may not report changes"));
@@ -64,7 +66,10 @@ pub(super) fn watch(path: &Path) -> io::Result<()> {
             let kind = fs::symlink_metadata(step)?.file_type();
             let mut flags = WatchFlags::DONT_FOLLOW | WatchFlags::MOVE_SELF;
             if !kind.is_dir() {
-                flags |= WatchFlags::MODIFY | WatchFlags::ATTRIB | WatchFlags::DELETE_SELF;
+                flags |= WatchFlags::MODIFY
+                    | WatchFlags::CLOSE_WRITE
+                    | WatchFlags::ATTRIB
+                    | WatchFlags::DELETE_SELF;
             }
             inotify::add_watch(&**instance, step, flags)?;
             if kind.is_symlink() {

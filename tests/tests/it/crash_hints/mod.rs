@@ -5,11 +5,10 @@ mod proxy;
 use std::io::Read;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use convoke_tests::{Fleet, Host, Launch, Node, eventually, throughout};
-
-use self::proxy::End;
 
 /// Shorter than the suspicion timeout of [`cluster`].
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -137,11 +136,11 @@ fn behind_a_firewall_that_loses_the_leave_message_a_graceful_stop_is_no_hint() {
 }
 
 #[test]
-fn a_proxy_that_resets_or_stops_fails_nobody() {
+fn a_proxy_carries_no_hints_and_fails_nobody_when_it_stops() {
     let fleet = Fleet::new();
     let (front, back) = (gossip(&fleet, 9), gossip(&fleet, 1));
     proxy::forward_udp(front, back);
-    let resetting = proxy::forward_tcp(front, back, End::Reset);
+    let (forwarder, forwarded) = proxy::forward_tcp(front, back);
     let addresses = [
         "--listen",
         &back.to_string(),
@@ -154,23 +153,19 @@ fn a_proxy_that_resets_or_stops_fails_nobody() {
     });
     let nodes = cluster(launches);
     let (member, observers) = nodes.split_first().unwrap();
-    wait_for_metric(observers, CONNECTIONS, 3);
-
-    drop(resetting);
+    eventually("the observers try more than once", DEADLINE, || {
+        let count = forwarded.load(Ordering::Relaxed);
+        (count > observers.len())
+            .then_some(())
+            .ok_or(format!("{count} attempts"))
+    });
     wait_for_metric(observers, CONNECTIONS, 2);
-    let stopping = proxy::forward_tcp(front, back, End::Close);
-    wait_for_metric(observers, CONNECTIONS, 3);
-    expect_no_hint(observers);
 
-    drop(stopping);
-    wait_for_metric(observers, HINTS, 1);
+    member.signal(rustix::process::Signal::STOP);
+    drop(forwarder);
+    expect_no_hint(observers);
+    member.signal(rustix::process::Signal::CONT);
     for observer in observers {
-        eventually("the probe is answered", DEADLINE, || {
-            let why = observer.convoke(&["why", &member.name]).stdout;
-            let is_ack =
-                |line: &str| line.contains(&observer.name) && line.contains("received an ack");
-            why.lines().any(is_ack).then_some(()).ok_or(why.clone())
-        });
         assert!(observer.events_of("member_failed", &member.name).is_empty());
     }
 }

@@ -2,6 +2,8 @@
 
 use std::collections::HashMap;
 use std::net::{SocketAddr, UdpSocket};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 use tokio::io::copy_bidirectional;
@@ -42,31 +44,20 @@ fn upstream(front: &UdpSocket, client: SocketAddr) -> UdpSocket {
     socket
 }
 
-/// How the connections of a proxy end.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum End {
-    Close,
-    Reset,
-}
-
-/// Forwards connections until the runtime is dropped. New ones are refused from then on.
-pub(super) fn forward_tcp(front: SocketAddr, back: SocketAddr, end: End) -> Runtime {
-    let runtime = Runtime::new().expect("a runtime starts");
+/// Forwards and counts connections until the runtime is dropped. New ones are refused from then on.
+pub(super) fn forward_tcp(front: SocketAddr, back: SocketAddr) -> (Runtime, Arc<AtomicUsize>) {
+    let (runtime, count) = (Runtime::new(), Arc::<AtomicUsize>::default());
+    let (runtime, counted) = (runtime.expect("a runtime starts"), count.clone());
     let listener = runtime
         .block_on(TcpListener::bind(front))
         .expect("loopback works");
     runtime.spawn(async move {
         while let Ok((mut client, _)) = listener.accept().await {
-            if end == End::Reset {
-                let socket = socket2::SockRef::from(&client);
-                socket
-                    .set_linger(Some(std::time::Duration::ZERO))
-                    .expect("loopback works");
-            }
+            counted.fetch_add(1, Ordering::Relaxed);
             tokio::spawn(async move {
                 copy_bidirectional(&mut client, &mut TcpStream::connect(back).await?).await
             });
         }
     });
-    runtime
+    (runtime, count)
 }
