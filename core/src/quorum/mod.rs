@@ -125,7 +125,11 @@ impl Quorum {
         let status = election.map(|election| election.status(config, roster, me));
         let mut status = status.unwrap_or_default();
         if !self.is_voting() || matches!(rule, QuorumRule::Static(_)) {
-            let (margin, is_spare) = sides::margin(rule, roster.present(), roster.missing());
+            let counted = match rule {
+                QuorumRule::Static(_) => roster.healthy_ids().count(),
+                _ => roster.present(),
+            };
+            let (margin, is_spare) = sides::margin(rule, counted, roster.missing());
             (status.margin, status.is_spare) = (Some(margin), is_spare);
         }
         if !self.held || self.down().is_some() {

@@ -70,6 +70,12 @@ impl Leaving {
         self.answers.values().any(|&is_voting| is_voting)
     }
 
+    /// Whether this is a neighbor that has not answered.
+    pub(super) fn awaits(&self, id: NodeId) -> bool {
+        let is_neighbor = |neighbors: &Vec<NodeId>| neighbors.contains(&id);
+        self.neighbors.as_ref().is_none_or(is_neighbor) && !self.answers.contains_key(&id)
+    }
+
     pub(super) fn is_answered(&self, fleet: Fleet<'_>) -> bool {
         let is_done = |id: &NodeId| self.answers.contains_key(id) || !fleet.is_healthy(*id);
         self.neighbors

@@ -195,7 +195,7 @@ impl fmt::Display for UnsafeStop {
             }
             Self::NoMargin(names) => write!(
                 f,
-                "too few working voters would remain for quorum. First start, repair or force-leave the voters that are unreachable or cannot write: {}",
+                "too few working voters would remain for quorum. First start or repair these voters, or stop and force-leave them: {}",
                 list(names)
             ),
         }

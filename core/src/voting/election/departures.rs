@@ -9,6 +9,8 @@ use crate::name::NodeId;
 use crate::voting::fleet::Fleet;
 use crate::voting::leaving::Leaving;
 use crate::voting::record::Basis;
+use crate::voting::renewal::Renewal;
+use crate::voting::voters::Voter;
 
 impl Election {
     // ---- the local node ----
@@ -49,7 +51,18 @@ impl Election {
             .filter(|set| has_side && set.seat(me).is_some());
         let change = self.change(fleet);
         let is_needed = seated.is_some_and(|set| !set.serves(change.healthy(set), config));
-        let is_voting = (has_side && self.record.accepted().is_some())
+        // A voter that restarted may have lost its record, and then counts only beside all others.
+        let is_unheard = |voter: &Voter| {
+            let leaving = self.leaving.as_ref();
+            fleet.restarted(voter).is_some() && leaving.is_some_and(|it| it.awaits(voter.id()))
+        };
+        let depends_on_unheard = seated.is_some_and(|set| {
+            let healthy = change.healthy(set);
+            !is_needed && !set.serves(healthy.without(set.seats(is_unheard)), config)
+        });
+        let is_due = self.record.accepted().is_some() || self.renewal != Renewal::Unneeded;
+        let is_voting = (has_side && is_due)
+            || depends_on_unheard
             || !self.removals.is_empty()
             || self.leaving.as_ref().is_some_and(Leaving::sees_vote);
         let wanted = seated.and_then(|_| change.wanted(0));

@@ -1,8 +1,8 @@
 //! Which voter set a node takes up when it hears of a greater version.
 //!
 //! Within one history it always adopts the greater version. A *rival* is a greater version of
-//! another history, from a node without quorum: typically a host of an earlier cluster that was
-//! switched on again. It is not adopted. A side with quorum instead votes for a successor that
+//! another history, from a node without quorum or the last voter of that history: typically a host
+//! of an earlier cluster that was switched on again. It is not adopted. A side with quorum instead votes for a successor that
 //! outranks it, which the stale node adopts. A node's version therefore never falls, and no node
 //! returns to a set whose votes it has forgotten.
 
@@ -30,7 +30,8 @@ impl Election {
         if theirs <= ours {
             return;
         }
-        let is_rival = theirs.is_foreign_to(ours) && !sender.confirmed;
+        let is_remnant = matches!(body, Body::Chosen(set) if self.outweighs(fleet, set));
+        let is_rival = theirs.is_foreign_to(ours) && (!sender.confirmed || is_remnant);
         if is_rival {
             self.on_rival(fleet, from, theirs);
         }
@@ -43,6 +44,18 @@ impl Election {
             _ if self.spread.may_fetch(fleet) => self.reply(fleet, from, Body::Fetch),
             _ => {}
         }
+    }
+
+    /// Whether `set` is the last voter of an earlier cluster, and this side has quorum among several.
+    /// Voters of 0.1.1 adopt such a set, so the others must follow them.
+    fn outweighs(&self, fleet: Fleet<'_>, set: &VoterSet) -> bool {
+        let can_outrank = |ours: &Arc<VoterSet>| {
+            ours.voters.len() > 1 && !(ours.voters.iter()).any(|it| fleet.ignores_disks(it.id()))
+        };
+        set.voters.len() == 1
+            && set.version.epoch > 1
+            && self.outcome.confirmed
+            && self.record.set().is_some_and(can_outrank)
     }
 
     fn on_rival(&mut self, fleet: Fleet<'_>, from: &Contact, version: Version) {

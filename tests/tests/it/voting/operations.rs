@@ -47,6 +47,50 @@ fn a_host_of_an_earlier_cluster_joins_a_rebuilt_one() {
 }
 
 #[test]
+fn the_last_voter_of_an_earlier_cluster_does_not_displace_a_rebuilt_one() {
+    let (fleet, disk) = (Fleet::new(), Disk::new());
+    let launch = |n| with_seeds(fleet.launch(n).on_disk(&disk), &fleet, &[1, 2]);
+    let mut old = Node::start_all((1..=2).map(launch));
+    wait_until_settled(&old);
+    for node in &mut old {
+        node.terminate();
+    }
+    let launch = |n| with_seeds(fleet.launch(n), &fleet, &[3, 4, 5]);
+    let nodes = Node::start_all((3..=5).map(launch));
+    wait_until_settled(&nodes);
+    disk.slow(Duration::from_millis(500));
+    let epoch = nodes[0].view().cluster.voting.epoch;
+    old[1].restart_as(|launch| with_seeds(launch, &fleet, &[3]));
+    wait("the voter set changes", &nodes[..1], |status| {
+        let voting = &status.cluster.voting;
+        voting.epoch != epoch || voting.voters != 3
+    });
+    old[1].kill();
+    wait("the others serve", &nodes, |status| {
+        serves(status) && status.cluster.size == 3
+    });
+    expect_no_lapse(&nodes);
+}
+
+#[test]
+fn a_voter_stops_just_after_another_returned_with_an_empty_disk() {
+    let (fleet, disk) = (Fleet::new(), Disk::new());
+    let launch = |n| with_seeds(fleet.launch(n).on_disk(&disk), &fleet, &[1, 2, 3]);
+    let mut nodes = Node::start_all((1..=3).map(launch));
+    wait_until_settled(&nodes);
+    disk.slow(Duration::from_millis(100));
+    nodes[1].terminate();
+    std::fs::remove_dir_all(nodes[1].data_dir()).unwrap();
+    nodes[1].restart();
+    eventually("it may stop", PATIENCE, || safe_to_stop(&nodes[2]));
+    assert_eq!(nodes[2].terminate().0, Some(0));
+    wait("the others vote it out", &nodes[..2], |status| {
+        serves(status) && status.cluster.voting.voters == 2
+    });
+    expect_no_lapse(&nodes[..1]);
+}
+
+#[test]
 fn one_of_two_nodes_stops_on_slow_disks() {
     let (fleet, disk) = (Fleet::new(), Disk::new());
     let launch = |n| with_seeds(fleet.launch(n).on_disk(&disk), &fleet, &[1, 2]);
