@@ -467,12 +467,26 @@ impl Election {
 
     // ---- messages ----
 
-    pub(crate) fn on_vote(&mut self, fleet: Fleet<'_>, from: &Contact, packet: VotePacket) {
+    pub(crate) fn on_vote(&mut self, fleet: Fleet<'_>, from: &Contact, mut packet: VotePacket) {
+        let is_from_proposer = matches!(packet.vote.body, Body::Amended(_));
+        if let Body::Amended(amendment) = &packet.vote.body {
+            // Without the sender's set, the versions are compared as for any query.
+            let full = self.record.set().and_then(|set| amendment.apply(set));
+            packet.vote.body = full.unwrap_or(Body::Query(0));
+        }
         if !self.non_voting.is_empty() || !packet.vote.is_consistent() {
             return;
         }
-        let Vote { sender, body } = packet.vote;
+        let (Vote { sender, body }, before) = (packet.vote, self.record.version());
         self.on_version(fleet, from, sender, &body);
+        if let Body::Chosen(set) = &body
+            && is_from_proposer
+            && self.record.version() != before
+        {
+            let voters = set.voters.iter().map(Voter::id);
+            self.spread
+                .on_told(voters.filter(|&id| fleet.is_healthy(id)));
+        }
         if self.disks.merge(fleet, &packet.disks) {
             self.on_disks_changed(fleet);
         }

@@ -6,6 +6,7 @@ use crate::member::{Member, Profile, State};
 use crate::members::Roster;
 use crate::message::ClusterTag;
 use crate::name::NodeId;
+use crate::services::is_current_release;
 use crate::time::Instant;
 
 #[derive(Clone, Copy)]
@@ -68,6 +69,11 @@ impl Fleet<'_> {
     pub(super) fn ignores_disks(&self, id: NodeId) -> bool {
         let member = self.roster.member(id);
         member.is_some_and(|member| &*member.profile.version == "0.1.1")
+    }
+
+    pub(super) fn reads_amendments(&self, id: NodeId) -> bool {
+        let member = self.roster.member(id);
+        member.is_some_and(|member| is_current_release(&member.profile.version))
     }
 
     pub(super) fn is_reaped(&self, id: NodeId) -> bool {

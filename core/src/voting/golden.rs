@@ -6,6 +6,7 @@ mod stored;
 
 use std::sync::Arc;
 
+use super::amendment::Amendment;
 use super::message::{Body, Sender, Vote, VotePacket};
 use super::record::{Ballot, Proposal};
 use super::voters::{VOTERS_MAX, Version, Voter, VoterSet};
@@ -54,6 +55,37 @@ fn proposal() -> Proposal {
     Proposal {
         ballot: BALLOT,
         set: Arc::new(set),
+    }
+}
+
+/// Replaces the first of three voters.
+fn amendment() -> Amendment {
+    let voters = (2..=4).map(voter).collect();
+    let set = Arc::new(VoterSet::new(set_of(3).version.next(), false, voters));
+    let accept = Body::Accept(Proposal { set, ..proposal() });
+    Amendment::of(&accept, &set_of(3)).unwrap()
+}
+
+#[test]
+fn an_amendment_gives_the_full_message_on_its_base_and_nothing_on_another() {
+    let mut rng = fastrand::Rng::with_seed(1);
+    for _ in 0..200 {
+        let base = set_of(rng.usize(8..VOTERS_MAX - 2));
+        let mut voters = base.voters.clone();
+        voters.remove(rng.usize(..voters.len()));
+        let restarted = rng.usize(..voters.len());
+        voters[restarted].life.incarnation.0 += 1;
+        voters.extend((0..rng.u32(..3)).map(|number| voter(500 + number)));
+        let set = Arc::new(VoterSet::new(base.version.next(), rng.bool(), voters));
+        let accept = Body::Accept(Proposal {
+            set: set.clone(),
+            ..proposal()
+        });
+        for body in [accept, Body::Chosen(set)] {
+            let amendment = Amendment::of(&body, &base).unwrap();
+            assert_eq!(amendment.apply(&set_of(base.voters.len() + 1)), None);
+            assert_eq!(amendment.apply(&base), Some(body));
+        }
     }
 }
 
@@ -111,6 +143,7 @@ fn packets() -> [VotePacket; 11] {
         packet(confirmed(), Body::Accept(proposal())),
         packet(pending, Body::Accepted(BALLOT)),
         packet(pending, Body::Rejected(HIGHER_BALLOT)),
+        packet(confirmed(), Body::Amended(Box::new(amendment()))),
     ]
 }
 
@@ -128,6 +161,7 @@ fn fixture_name(body: &Body) -> &'static str {
         Body::Accept(_) => "accept",
         Body::Accepted(_) => "accepted",
         Body::Rejected(_) => "rejected",
+        Body::Amended(_) => "amended",
     }
 }
 

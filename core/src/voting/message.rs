@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::amendment::Amendment;
 use super::disks::DiskReports;
 use super::record::{Ballot, Proposal};
 use super::voters::{Version, VoterSet};
@@ -55,6 +56,8 @@ pub(super) enum Body {
     Accepted(Ballot),
     /// The sender has promised this higher ballot.
     Rejected(Ballot),
+    /// Only for members of 0.1.2 and later.
+    Amended(Box<Amendment>),
 }
 
 impl Vote {
@@ -63,6 +66,7 @@ impl Vote {
         let voters = match &self.body {
             Body::Chosen(set) => &set.voters[..],
             Body::Accept(proposal) | Body::Promise(_, Some(proposal)) => &proposal.set.voters[..],
+            Body::Amended(amendment) => &amendment.added[..],
             _ => &[],
         };
         voters.iter().map(|voter| voter.life)

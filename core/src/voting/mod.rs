@@ -22,6 +22,7 @@
 //!
 //! A driver opts in with [`Engine::with_voting`](crate::Engine::with_voting).
 
+mod amendment;
 mod bootstrap;
 mod change;
 mod confirm;

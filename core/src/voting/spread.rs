@@ -7,10 +7,16 @@ use super::fleet::Fleet;
 use crate::name::NodeId;
 use crate::time::Instant;
 
+/// Number of neighbors that are queried although the proposer has told them. They are successors on
+/// different rings, so a voter that the proposer cannot reach still hears from two others.
+const CHECKED: usize = 2;
+
 #[derive(Debug, Default)]
 pub(super) struct Spread {
     /// Peers known to have this node's version.
     agreed: BTreeSet<NodeId>,
+    /// Peers that the proposer of this version has told as well.
+    told: Vec<NodeId>,
     /// When to query the neighbours ahead of the periodic sweep.
     due: Option<Instant>,
     fetch_after: Instant,
@@ -24,11 +30,16 @@ impl Spread {
     /// The node has news for all of its neighbours.
     pub(super) fn announce(&mut self, at: Instant) {
         self.agreed.clear();
+        self.told.clear();
         self.due = Some(at);
     }
 
     pub(super) fn on_agreed(&mut self, id: NodeId) {
         self.agreed.insert(id);
+    }
+
+    pub(super) fn on_told(&mut self, ids: impl Iterator<Item = NodeId>) {
+        self.told = ids.collect();
     }
 
     pub(super) fn may_fetch(&mut self, fleet: Fleet<'_>) -> bool {
@@ -43,6 +54,9 @@ impl Spread {
     pub(super) fn targets(&mut self, neighbours: &[NodeId]) -> Vec<NodeId> {
         self.due = None;
         self.agreed.retain(|id| neighbours.contains(id));
+        let unchecked = neighbours.get(CHECKED..).unwrap_or_default();
+        let told = std::mem::take(&mut self.told).into_iter();
+        self.agreed.extend(told.filter(|id| unchecked.contains(id)));
         neighbours
             .iter()
             .copied()

@@ -65,6 +65,11 @@ impl Voter {
         self.name.id()
     }
 
+    /// Whether these can be the voters of a set.
+    pub(super) fn are_well_formed(voters: &[Self]) -> bool {
+        (1..=VOTERS_MAX).contains(&voters.len()) && voters.is_sorted_by(|a, b| a.id() < b.id())
+    }
+
     /// Sort key: the oldest voter comes first.
     pub(super) fn seniority(&self) -> (u64, NodeId) {
         (self.instance.started_ms(), self.id())
@@ -255,7 +260,7 @@ impl Seats {
 
 fn well_formed<'de, D: serde::Deserializer<'de>>(input: D) -> Result<Vec<Voter>, D::Error> {
     let voters = Vec::<Voter>::deserialize(input)?;
-    if (1..=VOTERS_MAX).contains(&voters.len()) && voters.is_sorted_by(|a, b| a.id() < b.id()) {
+    if Voter::are_well_formed(&voters) {
         return Ok(voters);
     }
     Err(serde::de::Error::custom(format_args!(

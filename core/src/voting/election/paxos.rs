@@ -6,11 +6,12 @@ use std::sync::Arc;
 use super::Election;
 use crate::name::NodeId;
 use crate::time::Instant;
+use crate::voting::amendment::Amendment;
 use crate::voting::fleet::Fleet;
 use crate::voting::message::{Body, Sender};
 use crate::voting::proposer::Attempt;
 use crate::voting::round::Progress;
-use crate::voting::voters::Voter;
+use crate::voting::voters::{Voter, VoterSet};
 
 /// The latest turn of a node that has met a rival. Those before it may not know of the rival.
 const RIVAL_RANK_MAX: usize = 4;
@@ -130,11 +131,12 @@ impl Election {
                         .collect();
                     // The founding vote is itself fresh evidence of a quorum.
                     self.outcome.confirmed |= !self.has_voters();
+                    let base = self.record.set().cloned();
                     self.adopt(fleet, set.clone(), true);
                     let told = told
                         .into_iter()
                         .filter(|&id| id != fleet.me() && fleet.may_answer(id));
-                    return self.send(fleet, told, &Body::Chosen(set));
+                    return self.send_as_proposer(fleet, told, &Body::Chosen(set), base.as_deref());
                 }
             }
         }
@@ -143,8 +145,25 @@ impl Election {
         }
         if send || is_proposed {
             let (request, targets) = attempt.requests(fleet);
-            self.send(fleet, targets, &request);
+            let base = self.record.set().cloned();
+            self.send_as_proposer(fleet, targets, &request, base.as_deref());
         }
         self.proposer.resume(attempt);
+    }
+
+    /// Sends a message about the successor of `base`, in its short form where that is understood.
+    fn send_as_proposer(
+        &mut self,
+        fleet: Fleet<'_>,
+        targets: impl IntoIterator<Item = NodeId>,
+        body: &Body,
+        base: Option<&VoterSet>,
+    ) {
+        let amendment = base.and_then(|base| Amendment::of(body, base));
+        let short = amendment.map(|amendment| Body::Amended(Box::new(amendment)));
+        for id in targets {
+            let short = short.as_ref().filter(|_| fleet.reads_amendments(id));
+            self.send(fleet, [id], short.unwrap_or(body));
+        }
     }
 }

@@ -1,0 +1,65 @@
+//! A voter set sent as its difference from the receiver's set. A full set of 127 takes about 5 KB,
+//! and a vote sends it to every voter twice.
+//!
+//! This is only an encoding. The receiver rebuilds the set and checks the digest in its version,
+//! before the voting rule sees the message.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::message::Body;
+use super::record::{Ballot, Proposal};
+use super::voters::{VOTERS_MAX, Version, Voter, VoterSet};
+
+/// Stands for a [`Body::Accept`] or a [`Body::Chosen`]. Since 0.1.2.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(super) struct Amendment {
+    /// `None` for a chosen set.
+    ballot: Option<Ballot>,
+    version: Version,
+    keep_oldest: bool,
+    /// Seats of the previous set.
+    dropped: Vec<u8>,
+    pub(super) added: Vec<Voter>,
+}
+
+impl Amendment {
+    /// The short form of `body` for a node that has `base`, if most of the set stays the same.
+    pub(super) fn of(body: &Body, base: &VoterSet) -> Option<Self> {
+        let (ballot, set) = match body {
+            Body::Accept(proposal) => (Some(proposal.ballot), &proposal.set),
+            Body::Chosen(set) => (None, set),
+            _ => return None,
+        };
+        let lacks = |set: &VoterSet, voter: &Voter| set.voter(voter.id()) != Some(voter);
+        let seats = (0..).zip(&base.voters);
+        let dropped = seats.filter_map(|(seat, voter)| lacks(set, voter).then_some(seat));
+        let added = set.voters.iter().filter(|voter| lacks(base, voter));
+        let amendment = Self {
+            ballot,
+            version: set.version,
+            keep_oldest: set.keep_oldest,
+            dropped: dropped.collect(),
+            added: added.cloned().collect(),
+        };
+        (amendment.added.len() * 2 < set.voters.len()).then_some(amendment)
+    }
+
+    /// The full message. `None` if the sender assumed another `base`.
+    pub(super) fn apply(&self, base: &VoterSet) -> Option<Body> {
+        if self.added.len().max(self.dropped.len()) > VOTERS_MAX {
+            return None;
+        }
+        let seats = (0..).zip(&base.voters);
+        let kept = seats.filter(|(seat, _)| !self.dropped.contains(seat));
+        let voters = kept.map(|(_, voter)| voter).chain(&self.added).cloned();
+        let set = VoterSet::new(self.version, self.keep_oldest, voters.collect());
+        let is_intended = set.version == self.version && Voter::are_well_formed(&set.voters);
+        let set = is_intended.then(|| Arc::new(set))?;
+        Some(match self.ballot {
+            Some(ballot) => Body::Accept(Proposal { ballot, set }),
+            None => Body::Chosen(set),
+        })
+    }
+}
