@@ -361,7 +361,9 @@ impl Engine {
                     .retransmit(cx, |peer| self.anti_entropy.agrees(peer, ours));
             }
             Timer::Bootstrap => {
-                if let Some(peer) = self.dissemination.on_bootstrap_timer(cx) {
+                if let Some(peer) = self.dissemination.on_bootstrap_timer(cx)
+                    && !self.lifecycle.is_fetching(cx)
+                {
                     self.sync_with(now, peer);
                 }
             }
@@ -369,6 +371,7 @@ impl Engine {
                 if let Some(peer) = self
                     .anti_entropy
                     .on_timer(cx, self.dissemination.has_fresh())
+                    && !self.lifecycle.is_fetching(cx)
                 {
                     self.sync_with(now, peer);
                 }

@@ -19,6 +19,9 @@ const DELAY_MAX: Duration = Duration::from_millis(500);
 const SYNCS_PER_SOURCE: usize = 3;
 /// A sync that adds this many members probably ended at a message limit.
 const LARGE_SYNC: usize = RECORDS_MAX / 4;
+/// The time allowed for the first records of a large sync. An earlier retry would fetch them twice,
+/// and the copies would delay every later sync.
+const LARGE_SYNC_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time without a new member after which the list counts as complete, even if churn keeps the
 /// fingerprints from matching.
 const STABLE: Duration = Duration::from_secs(1);
@@ -96,11 +99,20 @@ impl CatchUp {
         if self.added >= RECORDS_MAX || self.has_reached_goal(cx) {
             cx.timers.set(Timer::Join, cx.now);
         } else if self.added >= LARGE_SYNC {
-            let took = cx.now.since(self.synced).clamp(DELAY_MIN, DELAY_MAX);
-            // Members also arrive by gossip, which must not postpone the join's deadline.
-            let latest = self.synced + DELAY_MAX * 2;
+            let took = cx.now.since(self.synced).max(DELAY_MIN);
+            // Members also arrive by gossip, which must not postpone the next step for good.
+            let latest = (self.synced + LARGE_SYNC_TIMEOUT * 2).min(self.ends(cx));
             cx.timers.set(Timer::Join, latest.min(cx.now + took));
         }
+    }
+
+    /// Whether so many members are missing that a sync takes longer than the usual delays.
+    pub(super) fn is_large(&self, cx: &Context<'_>) -> bool {
+        self.goal_size >= cx.roster.present() + LARGE_SYNC
+    }
+
+    fn ends(&self, cx: &Context<'_>) -> Instant {
+        self.deadline.unwrap_or(self.began + cx.config.join_timeout)
     }
 
     pub(super) fn on_stall(&mut self, stall: Duration) {
@@ -113,8 +125,7 @@ impl CatchUp {
         if self.has_reached_goal(cx) || (stable && cx.roster.present() >= self.goal_size) {
             return Some(true);
         }
-        let deadline = self.deadline.unwrap_or(self.began + cx.config.join_timeout);
-        (cx.now >= deadline).then_some(false)
+        (cx.now >= self.ends(cx)).then_some(false)
     }
 
     /// Whether the local list equals the seed's, with or without the local node.
@@ -133,12 +144,22 @@ impl CatchUp {
         peers: Option<&[NodeId]>,
         reply_time: Duration,
     ) -> NodeId {
-        cx.timers
-            .set(Timer::Join, cx.now + self.delay.mul_f64(0.5 + cx.rng.f64()));
-        self.delay = (self.delay * 2).min(DELAY_MAX.max(reply_time * 2));
+        let next = if self.is_large(cx) {
+            // Only a source that did not deliver is replaced.
+            if self.syncs > 0 && self.added < LARGE_SYNC {
+                self.syncs += SYNCS_PER_SOURCE;
+            }
+            self.syncs = self.syncs.max(1);
+            (cx.now + LARGE_SYNC_TIMEOUT).min(self.ends(cx))
+        } else {
+            self.syncs += 1;
+            let delay = self.delay.mul_f64(0.5 + cx.rng.f64());
+            self.delay = (self.delay * 2).min(DELAY_MAX.max(reply_time * 2));
+            cx.now + delay
+        };
+        cx.timers.set(Timer::Join, next);
         let sources = peers.unwrap_or(&self.sources);
-        let index = self.syncs / SYNCS_PER_SOURCE % sources.len().max(1);
-        self.syncs += 1;
+        let index = (self.syncs - 1) / SYNCS_PER_SOURCE % sources.len().max(1);
         (self.synced, self.added) = (cx.now, 0);
         sources.get(index).copied().unwrap_or(self.seed.id())
     }

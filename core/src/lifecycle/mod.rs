@@ -283,6 +283,11 @@ impl Lifecycle {
 
     // ---- catching up ----
 
+    /// Whether a large member list is being fetched. Any other sync would fetch the same records.
+    pub(crate) fn is_fetching(&self, cx: &Context<'_>) -> bool {
+        matches!(&self.phase, Phase::CatchingUp(catch_up) if catch_up.is_large(cx))
+    }
+
     /// Starts catching up, unless the grant is automatic and a command is in progress. The caller
     /// then merges the grant's members and calls [`Self::on_grant_merged`].
     pub(crate) fn begin_catch_up(

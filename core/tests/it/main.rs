@@ -2,6 +2,7 @@
 
 mod allocations;
 mod codec;
+mod large_join;
 mod messages;
 mod precedence;
 mod reconcile;
