@@ -171,6 +171,11 @@ impl View {
         self.member(name).filter(|member| member.state.is_running())
     }
 
+    /// Whether a running member may hold keys. Takes constant time.
+    pub(crate) fn has_holder(&self) -> bool {
+        self.members.has_holder()
+    }
+
     /// The running members that support the services, in no particular order.
     pub(crate) fn serving(&self) -> impl Iterator<Item = Peer> {
         let members = self.members.unordered();

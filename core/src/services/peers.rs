@@ -22,6 +22,11 @@ pub fn is_supported_by(version: &str) -> bool {
     Release::of(version).is_some()
 }
 
+/// Whether a member with this version announces keys, or runs release 0.1.1, which does not say.
+pub fn may_hold_keys(version: &str) -> bool {
+    Release::of(version).is_some_and(|release| release != Release::Current { holds_keys: false })
+}
+
 /// Whether a member with this version runs 0.1.2 or later.
 pub(crate) fn is_current_release(version: &str) -> bool {
     matches!(Release::of(version), Some(Release::Current { .. }))

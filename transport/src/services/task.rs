@@ -217,7 +217,10 @@ impl Task {
     /// Handles inputs and everything that is due, and returns when to do so again.
     pub(super) fn turn(&mut self, inputs: Vec<Input>) -> Option<Instant> {
         inputs.into_iter().for_each(|input| self.on_input(input));
-        let is_current = self.follow_view(self.members_due <= self.now().instant);
+        // While nobody uses the services, only an input needs the peer list.
+        let is_used = self.machine.deadline().is_some() || self.links.view().has_holder();
+        let is_current =
+            self.follow_view(is_used && self.members_due <= self.now().instant) || !is_used;
         self.machine.handle_timeout(self.now());
         self.publish();
         self.disk

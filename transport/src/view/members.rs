@@ -6,6 +6,7 @@
 use std::hash::BuildHasherDefault;
 use std::sync::{Arc, OnceLock};
 
+use convoke_core::services::may_hold_keys;
 use convoke_core::{IdHasher, NodeId, NodeName};
 use rpds::HashTrieMapSync;
 
@@ -22,6 +23,8 @@ pub(crate) struct Members {
     order: Arc<OnceLock<Box<[NodeId]>>>,
     /// Indexed by state.
     counts: [usize; MemberState::ALL.len()],
+    /// The number of members that may hold keys.
+    holders: usize,
 }
 
 impl Members {
@@ -31,11 +34,16 @@ impl Members {
             by_id: HashTrieMapSync::new_with_hasher_and_degree_and_ptr_kind(hasher, BRANCHES_MAX),
             order: Arc::default(),
             counts: Default::default(),
+            holders: 0,
         }
     }
 
     pub(crate) fn count(&self, state: MemberState) -> usize {
         self.counts[state as usize]
+    }
+
+    pub(crate) fn has_holder(&self) -> bool {
+        self.holders > 0
     }
 
     pub(crate) fn get(&self, name: &NodeName) -> Option<&MemberView> {
@@ -73,20 +81,29 @@ impl Members {
     pub(crate) fn insert(&mut self, member: MemberView) {
         let id = member.name.id();
         match self.by_id.get(&id) {
-            Some(previous) => self.counts[previous.state as usize] -= 1,
+            Some(previous) => {
+                self.counts[previous.state as usize] -= 1;
+                self.holders -= usize::from(is_holder(previous));
+            }
             None => self.order = Arc::default(),
         }
         self.counts[member.state as usize] += 1;
+        self.holders += usize::from(is_holder(&member));
         self.by_id.insert_mut(id, member);
     }
 
     pub(crate) fn remove(&mut self, id: NodeId) {
         if let Some(previous) = self.by_id.get(&id) {
             self.counts[previous.state as usize] -= 1;
+            self.holders -= usize::from(is_holder(previous));
             self.by_id.remove_mut(&id);
             self.order = Arc::default();
         }
     }
+}
+
+fn is_holder(member: &MemberView) -> bool {
+    member.state.is_running() && may_hold_keys(&member.profile.version)
 }
 
 #[cfg(test)]
