@@ -17,7 +17,7 @@ use crate::case::{DecisionLog, Finding, What};
 use crate::config::Config;
 use crate::local::LocalNode;
 use crate::member::{Life, Member};
-use crate::members::{Rings, Roster};
+use crate::members::{Rings, Roster, distinct};
 use crate::message::{Contact, Intent, JoinRequest, Message, Messages, Packet, Ping, SeqNo};
 use crate::name::{NodeId, NodeName};
 use crate::output::{Class, Event, MemberEvent, Output, Signal, Target, Transmit};
@@ -128,13 +128,10 @@ impl Context<'_> {
         (self.rings, self.rng)
     }
 
-    /// The ring neighbors in id order. Connections to them are usually open.
+    /// The ring neighbors, successors first. Connections to them are usually open.
     pub(crate) fn neighbors(&mut self) -> Vec<NodeId> {
         let rings = self.rings();
-        let mut neighbors = [rings.successors(), rings.subjects()].concat();
-        neighbors.sort_unstable();
-        neighbors.dedup();
-        neighbors
+        distinct(rings.successors().iter().chain(rings.subjects()).copied())
     }
 
     /// The observers of any member, among the members that pass `fits`.

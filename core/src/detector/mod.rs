@@ -145,6 +145,11 @@ impl Detector {
         self.seen.paths.is_lossy()
     }
 
+    /// Whether peers are near, no probe was lost recently and no member is suspected.
+    pub(crate) fn is_calm(&self) -> bool {
+        self.seen.paths.are_short_and_lossless() && self.suspect_count() == 0
+    }
+
     /// Whether this member is a suspect, or a declaration about it is in its grace period.
     pub(crate) fn is_in_doubt(&self, id: NodeId) -> bool {
         self.declarations.contains(id) || self.suspects.get(id).is_some()

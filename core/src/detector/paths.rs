@@ -15,6 +15,10 @@ const DETOURS_FAILED_MAX: usize = 2;
 const LOSS_WEIGHT: f64 = 32.0;
 /// Loss estimate above which the network counts as lossy.
 const LOSS_HIGH: f64 = 0.1;
+/// The estimate falls below this 58 pings after a single loss, which takes about 90 s.
+const LOSS_LOW: f64 = 0.005;
+/// Average round-trip time above which a few more hops delay an update noticeably.
+const ROUND_TRIP_FAR: Duration = Duration::from_millis(20);
 
 #[derive(Debug, Default)]
 pub(super) struct Paths {
@@ -24,6 +28,8 @@ pub(super) struct Paths {
     /// The start times of the detours since a relay last succeeded.
     detours: Vec<Instant>,
     loss: f64,
+    /// The moving average of the round-trip times to all peers.
+    round_trip: Duration,
 }
 
 /// A smoothed round-trip time (RFC 6298).
@@ -50,6 +56,7 @@ impl Paths {
     }
 
     pub(super) fn on_measured(&mut self, id: NodeId, sample: Duration) {
+        self.round_trip = (self.round_trip * 7 + sample) / 8;
         if let Some(rt) = self.round_trips.get_mut(&id).filter(|rt| rt.measured) {
             rt.variation = (rt.variation * 3 + rt.smoothed.abs_diff(sample)) / 4;
             rt.smoothed = (rt.smoothed * 7 + sample) / 8;
@@ -107,6 +114,10 @@ impl Paths {
 
     pub(super) fn is_lossy(&self) -> bool {
         self.loss > LOSS_HIGH
+    }
+
+    pub(super) fn are_short_and_lossless(&self) -> bool {
+        self.loss < LOSS_LOW && self.round_trip < ROUND_TRIP_FAR
     }
 
     pub(super) fn forget(&mut self, id: NodeId) {

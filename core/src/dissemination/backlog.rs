@@ -20,10 +20,11 @@ use crate::time::Instant;
 const AGREEING_MIN: usize = 3;
 /// Maximum rumors per flush: about twenty datagrams per recipient. The rest go with the next one.
 const FLUSH_RUMORS_MAX: usize = 256;
-/// Minimum fanout of a declaration in a mass failure.
-const MASS_FAILURE_FANOUT_MIN: usize = 2;
-/// Retransmissions that it skips.
-const MASS_FAILURE_RETRANSMITS_SKIPPED: usize = 2;
+/// The reduced fanout of routine updates, and the least for declarations in a mass failure. With one
+/// successor on each of two rings, every member gets two copies over independent paths.
+const FANOUT_MIN: usize = 2;
+/// Retransmissions that a rumor with a reduced fanout skips, since fewer duplicates will arrive.
+const RETRANSMITS_SKIPPED: usize = 2;
 /// The urgency of the local node's own profile, and of other members'. Lower is more urgent.
 const OWN: u8 = 0;
 const JOIN: u8 = 3;
@@ -135,16 +136,19 @@ impl Backlog {
         }
         let mass_failure = self.pacing.is_mass_failure(now);
         let fresh = fresh.into_iter().map(|(rumor, senders, duplicates)| {
-            let reach = if rumor.is_leave() {
-                Reach::Adjacent
-            } else if mass_failure && is_failure(&rumor) {
-                for _ in 0..MASS_FAILURE_RETRANSMITS_SKIPPED {
-                    self.queue.count_duplicate(&rumor, None);
-                }
-                let reduced = fanout.saturating_sub(1 + usize::from(duplicates));
-                Reach::Successors(reduced.max(MASS_FAILURE_FANOUT_MIN))
+            let reduced = if self.queue.is_routine(&rumor) {
+                Some(fanout.min(FANOUT_MIN))
             } else {
-                Reach::Successors(fanout)
+                let reduced = fanout.saturating_sub(1 + usize::from(duplicates));
+                (mass_failure && is_failure(&rumor)).then_some(reduced.max(FANOUT_MIN))
+            };
+            let reach = match reduced {
+                Some(reduced) => {
+                    (0..RETRANSMITS_SKIPPED).for_each(|_| self.queue.count_duplicate(&rumor, None));
+                    Reach::Successors(reduced)
+                }
+                None if rumor.is_leave() => Reach::Adjacent,
+                None => Reach::Successors(fanout),
             };
             Fresh {
                 rumor,

@@ -2,8 +2,8 @@
 //!
 //! A joiner may be one of a whole fleet that starts at once. While its list grows, its ring neighbors
 //! change with every entry, and each would cost a handshake on hosts that are already busy. It therefore
-//! gossips joins with two random members and with those that send it updates. Random links spread updates
-//! in as few hops as the rings do. The seed announces the joiner itself.
+//! gossips joins with its first two ring successors, whatever joins later, and with those that send it
+//! updates. In a settled cluster these stay its neighbors. The seed announces the joiner itself.
 //!
 //! The time that the join request took measures how busy the hosts are, and scales the delays here.
 
@@ -32,7 +32,7 @@ const UPDATE_WITHIN: Duration = Duration::from_millis(100);
 const STALE_DIVISOR: u32 = 4;
 /// Maximum number of syncs for that second reason.
 const CHECKS_MAX: usize = 2;
-/// Number of peers picked at random.
+/// Number of peers that the joiner picks.
 const PICKED_MAX: usize = 2;
 /// Number of peers at which senders of updates are no longer added.
 const PEERS_MAX: usize = 8;
@@ -166,7 +166,7 @@ impl Bootstrap {
         stale_at.map_or(later, |at| at.min(later))
     }
 
-    /// The live bootstrap peers. `pick` returns a random member that passes its argument.
+    /// The live bootstrap peers. `pick` returns a member that passes its argument.
     pub(super) fn peers(
         &mut self,
         is_present: impl Fn(NodeId) -> bool,
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn peers_are_two_random_members_and_senders_other_than_the_seed() {
+    fn peers_are_two_picked_members_and_senders_other_than_the_seed() {
         let mut bootstrap = bootstrap(10);
         for from in [SEED, NodeId(5), NodeId(5)] {
             bootstrap.on_update(from, at(200));

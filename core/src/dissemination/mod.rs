@@ -1,8 +1,9 @@
 //! Dissemination: gossips accepted updates to the rest of the cluster.
 //!
 //! A fresh rumor waits a few milliseconds for others, then goes to the first ring successors, which
-//! do the same. A leave goes to the adjacent members in both directions. Periodic gossip rounds
-//! retransmit to random neighbors until enough of them show the local fingerprint.
+//! do the same. A leave goes to the adjacent members in both directions. On a healthy network, joins,
+//! leaves and tags go to two successors only. Periodic gossip rounds retransmit to random neighbors
+//! until enough of them show the local fingerprint.
 //!
 //! Invariants:
 //!
@@ -24,8 +25,6 @@ use std::time::Duration;
 
 use crate::codec::HEADER_BYTES;
 use crate::context::{Context, Timer};
-use crate::member::Member;
-use crate::members::distinct;
 use crate::message::Rumor;
 use crate::name::NodeId;
 use crate::output::Class;
@@ -60,6 +59,9 @@ pub(crate) struct Traits {
     pub(crate) restated: bool,
     /// It refutes a suspicion or declaration that nearby nodes may be about to act on.
     pub(crate) urgent: bool,
+    /// It is a join, a leave or a change of tags, and the network is fast and healthy. Two copies
+    /// per member are then enough.
+    pub(crate) routine: bool,
 }
 
 impl Dissemination {
@@ -138,11 +140,14 @@ impl Dissemination {
             cx.timers
                 .set_by(Timer::Flush, pacing.flush_at(&rumor, hold, cx.now, cx.rng));
         }
-        let compact = traits.restated.then(|| rumor.clone());
+        let (id, compact) = (rumor.id(), traits.restated.then(|| rumor.clone()));
         let dropped = self
             .backlog
             .push(rumor, from, traits.covered, cx.config.rumors_max);
         cx.stats.rumors_dropped += u64::from(dropped);
+        if traits.routine {
+            self.backlog.queue_mut().mark_routine(id);
+        }
         if let Some(rumor) = compact {
             self.backlog.queue_mut().restate(&rumor);
         }
@@ -278,11 +283,13 @@ impl Dissemination {
 
     /// Runs a gossip round. `agrees` tells whether a peer last showed the local fingerprint.
     pub(crate) fn retransmit(&mut self, cx: &mut Context<'_>, agrees: impl Fn(NodeId) -> bool) {
-        let mut peers = self.bootstrap_peers(cx).unwrap_or_else(|| {
-            let rings = cx.rings();
-            distinct(rings.successors().iter().chain(rings.subjects()).copied())
-        });
+        let mut peers = self.bootstrap_peers(cx).unwrap_or_else(|| cx.neighbors());
         cx.rng.shuffle(&mut peers);
+        if self.backlog.queue().has_routine_due() {
+            // A copy is missing, so the predecessor that should have sent it may lack the rumor.
+            let predecessors = cx.rings().predecessors();
+            peers.sort_by_key(|peer| !predecessors.contains(peer));
+        }
         for peer in peers.into_iter().take(GOSSIP_PEERS) {
             let (room, mut batch) = (room(cx), Batch::default());
             let push = |rumor: &Rumor, restated| batch.push(rumor, restated, room);
@@ -324,10 +331,10 @@ impl Dissemination {
         if !self.bootstrap.is_active(cx.now) {
             return None;
         }
-        let (me, roster) = (cx.me, cx.roster);
+        let roster = cx.roster;
         let peers = self.bootstrap.peers(
             |id| roster.is_present(id),
-            |fits| roster.random_present(cx.rng, |id, _: &Member| id != me && fits(id)),
+            |fits| cx.rings().successors().iter().copied().find(|&id| fits(id)),
         );
         Some(peers.to_vec())
     }

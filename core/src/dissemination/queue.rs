@@ -56,6 +56,8 @@ struct Queued {
     covered: bool,
     /// Whether only the version in its profile is new.
     restated: bool,
+    /// See [`super::Traits::routine`].
+    routine: bool,
     /// Whether it replaced a queued rumor with a new profile, which peers may lack.
     replaces_new: bool,
     /// Retransmissions plus duplicates received.
@@ -108,6 +110,7 @@ impl Queue {
             fresh: true,
             covered,
             restated: false,
+            routine: false,
             replaces_new: false,
             sent: 0,
             ticks: 0,
@@ -155,6 +158,24 @@ impl Queue {
         if let Some(queued) = queued.filter(|queued| queued.is(rumor)) {
             queued.restated = true;
         }
+    }
+
+    /// Lets the rumor about this member go to fewer recipients.
+    pub(super) fn mark_routine(&mut self, id: NodeId) {
+        if let Some(queued) = self.rumors.get_mut(&id) {
+            queued.routine = true;
+        }
+    }
+
+    pub(super) fn is_routine(&self, rumor: &Rumor) -> bool {
+        let queued = self.rumors.get(&rumor.id());
+        queued.is_some_and(|queued| queued.routine)
+    }
+
+    /// Whether the next rumor to retransmit is a routine one.
+    pub(super) fn has_routine_due(&self) -> bool {
+        let mut due = self.order.ranks.range(Rank::FIRST_DUE..Rank::FIRST_DONE);
+        due.next().is_some_and(|(_, id)| self.rumors[id].routine)
     }
 
     /// Whether the rumor may be sent in compact form.

@@ -122,6 +122,12 @@ impl Engine {
         }
         findings::record(&mut self.shared.at(now), rumor, from, &transition, &before);
         let (restated, urgent) = (before.restated, self.detector.is_in_doubt(rumor.id()));
+        let is_routine = match &transition {
+            Transition::Joined { was } => *was != Some(State::Failed),
+            Transition::Renewed { was_suspected, .. } => !restated && !was_suspected,
+            Transition::Left(_) => true,
+            _ => false,
+        };
         let Some(covered) = self.on_transition(now, rumor, from, transition, before) else {
             return false;
         };
@@ -130,6 +136,7 @@ impl Engine {
                 covered,
                 restated,
                 urgent,
+                routine: is_routine && !urgent && self.detector.is_calm(),
             };
             self.queue(now, rumor.clone(), from, traits);
         }
@@ -364,7 +371,7 @@ impl Engine {
         let traits = Traits {
             covered: true,
             restated,
-            urgent: false,
+            ..Traits::default()
         };
         self.queue(now, rumor, None, traits);
         self.signal_membership();

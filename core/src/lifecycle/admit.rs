@@ -134,13 +134,17 @@ impl Applicant {
         cx.reply(&self.contact, Class::Reliable, [granted]);
     }
 
-    /// The local node and a sample of healthy members, from which the applicant learns the rest.
+    /// The local node, the applicant's neighbors and a sample of other healthy members, from which the
+    /// applicant learns the rest.
     fn sample_members(&self, cx: &mut Context<'_>) -> Vec<Arc<Profile>> {
         let count_max = cx.config.join_members_max.clamp(1, GRANTED_MEMBERS_MAX);
         let mut others: Vec<_> = cx.roster.healthy_ids().collect();
         others.retain(|&id| id != self.contact.id() && id != cx.me);
         if others.len() >= count_max {
             cx.rng.shuffle(&mut others);
+            // The applicant then dials members that it needs a connection to anyway.
+            let neighbors = cx.observers(self.contact.id(), Member::is_healthy);
+            others.sort_by_key(|id| !neighbors.contains(id));
             others.truncate(count_max - 1);
         }
         let others = others

@@ -46,6 +46,7 @@ pub(crate) struct Rings {
     /// The same, backwards.
     behind: [u64; RINGS],
     successors: Vec<NodeId>,
+    predecessors: Vec<NodeId>,
     adjacent: Vec<NodeId>,
     subjects: Vec<NodeId>,
     nearest: Vec<NodeId>,
@@ -62,6 +63,7 @@ impl Rings {
             ahead: [u64::MAX; RINGS],
             behind: [u64::MAX; RINGS],
             successors: Vec::new(),
+            predecessors: Vec::new(),
             adjacent: Vec::new(),
             subjects: Vec::new(),
             nearest: Vec::new(),
@@ -74,6 +76,12 @@ impl Rings {
     pub(crate) fn successors(&self) -> &[NodeId] {
         debug_assert!(!self.stale, "refreshed before use");
         &self.successors
+    }
+
+    /// The live members that precede the local node on the first two rings.
+    pub(crate) fn predecessors(&self) -> &[NodeId] {
+        debug_assert!(!self.stale, "refreshed before use");
+        &self.predecessors
     }
 
     /// The nearest live member in each direction on each ring. The relation is symmetric.
@@ -155,6 +163,7 @@ impl Rings {
         };
         // The first two are ahead on different rings, so a low fanout still doubles the reach.
         let adjacent = [next(0), next(1), last(0), last(1), next(2), last(2)];
+        self.predecessors = distinct([last(0), last(1)].into_iter().flatten());
         self.adjacent = distinct(adjacent.into_iter().flatten());
         let healthy = either_side(&ahead, &behind);
         self.subjects =

@@ -2,6 +2,7 @@
 
 mod by_hand;
 mod chaos;
+mod churn;
 mod clocks;
 mod connections;
 mod crowds;

@@ -33,12 +33,13 @@ fn settings() -> Vec<Config> {
     knobs.into_iter().map(tuned).collect()
 }
 
-/// A cluster at rest, at some moment between two probes.
+/// A cluster at rest, at some moment between two probes. The probe schedule takes a few rounds after
+/// a boot to become even.
 fn at_rest(config: &Config, size: usize, seed: u64) -> World {
     let mut world = World::new(seed);
     world.config = config.clone();
     world.grow(size);
-    world.run_for(ms(997 * seed));
+    world.run_for(config.probe_interval * 25 + ms(997 * seed));
     world
 }
 

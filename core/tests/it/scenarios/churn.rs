@@ -1,0 +1,124 @@
+//! What joins, leaves and votes cost in a settled cluster, and that the savings end under loss.
+
+use std::time::Duration;
+
+use convoke_core::{Config, Departure, NodeId};
+
+use super::{World, count_anew, ms, s, settled, sum};
+
+const SIZE: usize = 128;
+
+/// The time until every running node lists the member, or none does.
+fn spread(world: &mut World, id: NodeId, is_listed: bool) -> Duration {
+    let all_agree = |world: &World| {
+        let running = world.nodes.iter().filter(|node| node.is_running());
+        let mut members = running.map(|node| node.engine().member(id));
+        members.all(|member| member.is_some_and(|it| it.is_present()) == is_listed)
+    };
+    world.run_until(s(10), all_agree).expect("views converge")
+}
+
+fn join(world: &mut World) -> Duration {
+    let joiner = world.add();
+    world.begin_join(joiner, 0);
+    let id = world.nodes[joiner].name.id();
+    let is_admitted = |world: &World| world.nodes[0].engine().member(id).is_some();
+    world.run_until(s(10), is_admitted).expect("it joins");
+    spread(world, id, true)
+}
+
+fn leave(world: &mut World, leaver: usize) -> Duration {
+    let begun = world.tell(leaver, |engine, now| engine.leave(now, Departure::Shutdown));
+    begun.expect("a shutdown always starts");
+    let time = spread(world, world.nodes[leaver].name.id(), false);
+    world.run_for(ms(900));
+    world.crash(leaver);
+    time
+}
+
+fn stale_rumors(world: &World) -> u64 {
+    let running = world.nodes.iter().filter(|node| node.is_running());
+    running.map(|node| node.engine().stats().stale_rumors).sum()
+}
+
+#[test]
+fn a_join_reaches_each_member_twice_and_opens_only_connections_that_last() {
+    for seed in 1..=3 {
+        let mut world = settled(seed, SIZE, Config::lan());
+        let before = stale_rumors(&world);
+        assert!(join(&mut world) < ms(60));
+        world.run_for(s(5));
+        let duplicates = stale_rumors(&world) - before;
+        assert!(duplicates < SIZE as u64 * 5 / 4, "{duplicates}");
+        let handshakes = world.nodes[SIZE].sent.handshakes;
+        assert!(handshakes <= 11, "the seed and ten neighbors: {handshakes}");
+    }
+}
+
+#[test]
+fn one_replacement_a_second_costs_a_node_under_three_kilobytes_a_second() {
+    let mut world = settled(1, SIZE, Config::lan());
+    let (began, epoch) = (world.now, world.nodes[0].engine().quorum_status().epoch());
+    count_anew(&mut world);
+    for leaver in 1..=20 {
+        join(&mut world);
+        world.run_for(ms(80));
+        assert!(leave(&mut world, leaver) < ms(5));
+    }
+    let node_seconds = world.now.since(began).as_secs_f64() * SIZE as f64;
+    let rate = sum(&world, |(sent, _)| sent.bytes) as f64 / node_seconds;
+    assert!(rate < 2800.0, "{rate} B/s");
+    let voted = world.nodes[0].engine().quorum_status().epoch();
+    assert!(voted > epoch.map(|epoch| epoch + 2), "votes are included");
+    assert_eq!(world.wrong_failures(began).len(), 0);
+}
+
+#[test]
+fn under_loss_updates_do_not_wait_for_anti_entropy() {
+    for loss in [0.005, 0.02, 0.05, 0.1] {
+        let mut world = settled(2, SIZE, Config::lan());
+        world.network.loss = loss;
+        world.run_for(s(60));
+        let mut slow = Vec::new();
+        for leaver in 1..=12 {
+            let times = [join(&mut world), leave(&mut world, leaver)];
+            slow.extend(times.into_iter().filter(|&time| time > ms(100)));
+            world.run_for(s(2));
+        }
+        assert!(slow.len() <= 1, "loss {loss}: {slow:?}");
+    }
+}
+
+#[test]
+fn a_join_during_a_mass_failure_reaches_the_survivors_before_the_failures_do() {
+    for (seed, delay) in [(1, ms(0)), (2, ms(500)), (3, s(2))] {
+        let mut world = settled(seed, SIZE, Config::lan());
+        (1..SIZE).step_by(3).for_each(|node| world.crash(node));
+        world.run_for(delay);
+        let time = join(&mut world);
+        assert!(time < s(3), "{delay:?}: {time:?}");
+    }
+}
+
+#[test]
+fn a_voter_that_the_proposer_cannot_reach_gets_the_set_from_its_neighbors() {
+    let mut world = settled(1, 40, Config::lan());
+    let epoch = |world: &World, node: usize| world.nodes[node].engine().quorum_status().epoch();
+    let before = epoch(&world, 0);
+    let oldest = (0..40).min_by_key(|&node| {
+        let profile = world.nodes[node].engine().profile();
+        (profile.instance.started_ms(), profile.id())
+    });
+    let proposer = oldest.unwrap();
+    let unreached: Vec<_> = (0..40).filter(|&n| n != proposer).step_by(8).collect();
+    for &node in &unreached {
+        world.network.cut_pair(proposer, node);
+    }
+    let joiner = world.add();
+    world.begin_join(joiner, proposer);
+    let has_voted = |world: &World| epoch(world, proposer) > before;
+    world.run_until(s(30), has_voted).expect("a vote");
+    assert!(unreached.iter().all(|&node| epoch(&world, node) == before));
+    let all_have_it = |world: &World| (0..40).all(|node| epoch(world, node) > before);
+    assert!(world.run_until(s(5), all_have_it).is_some());
+}
