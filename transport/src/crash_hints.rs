@@ -5,7 +5,7 @@
 //! and so does a node that leaves, so neither causes a hint.
 //!
 //! ```text
-//!   member ──▶ banner      observer ──▶ its id, its proof      member ──▶ its proof      (silence)
+//!   member ──▶ banner, the source that it sees      observer ──▶ its id, its proof      member ──▶ its proof
 //! ```
 //!
 //! The proofs are keying material exported from a gossip connection between the two (RFC 8446 §7.5),
@@ -67,10 +67,20 @@ pub(crate) async fn connect(local: IpAddr, to: SocketAddr) -> io::Result<TcpStre
     let mut stream = bind((source(local, to), 0).into())?.connect(to).await?;
     let mut banner = [0; BANNER.len()];
     stream.read_exact(&mut banner).await?;
-    match banner == BANNER {
-        true => Ok(stream),
-        false => Err(io::Error::other("another program has the port")),
+    if banner != BANNER {
+        return Err(io::Error::other("another program has the port"));
     }
+    match stream.read_u64().await? == digest(stream.local_addr()?) {
+        true => Ok(stream),
+        false => Err(io::Error::other("a proxy or source NAT is on the path")),
+    }
+}
+
+/// Follows the banner, so that an observer learns whether the member sees its own address.
+fn digest(source: SocketAddr) -> u64 {
+    let text = format!("{} {}", source.ip().to_canonical(), source.port());
+    let hash = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
+    u64::from_le_bytes(*hash.as_ref().first_chunk().expect("SHA-256 has 32 bytes"))
 }
 
 /// Waits for the end of a connection. Returns whether it was closed in order.

@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{SemaphorePermit, mpsc, oneshot, watch};
 
 use super::proof::{Key, Proof, Role};
-use super::{BANNER, OPEN_TIMEOUT, bind, descriptor, is_closed_in_order};
+use super::{BANNER, OPEN_TIMEOUT, bind, descriptor, digest, is_closed_in_order};
 use crate::quic::shared::Shared;
 use crate::runtime::timeout::within;
 
@@ -140,7 +140,9 @@ impl Accepted {
     }
 
     async fn exchange_proofs(&mut self, shared: &Shared) -> Option<()> {
-        self.stream.write_all(&BANNER).await.ok()?;
+        let source = digest(self.stream.peer_addr().ok()?).to_be_bytes();
+        let greeting = [&BANNER[..], &source].concat();
+        self.stream.write_all(&greeting).await.ok()?;
         let observer = NodeId(self.stream.read_u64_le().await.ok()?);
         let mut proof = Proof::default();
         self.stream.read_exact(&mut proof).await.ok()?;

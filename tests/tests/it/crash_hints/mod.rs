@@ -160,6 +160,8 @@ fn a_proxy_carries_no_hints_and_fails_nobody_when_it_stops() {
             .ok_or(format!("{count} attempts"))
     });
     wait_for_metric(observers, CONNECTIONS, 2);
+    let cause = "a proxy or source NAT is on the path";
+    expect_output(&observers[0], &["diagnose", &member.name], cause);
 
     member.signal(rustix::process::Signal::STOP);
     drop(forwarder);
@@ -179,7 +181,7 @@ fn strangers_use_few_descriptors_and_displace_no_observer() {
     let mut strangers = Vec::new();
     for n in 0..200 {
         let mut stream = TcpStream::connect(gossip(&fleet, 2)).unwrap();
-        stream.read_exact(&mut [0; 16]).unwrap();
+        stream.read_exact(&mut [0; 24]).unwrap();
         if n % 4 == 0 {
             std::io::Write::write_all(&mut stream, &[n; 40]).unwrap();
             assert_eq!(stream.read(&mut [0]).unwrap(), 0, "a wrong proof gets none");
