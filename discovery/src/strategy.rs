@@ -95,6 +95,12 @@ pub trait Strategy: Send + Sync + 'static {
     fn changed(&self) -> BoxFuture<'_, ()> {
         Box::pin(std::future::pending())
     }
+
+    /// Whether another pass is pointless until [`changed`](Self::changed) returns. The loop asks this
+    /// after each successful pass, and skips the interval if it is true. Default: false.
+    fn is_settled(&self) -> bool {
+        false
+    }
 }
 
 /// Why there is no answer to "where might members be". The node is untouched, and what was found

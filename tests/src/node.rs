@@ -140,6 +140,19 @@ impl Node {
         Some(line.trim().strip_suffix(" kB")?.parse::<u64>().ok()? * 1024)
     }
 
+    /// The name of each of its threads, and how often it has gone to sleep.
+    pub fn wakeups(&self) -> Vec<(String, u64)> {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.child.id()));
+        let threads = threads.expect("the child is ours and not waited for");
+        let read = |thread: std::fs::DirEntry| {
+            let status = std::fs::read_to_string(thread.path().join("status")).ok()?;
+            let field = |name| status.lines().find_map(|line| line.strip_prefix(name));
+            let count = field("voluntary_ctxt_switches:")?.trim().parse().ok()?;
+            Some((field("Name:")?.trim().to_owned(), count))
+        };
+        threads.flatten().filter_map(read).collect()
+    }
+
     /// The number of its open file descriptors.
     pub fn descriptors(&self) -> usize {
         let open = std::fs::read_dir(format!("/proc/{}/fd", self.child.id()));

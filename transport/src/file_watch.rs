@@ -1,7 +1,7 @@
 //! Waits for files to change, without polling where the kernel can report it.
 //!
 //! A process has one inotify instance and one thread that reads it, because a user may have only 128
-//! instances. Any event wakes every [`FileWatch`], whose owner then looks at its own files.
+//! instances. Any event, or a change of the mount table, wakes every [`FileWatch`], whose owner then looks at its own files.
 
 #[cfg(target_os = "linux")]
 mod inotify;
@@ -18,9 +18,6 @@ use tokio::sync::watch;
 use self::inotify as system;
 #[cfg(not(target_os = "linux"))]
 use self::unsupported as system;
-
-/// Time between two checks of watched files, because a new mount causes no event.
-const MOUNT_INTERVAL: Duration = Duration::from_secs(30);
 
 static EVENTS: LazyLock<watch::Sender<()>> = LazyLock::new(watch::Sender::default);
 
@@ -53,7 +50,7 @@ impl FileWatch {
     /// is missing or on a network file system, returns after `interval` at the latest. Cancel safe.
     pub async fn changed(&mut self, interval: Duration) {
         let limit = if self.is_armed {
-            MOUNT_INTERVAL
+            Duration::MAX
         } else {
             interval
         };
@@ -96,7 +93,7 @@ mod tests {
             assert!(watch.is_armed);
             change(dir).unwrap();
             let changed = watch.changed(Duration::ZERO);
-            let reported = tokio::time::timeout(MOUNT_INTERVAL / 2, changed).await;
+            let reported = tokio::time::timeout(Duration::from_secs(15), changed).await;
             assert!(reported.is_ok(), "change {n}");
         }
     }

@@ -1,13 +1,16 @@
-//! Static discovery over the configured seeds. Hosts are resolved again in every pass.
+//! Static discovery over the configured seeds. Hosts are resolved again in every pass. While every
+//! seed is a running member and needs no lookup, there are no passes.
 
 use std::collections::BTreeSet;
+use std::future::pending;
 use std::net::SocketAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use convoke::{Bootstrap, BootstrapSeed, Node, Peer};
-use convoke_core::NodeName;
+use convoke::{Bootstrap, BootstrapSeed, Node, Peer, View};
+use convoke_core::{Contact, NodeName};
 use convoke_discovery::{BoxFuture, DiscoverError, Seed, Strategy};
 use futures_util::future::join_all;
+use tokio::sync::{Notify, watch};
 use tracing::warn;
 
 use crate::config::Settings;
@@ -17,6 +20,9 @@ pub(super) struct Seeds {
     node: Node,
     /// Shared by discovery passes, reloads and status requests. The protocol task never takes this lock.
     state: Mutex<State>,
+    reloaded: Notify,
+    /// The member for each target, if all were running when the last pass began.
+    running: watch::Sender<Option<Vec<Contact>>>,
 }
 
 #[derive(Default)]
@@ -43,13 +49,20 @@ impl Seeds {
         let seeds = Self {
             node: node.clone(),
             state: Mutex::default(),
+            reloaded: Notify::new(),
+            running: watch::Sender::new(None),
         };
-        seeds.reload(settings);
+        seeds.set(settings);
         seeds
     }
 
-    /// Takes effect in the next pass.
+    /// Starts a pass with the new seeds.
     pub(super) fn reload(&self, settings: &Settings) {
+        self.set(settings);
+        self.reloaded.notify_one();
+    }
+
+    fn set(&self, settings: &Settings) {
         let mut state = self.state();
         state.targets.clone_from(&settings.cluster.seeds);
         state.bootstraps = matches!(settings.bootstrap(), Bootstrap::Seeds(_));
@@ -57,6 +70,8 @@ impl Seeds {
 
     async fn peers(&self) -> Vec<Peer> {
         let targets = self.state().targets.clone();
+        let running = targets.iter().map(|target| self.running_member(target));
+        self.running.send_replace(running.collect());
         let literal: Vec<_> = targets.iter().filter_map(Target::literal).collect();
         if targets.iter().all(|target| target.endpoint().is_none()) {
             self.report(Vec::new());
@@ -86,8 +101,8 @@ impl Seeds {
             counts_as: vec![target.bootstrap_seed()],
             failure: None,
         };
-        if let Target::Word(name) | Target::NameAt(name, _) = target
-            && let Some(address) = self.running_at(name)
+        if let Target::Word(_) | Target::NameAt(..) = target
+            && let Some(Contact { address, .. }) = self.running_member(target)
         {
             resolved.peers = vec![target.literal().unwrap_or(address.into())];
             return resolved;
@@ -132,10 +147,37 @@ impl Seeds {
         }
     }
 
-    fn running_at(&self, name: &NodeName) -> Option<SocketAddr> {
+    /// The running member that a target stands for without a lookup.
+    fn running_member(&self, target: &Target) -> Option<Contact> {
         let view = self.node.view();
-        let running = view.running().find(|running| *running == name)?;
-        view.member(running).map(|member| member.address)
+        let member = match target {
+            Target::Peer(Peer::Address(address)) => view
+                .members()
+                .find(|member| member.address == *address && member.state.is_running()),
+            Target::Peer(Peer::Name(name)) | Target::NameAt(name, _) | Target::Word(name) => {
+                view.member(name).filter(|member| member.state.is_running())
+            }
+            Target::Domain(..) => None,
+        };
+        member.map(|member| Contact {
+            name: member.name.clone(),
+            address: member.address,
+        })
+    }
+
+    /// Returns when one of these members has stopped or moved. `None` waits forever.
+    async fn one_is_gone(&self, members: Option<Vec<Contact>>) {
+        let Some(members) = members else {
+            return pending().await;
+        };
+        let is_gone = |view: &View, seed: &Contact| {
+            let member = view.member(&seed.name);
+            member.is_none_or(|it| !it.state.is_running() || it.address != seed.address)
+        };
+        let one_is_gone = |view: &View| members.iter().any(|seed| is_gone(view, seed));
+        if self.node.wait_for(one_is_gone).await.is_none() {
+            pending().await
+        }
     }
 
     /// A host that a member is named after is one seed. Any other name may stand for several nodes,
@@ -205,5 +247,23 @@ impl Strategy for Seeds {
             Peer::Address(address) => Seed::Address(address),
         };
         Box::pin(async move { Ok(self.peers().await.into_iter().map(seed).collect()) })
+    }
+
+    fn changed(&self) -> BoxFuture<'_, ()> {
+        let mut running = self.running.subscribe();
+        Box::pin(async move {
+            loop {
+                let members = running.borrow_and_update().clone();
+                tokio::select! {
+                    () = self.reloaded.notified() => return,
+                    () = self.one_is_gone(members) => return,
+                    _ = running.changed() => {}
+                }
+            }
+        })
+    }
+
+    fn is_settled(&self) -> bool {
+        self.running.borrow().is_some()
     }
 }

@@ -71,28 +71,29 @@ impl Asker {
     }
 
     pub(super) async fn run(mut self, mut orders: mpsc::Receiver<Order>) {
-        let mut next = Instant::now();
-        let mut last_pass = next;
+        let mut last_pass = Instant::now();
+        let mut next = Some(last_pass);
         let mut was_enabled = true;
         loop {
             let enabled = *self.enabled.borrow_and_update();
             if enabled && !was_enabled {
-                next = Instant::now();
+                next = Some(Instant::now());
             }
             was_enabled = enabled;
             if !enabled {
                 self.withdraw().await;
             }
-            self.show_next(enabled.then_some(next));
+            let due = next.filter(|_| enabled);
+            self.show_next(due);
             tokio::select! {
                 // What is due comes before what is ordered, so that the same passes follow each other
                 // whenever an order comes.
                 biased;
-                () = sleep_until(next), if enabled => {
+                () = sleep_until(due.unwrap_or(last_pass)), if due.is_some() => {
                     // The outcome is in the status, and in the log when it is news.
                     let _ = self.pass(false).await;
                     last_pass = Instant::now();
-                    next = last_pass + self.wait();
+                    next = self.wait().map(|wait| last_pass + wait);
                 }
                 changed = self.enabled.changed() => if changed.is_err() { return },
                 order = orders.recv() => match order {
@@ -100,11 +101,11 @@ impl Asker {
                         // Whoever asked may be gone: the pass counts all the same.
                         let _ = reply.send(self.pass(true).await);
                         last_pass = Instant::now();
-                        next = last_pass + self.wait();
+                        next = self.wait().map(|wait| last_pass + wait);
                     }
                     Some(Order::SetAddress(address)) => {
                         self.strategy.set_local_address(address);
-                        next = Instant::now();
+                        next = Some(Instant::now());
                     }
                     Some(Order::End(reply)) => {
                         self.withdraw().await;
@@ -114,12 +115,15 @@ impl Asker {
                     None => return,
                 },
                 Some(news) = self.news.join_next() => match news {
-                    Ok(()) => next = next.min(last_pass + NEWS_GAP),
-                    Err(error) => warn!(
-                        strategy = self.strategy.name(),
-                        error = %panicked(error),
-                        "discovery watch failed; changes will be picked up on the next run"
-                    ),
+                    Ok(()) => next = next.into_iter().chain([last_pass + NEWS_GAP]).min(),
+                    Err(error) => {
+                        next = next.or(Some(last_pass + self.options.interval));
+                        warn!(
+                            strategy = self.strategy.name(),
+                            error = %panicked(error),
+                            "discovery watch failed; changes will be picked up on the next run"
+                        );
+                    }
                 },
             }
         }
@@ -293,7 +297,8 @@ impl Asker {
         });
     }
 
-    fn wait(&mut self) -> Duration {
+    /// The time until the next pass. `None`: only a change or an order causes one.
+    fn wait(&mut self) -> Option<Duration> {
         let failures = self
             .status
             .borrow()
@@ -301,8 +306,9 @@ impl Asker {
             .as_ref()
             .map_or(0, |last| last.failures);
         match failures {
-            0 => backoff::after_success(self.options.interval, &mut self.rng),
-            _ => backoff::after_failure(failures, &mut self.rng),
+            0 if self.strategy.is_settled() => None,
+            0 => Some(backoff::after_success(self.options.interval, &mut self.rng)),
+            _ => Some(backoff::after_failure(failures, &mut self.rng)),
         }
     }
 

@@ -19,6 +19,7 @@ mod failure;
 mod forgetting;
 mod graph;
 mod http_api;
+mod idle;
 mod input;
 mod killed;
 mod layers;

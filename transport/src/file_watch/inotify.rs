@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 use std::thread;
 
+use rustix::event::{PollFd, PollFlags, poll};
 use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
 use rustix::fs::statfs;
 
@@ -31,10 +32,10 @@ const LINKS_MAX: usize = 40;
 
 static INSTANCE: LazyLock<io::Result<Arc<File>>> = LazyLock::new(|| {
     let instance = Arc::new(File::from(inotify::init(CreateFlags::CLOEXEC)?));
-    let events = instance.clone();
+    let (events, mounts) = (instance.clone(), File::open("/proc/self/mountinfo")?);
     thread::Builder::new().name("files".into()).spawn(move || {
         loop {
-            match (&*events).read(&mut [0; 4096]) {
+            match wait(&events, &mounts) {
                 Err(error) if error.kind() != io::ErrorKind::Interrupted => {
                     return tracing::error!("changes to files are no longer noticed: {error}");
                 }
@@ -44,6 +45,19 @@ static INSTANCE: LazyLock<io::Result<Arc<File>>> = LazyLock::new(|| {
     })?;
     Ok(instance)
 });
+
+/// Returns after an event or a change of the mount table. A mount over a watched path causes no event.
+fn wait(mut events: &File, mounts: &File) -> io::Result<()> {
+    let mut sources = [
+        PollFd::new(events, PollFlags::IN),
+        PollFd::new(mounts, PollFlags::PRI),
+    ];
+    poll(&mut sources, None)?;
+    match sources[0].revents().is_empty() {
+        true => Ok(()),
+        false => events.read(&mut [0; 4096]).map(drop),
+    }
+}
 
 pub(super) fn prepare() {
     LazyLock::force(&INSTANCE);
