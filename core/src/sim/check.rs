@@ -14,44 +14,43 @@ use crate::name::NodeId;
 use crate::output::{Change, JoinError, Signal};
 use crate::time::Instant;
 
-/// What must hold.
+/// A property that the simulator checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Invariant {
-    /// What a node holds of a member goes forward only, over restarts too: nothing stale comes
-    /// back.
+    /// A node's record of a member never regresses to an older state, even across restarts.
     NothingStaleReturns,
-    /// A member's life is raised by its owner alone: nobody holds one that it never had.
+    /// Only a member raises its own version: no node records a version that the member never had.
     LivesAreTheirOwners,
-    /// What is held of a member is what it says of itself.
+    /// After convergence, every node has the profile that each member announced.
     WordsAreTheirOwners,
-    /// Queues keep their limits, and sums agree with what they are sums of.
+    /// Queues stay within their limits, and cached counts and hashes match the data.
     SumsAndLimits,
-    /// Who left or was removed does not come back unasked.
+    /// A node that left or was removed does not rejoin without a join command.
     TheGoneStayAway,
-    /// A healthy member does not stay out of a healthy member's view.
+    /// A healthy member is not missing from another healthy member's list for long.
     TheHealthyStayIn,
-    /// A command ends, as it is told that it did.
+    /// Every join and leave finishes, and its reported result matches its effect.
     CommandsEnd,
-    /// When all is mended, those who belong together find together in time.
+    /// The cluster converges in time after all faults are repaired.
     TheyFindTogether,
-    /// And stay so, without a late verdict.
+    /// The converged cluster stays converged, with no late failure declaration.
     TheyStayTogether,
-    /// Then nothing is left to say or to suspect.
+    /// The converged cluster ends with no queued rumors and no suspicions.
     TheyComeToRest,
-    /// Nobody was removed whom no operator removed.
+    /// No member is removed unless an operator removed it.
     NobodyIsEvicted,
-    /// Nothing panics.
+    /// No code panics.
     NothingPanics,
 }
 
-/// Something that did not hold.
+/// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// What should have.
+    /// The invariant.
     pub invariant: Invariant,
-    /// When it did not.
+    /// The simulated time of the violation.
     pub at: Instant,
-    /// What was seen.
+    /// A description of what was observed.
     pub what: String,
 }
 
@@ -61,7 +60,7 @@ impl fmt::Display for Violation {
     }
 }
 
-/// What the checkers remember, and what they found.
+/// The state and results of the invariant checks: see [`World::checks`].
 #[derive(Clone, Debug, Default)]
 pub struct Checks {
     /// The cluster that each node is in, and the last fact that it held there of each member.
@@ -72,7 +71,7 @@ pub struct Checks {
     gone: BTreeSet<usize>,
     /// Those of them that are asked back at this moment.
     asked: BTreeSet<usize>,
-    /// What was wrong; the first twenty.
+    /// The first 20 violations.
     pub violations: Vec<Violation>,
 }
 

@@ -19,18 +19,18 @@ use crate::name::NodeId;
 use crate::output::{Class, JoinError, Membership, Output, Signal, Target, Transmit};
 use crate::time::Instant;
 
-/// A data directory.
+/// A simulated engine's stored state: the contents of its data directory.
 #[derive(Clone, Debug)]
 pub struct Memory {
-    /// What must be remembered.
+    /// The stored membership.
     pub membership: Membership,
     /// The address book.
     pub contacts: Vec<Acquaintance>,
-    /// The removals.
+    /// The tombstones of removed members.
     pub tombstones: Vec<(NodeId, Admission)>,
 }
 
-/// What the members of a settled cluster hold: all the same.
+/// The member list that all engines of a settled cluster share.
 #[derive(Debug)]
 pub struct Fleet(Roster);
 
@@ -38,7 +38,7 @@ pub struct Fleet(Roster);
 const SETTLED: ClusterId = ClusterId(7);
 
 impl Memory {
-    /// A data directory with nothing in it but a cluster of the node's own.
+    /// The state of a new node that founds `cluster`.
     pub fn blank(cluster: ClusterId) -> Self {
         Self {
             membership: Membership::founding(cluster, Incarnation(EPOCH_MS), false),
@@ -271,24 +271,28 @@ impl Protocol for Engine {
     }
 }
 
-/// A world of engines.
+/// Operations that are specific to Convoke's engine.
 impl World<Engine> {
-    /// An empty world with the LAN's configuration.
+    /// Creates an empty world with [`Config::lan`].
     pub fn new(seed: u64) -> Self {
         Self::empty(seed, Config::lan())
     }
 
-    /// A cluster of `size` nodes that has come to rest: everyone joined node 0, a few at a time.
+    /// Creates a converged cluster of `size` nodes with [`Config::lan`], as by [`World::grow`].
+    ///
+    /// # Panics
+    /// If the cluster does not converge.
     pub fn cluster(seed: u64, size: usize) -> Self {
         let mut world = Self::new(seed);
         world.grow(size);
         world
     }
 
-    /// Adds `size` nodes (the first one of the world founds the cluster) and lets it come to rest.
+    /// Adds `size` nodes, joins them to node 0, and runs until the cluster has converged and for
+    /// 5 s more.
     ///
     /// # Panics
-    /// When it does not.
+    /// If the cluster does not converge within 20 s, or diverges again.
     pub fn grow(&mut self, size: usize) {
         let first = self.nodes.len();
         self.add_many(size);
@@ -312,10 +316,10 @@ impl World<Engine> {
         );
     }
 
-    /// Begins a join that may be begun.
+    /// Starts a join without waiting for its result.
     ///
     /// # Panics
-    /// When it may not.
+    /// If the joiner is stopped, or [`Engine::join`] returns an error.
     pub fn begin_join(&mut self, joiner: usize, target: usize) {
         self.checked.note_join(joiner, target);
         let target = Target::Node(self.nodes[target].contact());
@@ -323,10 +327,13 @@ impl World<Engine> {
             .expect("the join is begun");
     }
 
-    /// A join, and how it ended.
+    /// Starts a join and runs until it ends.
     ///
     /// # Errors
-    /// Those of the join.
+    /// If the join cannot start, or fails.
+    ///
+    /// # Panics
+    /// If the joiner is stopped, or the join does not end within 15 s.
     pub fn join(&mut self, joiner: usize, target: usize) -> Result<(), JoinError> {
         self.checked.note_join(joiner, target);
         let target = Target::Node(self.nodes[target].contact());
@@ -334,13 +341,13 @@ impl World<Engine> {
         self.join_ended(joiner)
     }
 
-    /// Waits for the end of a join that has been begun.
+    /// Runs until the node's join in progress ends.
     ///
     /// # Errors
-    /// Those of the join.
+    /// If the join fails.
     ///
     /// # Panics
-    /// When it does not end.
+    /// If it does not end within 15 s.
     pub fn join_ended(&mut self, joiner: usize) -> Result<(), JoinError> {
         let ends = |world: &Self| {
             let ended = |(_, signal): &&_| matches!(signal, Signal::JoinEnded(_));
@@ -357,10 +364,10 @@ impl World<Engine> {
         last.expect("counted above")
     }
 
-    /// A leave, until its end.
+    /// Starts a graceful leave and runs until it ends.
     ///
     /// # Panics
-    /// When it does not begin, or does not end.
+    /// If the leave cannot start, or does not end within [`Config::suspicion_max`] plus 5 s.
     pub fn leave(&mut self, leaver: usize, departure: Departure) {
         let begun = self.now;
         self.tell(leaver, |engine, now| engine.leave(now, departure))
@@ -373,20 +380,26 @@ impl World<Engine> {
             .expect("a leave ends within its limit");
     }
 
-    /// The graceful end of a process.
+    /// Shuts a node down gracefully and stops its process.
+    ///
+    /// # Panics
+    /// In the same cases as [`World::leave`].
     pub fn shut_down(&mut self, number: usize) {
         self.leave(number, Departure::Shutdown);
         self.crash(number);
     }
 
-    /// Takes a node's data directory away. The next start founds a cluster.
+    /// Erases a node's stored state. At its next start it founds `cluster`.
     pub fn forget(&mut self, number: usize, cluster: ClusterId) {
         self.nodes[number].memory = Memory::blank(cluster);
         self.nodes[number].votes = None;
         self.checked.note_forgotten(number);
     }
 
-    /// Sends messages that `from` never thought of, in its name.
+    /// Sends arbitrary messages over a stream, as if node `from` had sent them.
+    ///
+    /// # Panics
+    /// If `from` is stopped.
     pub fn forge(&mut self, from: usize, to: usize, messages: Vec<Message>) {
         let sender = self.nodes[from].engine();
         let packet = Packet {

@@ -11,8 +11,8 @@ const TOLD_MAX: usize = 6;
 const OBSERVERS_MAX: usize = 1000;
 
 impl<P: Protocol> World<P> {
-    /// In which members the views of these nodes are not as they should be: all of these present,
-    /// and nobody else. Nothing where they [agree](World::agree).
+    /// Describes how the member lists of `group` differ from having exactly that group as live
+    /// members. Returns no lines if the nodes [agree](World::agree).
     pub fn differences(&self, group: &[usize]) -> Vec<String> {
         if self.agree(group) {
             return Vec::new();

@@ -26,7 +26,8 @@ pub(super) struct Hint {
 }
 
 impl<P: Protocol> World<P> {
-    /// Gives the primary observers of a running process a crash hint, as when a proxy before it stops.
+    /// Sends a false crash hint to the primary observers of a running node, as when a proxy in
+    /// front of it stops.
     pub fn forge_hints(&mut self, number: usize) {
         self.send_hints(number, false);
     }

@@ -11,56 +11,60 @@ use crate::name::NodeName;
 use crate::output::Event;
 use crate::time::Instant;
 
-/// What was told since the world began, or since [`Ledger::reset`].
+/// Counts the events of all nodes since the world was created, or since [`Ledger::reset`].
 #[derive(Clone, Debug, Default)]
 pub struct Ledger {
-    /// Suspicions.
+    /// Number of suspicion events.
     pub suspicions: u64,
-    /// Those of them that ended well.
+    /// Number of those suspicions that were refuted.
     pub refutations: u64,
     /// Who told a suspicion of whom that has not ended.
     open: HashSet<(u32, u32)>,
-    /// Verdicts about nodes that were well, by nodes that could have reached them.
+    /// Number of false failure events: those about a running node that is not
+    /// [`unwell`](Ledger::unwell), at a node that is not partitioned from it.
     pub false_failed_events: u64,
-    /// About whom.
+    /// The nodes that those events were about.
     pub false_failed: BTreeSet<usize>,
-    /// Those of them by nodes that were well themselves.
+    /// Number of those events at nodes that were not `unwell` themselves.
     pub false_failed_at_well: u64,
-    /// Verdicts about nodes that ran, whoever could reach them.
+    /// The first 100,000 failure events about running nodes, reachable or not.
     pub wrong_failures: Vec<WrongFailure>,
-    /// Nodes about which no verdict is false: they stop, or lose what they send.
+    /// Nodes that the scenario impairs, for example by pauses or packet loss. Declaring them failed
+    /// does not count as false.
     pub unwell: BTreeSet<usize>,
-    /// Whether verdicts by nodes that do not hear whom they judge count too, as long as they are
-    /// heard: a few deaf nodes should know that it is them. Default no: a whole side can't.
+    /// Whether a failure event also counts as false at a node that can send to the member but not
+    /// receive from it. A few nodes with inbound loss should recognize that the fault is local, but
+    /// a whole side cannot. Default `false`.
+    #[doc(alias = "inbound loss")]
     pub deaf_too: bool,
-    /// Who changed their mind about whom, up to [`Ledger::notes_max`].
+    /// The member state changes at all nodes, up to [`Ledger::notes_max`].
     pub notes: Vec<Note>,
-    /// How many of those are kept. Default 0.
+    /// Maximum number of [`Ledger::notes`]. Default 0.
     pub notes_max: usize,
     watches: BTreeMap<usize, Watch>,
 }
 
-/// A verdict about a node that was running.
+/// A failure event about a node that was running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WrongFailure {
-    /// When.
+    /// The time of the event.
     pub at: Instant,
-    /// Whose.
+    /// The node that emitted it.
     pub by: usize,
-    /// About whom.
+    /// The node that it was about.
     pub about: usize,
 }
 
-/// How news of one node travel.
+/// Records when the other nodes learn of one node's state: see [`Ledger::watch`].
 #[derive(Clone, Debug)]
 pub struct Watch {
-    /// What is waited for.
+    /// The awaited state.
     pub want: Health,
-    /// Since when.
+    /// The start of the measurement.
     pub since: Instant,
-    /// When somebody first suspected it.
+    /// When any node first suspected the watched node.
     pub first_suspected: Option<Instant>,
-    /// When each node knew.
+    /// When each node first reported the awaited state, by node index.
     pub known: BTreeMap<usize, Instant>,
 }
 
@@ -68,7 +72,8 @@ pub struct Watch {
 const WRONG_FAILURES_MAX: usize = 100_000;
 
 impl Ledger {
-    /// Waits for news of a node from now on.
+    /// Starts to record when each other node reports `subject` as `want`. Durations are measured
+    /// from `since`. Replaces any earlier watch of that node.
     pub fn watch(&mut self, subject: usize, want: Health, since: Instant) {
         self.watches.insert(
             subject,
@@ -81,12 +86,12 @@ impl Ledger {
         );
     }
 
-    /// The news of a node.
+    /// The watch of a node, if it has one.
     pub fn news_of(&self, subject: usize) -> Option<&Watch> {
         self.watches.get(&subject)
     }
 
-    /// All that is waited for, by node.
+    /// All watches, with the index of the watched node.
     pub fn watches(&self) -> impl Iterator<Item = (usize, &Watch)> {
         self.watches
             .iter()
@@ -105,7 +110,7 @@ impl Ledger {
         }
     }
 
-    /// Begins to count anew.
+    /// Clears all counters, records and watches. Keeps `unwell`, `deaf_too` and `notes_max`.
     pub fn reset(&mut self) {
         let unwell = std::mem::take(&mut self.unwell);
         *self = Self {
@@ -118,7 +123,7 @@ impl Ledger {
 }
 
 impl Watch {
-    /// When the last of these knew; `None` where one does not.
+    /// The time until the last of `observers` reported the awaited state, or `None` if one has not.
     pub fn known_by(&self, observers: impl IntoIterator<Item = usize>) -> Option<Duration> {
         let mut last = self.since;
         for observer in observers {
@@ -127,13 +132,13 @@ impl Watch {
         Some(last.since(self.since))
     }
 
-    /// When the first one knew.
+    /// The time until the first node reported the awaited state.
     pub fn first_known(&self) -> Option<Duration> {
         let first = self.known.values().min()?;
         Some(first.since(self.since))
     }
 
-    /// When the first one suspected it.
+    /// The time until the first suspicion.
     pub fn suspected(&self) -> Option<Duration> {
         Some(self.first_suspected?.since(self.since))
     }

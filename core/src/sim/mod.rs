@@ -1,9 +1,26 @@
-//! Whole fleets in virtual time, reproducible to the byte from one seed.
+//! A deterministic cluster simulator that runs in virtual time. Requires the `sim` feature.
 //!
-//! A [`World`] runs any number of processes of a [`Protocol`] (the engine itself, or one of the
-//! [`baseline`]s) over a made-up [`Network`] with delays, loss, cuts and bandwidth, on nodes that
-//! crash, restart, freeze and drift. What they tell is counted in a [`Ledger`]. [`report`] says
-//! what can be asked and what comes out.
+//! A [`World`] runs any number of processes of a [`Protocol`]: the [`Engine`](crate::Engine) or a
+//! [`baseline`]. Its [`Network`] models delay, loss, partitions and bandwidth. Nodes can crash,
+//! restart, pause and have clock drift. A [`Ledger`] counts their events. The same seed reproduces
+//! a run exactly, on any machine.
+//!
+//! ```
+//! use std::time::Duration;
+//!
+//! use convoke_core::sim::{Health, World};
+//!
+//! // Seed 1, five nodes. Nodes are identified by their index, from 0.
+//! let mut world = World::cluster(1, 5);
+//! world.crash(4);
+//! let elapsed = world.run_until(Duration::from_secs(60), |world| {
+//!     world.all_hold(4, Health::Failed)
+//! });
+//! assert!(elapsed.is_some());
+//! ```
+//!
+//! [`run`] executes a standard scenario, with the inputs and results in [`report`]. [`chaos`] runs
+//! random fault schedules and checks invariants.
 
 pub mod baseline;
 mod carriage;

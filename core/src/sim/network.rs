@@ -10,33 +10,40 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::report::Net;
 
-/// The links of a world.
+/// The simulated network: delay, loss, duplication, bandwidth and partitions.
+///
+/// Hosts are identified by their node's index, and links are directional. A datagram needs only its
+/// own direction. A stream needs both, and packet loss delays it. By default the network has no
+/// faults and unlimited bandwidth.
 #[derive(Clone, Debug)]
 pub struct Network {
-    /// How long packets take.
+    /// The latency model. Default [`Delay::Uniform`] from 0.1 ms to 0.5 ms.
     pub delay: Delay,
-    /// The share of packets that are lost, on any link.
+    /// The probability that a packet is lost on any link, from 0 to 1.
     pub loss: f64,
-    /// The share of packets that are lost on all links of single hosts: what they send, and what
-    /// is sent to them.
+    /// Additional loss at single hosts: the host, the loss probability for its outgoing packets,
+    /// and that for its incoming packets.
     pub host_loss: Vec<(usize, f64, f64)>,
-    /// Whether somebody who sees every knock answers it with a refusal that looks like the host's.
+    /// Whether an on-path attacker answers every port check with a forged ICMP port unreachable.
     pub refusals_forged: bool,
-    /// Whether a cut answers port checks with a refusal, like a firewall that rejects.
+    /// Whether a failed link answers port checks with port unreachable, like a firewall that
+    /// rejects.
     pub cuts_reject: bool,
     /// Whether ICMP is dropped, so that no port check is refused.
     pub icmp_blocked: bool,
     /// Whether TCP is dropped, so that there are no crash hints.
     pub tcp_blocked: bool,
-    /// The share of datagrams that arrive twice.
+    /// The probability that a datagram is duplicated, from 0 to 1.
     pub repeated: f64,
-    /// The share of packets that are held up for 1 to 20 ms, so that later ones overtake them.
+    /// The probability that a packet is delayed by an extra 1 to 20 ms and so reordered, from 0 to
+    /// 1.
     pub held_up: f64,
-    /// What each host can send and receive, in bytes a second. `None`: any amount.
+    /// Each host's bandwidth in each direction, in bytes per second. `None` is unlimited.
     pub bandwidth: Option<u64>,
-    /// What single hosts can send and receive instead, in bytes a second.
+    /// Overrides of [`Network::bandwidth`]: the host, and its bytes per second.
     pub host_bandwidth: Vec<(usize, u64)>,
-    /// How many bytes wait at such a limit, before more are dropped.
+    /// The queue size of a link with limited bandwidth, in bytes. Further packets are dropped.
+    /// Default 1 MiB.
     pub backlog_bytes_max: u64,
     seed: u64,
     cut: BTreeSet<(usize, usize)>,
@@ -47,15 +54,17 @@ pub struct Network {
     one_way: bool,
 }
 
-/// How long packets take from host to host.
+/// A model of the one-way delay between hosts.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Delay {
-    /// Each link has its own delay between the two, to which every packet adds up to a fifth.
+    /// Each link has a fixed delay between these bounds. Every packet adds up to 20% of jitter.
     Uniform(Duration, Duration),
-    /// Every packet draws from a distribution, given by its quantiles.
+    /// Each packet's delay is drawn from a distribution, given as pairs of a quantile and its
+    /// delay. The quantiles must ascend from 0 to 1.
     Drawn(&'static [(f64, Duration)]),
-    /// Hosts lie in regions, in turn; a packet takes the time between their regions, times 1 to
-    /// 1.2, and what a packet takes within one is drawn.
+    /// Hosts are assigned to regions round-robin. The first value is the matrix of delays between
+    /// regions, in milliseconds. Each packet adds up to 20% of jitter, and a local delay that is
+    /// drawn from the second value as for [`Delay::Drawn`].
     Regions(&'static [&'static [u64]], &'static [(f64, Duration)]),
 }
 
@@ -116,7 +125,7 @@ impl Network {
         }
     }
 
-    /// Packets travel so from now on.
+    /// Sets the `delay` field to a standard latency model.
     pub fn travel(&mut self, net: Net) {
         self.delay = match net {
             Net::Lan => Delay::Drawn(LAN),
@@ -125,29 +134,30 @@ impl Network {
         };
     }
 
-    /// From now on nothing of what `from` sends reaches `to`.
+    /// Drops all packets from `from` to `to`.
     pub fn cut_one_way(&mut self, from: usize, to: usize) {
         self.cut.insert((from, to));
     }
 
-    /// From now on these two do not reach each other.
+    /// Drops all packets between two hosts, in both directions.
     pub fn cut_pair(&mut self, a: usize, b: usize) {
         self.cut.extend([(a, b), (b, a)]);
     }
 
-    /// These two reach each other again.
+    /// Undoes [`Network::cut_pair`] and [`Network::cut_one_way`] for two hosts.
     pub fn mend_pair(&mut self, a: usize, b: usize) {
         self.cut.remove(&(a, b));
         self.cut.remove(&(b, a));
     }
 
-    /// From now on members of different groups do not reach each other. Whoever is in none of them
-    /// is in all.
+    /// Partitions the network into groups, replacing any earlier groups. A host that is in no group
+    /// reaches all of them.
+    #[doc(alias = "partition")]
     pub fn cut_into(&mut self, groups: &[Vec<usize>]) {
         self.set_groups(groups, false);
     }
 
-    /// From now on nothing of what members of later groups send reaches the first one.
+    /// Drops all packets from the other groups to the first group, replacing any earlier groups.
     pub fn cut_into_one_way(&mut self, groups: &[Vec<usize>]) {
         self.set_groups(groups, true);
     }
@@ -163,19 +173,20 @@ impl Network {
         self.one_way = one_way;
     }
 
-    /// Between these two only streams pass from now on.
+    /// Drops datagrams between two hosts in both directions. Streams still pass.
     pub fn cut_datagrams(&mut self, a: usize, b: usize) {
         self.datagrams_cut.extend([(a, b), (b, a)]);
     }
 
-    /// Ends every cut.
+    /// Repairs all partitions and failed links. Loss, delay and bandwidth do not change.
+    #[doc(alias = "heal")]
     pub fn mend(&mut self) {
         self.cut.clear();
         self.datagrams_cut.clear();
         self.groups.clear();
     }
 
-    /// Whether nothing passes from one host to the other.
+    /// Whether a partition or a failed link drops all packets from `from` to `to`.
     pub fn is_cut(&self, from: usize, to: usize) -> bool {
         let group = |host: usize| self.groups.get(host).copied().unwrap_or(u32::MAX);
         let (ours, theirs) = (group(from), group(to));
@@ -184,7 +195,8 @@ impl Network {
         by_group || (!self.cut.is_empty() && self.cut.contains(&(from, to)))
     }
 
-    /// Whether everything passes between two hosts, both ways.
+    /// Whether datagrams and streams pass between two hosts in both directions, apart from random
+    /// loss.
     pub fn is_whole(&self, a: usize, b: usize) -> bool {
         let datagrams_cut = |link| self.datagrams_cut.contains(&link);
         self.is_open(a, b) && !datagrams_cut((a, b)) && !datagrams_cut((b, a))

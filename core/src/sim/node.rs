@@ -16,63 +16,63 @@ use crate::output::{Class, Event, Signal, Target};
 use crate::time::Instant;
 use crate::voting::{Bootstrap, VoteRecord};
 
-/// How many packets a process's socket holds by default while it can't read; what comes after is
-/// lost. Linux grants who asks for more twice its limit of 212,992 bytes, and counts 768 for a
-/// small packet.
+/// The default size of a socket's receive buffer, in packets. It approximates Linux, which grants
+/// up to twice 212,992 bytes and counts 768 bytes for a small packet.
 pub const SOCKET_PACKETS_MAX: usize = 500;
 /// How much a process holds that can't send.
 const HELD_PACKETS_MAX: usize = 4096;
 /// A process that wants to be woken so often in one moment is spinning.
 const WAKES_AT_ONCE_MAX: u32 = 1000;
 
-/// A process's number: which of a node's lives it is.
+/// Distinguishes the successive processes of one node. Unrelated to [`crate::Life`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Life(pub(super) u32);
 
-/// A node, running or not.
+/// A simulated host with its name, address and disk. It runs at most one process at a time.
 #[derive(Debug)]
 pub struct Node<P: Protocol> {
-    /// Its name.
+    /// The node name.
     pub name: NodeName,
-    /// Where it listens when it runs.
+    /// The gossip address.
     pub address: SocketAddr,
-    /// The name of the cluster that it is configured for.
+    /// The configured cluster name. Default `convoke`.
     pub cluster_name: Arc<str>,
-    /// Its labels.
+    /// The tags that a new process starts with.
     pub tags: BTreeMap<String, String>,
-    /// How far its host's wall clock is ahead (or behind), in milliseconds.
+    /// The offset of the host's wall clock, in milliseconds. Positive is ahead.
     pub wall_offset_ms: i64,
-    /// How much faster its host's clock runs, in millionths.
+    /// The drift of the host's clock, in parts per million. Positive is faster.
     pub drift_ppm: i64,
-    /// What it keeps on disk.
+    /// The stored state.
     pub memory: P::Memory,
-    /// What it waits for when it starts without a past.
+    /// The bootstrap condition for a start without stored state. Default [`Bootstrap::Alone`].
     pub bootstrap: Bootstrap,
     /// Its stored vote record, with the cluster that the record belongs to.
     pub(super) votes: Option<(u128, VoteRecord)>,
     pub(super) disk: Disk,
-    /// How often its processes wrote the vote record.
+    /// Number of writes of the vote record, by all of the node's processes.
     pub vote_writes: u64,
-    /// The process, while there is one.
+    /// The current process, or `None` while the node is stopped.
     pub process: Option<Process<P>>,
     /// While it is down: whether its host says so.
     pub(super) refuses: bool,
-    /// What its processes told, ever, where the world keeps it.
+    /// The events of all its processes, if [`World::keeps_events`](super::World::keeps_events) is
+    /// set.
     pub events: Vec<(Instant, Event)>,
-    /// What they told their programs.
+    /// The signals of all its processes, under the same condition.
     pub signals: Vec<(Instant, Signal)>,
-    /// Of whom its processes said that what they hold has changed, ever.
+    /// The members that its processes reported as changed, under the same condition.
     pub changed: BTreeSet<NodeId>,
-    /// What its processes sent, since this was last reset.
+    /// Traffic and CPU counters. Assign the default value to reset them.
     pub sent: Sent,
-    /// What did not fit into its queues, since this was last reset.
+    /// Counters of queue overflows. Assign the default value to reset them.
     pub dropped: Dropped,
     pub(super) uplink: Pipe,
     pub(super) downlink: Pipe,
     lives: u32,
 }
 
-/// A running (or stopped) process.
+/// A node's process, which may be running, paused or blocked.
 #[derive(Debug)]
 pub struct Process<P: Protocol> {
     /// The state machine.
@@ -134,40 +134,41 @@ struct Clock {
     ahead: i64,
 }
 
-/// What was sent.
+/// A node's traffic and CPU counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Sent {
-    /// Datagrams.
+    /// Datagrams sent.
     pub datagrams: u64,
-    /// Reliable messages.
+    /// Reliable messages sent.
     pub reliable: u64,
-    /// Tries to begin a handshake.
+    /// Handshake attempts.
     pub dials: u64,
-    /// Packets that asked whether anybody is there, before a handshake.
+    /// Reset probes sent. They test whether a peer is running before a handshake.
+    #[doc(alias = "reset probes")]
     pub hails: u64,
-    /// Handshakes that it took part in.
+    /// Handshakes that the node took part in, at either end.
     pub handshakes: u64,
-    /// Bytes, with all headers, acknowledgements and handshakes.
+    /// Bytes sent, including headers, acknowledgements and handshakes.
     pub bytes: u64,
-    /// The CPU time that packets and handshakes cost, those that came included.
+    /// CPU time spent on packets and handshakes, both sent and received.
     pub cpu: Duration,
-    /// How often a timer woke it.
+    /// Timer wake-ups.
     pub wakes: u64,
 }
 
 /// Packets that were dropped because a queue was full.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Dropped {
-    /// Before the link that its host sends on.
+    /// Dropped at the host's outgoing link.
     pub uplink: u64,
-    /// Before the link that its host receives on.
+    /// Dropped at the host's incoming link.
     pub downlink: u64,
-    /// In the socket of a process that did not read.
+    /// Dropped at the socket's receive buffer.
     pub socket: u64,
 }
 
 impl Sent {
-    /// Datagrams and reliable messages.
+    /// The sum of datagrams and reliable messages.
     pub fn messages(&self) -> u64 {
         self.datagrams + self.reliable
     }
@@ -274,12 +275,12 @@ impl<P: Protocol> Node<P> {
         self.refuses = refuses;
     }
 
-    /// The id of its name.
+    /// The node's id.
     pub fn id(&self) -> NodeId {
         self.name.id()
     }
 
-    /// Its name and address.
+    /// The node's name and gossip address.
     pub fn contact(&self) -> Contact {
         Contact {
             name: self.name.clone(),
@@ -287,22 +288,22 @@ impl<P: Protocol> Node<P> {
         }
     }
 
-    /// The state machine of a node that is up.
+    /// The state machine of the node's process.
     ///
     /// # Panics
-    /// When the node is down.
+    /// If the node is stopped.
     pub fn engine(&self) -> &P {
         &self.process.as_ref().expect("the node is up").engine
     }
 
-    /// Up, and not frozen.
+    /// Whether the node has a process that is not paused or suspended.
     pub fn is_running(&self) -> bool {
         self.process
             .as_ref()
             .is_some_and(|process| !process.is_frozen())
     }
 
-    /// Up, frozen or not.
+    /// Whether the node has a process, even a paused one.
     pub fn is_up(&self) -> bool {
         self.process.is_some()
     }

@@ -1,8 +1,8 @@
-//! What the simulator runs: a membership protocol as a state machine without I/O.
+//! The interface between the simulator and a membership protocol.
 //!
-//! Two implementations share every network, fault and measurement: [`crate::Engine`] and the
-//! baselines of [`super::baseline`]. What a node is called, where it listens and what it tells
-//! are the same types for all of them; only what crosses the network differs.
+//! [`Engine`](crate::Engine) and [`Baseline`](super::baseline::Baseline) both implement
+//! [`Protocol`], so they run with the same network, faults and measurements. They share the types
+//! for names, addresses and events, and differ in their packets.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,23 +14,23 @@ use crate::name::NodeId;
 use crate::output::{Class, Event, Signal, Target};
 use crate::time::Instant;
 
-/// A membership protocol: call an input method, then [`Protocol::poll`] until it says
-/// [`Action::Wake`].
+/// A membership protocol as a state machine without I/O. After each input, the simulator calls
+/// [`Protocol::poll`] until it returns [`Action::Wake`].
 pub trait Protocol: Sized {
-    /// What crosses the network at once.
+    /// The unit of transmission.
     type Packet: Clone + fmt::Debug;
-    /// Its parameters.
+    /// The protocol's settings.
     type Config: Clone + fmt::Debug;
-    /// What a node's disk keeps between its processes.
+    /// The stored state that survives a restart.
     type Memory: Clone + fmt::Debug;
-    /// What all nodes of a cluster that has settled long ago have in common. Made once, and shared
-    /// by all of them, for a list of ten thousand members is not to be built ten thousand times.
+    /// State that all nodes of a settled cluster share, so that a large member list is built only
+    /// once.
     type Fleet;
 
-    /// The disk of a node that never ran. `seed` is for what is random in it.
+    /// The stored state of a new node. `seed` supplies any random values in it.
     fn blank(seed: u128) -> Self::Memory;
 
-    /// A process starts, alone, with what its node remembers.
+    /// Starts a process from its node's stored state.
     fn start(
         config: &Self::Config,
         identity: &Identity,
@@ -39,10 +39,10 @@ pub trait Protocol: Sized {
         now: Instant,
     ) -> Self;
 
-    /// What the settled members of one cluster have in common.
+    /// Builds the shared state of a settled cluster with these members.
     fn fleet(config: &Self::Config, profiles: &[Arc<Profile>], now: Instant) -> Self::Fleet;
 
-    /// A process that has been a member of that fleet for long: everyone knows everyone.
+    /// Creates a process that is an established member of `fleet` and knows all other members.
     fn settled(
         config: &Self::Config,
         fleet: &Self::Fleet,
@@ -52,40 +52,40 @@ pub trait Protocol: Sized {
         now: Instant,
     ) -> Self;
 
-    /// The process ends without a word: what its disk holds now.
+    /// Saves the state that remains on disk when the process stops.
     fn persist(&self, memory: &mut Self::Memory);
 
-    /// A packet came from a node at that address.
+    /// Handles a received packet.
     fn handle_packet(&mut self, now: Instant, from: &Contact, class: Class, packet: Self::Packet);
 
-    /// Time passed. Calls that come early do nothing.
+    /// Runs the expired timers. An early call does nothing.
     fn handle_timeout(&mut self, now: Instant);
 
-    /// A packet could not be carried to its target. A hint, no proof.
+    /// Reports that a packet could not be delivered. That does not prove that the target failed.
     fn handle_unreachable(&mut self, now: Instant, to: &Target, cause: &'static str);
 
-    /// A host that was knocked at ([`Action::Knock`]) says that nothing listens there.
+    /// Reports that a port check ([`Action::Knock`]) found the port closed.
     fn handle_refused(&mut self, _now: Instant, _at: &Contact) {}
 
-    /// A peer closed its connection, for it holds this node as failed.
+    /// Reports that a peer closed its connection because it considers this node failed.
     fn handle_hung_up(&mut self, _now: Instant, _by: &Contact) {}
 
-    /// From now on what it sends is held, or leaves again. Of interest to a process some of whose
-    /// threads wait until a packet has left.
+    /// Reports that sending is now blocked or unblocked, for protocols that model blocking sends.
     fn handle_blocked(&mut self, _now: Instant, _blocked: bool) {}
 
-    /// Joins the cluster of whoever listens there.
+    /// Starts to join the cluster of `seed`.
     fn join(&mut self, now: Instant, seed: &Target);
 
-    /// Says goodbye, for good.
+    /// Starts a permanent graceful leave.
     fn leave(&mut self, now: Instant);
 
-    /// Says goodbye before its process ends. It may come back.
+    /// Starts a graceful shutdown, after which the node may restart and rejoin. Defaults to
+    /// [`Protocol::leave`].
     fn shut_down(&mut self, now: Instant) {
         self.leave(now);
     }
 
-    /// Whether a process that starts again finds back by what its disk keeps.
+    /// Whether a restarted process rejoins from its stored state. Defaults to `false`.
     fn remembers() -> bool {
         false
     }
@@ -95,33 +95,34 @@ pub trait Protocol: Sized {
         None
     }
 
-    /// The next thing to do.
+    /// Returns the next action, or [`Action::Wake`] if none is queued.
     fn poll(&mut self, now: Instant) -> Action<Self::Packet>;
 
-    /// What it asked its program to prepare ([`Signal::Prepare`]) is prepared.
+    /// Reports that the application has handled a [`Signal::Prepare`].
     fn prepared(&mut self, _now: Instant) {}
 
-    /// What a signal says that the disk is to keep.
+    /// Updates the stored state from a signal.
     fn remember(_memory: &mut Self::Memory, _signal: &Signal) {}
 
-    /// What comes out at the other end of the encoder.
+    /// Encodes and decodes a packet, to exercise the codec. By default it returns the packet
+    /// unchanged.
     fn through_codec(_config: &Self::Config, _class: Class, packet: Self::Packet) -> Self::Packet {
         packet
     }
 
-    /// The accepted fact that it holds about another node, for those protocols whose facts are
-    /// ordered: the order never goes back.
+    /// The recorded state and version of a member, for the check that they never regress. Defaults
+    /// to `None`, for protocols without such an order.
     fn standing_of(&self, _id: NodeId) -> Option<Standing> {
         None
     }
 
-    /// The cluster that it is in, for those protocols that tell clusters apart: within one, a life
-    /// is raised by its owner alone.
+    /// The id of the process's cluster. Member versions are compared only within one cluster.
+    /// Defaults to 0, for protocols without cluster ids.
     fn cluster(&self) -> u128 {
         0
     }
 
-    /// The size of a packet in bytes, as its encoder makes it, without the transport's headers.
+    /// The encoded size of a packet in bytes, without transport headers.
     fn packet_bytes(packet: &Self::Packet) -> usize;
 
     /// A hash of a packet's contents, for [`World::trace`](super::World::trace).
@@ -134,112 +135,115 @@ pub trait Protocol: Sized {
         0
     }
 
-    /// How long a datagram waits for a handshake, and a handshake goes on for datagrams alone.
+    /// How long a datagram waits for a connection, which also limits a handshake that only
+    /// datagrams need. Defaults to zero.
+    #[doc(alias = "dial timeout")]
     fn cold_patience(_config: &Self::Config) -> Duration {
         Duration::ZERO
     }
 
-    /// How its packets travel.
+    /// The transport that the protocol uses.
     fn carrier() -> Carrier;
 
-    /// How many members it holds as present, itself included.
+    /// Number of live members in the process's list, including itself.
     fn size(&self) -> usize;
 
-    /// Equal on two nodes exactly when they hold the same present members at the same
-    /// incarnations (but for a collision of hashes).
+    /// A hash of the live members and their incarnations.
     fn digest(&self) -> u64;
 
-    /// What it holds of another node.
+    /// The state of a member, as this process sees it.
     fn health(&self, id: NodeId) -> Health;
 
-    /// Checks what must always hold of one process by itself, as limits of queues. Called after every
-    /// step where checkers are on; must be cheap.
+    /// Checks the process's local invariants, such as queue limits. It must be cheap, because it
+    /// runs after every step while checks are on.
     ///
     /// # Errors
-    /// What does not hold.
+    /// A description of the violated invariant.
     fn check(&self) -> Result<(), String>;
 
-    /// Checks that sums agree with what they are sums of, which passes over all members.
+    /// Checks cached counts and hashes against the member list. It may visit every member.
     ///
     /// # Errors
-    /// What does not hold.
+    /// A description of the mismatch.
     fn check_sums(&self) -> Result<(), String> {
         Ok(())
     }
 }
 
-/// Who a process is.
+/// The identity of a starting process.
 #[derive(Clone, Debug)]
 pub struct Identity {
-    /// Its name and gossip address.
+    /// The node's name and gossip address.
     pub contact: Contact,
-    /// This process: drawn at its start.
+    /// Distinguishes this process from the node's other processes.
     pub instance: Instance,
-    /// The wall clock at its start, in milliseconds since 1970, as its host shows it.
+    /// The start time in Unix milliseconds, by the host's clock.
     pub wall_ms: u64,
-    /// The name of the cluster that it is configured for.
+    /// The configured cluster name.
     pub cluster_name: Arc<str>,
-    /// Its labels.
+    /// The node's tags.
     pub tags: std::collections::BTreeMap<String, String>,
 }
 
-/// One thing that a process wants done.
+/// An action that a process requests from the simulator.
 #[derive(Clone, Debug)]
 pub enum Action<P> {
     /// Send a packet.
     Transmit {
-        /// To whom.
+        /// The recipient.
         to: Target,
-        /// How.
+        /// Whether to use a datagram or a stream.
         class: Class,
-        /// What.
+        /// The packet.
         packet: P,
     },
-    /// Ask a host whether anything listens at that port.
+    /// Run a port check of this member.
+    #[doc(alias = "port check")]
     Knock(Contact),
-    /// It tells what it sees.
+    /// Record an event.
     Event(Event),
-    /// It tells its own program something.
+    /// Handle a signal for the application.
     Signal(Signal),
-    /// What it holds of this node has changed.
+    /// The process's record of this member has changed.
     Changed(NodeId),
-    /// Nothing more until then, unless another input comes first. Always the last.
+    /// Call [`Protocol::handle_timeout`] at this time, if there is one. Always the last action.
     Wake(Option<Instant>),
 }
 
-/// How a protocol's packets travel, for delays, bytes and CPU time.
+/// The transport model, which determines delays, bytes and CPU time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Carrier {
-    /// QUIC for both classes: a handshake before the first packet, acknowledgements, AEAD.
+    /// QUIC for datagrams and streams, with a handshake before the first packet, acknowledgements
+    /// and encryption overhead.
     Quic,
-    /// Bare UDP datagrams; a TCP connection for each exchange that is reliable.
+    /// Plain UDP for datagrams, and a new TCP connection for each reliable exchange.
     UdpTcp,
 }
 
-/// What a node holds of another.
+/// A member's state, as one node sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Health {
-    /// Present.
+    /// Live and not suspected.
     Alive,
-    /// Present, and accused.
+    /// Live and suspected.
     Suspect,
-    /// Found dead.
+    /// Declared failed.
     Failed,
-    /// Said goodbye.
+    /// Left gracefully.
     Left,
     /// Removed by an operator.
     Removed,
-    /// Never heard of, or forgotten.
+    /// Not in the member list: never known, or no longer listed.
     Unknown,
 }
 
-/// The wall clock of a world's first moment: milliseconds since 1970.
+/// The simulated wall clock at [`Instant::ORIGIN`], in Unix milliseconds.
 pub const EPOCH_MS: u64 = 1_782_120_000_000;
 
-/// The wall clock at a moment of the world.
+/// Converts a simulated instant to Unix milliseconds.
 pub fn wall_ms(now: Instant) -> u64 {
     EPOCH_MS + u64::try_from(now.since(Instant::ORIGIN).as_millis()).unwrap_or(u64::MAX - EPOCH_MS)
 }
 
-/// How long a stream goes on trying.
+/// How long a simulated stream tries to deliver a packet.
 pub const STREAM_TIMEOUT: Duration = Duration::from_secs(10);

@@ -1,4 +1,4 @@
-//! What a simulation is asked, and what it answers.
+//! The inputs and results of the standard scenarios: see [`run`](super::run).
 
 use std::time::Duration;
 
@@ -7,55 +7,57 @@ use crate::time::Instant;
 
 use super::protocol::Health;
 
-/// What is simulated, over and over with other seeds.
+/// The configuration of a simulation, apart from its seed.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    /// What happens.
+    /// The scenario to run.
     pub scenario: Scenario,
-    /// By which protocol.
+    /// The protocol to simulate.
     pub protocol: Contender,
-    /// How many nodes.
+    /// Number of nodes.
     pub nodes: usize,
-    /// The share of packets that are lost on every link, 0 to 1; in the scenario of loss too.
+    /// The probability that a packet is lost on any link, from 0 to 1. It also sets the rate for
+    /// [`Scenario::Loss`].
     pub loss: f64,
-    /// How packets travel.
+    /// The latency model.
     pub net: Net,
-    /// Convoke's numbers. The baselines have their own.
+    /// The settings for [`Contender::Convoke`]. The baselines ignore them.
     pub config: Config,
-    /// What the scenario can be told.
+    /// The scenario's parameters.
     pub params: Params,
 }
 
-/// What happens to a cluster.
+/// A standard scenario. [`Params`] adjusts it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Scenario {
-    /// One member says goodbye.
+    /// One member leaves gracefully.
     Leave,
-    /// All others, or a share of all, join one node at the same moment.
+    /// All other nodes, or a fraction of them, join one node at the same time.
     JoinStorm,
-    /// One member dies without a word.
+    /// One member crashes.
     Crash,
-    /// A share of the members dies at the same moment.
+    /// A fraction of the members crash at the same time.
     MassCrash,
-    /// Some members stop again and again: Lifeguard's grid (Lifeguard §5).
+    /// Some members pause repeatedly, as in the experiments of Lifeguard §5.
     Anomalies,
-    /// Packets get lost for ten minutes.
+    /// All links lose packets, for ten minutes by default.
     Loss,
-    /// The network falls apart, and is whole again after a while.
+    /// The network is partitioned and then heals.
     Partition,
-    /// Some nodes lose most packets, or do not hear and are heard, by turns (Rapid §7).
+    /// Some nodes lose 80% of their packets or, with [`Cut::OneWay`], receive nothing in alternate
+    /// periods of 20 s (Rapid §7).
     Asymmetric,
-    /// Members come and go.
+    /// Members continually crash, leave and return, and new nodes join.
     Churn,
-    /// Nothing.
+    /// The cluster is idle.
     Steady,
-    /// The links of one member, or of a share of them, fail and return, over and over.
+    /// One member, or a fraction of them, is disconnected in alternate periods of 5 s.
     Flapping,
-    /// All nodes restart within a second.
+    /// All nodes restart within one second.
     RestartAll,
 }
 
-/// What runs short in [`run_overload`](super::run_overload).
+/// The resource that [`run_overload`](super::run_overload) restricts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Resource {
@@ -68,157 +70,162 @@ pub enum Resource {
 /// A protocol to compare.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Contender {
-    /// This project's.
+    /// Convoke's engine.
     Convoke,
-    /// `HashiCorp` memberlist's: SWIM with Lifeguard, at its LAN defaults; at its WAN defaults
-    /// across regions.
+    /// A model of `HashiCorp` memberlist: SWIM with Lifeguard. It uses memberlist's WAN defaults
+    /// with [`Net::Wan`], and its LAN defaults otherwise.
     Lifeguard,
     /// SWIM with suspicion, without Lifeguard, at the same intervals.
     Swim,
 }
 
-/// How packets travel.
+/// A standard latency model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Net {
-    /// One data centre: 0.25 ms, median.
+    /// One data center, with a median one-way delay of 0.25 ms.
     Lan,
-    /// Four regions: up to 120 ms one way between them.
+    /// Four regions, with one-way delays of 35 to 120 ms between them.
     Wan,
-    /// One data centre with a heavy tail: one packet in a hundred takes 10 to 200 ms.
+    /// One data center with a heavy tail: 1% of packets take 10 to 200 ms.
     Tail,
 }
 
-/// What a scenario can be told. `None`: what suits it.
+/// A scenario's parameters. `None` selects the scenario's default.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Params {
-    /// How long the disturbance lasts (loss, partition, flapping, churn, steady, anomalies); of a crash, over
-    /// which time its load is measured: else until all know.
+    /// The duration of the disturbance. Default 60 s for partition, churn, steady and overload,
+    /// 120 s for anomalies, asymmetric and flapping, and 10 min for loss. For a crash it is the
+    /// period over which load is measured, by default until all nodes know.
     pub duration: Option<Duration>,
-    /// The share of the members that is hit, 0 to 1 (mass-crash, asymmetric, flapping, churn a minute), or
-    /// that joins the others (join-storm: all but the first).
+    /// The fraction of members affected, from 0 to 1. Default 0.1 for a mass crash, 0.01 for
+    /// asymmetric, one member for flapping, 0.2 per minute for churn, and all but one node for a
+    /// join storm.
     pub share: Option<f64>,
-    /// The sizes of the sides of a partition, in parts: `[1, 1]` are halves, `[9, 1]` is 90/10.
+    /// The relative sizes of a partition's sides: `[9, 1]` is a 90/10 split. Default `[1, 1]`.
     pub split: Option<Vec<u32>>,
-    /// How links fail (partition, asymmetric, flapping).
+    /// How links fail. Default [`Cut::Both`] for partition and flapping, and [`Cut::Lossy`] for
+    /// asymmetric.
     pub cut: Option<Cut>,
-    /// How many members stop (anomalies: Lifeguard's C).
+    /// Number of members that pause in [`Scenario::Anomalies`] (Lifeguard's C). By default several
+    /// values are tried.
     pub anomalous: Option<usize>,
-    /// For how long each stop lasts (Lifeguard's D).
+    /// The duration of each pause (Lifeguard's D). By default several values are tried.
     pub stop: Option<Duration>,
-    /// For how long they run between two stops (Lifeguard's I).
+    /// The time between two pauses (Lifeguard's I). By default several values are tried.
     pub run: Option<Duration>,
-    /// How they stop.
+    /// The kind of pause. Default [`Anomaly::IoBlock`].
     pub anomaly: Option<Anomaly>,
-    /// Whether members die as processes do that are killed: their hosts live, and refuse what comes
-    /// to their ports. Else the hosts fall silent.
+    /// Whether a crash kills only the process, so that its host reports the port as closed. By
+    /// default the host stops responding too.
     pub refused: bool,
-    /// Whether packets and handshakes cost CPU time. They do unless this says no.
+    /// Whether packets and handshakes take CPU time. Default `true`.
     pub cpu: Option<bool>,
-    /// Whether the checkers look at every step. Costs memory in proportion to the square of the nodes.
+    /// Whether to check invariants after every step. That takes memory quadratic in the number of
+    /// nodes. Default `false`.
     pub checks: bool,
 }
 
 /// How links fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Cut {
-    /// Nothing passes between the sides.
+    /// All packets between the sides are dropped.
     Both,
-    /// Nothing passes from the second side to the others.
+    /// Packets to the first side, or to the affected nodes, are dropped. The other direction works.
     OneWay,
-    /// Single pairs of nodes do not reach each other.
+    /// Links between single pairs of nodes fail.
     Pairs,
-    /// Four packets of five are lost on all links of the nodes that are hit (Rapid §7).
+    /// The affected nodes lose 80% of their packets in each direction (Rapid §7).
     Lossy,
 }
 
-/// How a member stops.
+/// How a member pauses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Anomaly {
-    /// Its timers run, its messages are held both ways (Lifeguard §5).
+    /// Its packets are held in both directions, and its timers keep running (Lifeguard §5).
     IoBlock,
-    /// The whole process stops; what is sent to it waits in its socket.
+    /// The whole process stops. Incoming packets queue in its socket.
     Freeze,
 }
 
-/// What one run came to.
+/// The results of one run. Measurements that do not apply to the scenario are empty.
 #[derive(Clone, Debug, Default)]
 pub struct Run {
-    /// The seed that reproduces it.
+    /// The seed that reproduces the run.
     pub seed: u64,
-    /// Stands for everything that happened: equal for equal runs, on every machine.
+    /// The [trace hash](super::World::trace). Equal runs have equal hashes on every machine.
     pub trace: u64,
-    /// From the happening until everyone knew of it. In a join storm, a restart of all: until all
-    /// views are equal. One sample for each happening.
+    /// The time from a change until all nodes knew of it, with one sample per change. For a join
+    /// storm or a restart of all nodes, the time until all member lists agreed.
     pub known_by_all: Vec<Duration>,
-    /// From the happening until each node knew of it: one sample for each node.
+    /// The time from a change until a node knew of it, with one sample per node and change.
     pub known: Vec<Duration>,
-    /// From a death until the first node suspected it.
+    /// The time from a crash until the first node suspected the member.
     pub first_suspected: Vec<Duration>,
-    /// From a death until the first node held it as failed.
+    /// The time from a crash until the first node marked the member failed.
     pub first_failed: Vec<Duration>,
-    /// From a death until everyone who lives held it as failed.
+    /// The time from a crash until all surviving nodes had marked the member failed.
     pub failed_everywhere: Vec<Duration>,
-    /// From the return of the network until one cluster again.
+    /// The time from the end of the fault until the cluster converged.
     pub healed: Vec<Duration>,
-    /// Verdicts about members that were well, by anybody.
+    /// Number of failure events about healthy members: see
+    /// [`Ledger::false_failed_events`](super::Ledger::false_failed_events).
     pub false_failed_events: u64,
-    /// About how many of them.
+    /// Number of distinct members that those events were about.
     pub false_failed_members: u64,
-    /// Those of the verdicts that came from members that were well themselves.
+    /// Number of those events at nodes that were healthy themselves.
     pub false_failed_at_well: u64,
-    /// Happenings of which somebody never knew within the scenario's limit.
+    /// Number of measurements that timed out, and so have no sample.
     pub missed: u64,
-    /// Suspicions that were told.
+    /// Number of suspicion events.
     pub suspicions: u64,
-    /// Those of them that ended well.
+    /// Number of those suspicions that were refuted.
     pub refutations: u64,
-    /// Protocol messages that were sent: packets, acknowledgements of QUIC apart.
+    /// Protocol packets sent, excluding QUIC acknowledgements.
     pub messages: u64,
-    /// Bytes that were sent, with all headers (IP, UDP, QUIC or TCP), acknowledgements and
-    /// handshakes.
+    /// Bytes sent, including all headers (IP, UDP, QUIC or TCP), acknowledgements and handshakes.
     pub bytes: u64,
-    /// The most bytes that one node sent.
+    /// Bytes sent by the node that sent the most.
     pub bytes_of_busiest: u64,
-    /// The time over which messages and bytes were counted.
+    /// The period over which messages and bytes were counted.
     pub measured: Duration,
-    /// How many nodes lived meanwhile: a load for each node is one for each of them.
+    /// Number of nodes that ran during that period. Divide by it to get the load per node.
     pub living: usize,
-    /// Whether at the end all who should be members, and nobody else, held each other.
+    /// Whether at the end the expected members listed each other and no other node as live.
     pub converged: bool,
-    /// Where it did not converge: whom who held as what at the end, in words.
+    /// If the cluster did not converge, a description of how the final member lists differ.
     pub differences: Vec<String>,
-    /// What was wrong, in words, where a checker found something.
+    /// Descriptions of the violated invariants.
     pub violations: Vec<String>,
-    /// Load over time, of all nodes together, in bins of equal width from the start of measuring.
+    /// The total traffic of all nodes over time, from the start of measurement.
     pub load: Load,
-    /// Who held whom as suspect or failed, when; the first [`Run::NOTES_MAX`].
+    /// The first [`Run::NOTES_MAX`] member state changes, at all nodes.
     pub notes: Vec<Note>,
-    /// What was done to the cluster, when, for the plots.
+    /// The times and labels of the scenario's actions, for plots.
     pub marks: Vec<(Instant, String)>,
-    /// When measuring began.
+    /// When measurement began.
     pub began: Instant,
     /// When the run ended.
     pub ended: Instant,
 }
 
 impl Run {
-    /// The most notes that are kept.
+    /// Maximum number of [`Run::notes`].
     pub const NOTES_MAX: usize = 200_000;
 }
 
-/// Load over time.
+/// A time series of traffic, in bins of equal width.
 #[derive(Clone, Debug, Default)]
 pub struct Load {
     /// The width of a bin.
     pub width: Duration,
-    /// The width of the last one, where measuring ended within it.
+    /// The width of the last bin, if measurement ended within it.
     pub last: Option<Duration>,
-    /// Messages and bytes in each.
+    /// The number of messages and the number of bytes in each bin.
     pub bins: Vec<(u64, u64)>,
 }
 
 impl Load {
-    /// How long it was measured.
+    /// The total duration of the bins.
     pub fn length(&self) -> Duration {
         let whole = self
             .bins
@@ -228,22 +235,22 @@ impl Load {
     }
 }
 
-/// A node changed its mind about another.
+/// A change of a member's state, as one node sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Note {
-    /// When.
+    /// The time of the change.
     pub at: Instant,
-    /// Who.
+    /// The index of the node that saw it.
     pub observer: u32,
-    /// About whom.
+    /// The index of the member.
     pub subject: u32,
-    /// What it holds now.
+    /// The member's new state.
     pub health: Health,
 }
 
-/// How far a run is.
+/// The progress of a run.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Progress {
-    /// The part that is done, 0 to 1, as far as can be told.
+    /// The estimated fraction that is complete, from 0 to 1.
     pub share: f64,
 }

@@ -10,12 +10,16 @@ use crate::output::Event;
 use crate::time::Instant;
 
 impl<P: Protocol> World<P> {
-    /// Whether all nodes that run hold the same members: themselves.
+    /// Whether the running nodes [agree](World::agree).
     pub fn is_converged(&self) -> bool {
         self.agree(&self.running())
     }
 
-    /// Whether these nodes hold each other, and nobody else, as present.
+    /// Whether every node of `group` lists exactly that group as live members, at the same
+    /// incarnations.
+    ///
+    /// # Panics
+    /// If a node of the group is stopped.
     pub fn agree(&self, group: &[usize]) -> bool {
         let engine = |number: usize| self.nodes[number].engine();
         let Some(&first) = group.first() else {
@@ -31,27 +35,34 @@ impl<P: Protocol> World<P> {
                 .all(|&n| self.health(first, n) <= Health::Suspect)
     }
 
-    /// What one node holds of another.
+    /// The state of `subject`, as `observer` sees it.
+    ///
+    /// # Panics
+    /// If `observer` is stopped.
     pub fn health(&self, observer: usize, subject: usize) -> Health {
         self.nodes[observer]
             .engine()
             .health(self.nodes[subject].id())
     }
 
-    /// Whether everyone who runs, the subject apart, holds the subject so.
+    /// Whether all other running nodes see `subject` in this state.
     pub fn all_hold(&self, subject: usize, health: Health) -> bool {
         let mut others = self.running().into_iter().filter(|&n| n != subject);
         others.all(|observer| self.health(observer, subject) == health)
     }
 
-    /// Whether everyone who runs no longer counts the subject as a member (forgotten or removed).
+    /// Whether all other running nodes see `subject` as unknown or removed.
     pub fn all_rid_of(&self, subject: usize) -> bool {
         let rid = [Health::Unknown, Health::Removed];
         let mut others = self.running().into_iter().filter(|&n| n != subject);
         others.all(|observer| rid.contains(&self.health(observer, subject)))
     }
 
-    /// The events of one node about another, since a moment, by their kind's word.
+    /// The kinds of the events that `observer` emitted about `subject` at or after `since`, in
+    /// order.
+    ///
+    /// The kinds are `joined`, `tags`, `suspected`, `refuted`, `failed`, `left`, `removed` and
+    /// `forgotten`. Requires [`World::keeps_events`].
     pub fn history(&self, observer: usize, subject: usize, since: Instant) -> Vec<&str> {
         let name = &self.nodes[subject].name;
         let recent = self.nodes[observer]
@@ -64,7 +75,8 @@ impl<P: Protocol> World<P> {
             .collect()
     }
 
-    /// How many events of a kind (by its word) all nodes told since a moment.
+    /// Number of events of one kind that all nodes emitted at or after `since`. See
+    /// [`World::history`] for the kinds.
     pub fn count(&self, kind: &str, since: Instant) -> usize {
         let events = self.nodes.iter().flat_map(|node| &node.events);
         let recent = events.filter(|(at, _)| *at >= since);
@@ -73,14 +85,14 @@ impl<P: Protocol> World<P> {
             .count()
     }
 
-    /// The verdicts, since a moment, about nodes that ran.
+    /// The failure events about running nodes, at or after `since`.
     pub fn wrong_failures(&self, since: Instant) -> Vec<&WrongFailure> {
         let wrong = self.ledger.wrong_failures.iter();
         wrong.filter(|failure| failure.at >= since).collect()
     }
 
-    /// The views of all nodes, for a message about what went wrong: nodes that hold the same are
-    /// named together.
+    /// Describes the member lists of the running nodes, for a test failure message. Nodes with
+    /// equal lists are grouped, and at most 12 groups are shown.
     pub fn describe(&self) -> String {
         let mut views: Vec<(String, BTreeSet<usize>)> = Vec::new();
         for number in self.running() {

@@ -29,32 +29,39 @@ use crate::name::{NodeId, NodeName};
 use crate::output::{Class, Event, Signal, Target};
 use crate::time::Instant;
 
-/// The whole of it.
+/// A simulated network of nodes, in virtual time.
+///
+/// Time advances only in methods that run the simulation, such as [`World::run_for`]. A node is
+/// identified by its index in [`World::nodes`]. It is *stopped* while it has no process. Methods
+/// panic if an index is out of range.
 #[derive(Debug)]
 pub struct World<P: Protocol> {
-    /// For nodes that are started from now on.
+    /// The settings for processes that start from now on.
     pub config: P::Config,
-    /// Whether engines started from now on vote. Otherwise they count members, like version 0.1.0.
+    /// Whether engines that start from now on use voting. Otherwise they count members, like
+    /// release 0.1.0. Default `true`.
     pub voting: bool,
-    /// What the network does to packets.
+    /// The network model.
     pub network: Network,
-    /// What packets cost at their ends.
+    /// The CPU model. By default, processing takes no time.
     pub machine: Machine,
-    /// What a process's socket holds while it can't read; what comes after is lost.
+    /// The size of each socket's receive buffer, in packets. Further packets are dropped. Default
+    /// [`SOCKET_PACKETS_MAX`].
     pub socket_packets_max: usize,
-    /// Whether packets become bytes on their way. Slower, and the real thing.
+    /// Whether packets are encoded and decoded in transit, which is slower but tests the codec.
+    /// Default `true`.
     pub through_codec: bool,
-    /// Whether nodes keep everything that their processes told.
+    /// Whether to record [`Node::events`], [`Node::signals`] and [`Node::changed`]. Default `true`.
     pub keeps_events: bool,
-    /// Whether each process is checked whenever it has done something.
+    /// Whether to check a process's invariants after each of its steps. Default `false`.
     pub checks: bool,
-    /// All nodes that there ever were, by their number.
+    /// All nodes, including stopped ones.
     pub nodes: Vec<Node<P>>,
-    /// The present.
+    /// The current virtual time.
     pub now: Instant,
-    /// What was told, counted.
+    /// Counters of the nodes' events.
     pub ledger: Ledger,
-    /// What the checkers found.
+    /// The results of the invariant checks.
     pub checked: Checks,
     pub(super) rng: fastrand::Rng,
     /// For what a frozen process sees first when it wakes.
@@ -76,22 +83,22 @@ pub struct World<P: Protocol> {
 /// The most cores that processes may share.
 const CORES_MAX: usize = 64;
 
-/// What a node's CPU spends. Zero: everything is done at once.
+/// The CPU model. With the default of zero costs, processing takes no time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Machine {
-    /// For a packet, at each end.
+    /// CPU time per packet, at each end.
     pub packet: Duration,
-    /// For a handshake, at each end.
+    /// CPU time per handshake, at each end.
     pub handshake: Duration,
-    /// By how much everything takes longer at a node that is slow, with the node's number.
+    /// The index of one slow node, and the factor by which its costs are multiplied.
     pub slow: Option<(usize, u32)>,
-    /// All processes share so many cores, at most 64. `None`: each has one of its own.
+    /// Number of cores that all processes share, from 1 to 64. `None` gives each its own core.
     pub cores: Option<usize>,
 }
 
 impl Machine {
-    /// As measured over real QUIC on one core: 41 µs for a datagram there and back at both ends
-    /// together, 1.3 ms for a handshake at both ends together.
+    /// One core per node, with costs measured over real QUIC: 10 µs per packet and 650 µs per
+    /// handshake, at each end.
     pub const MEASURED: Self = Self {
         packet: Duration::from_micros(10),
         handshake: Duration::from_micros(650),
@@ -99,8 +106,8 @@ impl Machine {
         cores: None,
     };
 
-    /// All nodes in one process on two cores, as measured: what the kernel does for a packet, and
-    /// what it takes to wake a task, included.
+    /// All nodes share two cores. The measured costs include kernel work and task wake-ups: 25 µs
+    /// per packet and 850 µs per handshake, at each end.
     pub const CROWDED: Self = Self {
         packet: Duration::from_micros(25),
         handshake: Duration::from_micros(850),
@@ -161,7 +168,7 @@ pub(super) enum Happening<P: Protocol> {
 }
 
 impl<P: Protocol> World<P> {
-    /// An empty world.
+    /// Creates a world without nodes. `seed` determines all random choices.
     pub fn empty(seed: u64, config: P::Config) -> Self {
         intern::begin();
         let mut rng = fastrand::Rng::with_seed(seed);
@@ -194,28 +201,31 @@ impl<P: Protocol> World<P> {
 
     // ---- nodes ----
 
-    /// Adds a node with its own host and the next number's name, starts it, and returns its number.
+    /// Adds and starts a node on a new host, and returns its index. It does not join a cluster.
     pub fn add(&mut self) -> usize {
         let number = self.add_down();
         self.start(number);
         number
     }
 
-    /// Adds a node of this name at this address, starts it, and returns its number.
+    /// Adds and starts a node with this name and address, and returns its index.
+    ///
+    /// # Panics
+    /// If another process listens at that address.
     pub fn add_named(&mut self, name: NodeName, address: SocketAddr) -> usize {
         let number = self.add_named_down(name, address);
         self.start(number);
         number
     }
 
-    /// Adds this many nodes.
+    /// Calls [`World::add`] `count` times.
     pub fn add_many(&mut self, count: usize) {
         for _ in 0..count {
             self.add();
         }
     }
 
-    /// Adds a node with its own host and the next number's name, and does not start it.
+    /// Adds a stopped node on a new host, and returns its index.
     pub fn add_down(&mut self) -> usize {
         let number = self.nodes.len();
         let host = host(number);
@@ -230,7 +240,8 @@ impl<P: Protocol> World<P> {
         number
     }
 
-    /// Makes this many nodes that have been members of one cluster for long.
+    /// Adds `count` running nodes that already form a converged cluster, without simulating their
+    /// joins.
     pub fn settle_cluster(&mut self, count: usize) {
         let first = self.nodes.len();
         let now = self.now;
@@ -259,7 +270,10 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// Starts a node that is down, with what it remembers.
+    /// Starts a stopped node from its stored state.
+    ///
+    /// # Panics
+    /// If the node is not stopped, or another process listens at its address.
     pub fn start(&mut self, number: usize) {
         let node = &mut self.nodes[number];
         assert!(node.process.is_none(), "{} is down", node.name);
@@ -276,12 +290,19 @@ impl<P: Protocol> World<P> {
         self.settle(number);
     }
 
-    /// Ends a process without a goodbye. Its host swallows what is sent to it.
+    /// Stops a node's process and host without a leave message. Packets to it are silently dropped.
+    ///
+    /// # Panics
+    /// If the node is stopped.
     pub fn crash(&mut self, number: usize) {
         self.end(number, false);
     }
 
-    /// Ends a process without a goodbye on a host that lives on, and refuses what is sent to it.
+    /// Kills a node's process. Its host keeps running, closes its connections and reports the port
+    /// as closed.
+    ///
+    /// # Panics
+    /// If the node is stopped.
     pub fn kill(&mut self, number: usize) {
         self.send_hints(number, true);
         self.end(number, true);
@@ -292,13 +313,19 @@ impl<P: Protocol> World<P> {
         self.dials.retain(|&(from, _), _| from != number);
     }
 
-    /// Stops a process from running; what is sent to it waits in its socket's buffer.
+    /// Pauses a node's process until [`World::resume`]. Incoming packets queue in its socket.
+    ///
+    /// # Panics
+    /// If the node is stopped.
     pub fn pause(&mut self, number: usize) {
         self.nodes[number].process_mut().stopped = Stopped::Frozen { shown: None };
     }
 
-    /// Suspends a process's host, and its clock with it: when it runs again, to itself it never
-    /// stopped.
+    /// Like [`World::pause`], but also stops the host's clock, so the process cannot detect the
+    /// pause.
+    ///
+    /// # Panics
+    /// If the node is stopped.
     pub fn suspend(&mut self, number: usize) {
         let now = self.now;
         let process = self.nodes[number].process_mut();
@@ -306,21 +333,27 @@ impl<P: Protocol> World<P> {
         process.stopped = Stopped::Frozen { shown };
     }
 
-    /// Holds what a process sends and what is sent to it; its timers run on (Lifeguard §5). What
-    /// else stands is the protocol's to say: Convoke's driver waits for no packet, so that its
-    /// engine goes on; each loop of memberlist's stands at the first packet that it wants to send.
+    /// Holds a node's packets in both directions until [`World::resume`], while its timers keep
+    /// running (Lifeguard §5). Convoke's engine continues, because its driver never waits for a
+    /// send. Each of memberlist's loops stops at its next send.
+    ///
+    /// # Panics
+    /// If the node is stopped.
     pub fn block(&mut self, number: usize) {
         self.nodes[number].process_mut().stopped = Stopped::Blocked(Vec::new());
         self.tell(number, |engine, now| engine.handle_blocked(now, true));
     }
 
-    /// A process's clock jumps forward while it runs.
+    /// Moves the clock of a node's process forward by `time`.
+    ///
+    /// # Panics
+    /// If the node is stopped.
     pub fn set_clock_forward(&mut self, number: usize, time: Duration) {
         self.nodes[number].process_mut().set_clock_forward(time);
         self.settle(number);
     }
 
-    /// A host's clock runs so much faster from now on, in millionths.
+    /// Sets the drift of a host's clock, in parts per million. Positive is faster.
     pub fn set_drift(&mut self, number: usize, ppm: i64) {
         let now = self.now;
         let node = &mut self.nodes[number];
@@ -331,12 +364,14 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// Lets a stopped process run again. What a blocked one wanted to send goes first, then it
-    /// reads what came meanwhile. A frozen one finds its timers expired and its socket full, and
-    /// which of the two it sees first is nobody's promise: in a process of several threads, those
-    /// that wait for time and those that wait for packets wake at once (memberlist judges in the
-    /// timers' own goroutines; the driver of Convoke lets its readers catch up, but for so long
-    /// only). So it is drawn for every wake, for every protocol alike.
+    /// Resumes a paused, suspended or blocked process.
+    ///
+    /// A blocked process sends its held packets, then reads the queued ones. A paused process
+    /// randomly handles either its expired timers or its queued packets first, because a real
+    /// process guarantees neither order.
+    ///
+    /// # Panics
+    /// If the node is stopped.
     pub fn resume(&mut self, number: usize) {
         let now = self.now;
         let process = self.nodes[number].process_mut();
@@ -377,8 +412,8 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// Makes one node so many times slower than others, or none. What a node that was slow has yet to
-    /// do takes it no longer than others from now on.
+    /// Sets [`Machine::slow`] to a node index and a factor, or clears it. The remaining work of the
+    /// previously slow node continues at normal speed.
     pub fn set_slow(&mut self, slow: Option<(usize, u32)>) {
         let before = std::mem::replace(&mut self.machine.slow, slow);
         let Some((node, factor)) = before.filter(|&before| slow != Some(before)) else {
@@ -396,7 +431,8 @@ impl<P: Protocol> World<P> {
         self.queue.schedule(now, Happening::Wake { node, life });
     }
 
-    /// Changes every host's bandwidth and queue limit. New packets do not wait behind queued ones.
+    /// Sets [`Network::bandwidth`] in bytes per second and [`Network::backlog_bytes_max`]. New
+    /// packets do not wait behind queued ones.
     pub fn set_bandwidth(&mut self, bandwidth: Option<u64>, backlog_bytes_max: u64) {
         self.network.bandwidth = bandwidth;
         self.network.backlog_bytes_max = backlog_bytes_max;
@@ -405,7 +441,11 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// Gives a process an input by hand, and does what follows.
+    /// Calls `input` with a node's state machine and local time, executes the resulting actions,
+    /// and returns the closure's result.
+    ///
+    /// # Panics
+    /// If the node is stopped.
     pub fn tell<T>(&mut self, number: usize, input: impl FnOnce(&mut P, Instant) -> T) -> T {
         let process = self.nodes[number].process_mut();
         let time = process.clock(self.now);
@@ -414,14 +454,17 @@ impl<P: Protocol> World<P> {
         result
     }
 
-    /// Begins a join.
+    /// Starts a join, without waiting for it or reporting its result.
+    ///
+    /// # Panics
+    /// If the joiner is stopped.
     pub fn send_join(&mut self, joiner: usize, target: usize) {
         self.checked.note_join(joiner, target);
         let target = Target::Node(self.nodes[target].contact());
         self.tell(joiner, |engine, now| engine.join(now, &target));
     }
 
-    /// The numbers of the nodes that run.
+    /// The indices of the [running](Node::is_running) nodes.
     pub fn running(&self) -> Vec<usize> {
         (0..self.nodes.len())
             .filter(|&number| self.nodes[number].is_running())
@@ -435,7 +478,7 @@ impl<P: Protocol> World<P> {
 
     // ---- time ----
 
-    /// Lets time pass.
+    /// Advances virtual time by `time`.
     pub fn run_for(&mut self, time: Duration) {
         let end = self.now + time;
         while self.queue.next().is_some_and(|next| next <= end) {
@@ -444,8 +487,8 @@ impl<P: Protocol> World<P> {
         self.now = end;
     }
 
-    /// Lets time pass until something holds, looked at every millisecond; says how long it took.
-    /// `None`: it did not come to hold within `limit`.
+    /// Advances virtual time until `holds` returns `true`, testing it every millisecond. Returns
+    /// the elapsed time, or `None` if `limit` passed first.
     pub fn run_until(
         &mut self,
         limit: Duration,
@@ -704,7 +747,7 @@ fn host(number: usize) -> Ipv4Addr {
 }
 
 impl<P: Protocol> Process<P> {
-    /// Which of its node's processes it is.
+    /// Identifies this process among those of its node.
     pub fn life(&self) -> Life {
         self.life
     }

@@ -2,83 +2,81 @@
 
 use std::time::Duration;
 
-/// Everything that can be tuned. Start from [`Config::lifeguard`] or [`Config::swim`] and change
-/// single values: `Config { suspicion_mult: 5, ..Config::lifeguard() }`.
+/// The settings of a baseline. Start from [`Config::lifeguard`] or [`Config::swim`] and override
+/// single fields: `Config { suspicion_mult: 5, ..Config::lifeguard() }`.
 ///
-/// Sources: "LAN" is `DefaultLANConfig` of memberlist, "Serf" its agent's default profile.
+/// The defaults are those of [`Config::lifeguard`]. "LAN" refers to memberlist's
+/// `DefaultLANConfig`, and "Serf" to the default profile of its agent.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Config {
-    /// Time between two probes by one node. Default 1 s (LAN `ProbeInterval`).
+    /// Interval between probes by one node. Default 1 s (LAN `ProbeInterval`).
     pub probe_interval: Duration,
-    /// How long a probe waits for the direct answer before others are asked. Default 500 ms (LAN
+    /// Timeout of a direct probe, after which indirect probes start. Default 500 ms (LAN
     /// `ProbeTimeout`).
     pub probe_timeout: Duration,
-    /// Whether ill health stretches that wait too, as in Lifeguard §IV.A. memberlist stretches the
-    /// whole probe only (its issue 149 quotes the rule), so helpers get all of the time that is
-    /// won. Default no.
+    /// Whether the local health score also scales that timeout, as in Lifeguard §IV.A. memberlist
+    /// scales only the whole probe, which gives the extra time to the indirect probes. Default
+    /// `false`.
     pub probe_timeout_scales: bool,
-    /// How many members are asked to probe a target that did not answer. Default 3 (LAN
-    /// `IndirectChecks`).
+    /// Number of members asked to probe a target indirectly. Default 3 (LAN `IndirectChecks`).
     pub indirect_probes: usize,
-    /// Whether the target is also pinged over a stream when the direct probe was not answered.
-    /// Default yes (LAN `DisableTcpPings` off).
+    /// Whether the target is also pinged over a stream after a direct probe times out. Default
+    /// `true` (LAN `DisableTcpPings` off).
     pub stream_probes: bool,
-    /// Whether a helper says so when its probe was not answered (Lifeguard §IV.A). Default yes,
-    /// SWIM no.
+    /// Whether a relay sends a nack when the target does not respond (Lifeguard §IV.A). Default
+    /// `true`; `false` for SWIM.
     pub nacks: bool,
-    /// After how long it says so, and gives up. Default 500 ms: memberlist takes the probe timeout, unscaled.
-    /// Lifeguard's paper takes 80 % of it, which lets the first answer come in time.
+    /// How long a relay waits for an ack before it sends a nack and gives up. Default 500 ms,
+    /// because memberlist uses the unscaled probe timeout. The Lifeguard paper uses 80% of it.
     pub nack_after: Duration,
-    /// How many levels of local health there are; level n makes a probe take n + 1 intervals.
-    /// Default 8 (LAN `AwarenessMaxMultiplier`): scores 0 to 7. SWIM has 1: always well.
+    /// Number of local health levels. At score n a probe takes n + 1 intervals. Default 8, for
+    /// scores 0 to 7 (LAN `AwarenessMaxMultiplier`); 1 for SWIM.
     pub awareness_levels: u32,
-    /// The least suspicion timeout in probe intervals, for up to ten members. Default 4 (LAN
+    /// Minimum suspicion timeout in probe intervals, for up to ten members. Default 4 (LAN
     /// `SuspicionMult`; Lifeguard's α, 5 in the paper's main table).
     pub suspicion_mult: u32,
-    /// The greatest suspicion timeout as a multiple of the least one. Default 6 (LAN
+    /// Maximum suspicion timeout, as a multiple of the minimum. Default 6 (LAN
     /// `SuspicionMaxTimeoutMult`; Lifeguard's β).
     pub suspicion_max_mult: u32,
-    /// Whether a suspicion begins at its greatest timeout, and independent accusers shorten it
-    /// (Lifeguard §IV.B). Otherwise it lasts the least timeout. Default yes, SWIM no.
+    /// Whether a suspicion starts at the maximum timeout, which independent confirmations shorten
+    /// (Lifeguard §IV.B). Otherwise it has the minimum timeout. Default `true`; `false` for SWIM.
     pub confirmations: bool,
-    /// Whether a ping tells a suspect of the suspicion (Lifeguard §IV.C, the buddy system).
-    /// Default yes, SWIM no.
+    /// Whether a ping tells a suspect about the suspicion (Lifeguard §IV.C, Buddy System). Default
+    /// `true`; `false` for SWIM.
     pub buddy: bool,
-    /// A broadcast is sent this often for each decimal digit of the number of members. Default 4
-    /// (LAN `RetransmitMult`).
+    /// Number of transmissions of a broadcast per decimal digit of the member count. Default 4 (LAN
+    /// `RetransmitMult`).
     pub retransmit_mult: u32,
-    /// Time between two rounds of gossip apart from probes. Default 200 ms (LAN `GossipInterval`).
+    /// Interval between dedicated gossip rounds. Default 200 ms (LAN `GossipInterval`).
     pub gossip_interval: Duration,
-    /// How many members get gossip in a round. Default 3 (LAN `GossipNodes`).
+    /// Number of recipients in each gossip round. Default 3 (LAN `GossipNodes`).
     pub gossip_nodes: usize,
-    /// For how long the dead still get gossip, so that those who live can refute; who has been
-    /// dead for longer is forgotten at the end of a pass of probes. Default 30 s (LAN
-    /// `GossipToTheDeadTime`).
+    /// How long a dead member still receives gossip, so that it can refute. After that it is reaped
+    /// at the end of a pass over the probe list. Default 30 s (LAN `GossipToTheDeadTime`).
     pub gossip_to_dead: Duration,
-    /// After how long a dead member's name may be claimed from another address. Default never (LAN
-    /// `DeadNodeReclaimTime` 0): the claim waits until the dead is forgotten. Who left may be
-    /// replaced at once.
+    /// Time after which a node at another address may take a dead member's name. With `None` it
+    /// must wait until that member is reaped. The name of a member that left is free at once.
+    /// Default `None` (LAN `DeadNodeReclaimTime` 0).
     pub dead_reclaim: Option<Duration>,
-    /// Time between two full exchanges by one node, up to 32 members; one more such time for each
-    /// doubling. Default 30 s (LAN `PushPullInterval`).
+    /// Interval between full state exchanges by one node, for up to 32 members. Each doubling of
+    /// the cluster adds one more interval. Default 30 s (LAN `PushPullInterval`).
     pub push_pull_interval: Duration,
-    /// The size of a datagram's content in bytes, before compression. Default 1400 (LAN
+    /// Maximum payload of a datagram before compression, in bytes. Default 1,400 (LAN
     /// `UDPBufferSize`).
     pub datagram_bytes_max: usize,
-    /// Whether packets and exchanges are compressed where that makes them smaller. Default yes (LAN
-    /// `EnableCompression`).
+    /// Whether packets and state exchanges are compressed if that makes them smaller. Default
+    /// `true` (LAN `EnableCompression`).
     pub compression: bool,
-    /// How long an exchange over a stream may take. Default 10 s (LAN `TCPTimeout`).
+    /// Timeout of an exchange over a stream. Default 10 s (LAN `TCPTimeout`).
     pub stream_timeout: Duration,
-    /// How long a leaving node waits for its goodbye to be sent often enough. Default 5 s (Serf
-    /// `BroadcastTimeout`).
+    /// How long a leaving node waits for the broadcast of its leave message to finish. Default 5 s
+    /// (Serf `BroadcastTimeout`).
     pub leave_timeout: Duration,
-    /// Time between attempts to reach one random failed member by a full exchange. Default never:
-    /// memberlist has none; Serf has 30 s (`ReconnectInterval`).
+    /// Interval between attempts to reconnect to one random failed member by a full state exchange.
+    /// Default `None`, as in memberlist. Serf uses 30 s (`ReconnectInterval`).
     pub reconnect: Option<Duration>,
-    /// Whether a process that starts joins the members that its node's former process knew alive,
-    /// one after the other, until one answers. Default no: memberlist has none; Serf has it as its
-    /// snapshot.
+    /// Whether a restarted process tries to join its previously known members in turn, as Serf does
+    /// with its snapshot. Default `false`, as in memberlist.
     pub rejoin: bool,
 }
 
@@ -113,8 +111,8 @@ impl Config {
         }
     }
 
-    /// SWIM with its suspicion subprotocol, at the same intervals and with the same dissemination,
-    /// without anything of Lifeguard: what the first row of its paper's tables is.
+    /// SWIM with suspicion but without Lifeguard, at the same intervals and with the same
+    /// dissemination. This is the first row of the tables in the Lifeguard paper.
     pub fn swim() -> Self {
         Self {
             nacks: false,
@@ -125,7 +123,7 @@ impl Config {
         }
     }
 
-    /// Takes the times that memberlist has for nodes across regions (`DefaultWANConfig`).
+    /// Applies memberlist's settings for nodes across regions (`DefaultWANConfig`).
     #[must_use]
     pub fn with_wan(self) -> Self {
         Self {
@@ -142,8 +140,7 @@ impl Config {
         }
     }
 
-    /// Adds what Serf has beyond memberlist to come together again: attempts to reach failed
-    /// members, and members of the past after a restart.
+    /// Enables Serf's recovery features: [`Config::reconnect`] and [`Config::rejoin`].
     #[must_use]
     pub fn with_serf(self) -> Self {
         Self {

@@ -31,7 +31,7 @@ const HEAD_BYTES: usize = 2;
 /// Six protocol versions, as bytes, with their length.
 const VERSIONS_BYTES: usize = 7;
 
-/// What crosses the network at once.
+/// A baseline packet. It is not encoded, but has the estimated size of memberlist's encoding.
 #[derive(Clone, Debug)]
 pub struct Packet {
     pub(super) messages: Vec<Message>,

@@ -1,32 +1,33 @@
-//! The protocols to compare with: `HashiCorp` memberlist's, and plain SWIM.
+//! Models of `HashiCorp` memberlist and of plain SWIM, for comparison with Convoke.
 //!
-//! Both are one state machine with other numbers ([`Config::lifeguard`], [`Config::swim`]):
+//! Both are one state machine with different settings: [`Config::lifeguard`] and [`Config::swim`].
 //!
-//! ```text
-//!   every second   ping the next of a shuffled list ── no answer in 500 ms ──▶ three helpers ping
-//!                  it, and a stream ── nothing by the end of the second ──▶ suspect it
-//!   suspicion      broadcast; refuted by a higher incarnation, or dead when its time is over
-//!   broadcasts     ride on pings and answers, and go to three random members five times a second,
-//!                  each a bounded number of times
-//!   full exchange  of all that is known with a random member, every 30 s and more seldom in large
-//!                  groups; joining is one with the seed
-//! ```
+//! | Mechanism | Behavior at the defaults |
+//! |---|---|
+//! | Probe | Every second, ping the next member of a shuffled list. After 500 ms, try three relays and a stream. Suspect the member at the end of the second |
+//! | Suspicion | Broadcast. A higher incarnation refutes it; otherwise the member is dead after the timeout |
+//! | Broadcast | Piggybacked on pings and acks, and sent to three random members every 200 ms, a bounded number of times |
+//! | Push/pull | A full state exchange with a random member every 30 s, less often in large clusters. A join is a push/pull with the seed |
 //!
-//! Sources: SWIM (Das, Gupta, Motivala 2002), Lifeguard (Dadgar, Phillips, Currey 2017), and what
-//! memberlist's documentation, issues and discussions say of its behaviour. Where memberlist differs
-//! from the papers, this is memberlist: the direct timeout is not stretched by ill health, nor is
-//! that of helpers; the dead are still sent gossip; who is dead in a full exchange is only
-//! suspected; the count of members that timeouts depend on includes the dead until they are
-//! forgotten.
+//! The sources are SWIM (Das, Gupta and Motivala, 2002), Lifeguard (Dadgar, Phillips and Currey,
+//! 2017), and memberlist's documentation, issues and discussions. Where memberlist differs from the
+//! papers, the model follows memberlist:
 //!
-//! Where sending blocks, the loop that probes and the one that gossips stand at their next packet,
-//! and suspicions run on.
+//! - Local health does not scale the timeout of a direct or indirect probe.
+//! - Dead members still receive gossip.
+//! - A member that a push/pull reports as dead is only suspected.
+//! - The member count that scales timeouts includes dead members until they are reaped.
 //!
-//! The simplifications are in the baseline's favour or without effect on what is compared: one
-//! process handles a packet at once and entirely (no handoff queue that can be full, no limit of
-//! concurrent exchanges); of what came while a process was stopped, refutations are read before
-//! suspicions are judged (an answer to a probe that is over comes too late all the same);
-//! encryption is off; there are no user messages.
+//! While sending is blocked, the probe and gossip loops stop at their next packet, and suspicion
+//! timers keep running.
+//!
+//! The simplifications favor the baseline or do not affect the comparison:
+//!
+//! - A packet is handled completely on arrival, with no handoff queue and no limit on concurrent
+//!   exchanges.
+//! - After a pause, queued refutations are read before suspicions expire. An ack for a probe that
+//!   has ended is still too late.
+//! - There is no encryption, and there are no user messages.
 
 mod awareness;
 mod blocked;
@@ -69,7 +70,7 @@ pub use message::Packet;
 /// The incarnation that a process starts at.
 const FIRST_INCARNATION: u32 = 1;
 
-/// One process of memberlist's, or of plain SWIM: a deterministic state machine.
+/// One process of the memberlist or SWIM model: a deterministic state machine.
 #[derive(Debug)]
 pub struct Baseline {
     config: Config,
@@ -104,11 +105,12 @@ pub struct Baseline {
     changed: BTreeSet<NodeId>,
 }
 
-/// What the settled members of a cluster have in common.
+/// The member list that all nodes of a settled baseline cluster share.
 #[derive(Debug)]
 pub struct Fleet(Members);
 
-/// What a node's disk keeps: nothing, but with [`Config::rejoin`] whom its last process knew alive.
+/// A baseline node's stored state. It is empty unless [`Config::rejoin`] is set, in which case it
+/// holds the live members that the last process knew.
 #[derive(Clone, Debug, Default)]
 pub struct Memory {
     contacts: Vec<Contact>,

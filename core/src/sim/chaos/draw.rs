@@ -50,7 +50,7 @@ const FORGETS_AFTER: [u64; 4] = [20, 60, 300, 300];
 const STOPPED_MAX: usize = 4;
 
 impl Schedule {
-    /// The schedule of a seed.
+    /// Generates a random schedule. The same seed gives the same schedule.
     pub fn draw(seed: u64) -> Self {
         let mut draft = Draft::new(seed);
         let forgets_after = Duration::from_secs(draft.pick(&FORGETS_AFTER));

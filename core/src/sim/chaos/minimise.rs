@@ -11,18 +11,20 @@ use super::{Outcome, run};
 /// The most runs that are spent on one schedule.
 const RUNS_MAX: usize = 400;
 
-/// A schedule that breaks something, with what is not needed for that left out.
+/// A failing schedule, reduced by [`minimise`].
 #[derive(Clone, Debug)]
 pub struct Minimised {
-    /// What is left.
+    /// The reduced schedule.
     pub schedule: Schedule,
-    /// What it comes to.
+    /// The result of running it.
     pub outcome: Outcome,
-    /// How many runs it took.
+    /// Number of runs that the reduction took.
     pub runs: usize,
 }
 
-/// Leaves out what is not needed to break what a schedule breaks. `None`: it breaks nothing.
+/// Removes steps from a failing schedule for as long as it violates the same invariant (delta
+/// debugging), in at most 400 runs. Returns `None` if the schedule does not fail.
+#[doc(alias("minimize", "shrink"))]
 pub fn minimise(schedule: &Schedule) -> Option<Minimised> {
     minimise_by(schedule, run)
 }

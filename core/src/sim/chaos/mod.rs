@@ -1,10 +1,12 @@
-//! Chaos: whatever can happen, at random, and what must hold all the same.
+//! Chaos testing: random fault schedules with invariant checks.
 //!
-//! A [`Schedule`] is a storm as data: what happens to which node, when. It is drawn from a seed,
-//! run in a [`World`](super::World) whose checkers look at every step, and judged at its end: when
-//! everything is mended, those who belong together find together, soon and for good, and nobody
-//! else is among them. A step that makes no sense (any more) is skipped, so that a schedule which
-//! breaks something can be made smaller: [`minimise`].
+//! A [`Schedule`] is a timed list of faults and commands, usually [drawn](Schedule::draw) from a
+//! seed. [`run`] executes it in a [`World`](super::World) and checks invariants after every step.
+//! It then repairs all faults, and checks that the cluster converges in time, stays converged, and
+//! contains no node that left or was removed.
+//!
+//! A step that does not apply in the current state is skipped, which lets [`minimise`] delete steps
+//! from a failing schedule.
 
 mod closing;
 mod commands;
@@ -28,25 +30,25 @@ use super::check::{Invariant, Violation};
 use crate::config::Config;
 use storm::Storm;
 
-/// What a schedule came to.
+/// The result of running a schedule.
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
-    /// Stands for everything that happened: equal for equal schedules, on every machine.
+    /// The [trace hash](super::World::trace). Equal schedules have equal hashes on every machine.
     pub trace: u64,
-    /// What did not hold. The run ends with the first.
+    /// The violated invariants. The run stops after the first violation.
     pub violations: Vec<Violation>,
-    /// What was done, and for a run that went wrong what everyone held at its end.
+    /// A readable log of the steps and, after a violation, the nodes' final member lists.
     pub story: String,
-    /// How long it took from the mending of everything until those who belong together held each
-    /// other, and nobody else.
+    /// The time from the repair of all faults until the cluster converged, or `None` if it did not.
     pub converged_after: Option<Duration>,
-    /// How long the world existed.
+    /// The simulated duration of the run.
     pub lasted: Duration,
-    /// How many steps made sense.
+    /// Number of steps that were not skipped.
     pub applied: usize,
 }
 
-/// Runs a schedule.
+/// Runs a schedule. A panic during its steps or checks is caught, and reported as a violation of
+/// [`Invariant::NothingPanics`].
 pub fn run(schedule: &Schedule) -> Outcome {
     run_with(schedule, schedule.config(), |_| {})
 }

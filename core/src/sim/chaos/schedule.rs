@@ -13,128 +13,132 @@ const ONE_MOVES_OF: usize = 4;
 /// The most nodes that a storm ever has.
 pub(super) const NODES_MAX: usize = 24;
 
-/// What happens to a cluster.
+/// A timed list of faults and commands for a simulated cluster.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Schedule {
-    /// From which all else is drawn: how long packets take, and every choice of the nodes.
+    /// The seed for all other randomness in the run, such as packet delays and the nodes' choices.
     pub seed: u64,
-    /// How many nodes are the cluster when it begins: the numbers below this one. The numbers from
-    /// it on are newcomers, up to 24 in all.
+    /// The initial cluster size. Nodes with this index or a higher one start outside the cluster.
+    /// There are at most 24 nodes in all.
     pub nodes: usize,
-    /// After how long failed and left members are forgotten.
+    /// The nodes' [`Config::autoclean`]: the time after which failed and left members are reaped.
     pub forgets_after: Duration,
-    /// What happens, each so long after what was before it.
+    /// The steps, each with its delay after the previous one.
     pub steps: Vec<(Duration, Step)>,
 }
 
-/// Something that happens. Nodes are named by their numbers.
+/// A fault, a repair or a command. Nodes are identified by their index.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
-    /// A process ends without a word, and its host with it.
+    /// The node's process and host stop without a leave message.
     Crash(usize),
-    /// A process ends without a word; its host refuses what is sent to it.
+    /// The node's process is killed. Its host keeps running and reports the port as closed.
     Kill(usize),
-    /// A process says goodbye and ends. It comes back at its next start.
+    /// The node shuts down gracefully. It rejoins at its next start.
     Shutdown(usize),
-    /// A process begins on a node that has none.
+    /// A process starts on a stopped node.
     Start {
-        /// Which node.
+        /// The node.
         node: usize,
-        /// Where it listens from now on.
+        /// Its address from now on.
         place: Place,
-        /// It has lost its data directory, and founds a cluster.
+        /// Whether it has lost its data directory, and so founds a new cluster.
         forgets: bool,
-        /// What its host's clock shows from now on, where that changes.
+        /// The host's new clock settings, or `None` to keep them.
         clock: Option<Clock>,
     },
-    /// Nothing of a process runs, until it is resumed.
+    /// The node's process is paused until [`Step::Resume`].
     Freeze(usize),
-    /// What a process sends is held, and what is sent to it; its timers run.
+    /// The node's packets are held in both directions until [`Step::Resume`]. Its timers keep
+    /// running.
     Block(usize),
-    /// A host is suspended, and its clock stands still until it is resumed.
+    /// The node's host is suspended, and its clock stops until [`Step::Resume`].
     Suspend(usize),
-    /// A process that was frozen, blocked or suspended runs again.
+    /// A frozen, blocked or suspended node runs again.
     Resume(usize),
-    /// Everything takes a node so many times longer than others. Of all nodes at most one is slow.
+    /// The node's CPU becomes slower by this factor. At most one node is slow at a time.
     Slow(usize, u32),
-    /// No node is slow.
+    /// The slow node returns to normal speed.
     Quicken,
-    /// The clock of a process that runs jumps forward.
+    /// The clock of a running node jumps forward by this duration.
     Jump(usize, Duration),
-    /// A host's clock runs so much faster than others, in millionths.
+    /// The node's clock runs faster by this many parts per million.
     Drift(usize, i64),
-    /// A node (a newcomer, one that left or was removed, or one that is cut off) asks to be let in.
+    /// A node that is new, has left, was removed or is cut off asks to join.
     Join {
-        /// Which node.
+        /// The joining node.
         node: usize,
-        /// By whom.
+        /// The member that it contacts.
         by: usize,
     },
-    /// A node leaves.
+    /// The node leaves the cluster gracefully.
     Leave(usize),
-    /// A member is removed.
+    /// An operator removes a member.
     ForceLeave {
-        /// Which.
+        /// The member to remove.
         node: usize,
-        /// By whom.
+        /// The node that executes the command.
         by: usize,
     },
-    /// The network falls apart into groups.
+    /// The network is partitioned into these groups.
+    #[doc(alias = "partition")]
     Cut(Vec<Vec<usize>>),
-    /// Nothing of what later groups send reaches the first one.
+    /// Packets from the other groups to the first group are dropped.
     CutOneWay(Vec<Vec<usize>>),
-    /// Two nodes do not reach each other.
+    /// The link between two nodes fails in both directions.
     CutPair(usize, usize),
-    /// Nothing of what the first sends reaches the second.
+    /// Packets from the first node to the second are dropped.
     CutLink(usize, usize),
-    /// Between two nodes only streams pass.
+    /// Datagrams between two nodes are dropped, but streams pass.
     CutDatagrams(usize, usize),
-    /// All cuts end.
+    /// All partitions and failed links are repaired.
+    #[doc(alias = "heal")]
     Mend,
-    /// So many packets of a hundred are lost.
+    /// This percentage of all packets is lost.
     Loss(u8),
-    /// So many packets of a hundred are lost that a node sends, and that are sent to it.
+    /// One node loses a percentage of its packets.
     HostLoss {
-        /// Which node.
+        /// The node.
         node: usize,
-        /// Of what it sends.
+        /// The percentage of outgoing packets that is lost.
         sent: u8,
-        /// Of what is sent to it.
+        /// The percentage of incoming packets that is lost.
         received: u8,
     },
-    /// So many datagrams of a hundred arrive twice.
+    /// This percentage of datagrams is duplicated.
     Repeat(u8),
-    /// So many packets of a hundred are held up, and overtaken.
+    /// This percentage of packets is delayed, and so reordered.
     HoldUp(u8),
-    /// What each host can send and receive, in bytes a second.
+    /// Sets every host's bandwidth in each direction, in bytes per second. `None` is unlimited.
     Bandwidth(Option<u64>),
-    /// What one host can send and receive, in bytes a second.
+    /// Sets one host's bandwidth in each direction, in bytes per second. `None` removes its own
+    /// limit.
     HostBandwidth(usize, Option<u64>),
-    /// How many bytes wait for a narrow link, before more are dropped.
+    /// Sets the queue size of links with limited bandwidth, in bytes.
     Backlog(u64),
-    /// How many packets a process's socket holds that it has not read.
+    /// Sets the size of every socket's receive buffer, in packets.
     Socket(usize),
-    /// How long packets take.
+    /// Sets the latency model.
     Travel(Net),
 }
 
-/// Where a process listens.
+/// The address at which a restarted node listens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// Where the one before it did.
+    /// Its previous address.
     Same,
-    /// Where nobody ever did.
+    /// An unused address, derived from the node's index and this number.
     New(u8),
-    /// Where another node did that is down now.
+    /// The address of this other node, which is stopped.
     Of(usize),
 }
 
-/// A host's clock.
+/// The error of a host's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Clock {
-    /// How far ahead of the others it is, in seconds.
+    /// The offset from true time in seconds. Positive is ahead.
     pub ahead: i64,
-    /// How much faster it runs, in millionths.
+    /// The drift in parts per million. Positive is faster.
     pub ppm: i64,
 }
 

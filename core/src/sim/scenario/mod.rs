@@ -23,14 +23,22 @@ use super::protocol::Protocol;
 use super::report::{Contender, Net, Progress, Resource, Run, Scenario, Setup};
 use crate::engine::Engine;
 
-/// Runs a scenario once. `progress` is told how far it is now and then.
+/// Runs a scenario once, and calls `progress` periodically. The same setup and seed give the same
+/// result.
+///
+/// # Panics
+/// The setup is not validated. The run may panic if it has fewer than two nodes, more sides than
+/// nodes, or an invalid [`Setup::config`].
 pub fn run(setup: &Setup, seed: u64, progress: &mut dyn FnMut(Progress)) -> Run {
     run_starved(setup, None, seed, progress)
 }
 
-/// Starves a fleet of a resource for [`Params::duration`](super::report::Params::duration), in
-/// place of [`Setup::scenario`]. [`Run::healed`] is the time from the end of that until all views
-/// agree, all nodes have quorum and the traffic is back to idle.
+/// Runs an overload scenario in place of [`Setup::scenario`]: restricts a resource for
+/// [`Params::duration`](super::report::Params::duration). [`Run::healed`] is the time from the end
+/// of that until all member lists agree, all nodes have quorum and the traffic is back to idle.
+///
+/// # Panics
+/// In the same cases as [`run`].
 pub fn run_overload(
     setup: &Setup,
     starved: Resource,

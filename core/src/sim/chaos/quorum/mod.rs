@@ -34,7 +34,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Rule {
-    /// [`crate::voting`].
+    /// Nodes count quorum against a voter set: see [`crate::voting`].
     Voting,
     /// Each node counts its own member list, as in version 0.1.0. Both checkers reject it.
     MemberCount,
