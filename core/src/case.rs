@@ -1,13 +1,13 @@
-//! The casebook: what was seen, said and decided about members of late, for whoever asks why.
+//! The decision log: what a node recently observed and decided about members.
 //!
-//! A list that says `failed` answers "what", and at night the question is "why": who accused the
-//! node, by which path, did anybody else look, what did it say itself? Each node notes what it saw
-//! of that with its own eyes. It notes turning points only (an accusation, an answer to one, a
-//! verdict, a change of state) and never a packet, so that a fleet in which nothing happens notes
-//! nothing. What is noted decides nothing: findings are told, and never merged or acted on.
+//! The log explains why a member is in its state: which nodes suspected it, which paths were tried,
+//! and how it responded. It records suspicions, refutations, failure declarations and state
+//! changes, but not packets, so an idle cluster adds nothing to it. It is diagnostic only and never
+//! affects the protocol. Read it with [`Engine::findings`](crate::Engine::findings).
 //!
-//! The newest are kept: [`FINDINGS_MAX`] in all, and [`FINDINGS_A_MEMBER_MAX`] about one member, so
-//! that one that comes and goes does not push out what is known of the others.
+//! A node keeps the newest [`FINDINGS_MAX`] entries, and at most [`FINDINGS_A_MEMBER_MAX`] about
+//! one member, so that a flapping member does not displace the others.
+#![doc(alias = "decision log")]
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -19,135 +19,155 @@ use crate::member::Incarnation;
 use crate::name::NodeName;
 use crate::time::Instant;
 
-/// The most findings that a node keeps; the oldest goes first. A finding takes some hundred bytes.
+/// Maximum number of entries in the decision log. The oldest is dropped first.
 pub const FINDINGS_MAX: usize = 256;
-/// The most of them about one member; its oldest goes first.
+/// Maximum number of entries about one member. Its oldest is dropped first.
 pub const FINDINGS_A_MEMBER_MAX: usize = 32;
 
-/// One thing that a node saw, heard or decided about a member.
+/// An entry of the decision log.
+#[doc(alias = "decision log")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// When.
+    /// When the entry was recorded.
     pub at: Instant,
-    /// About whom.
+    /// The member that the entry is about.
     pub about: NodeName,
-    /// The incarnation that it concerns.
+    /// The member's incarnation that the entry refers to.
     pub incarnation: Incarnation,
-    /// What.
+    /// What was observed or decided.
     pub what: What,
 }
 
-/// What was seen, heard or decided. Grows at its end only: findings travel between versions.
+/// An observation or decision about a member.
+///
+/// Nodes of different releases exchange these values, so the order of the variants is fixed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum What {
-    /// This node found it silent, and accuses it.
+    /// The member did not respond to this node, which now suspects it. The exception is
+    /// [`What::CRASH_HINT`].
     Silent {
-        /// What it tried.
+        /// How this node checked the member.
         way: Way,
-        /// Its host said besides that nothing listens at its port.
+        /// Whether a port check also found the member's port closed.
         refused: bool,
     },
-    /// Somebody else accuses it.
+    /// Another node suspects the member.
+    #[doc(alias = "suspected")]
     Accused {
-        /// Who; `None` where that one is not known here any more.
+        /// The suspecting node, or `None` if it is no longer known.
         by: Option<NodeName>,
-        /// Who passed it on: then it is a verdict that too few had confirmed to be believed. `None`
-        /// where the accuser said it itself.
+        /// The node that forwarded the report, if it was a failure declaration that this node
+        /// treated as a suspicion. `None` if the suspecting node sent it directly.
         via: Option<NodeName>,
-        /// The accuser was refused at its port.
+        /// Whether the suspecting node found the member's port closed.
         refused: bool,
     },
-    /// It answered when this node looked for itself.
+    /// The member answered this node's confirmation probe, or the probe after a crash hint.
     Answered,
-    /// It answered what it had been accused for not answering: late.
+    /// The member answered a probe after its timeout, which cleared the suspicion.
     AnsweredLate,
-    /// It spoke up against a suspicion, at this higher incarnation.
+    /// The member refuted a suspicion. [`Finding::incarnation`] is its new incarnation.
     Refuted,
-    /// This node withdrew its accusation: it had heard nobody else either.
+    /// This node withdrew its suspicion, because it had received nothing from any other member
+    /// either.
     Withdrawn,
-    /// The time to refute is over: this node found it failed.
+    /// The suspicion ended without a refutation, and this node declared the member failed.
+    #[doc(alias = "failure declaration")]
     Convicted {
-        /// Who accused it, this node included.
+        /// The nodes that suspected the member, including this one.
         accusers: Vec<NodeName>,
-        /// Enough of them were refused at its port.
+        /// Whether enough of them found the member's port closed.
         refused: bool,
     },
-    /// This node took over that it failed.
+    /// This node accepted another node's report that the member failed.
+    #[doc(alias = "accepted failure declaration")]
     Believed {
-        /// Whose verdict that was, where it is known.
+        /// The node that declared the failure, if known.
         by: Option<NodeName>,
-        /// From whom it came.
+        /// The node that delivered the report, if known.
         via: Option<NodeName>,
-        /// How many had accused it; 0 where that is not known.
+        /// Number of nodes that suspected the member, or 0 if unknown.
         accusers: u8,
-        /// Enough of them were refused at its port.
+        /// Whether enough of them found the member's port closed.
         refused: bool,
     },
-    /// Others held it as failed; it did not answer this node either, and so it is failed here too.
+    /// Another node reported the member as failed, and it did not answer this node's confirmation
+    /// probe either. This node marked it failed.
     Confirmed,
-    /// It is back: it had failed, or left.
+    /// The member is alive again after it had failed or left.
     Returned,
-    /// It is another process than before.
+    /// A new process runs under the member's name.
     Restarted,
-    /// It said goodbye.
+    /// The member left gracefully.
     Left,
-    /// An operator removed it.
+    /// An operator removed the member.
     Removed {
-        /// From whom this node heard of it; `None` where it was told to do it.
+        /// The node that reported the removal, or `None` if this node executed the command.
         via: Option<NodeName>,
     },
-    /// It was failed, or gone, for so long that it was forgotten.
+    /// The member had failed or left, and was reaped from the member list.
+    #[doc(alias = "reaped")]
     Forgotten,
-    /// The node itself: it was accused, and said that it lives.
+    /// This node was suspected and refuted the suspicion. The entry is about the local node.
+    #[doc(alias = "refuted")]
     Denied {
-        /// Who accused it, where that is known.
+        /// The suspecting node, if known.
         by: Option<NodeName>,
     },
-    /// The node itself: another process has its name and started earlier, so this one goes on alone.
+    /// An older process has this node's name, so this node continues alone. The entry is about the
+    /// local node.
+    #[doc(alias = "name conflict")]
     GaveWay,
-    /// A process at another address has its name, though this one had not failed: it moved, or two run
-    /// at a time.
+    /// A process at another address took the name of a live member. Either the member moved, or two
+    /// processes use one name.
     Replaced {
-        /// Where the one is that has the name now.
+        /// The gossip address of the process that now has the name.
         at: SocketAddr,
     },
-    /// It was remembered from before this node's start, and had not come since: it is failed.
+    /// The member was stored before this node restarted and has not been seen since. This node
+    /// marked it failed.
     Missed {
-        /// Its host said that nothing listens at its port.
+        /// Whether a port check found the member's port closed.
         refused: bool,
     },
-    /// It is back at another address: it had failed, or left, and moved, or another process took its
-    /// name over.
+    /// The member had failed or left, and is alive again at another address. It moved, or another
+    /// process took its name.
     Moved {
-        /// Where it is now.
+        /// The member's new gossip address.
         at: SocketAddr,
     },
-    /// It is a new member, though of its name more is told here: it had been removed, or forgotten.
+    /// The member joined as a new member. Earlier entries with its name are from before it was
+    /// removed or reaped.
     Admitted,
 }
 
 impl What {
-    /// This node received a crash hint, and probes the member. It is a value that no other finding
-    /// has, because a new variant would break exhaustive matches and older readers.
+    /// This node received a crash hint and is probing the member.
+    ///
+    /// No other entry has this value. It is a constant because a new variant would break exhaustive
+    /// matches and older readers.
     pub const CRASH_HINT: Self = Self::Silent {
         way: Way::Knock,
         refused: false,
     };
 }
 
-/// How a member was found silent.
+/// How this node checked a member that did not respond.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Way {
-    /// A probe: a datagram and a reliable try, and others were asked to try as well.
+    /// A regular probe: by datagram, by stream, and indirectly through other members.
     Probe {
-        /// Who heard nothing of it either.
+        /// The relays that reported no ack from the member.
         heard_nothing: Vec<NodeName>,
-        /// Who was asked and said nothing.
+        /// The relays that did not reply.
         said_nothing: Vec<NodeName>,
     },
-    /// As one of its observers this node looked for itself, by a datagram and a reliable try.
+    /// A confirmation probe, by datagram and by stream, after another node's report.
+    #[doc(alias = "confirmation probe")]
     Trial,
-    /// It accused the member before, and its host refused only now.
+    /// A port check found the port closed after this node already suspected the member. Also used
+    /// by [`What::CRASH_HINT`].
+    #[doc(alias = "port check")]
     Knock,
 }
 

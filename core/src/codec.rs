@@ -1,20 +1,21 @@
-//! Packets to bytes and back: the one place that knows the wire format.
+//! The wire format: encodes and decodes packets.
 //!
-//! Intuition: a packet is a short header and a row of envelopes. An envelope says its kind and its
-//! length before its content, so that a reader may step over what it does not know: a node of the
-//! next version can say new things in a packet that this one still understands the rest of.
+//! A packet is a header followed by messages. Each message starts with its kind and length, so a
+//! node can skip kinds that a later release added.
 //!
 //! ```text
 //!   packet   version u8 │ cluster tag u32 LE │ fingerprint u64 LE │ message …
 //!   message  kind u8 │ length varint u32 │ body
 //! ```
 //!
-//! Rules: bodies are [postcard](https://postcard.jamesmunns.com/wire-format) of the payload's
-//! struct. Unknown kinds are skipped. Bytes after a known body's last field are ignored: later
-//! versions may append fields. Whatever decodes keeps every limit named here, and nothing is
-//! allocated on the word of a length field: lists grow as their elements arrive. A packet that
-//! breaks a rule is refused whole. There is no count of messages in the header: what ends between
-//! two messages is a shorter packet (datagrams and streams do not end early by themselves).
+//! - A body is the [postcard](https://postcard.jamesmunns.com/wire-format) encoding of the
+//!   message's payload.
+//! - Bytes after the last known field of a body are ignored, so later releases can append fields.
+//! - The decoder enforces every limit in this module, and rejects the whole packet if one is
+//!   exceeded. The encoder does not check them.
+//! - A length field never causes an allocation. Lists grow as their elements are decoded.
+//! - The header has no message count, so input that ends between two messages decodes as a shorter
+//!   packet. The transport must deliver whole packets.
 
 use std::sync::Arc;
 
@@ -31,74 +32,75 @@ use crate::message::{
 use crate::name::NodeId;
 use crate::voting::VotePacket;
 
-/// The version of the wire format that this build speaks.
+/// The version of the wire format. Packets with any other version are rejected.
 pub const WIRE_VERSION: u8 = 1;
-/// The bytes of a packet without messages.
+/// Size of the packet header, in bytes.
 pub const HEADER_BYTES: usize = 1 + 4 + 8;
-/// The largest packet, in bytes: the bound of what a stream may bring.
+/// Maximum size of a packet, in bytes. Datagrams have the lower limit
+/// [`Config::datagram_bytes_max`](crate::Config::datagram_bytes_max).
 pub const PACKET_BYTES_MAX: usize = 1 << 20;
-/// The most messages in a packet, unknown ones included.
+/// Maximum number of messages in a packet, including those of unknown kinds.
 pub const MESSAGES_MAX: usize = 1024;
-/// The most verdicts in a [`Message::Verdicts`].
+/// Maximum number of failure declarations in a [`Message::Verdicts`].
 pub const VERDICTS_MAX: usize = 1024;
-/// The most members in a [`Message::Refutations`].
+/// Maximum number of refutations in a [`Message::Refutations`].
 pub const REFUTATIONS_MAX: usize = 1024;
-/// The most members that a [`JoinGranted`] names.
+/// Maximum number of members in a [`JoinGranted`].
 pub const GRANTED_MEMBERS_MAX: usize = 1024;
-/// The longest name of a cluster in bytes.
+/// Maximum length of a cluster name, in bytes.
 pub const CLUSTER_NAME_BYTES_MAX: usize = 255;
 
-/// Why bytes are not a packet. The sender is at fault; nothing of the packet was taken.
+/// Why a packet could not be decoded. None of its messages is returned.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum DecodeError {
-    /// There are too many bytes.
+    /// The packet exceeds [`PACKET_BYTES_MAX`].
     #[error("packet of {bytes} bytes exceeds the limit of {PACKET_BYTES_MAX}")]
     TooLarge {
-        /// How many.
+        /// The size of the packet, in bytes.
         bytes: usize,
     },
-    /// The bytes end inside the header.
+    /// The packet is shorter than [`HEADER_BYTES`].
     #[error("truncated packet header")]
     Header,
-    /// The sender speaks another version of the format.
+    /// The packet's version is not [`WIRE_VERSION`].
     #[error("unsupported wire version {theirs}: this node uses version {WIRE_VERSION}")]
     Version {
-        /// Which one.
+        /// The version in the packet.
         theirs: u8,
     },
     /// There are more than [`MESSAGES_MAX`] messages.
     #[error("the packet has more than {MESSAGES_MAX} messages")]
     TooManyMessages,
-    /// The bytes end inside a message.
+    /// The packet ends inside a message.
     #[error("truncated message of kind {kind}")]
     Truncated {
         /// The message's kind.
         kind: u8,
     },
-    /// A body is not what its kind says.
+    /// A message's length or body is not a valid encoding for its kind.
     #[error("malformed message of kind {kind}")]
     Malformed {
         /// The message's kind.
         kind: u8,
     },
-    /// A body is well formed, but breaks a limit or a rule that holds for its values.
+    /// A message is well formed, but exceeds a limit or has an invalid value.
     #[error("invalid message of kind {kind}: {rule}")]
     Rule {
         /// The message's kind.
         kind: u8,
-        /// The rule.
+        /// A description of the violated rule.
         rule: &'static str,
     },
 }
 
-/// The bytes of a packet.
+/// Encodes a packet.
 pub fn encode(packet: &Packet) -> Vec<u8> {
     let mut out = Vec::with_capacity(128);
     encode_into(packet, &mut out);
     out
 }
 
-/// Appends the bytes of a packet to `out`.
+/// Encodes a packet and appends it to `out`.
 pub fn encode_into(packet: &Packet, out: &mut Vec<u8>) {
     put_header(packet.cluster, packet.fingerprint, out);
     for message in &packet.messages {
@@ -106,10 +108,11 @@ pub fn encode_into(packet: &Packet, out: &mut Vec<u8>) {
     }
 }
 
-/// The packet of some bytes.
+/// Decodes a packet, skipping messages of unknown kinds. Voting messages are skipped too, so try
+/// [`decode_vote`] first.
 ///
 /// # Errors
-/// When the bytes break the format or a limit: see [`DecodeError`].
+/// If the bytes are malformed or exceed a limit: see [`DecodeError`].
 pub fn decode(bytes: &[u8]) -> Result<Packet, DecodeError> {
     if bytes.len() > PACKET_BYTES_MAX {
         return Err(DecodeError::TooLarge { bytes: bytes.len() });
@@ -138,10 +141,10 @@ pub fn encode_vote(packet: &VotePacket) -> Vec<u8> {
     out
 }
 
-/// Decodes a voting packet. `None`: the bytes are not one; pass them to [`decode`].
+/// Decodes a voting packet. Returns `None` for any other input, which should go to [`decode`].
 ///
 /// # Errors
-/// When a voting packet breaks the format or a limit.
+/// If a voting packet is malformed or exceeds a limit.
 pub fn decode_vote(bytes: &[u8]) -> Result<Option<VotePacket>, DecodeError> {
     let Some([kind::VOTE, rest @ ..]) = bytes.get(HEADER_BYTES..) else {
         return Ok(None);
@@ -168,7 +171,7 @@ fn put_header(cluster: ClusterTag, fingerprint: Fingerprint, out: &mut Vec<u8>) 
     out.extend_from_slice(&fingerprint.0.to_le_bytes());
 }
 
-/// How many bytes a message adds to a packet, its kind and length included.
+/// Encoded size of a message in bytes, including its kind and length.
 pub fn message_bytes(message: &Message) -> usize {
     let body = match message {
         Message::Ping(ping) => size(ping),

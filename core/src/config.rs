@@ -1,4 +1,4 @@
-//! The engine's numbers: what each one means, and what it costs.
+//! The engine's timers, limits and partition policies, with presets for three kinds of network.
 
 mod tuning;
 mod validate;
@@ -15,143 +15,187 @@ const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
-/// Everything that can be tuned. Start from [`Config::lan`], [`Config::wan`] or
-/// [`Config::local`] and change single values: `Config { probe_interval: …, ..Config::lan() }`; or
-/// say what is wanted of the detector, and let its values follow: [`Config::tuned`].
+/// The engine's settings.
+///
+/// Start from [`Config::lan`], [`Config::wan`] or [`Config::local`] and override single fields, or
+/// derive the failure detector's timers from a target with [`Config::tuned`]. The defaults below
+/// are those of [`Config::lan`]. The engine does not check its settings: call [`Config::validate`].
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use convoke_core::Config;
+///
+/// let config = Config {
+///     probe_interval: Duration::from_millis(500),
+///     ..Config::lan()
+/// };
+/// config.validate()?;
+/// # Ok::<(), convoke_core::config::ConfigError>(())
+/// ```
 #[derive(Clone, Debug, PartialEq)]
 pub struct Config {
-    /// The time within which a member is met by one of its observers, about: probed by it, or probing it.
-    /// Shorter detects faster and costs messages in proportion. Default 1 s.
+    /// Approximate interval between probes involving each member. A lower value detects failures
+    /// sooner and sends proportionally more packets. Default 1 s.
     pub probe_interval: Duration,
-    /// The least time that a direct probe waits for its answer. Below the pauses that healthy
-    /// hosts make, slow nodes start to flap. Default 200 ms.
+    /// Lower bound of the adaptive timeout for a direct probe. Too low a value makes slow nodes
+    /// flap. Default 200 ms.
     pub probe_timeout_min: Duration,
-    /// The most time that a direct probe waits, however slow the target has been. Default 500 ms.
+    /// Upper bound of the adaptive timeout for a direct probe. Must be at least
+    /// [`Config::probe_timeout_min`], and should not exceed [`Config::probe_interval`]. Default
+    /// 500 ms.
     pub probe_timeout_max: Duration,
-    /// How many helpers are asked to probe a target that did not answer: those of its observers that
-    /// know each other, of whom a prober that is none of them asks two. More than three are any
-    /// members. Default 3.
+    /// Number of members asked to probe a target indirectly after a direct probe times out. The
+    /// target's primary observers are asked first. Up to a value of 3, a prober that is not one of
+    /// them may ask only two. Default 3.
     pub indirect_probes: usize,
-    /// Whom to probe. Default: the members that this node observes on the rings.
+    /// Members to probe. Default [`ProbeTargets::Observed`].
     pub probe_targets: ProbeTargets,
-    /// Every so many probes one goes to a random member, so that no divergence of views stays
-    /// unseen. A cold connection costs thirty probes on a warm one. Default 160.
+    /// One in this many probes goes to a random member, to detect diverging member lists. Such a
+    /// probe usually needs a new connection. Default 160.
     pub random_probe_every: u32,
-    /// The worst local health. Higher is more forgiving towards others while this node is ill, but
-    /// slows a minority side so much that its suspicions outlive a heal. Default 3.
+    /// Maximum local health score (Lifeguard). A higher value makes a degraded node slower to
+    /// suspect others, so the suspicions of a minority side may outlast a partition. Default 3.
     pub awareness_max: u32,
-    /// The least time between suspicion and verdict, reached with enough accusers. Default 3 s.
+    /// Minimum suspicion timeout: the time from suspect to failed once enough members confirm the
+    /// suspicion. Default 3 s.
     pub suspicion_min: Duration,
-    /// The time between suspicion and verdict with one accuser. Default 12 s.
+    /// Maximum suspicion timeout: the time from suspect to failed without any confirmation. Should
+    /// be at least [`Config::suspicion_min`]. Default 12 s.
     pub suspicion_max: Duration,
-    /// How many members must accuse before others believe a verdict unexamined. A member has ten
-    /// observers at the most, so more than ten never do. Default 3.
+    /// Number of members that must suspect a node before others accept its failure without probing
+    /// it themselves. Each node is monitored by up to 10 members. Default 3.
+    #[doc(alias = "failure declaration quorum")]
     pub verdict_quorum: u8,
-    /// After how long a member's flaps count for half. Default 60 s.
+    /// Half-life of a member's flap count. Recent flaps lengthen that member's suspicion timeout.
+    /// Default 60 s.
     pub flap_half_life: Duration,
-    /// A node that has heard nobody for this long does not judge: the fault may be its own.
-    /// Default 1.5 s.
+    /// A node that has received nothing for this long assumes it may be isolated and stops
+    /// declaring members failed. Default 1.5 s.
     pub silence_min: Duration,
-    /// After this long in silence it judges after all: it may be the last one. Default 3 min: longer
-    /// than machines stand still that come back.
+    /// Time after which a node that still receives nothing resumes declaring members failed,
+    /// because it may be the last one running. Should be at least [`Config::silence_min`]. Default
+    /// 3 min.
     pub silence_max: Duration,
-    /// A wake-up this late is a stall of this node's own, and shifts its verdicts. Default 50 ms.
+    /// A timer that fires this late counts as a local stall and postpones failure declarations.
+    /// Default 50 ms.
     pub stall_min: Duration,
-    /// Whether primary observers hold an idle TCP connection to the gossip port's number, which
-    /// the kernel closes when the process dies: see [`Engine::watched`](crate::Engine::watched).
-    /// Detects a crash in milliseconds, for about nine descriptors. Default yes.
+    /// Whether to detect a crashed process in milliseconds through idle TCP connections on the
+    /// gossip port's number. The driver holds the connections, which take about nine file
+    /// descriptors: see [`Engine::watched`](crate::Engine::watched). Default `true`.
     pub crash_hints: bool,
 
-    /// How many ring neighbours get news at once. Default 4 (one more above 10 % loss).
+    /// Number of hash ring neighbors that receive each new update immediately. One more is used
+    /// under heavy packet loss. Default 4.
     pub fanout: usize,
-    /// Has no effect: a leave is gossiped with [`Config::fanout`]. Kept so that existing
-    /// configurations still load.
+    /// No effect: a leave message is gossiped with [`Config::fanout`]. Kept for compatibility.
+    #[doc(alias = "leave fanout")]
     pub goodbye_fanout: usize,
-    /// Batching delay for updates on an idle node. Grows under load up to
-    /// [`Config::gossip_interval`]. Default 3 ms.
+    /// Minimum delay for batching updates into one packet. Grows up to [`Config::gossip_interval`]
+    /// under load. Default 3 ms.
     pub coalesce_min: Duration,
-    /// Time between repetitions of news to random ring neighbours. Default 200 ms.
+    /// Interval between retransmissions of an update. Default 200 ms.
     pub gossip_interval: Duration,
-    /// How often a rumor is repeated at most, after its first flush; each time that it is heard again
-    /// counts as one. Default 3.
+    /// Maximum number of retransmissions of an update after it is first sent. Each duplicate that
+    /// the node receives counts as one. Default 3.
     pub retransmits_max: u8,
-    /// The size of a datagram's payload in bytes. Default 1100: below what every path carries.
+    /// Maximum payload of a gossip datagram, in bytes. Default 1,100, which fits QUIC's minimum
+    /// packet size.
     pub datagram_bytes_max: usize,
 
-    /// Time between seeing a difference and comparing, drawn at random. Default 50..250 ms.
+    /// Lower and upper bound of the random delay between noticing a different member list on a peer
+    /// and starting an anti-entropy sync. Default 50 ms to 250 ms.
     pub reconcile_delay: (Duration, Duration),
-    /// The longest time that changes of one's own put a comparison off. Default 3 s.
+    /// Maximum time that changes to the local member list can postpone an anti-entropy sync.
+    /// Default 3 s.
     pub reconcile_delay_max: Duration,
-    /// The least time between two comparisons that one node begins. Default 1 s.
+    /// Minimum interval between anti-entropy syncs started by this node. Default 1 s.
     pub reconcile_interval: Duration,
-    /// How many members are examined at once because others hold them as failed. Default 512.
+    /// Maximum number of concurrent confirmation probes of members that other nodes report as
+    /// failed. Default 512.
+    #[doc(alias = "confirmation probe")]
     pub challenges_max: usize,
 
-    /// Whether to contact failed members, those that discovery finds as well, and addresses of the
-    /// past. Where not, a node that hears nobody gives all others up, as they do it. Default yes.
+    /// Whether to keep contacting failed members and previously known addresses, so that the
+    /// cluster merges again after a partition. If `false`, discovery does not contact failed
+    /// members either, and an isolated node declares all other members failed. Default `true`.
     pub autoheal: bool,
-    /// Mean time between such contacts; at rest each may wait up to 2 s more for something else to do. Default 5 s.
+    /// Average interval between attempts to reconnect to failed members and previously known
+    /// addresses. An idle node may delay an attempt by up to 2 s. Default 5 s.
     pub heal_interval: Duration,
-    /// For how long news also go straight to a member that just came back, and its verdicts are
-    /// accusations. Default 3 s.
+    /// How long a recovered member receives all updates directly, in addition to normal gossip.
+    /// During that time its failure declarations are treated as suspicions. Default 3 s.
+    #[doc(alias = "temporary gossip peer")]
     pub bridge: Duration,
-    /// After how long a failed or left member is forgotten. Default 5 min; `None` keeps it.
+    /// Time after which a failed or left member is reaped from the member list; `None` disables
+    /// reaping. Only a side with quorum reaps failed members. Use the same value on all nodes.
+    /// Default 5 min.
+    #[doc(alias = "reap")]
     pub autoclean: Option<Duration>,
-    /// When this node's side of a partition counts as having quorum. Default: a majority.
+    /// When the node reports quorum. Default [`QuorumRule::Majority`].
     pub quorum: QuorumRule,
-    /// Which side has quorum when a majority is asked for and the members are split evenly. Default:
-    /// neither.
+    /// Which side of an even split of the voters has majority quorum. Use the same value on all
+    /// nodes. Default [`QuorumTie::None`].
     pub quorum_tie: QuorumTie,
-    /// Which side of a partition gives up. Default: none does.
+    /// Which side of a partition stays up. Use the same value on all nodes. Default
+    /// [`SplitBrain::Off`].
     pub split_brain: SplitBrain,
-    /// How long a side must have been losing before its nodes go down. Default 20 s.
+    /// How long a node must be on the losing side before [`Config::split_brain`] downs it. With
+    /// such a policy it should be at least [`Config::suspicion_max`]. Default 20 s.
     pub stable_after: Duration,
-    /// Members that fall silent within this time of each other look like a cut. Default 6 s.
+    /// Members that become unreachable within this time of each other are reported as a partition.
+    /// Default 6 s.
+    #[doc(alias = "partition window")]
     pub cut_window: Duration,
 
-    /// The longest time that a join takes; pauses of this process do not count. Default 10 s.
+    /// Timeout for joining a cluster. Pauses of this process do not count towards it. Default 10 s.
     pub join_timeout: Duration,
-    /// How many members a join's answer names: whom the joiner compares with, so that a storm does
-    /// not read the whole list from one node. Default 32; the wire format caps it at 1,024.
+    /// Maximum number of members in a join response; values above 1,024 act as 1,024. The joining
+    /// node fetches the full member list from them, which spreads the load of a join storm. Default
+    /// 32.
     pub join_members_max: usize,
-    /// How long a leaving node waits for acknowledgements. A voter that has to be voted out waits
-    /// up to twice as long, or [`Config::leave_max`] if the others' quorum depends on it. Default 1 s.
+    /// How long a leaving node waits for its leave messages to be acknowledged. A voter that has to
+    /// be voted out waits up to twice as long, or [`Config::leave_max`] if the others' quorum
+    /// depends on it. Default 1 s.
     pub leave_linger: Duration,
 
-    /// The most members that are held; more are refused. Default 131,072.
+    /// Maximum size of the member list. Further joins are refused. Default 131,072.
     pub members_max: usize,
-    /// The most removals that are remembered; the oldest go first. Default 65,536.
+    /// Maximum number of tombstones (records of removed members). The oldest are dropped first.
+    /// Default 65,536.
     pub tombstones_max: usize,
-    /// The most addresses of the past that are remembered. Default 4096.
+    /// Maximum number of previously known peer addresses kept for reconnecting. Default 4,096.
+    #[doc(alias = "known peers")]
     pub address_book_max: usize,
-    /// The most rumors that wait to be sent. Beyond it one goes that was sent often enough, or one of
-    /// the least urgent: reconciliation carries what they said. Default 16,384.
+    /// Maximum number of updates in the gossip queue. Anti-entropy delivers any that are dropped.
+    /// Default 16,384.
     pub rumors_max: usize,
-    /// The most probes that are carried out for others at a time. Default 256.
+    /// Maximum number of concurrent indirect probes on behalf of other members. Default 256.
     pub relays_max: usize,
 }
 
-/// Whom a node probes.
+/// The members that a node probes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProbeTargets {
-    /// The members that this node observes: up to ten ring neighbours, on warm connections.
+    /// Up to 10 hash ring neighbors, over existing connections.
     Observed,
-    /// Everyone in turn, as SWIM does.
+    /// All members, round-robin, as in SWIM.
     All,
 }
 
-/// When a side has quorum.
+/// When a node reports quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QuorumRule {
-    /// More than half of the voters, the failed included: see [`crate::voting`].
+    /// More than half of the voters are reachable. Failed voters count towards the total: see
+    /// [`crate::voting`].
     Majority,
-    /// At least so many members.
+    /// At least this many members are reachable, including the node itself.
     Static(u32),
-    /// Always.
+    /// The node always reports quorum.
     None,
 }
 
-/// What becomes of an even split.
+/// Which side of an even split has majority quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QuorumTie {
     /// Neither side has quorum.
@@ -161,27 +205,31 @@ pub enum QuorumTie {
     Oldest,
 }
 
-/// Which side of a partition goes on. The nodes of the others mark themselves as down.
+/// Which side of a partition stays up. Nodes on the other sides mark themselves down
+/// ([`Event::Downed`](crate::Event::Downed)).
+///
+/// A crashed member counts as unreachable, like one behind a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SplitBrain {
-    /// Every side.
+    /// All sides stay up.
     Off,
-    /// The one with more than half of all members, the failed included; of an even split the one
-    /// that [`Config::quorum_tie`] names. Where a network falls into more than two, maybe none.
+    /// The side with a majority stays up, counted as for [`QuorumRule::Majority`].
+    /// [`Config::quorum_tie`] decides an even split. With more than two sides, none may have a
+    /// majority.
     KeepMajority,
-    /// Those with at least so many members. One at the most, as long as a cluster has fewer than
-    /// twice as many.
+    /// Every side with at least this many members stays up. That is at most one side while the
+    /// cluster has fewer than twice as many members.
     StaticQuorum(u32),
-    /// The one with the oldest of those whom the partition parted ([`QuorumTie::Oldest`]), however
-    /// small it is; but nobody who is alone.
+    /// The side with the oldest member stays up, however small it is, but an isolated node never
+    /// does. Age is defined as for [`QuorumTie::Oldest`].
     KeepOldest,
-    /// None.
+    /// All sides go down.
     DownAll,
 }
 
 impl Config {
-    /// For a data centre: round trips of up to some milliseconds. A crash is known everywhere within
-    /// 5 s, a pause of 3 s is tolerated.
+    /// The preset for one data center, with round trips of up to a few milliseconds. A silent crash
+    /// is typically known to all nodes within 5 s, and a pause of 3 s is tolerated.
     pub const fn lan() -> Self {
         Self {
             probe_interval: ms(1000),
@@ -229,8 +277,8 @@ impl Config {
         }
     }
 
-    /// For nodes across regions: round trips of up to some hundred milliseconds. A crash is known
-    /// everywhere within 12.3 s, a pause of 8 s is tolerated.
+    /// The preset for nodes across regions, with round trips of up to a few hundred milliseconds. A
+    /// silent crash is typically known to all nodes within 12.3 s, and a pause of 8 s is tolerated.
     pub const fn wan() -> Self {
         Self {
             probe_interval: ms(2000),
@@ -248,8 +296,8 @@ impl Config {
         }
     }
 
-    /// For nodes on one machine. A crash is known everywhere within 3.8 s, a pause of 2 s is
-    /// tolerated.
+    /// The preset for nodes on one machine. A silent crash is typically known to all nodes within
+    /// 3.8 s, and a pause of 2 s is tolerated.
     pub const fn local() -> Self {
         Self {
             probe_timeout_min: ms(100),
@@ -265,21 +313,23 @@ impl Config {
 }
 
 impl Config {
-    /// For how long after a partition both sides may have quorum: the time that the failure
-    /// detector on the losing side is allowed. 24 s on a LAN. Under a split-brain policy that side
-    /// is down [`Config::stable_after`] later.
+    /// Maximum time for which two sides of a new partition may both have quorum, while the losing
+    /// side detects the partition. It is twice [`Config::suspicion_max`], 24 s by default. A
+    /// split-brain policy downs the losing side [`Config::stable_after`] later.
     pub const fn quorum_overlap_max(&self) -> Duration {
         self.suspicion_max.saturating_mul(2)
     }
 
-    /// The longest that a graceful leave takes, which is when the others' quorum depends on a slow
-    /// vote. 12 s on a LAN.
+    /// Maximum duration of a graceful leave, reached when the others' quorum depends on a slow
+    /// vote. It is the greater of [`Config::suspicion_max`] and twice [`Config::leave_linger`],
+    /// 12 s by default.
     pub fn leave_max(&self) -> Duration {
         self.suspicion_max.max(self.leave_linger.saturating_mul(2))
     }
 
-    /// How long a datagram is worth waiting for a connection: a probe that waited for longer has
-    /// asked others meanwhile. 0.8 s on a LAN.
+    /// How long the driver should hold a datagram while it opens a connection. By then a probe has
+    /// moved on to other paths. It is 1.6 times [`Config::probe_timeout_max`], 0.8 s by default.
+    #[doc(alias = "dial timeout")]
     pub const fn cold_patience(&self) -> Duration {
         self.probe_timeout_max
             .saturating_mul(8)

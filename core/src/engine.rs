@@ -1,8 +1,8 @@
-//! The engine: routes inputs to the components and applies their decisions.
+//! The membership state machine of one node.
 //!
-//! Components never call each other or change the roster. The engine applies each decision at once,
-//! before the next input, so their effects happen in a fixed order. Nothing here blocks or reads a
-//! clock; results are queued for [`Engine::poll_output`].
+//! [`Engine`] routes inputs to the failure detector, gossip, anti-entropy and quorum, and applies
+//! their decisions in a fixed order before the next input. It never blocks or reads a clock.
+//! Results are queued for [`Engine::poll_output`]. The [crate documentation](crate) has an example.
 
 mod ceiling;
 mod cluster;
@@ -49,20 +49,22 @@ use crate::time::Instant;
 pub struct Start {
     /// The node's name.
     pub name: NodeName,
-    /// Its advertised gossip address.
+    /// The gossip address that the node advertises.
     pub address: SocketAddr,
-    /// The port of its RPC endpoint.
+    /// The port of the node's RPC endpoint.
     pub rpc_port: u16,
     /// Identifies this process.
     pub instance: Instance,
-    /// The software version.
+    /// The Convoke release that the node runs, such as `0.1.2`, in at most 64 bytes. Peers choose
+    /// protocol features by it, and `0.1.0` suspends voting in the whole cluster, so do not pass
+    /// the application's version.
     pub version: Arc<str>,
-    /// Its tags.
+    /// The node's tags. They must satisfy [`tags_fit`], or peers reject the node's profile.
     pub tags: BTreeMap<String, String>,
     /// The configured cluster name.
     pub cluster_name: Arc<str>,
-    /// Its stored membership, or [`Membership::founding`]. The incarnation must be above every
-    /// persisted one, and at least the Unix time in milliseconds.
+    /// The stored membership, or [`Membership::founding`] at the first start. The incarnation must
+    /// be above every stored one, and at least the Unix time in milliseconds.
     pub membership: Membership,
     /// The stored [`Engine::acquaintances`].
     pub contacts: Vec<Acquaintance>,
@@ -70,8 +72,11 @@ pub struct Start {
     pub tombstones: Vec<(NodeId, Admission)>,
 }
 
-/// The membership engine of one node: a deterministic state machine. Call an input method, then
-/// [`Engine::poll_output`] until it returns [`Output::Timeout`].
+/// The membership engine of one node: a deterministic state machine.
+///
+/// Create it with [`Engine::with_voting`]. After each input, call [`Engine::poll_output`] until it
+/// returns [`Output::Timeout`]. Every `now` argument is the current time on the driver's monotonic
+/// clock. The [crate documentation](crate) has an example.
 #[derive(Debug)]
 pub struct Engine {
     shared: Shared,
@@ -86,10 +91,13 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// Starts a node. The same arguments and inputs give the same outputs.
+    /// Creates an engine without voting. Prefer [`Engine::with_voting`]: this engine counts quorum
+    /// against its own member list, so two sides of a partition can both have quorum.
     ///
-    /// It counts quorum against its own member list, so two sides of a partition can both have it.
-    /// [`Engine::with_voting`] prevents that.
+    /// `seed` seeds all random choices, so the same arguments and inputs give the same outputs.
+    ///
+    /// # Panics
+    /// This or a later call may panic if `config` does not pass [`Config::validate`].
     pub fn new(config: Config, mut start: Start, seed: u64, now: Instant) -> Self {
         let ceiling = ceiling::Ceiling::restore(&mut start);
         let membership = start.membership;
@@ -157,10 +165,10 @@ impl Engine {
 
     // ---- settings ----
 
-    /// Replaces this node's tags (within [`crate::member::TAGS_BYTES_MAX`]).
+    /// Replaces this node's tags, and tells the other members.
     ///
     /// # Errors
-    /// When the tags are too large; nothing changes.
+    /// If the tags exceed [`TAGS_BYTES_MAX`](crate::member::TAGS_BYTES_MAX). Nothing changes.
     pub fn set_tags(
         &mut self,
         now: Instant,
@@ -215,7 +223,7 @@ impl Engine {
 
     // ---- output ----
 
-    /// The next thing for the driver to do.
+    /// Returns the next action for the driver, or [`Output::Timeout`] if none is queued.
     pub fn poll_output(&mut self) -> Output {
         let output = self.shared.outbox.pop();
         output.unwrap_or_else(|| Output::Timeout(self.shared.timers.next()))
@@ -228,7 +236,7 @@ impl Engine {
 
     // ---- queries ----
 
-    /// The configuration.
+    /// The settings in effect.
     pub fn config(&self) -> &Config {
         &self.shared.config
     }
@@ -238,17 +246,18 @@ impl Engine {
         self.shared.local.profile()
     }
 
-    /// Its membership, as in the last [`Signal::Membership`].
+    /// This node's membership, as in the last [`Signal::Membership`].
     pub fn membership(&self) -> Membership {
         self.shared.local.membership(self.downed().is_some())
     }
 
-    /// All members, including this node, in no particular order.
+    /// All members in no particular order, including this node and the failed or left members that
+    /// have not been reaped.
     pub fn members(&self) -> impl Iterator<Item = (NodeId, &Member)> {
         self.shared.roster.members()
     }
 
-    /// One member.
+    /// The member with this id, if it is in [`Engine::members`].
     pub fn member(&self, id: NodeId) -> Option<&Member> {
         self.shared.roster.member(id)
     }
@@ -278,7 +287,9 @@ impl Engine {
         self.quorum.down()
     }
 
-    /// The address book and the members, to be persisted periodically.
+    /// The address book and the other members. Store them periodically, and pass them in
+    /// [`Start::contacts`] at the next start.
+    #[doc(alias("known peers", "address book"))]
     pub fn acquaintances(&self) -> Vec<Acquaintance> {
         let lost = self.partitions.reachability().lost;
         let mut all = self.shared.roster.acquaintances(self.shared.local.id());
@@ -291,18 +302,20 @@ impl Engine {
         all
     }
 
-    /// The tombstones, oldest first, to be persisted when a member was removed.
+    /// The tombstones, oldest first. Store them when a member is removed, and pass them in
+    /// [`Start::tombstones`] at the next start.
     pub fn tombstones(&self) -> Vec<(NodeId, Admission)> {
         self.shared.roster.tombstones().collect()
     }
 
-    /// Counters.
+    /// The engine's counters.
     pub fn stats(&self) -> &Stats {
         &self.shared.stats
     }
 
     /// The decision log, oldest first. It survives changes of cluster and holds at most
     /// [`crate::case::FINDINGS_MAX`] entries.
+    #[doc(alias = "decision log")]
     pub fn findings(&self) -> impl Iterator<Item = &Arc<Finding>> {
         self.shared.log.findings()
     }
@@ -317,7 +330,7 @@ impl Engine {
         self.detector.awareness()
     }
 
-    /// The numbers of queued rumors and of suspicions.
+    /// The number of queued rumors and the number of open suspicions.
     pub fn load(&self) -> (usize, usize) {
         (self.dissemination.len(), self.detector.suspect_count())
     }

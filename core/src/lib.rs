@@ -4,45 +4,98 @@
 //! detection, gossip, anti-entropy and partition handling. It never opens a socket, sleeps or reads
 //! a clock. Most applications should use the `convoke` crate, which runs it over QUIC.
 //!
-//! A driver passes packets and the current time to the [`Engine`], then executes each [`Output`]
-//! until the engine returns its next deadline:
+//! # Driving the engine
+//!
+//! The *driver* is the code that does the I/O for an [`Engine`]. It passes in packets and the
+//! current time. After every input it stores the voting state, sends the voting packets, and
+//! executes each [`Output`] until the engine returns its next deadline.
+//!
+//! Create the engine with [`Engine::with_voting`], which gives quorum to at most one side of a
+//! partition once the failure detector has reacted ([`Config::quorum_overlap_max`]).
+//! [`Engine::new`] does not guarantee that.
 //!
 //! ```
-//! use convoke_core::{ClusterId, Config, Engine, Incarnation, Instance, Instant, Membership, Output, Start};
+//! use convoke_core::voting::Bootstrap;
+//! use convoke_core::{
+//!     ClusterId, Config, Engine, Incarnation, Instance, Instant, Membership, Output, Start, codec,
+//! };
 //!
+//! // A real driver reads its clocks and draws the random values.
+//! let (now, unix_ms) = (Instant::ORIGIN, 1_782_120_000_000);
+//! let (random, seed) = (42, 1);
+//!
+//! // The first start of a node. Later starts pass in the stored state instead.
 //! let start = Start {
 //!     name: "convoke1@127.0.0.1".parse()?,
 //!     address: "127.0.0.1:4371".parse()?,
 //!     rpc_port: 5371,
-//!     instance: Instance::new(1_782_120_000_000, 42),
-//!     version: "0.1.1".into(),
+//!     instance: Instance::new(unix_ms, random),
+//!     version: "0.1.2".into(), // Convoke's release, not the application's
 //!     tags: Default::default(),
 //!     cluster_name: "convoke".into(),
-//!     membership: Membership::founding(ClusterId(7), Incarnation(1_782_120_000_000), false),
+//!     membership: Membership::founding(ClusterId(7), Incarnation(unix_ms), false),
 //!     contacts: Vec::new(),
 //!     tombstones: Vec::new(),
 //! };
-//! let mut engine = Engine::new(Config::lan(), start, 1, Instant::ORIGIN);
-//! let wake_at = loop {
+//! let stored_votes = None;
+//! let bootstrap = Bootstrap::Expect(3);
+//! let mut engine = Engine::with_voting(Config::lan(), start, stored_votes, bootstrap, seed, now);
+//!
+//! // Run these three steps after every input.
+//! while let Some(revision) = engine.unstored_votes() {
+//!     println!("write and fsync: {:?} {:?}", engine.membership(), engine.vote_record());
+//!     engine.votes_stored(now, revision);
+//! }
+//! while let Some((to, packet)) = engine.poll_vote() {
+//!     println!("send to {}: {:?}", to.address, codec::encode_vote(&packet));
+//! }
+//! let deadline = loop {
 //!     match engine.poll_output() {
 //!         Output::Timeout(at) => break at,
-//!         output => println!("output: {output:?}"),
+//!         output => println!("execute: {output:?}"),
 //!     }
 //! };
-//! engine.handle_timeout(wake_at.expect("a running node always has a timer pending"));
+//!
+//! // The node has no quorum until two of the three expected nodes have met.
+//! assert!(!engine.has_quorum());
+//!
+//! // The next input is a packet, a command such as `join`, or the deadline.
+//! engine.handle_timeout(deadline.expect("a running node always has a timer pending"));
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
+//!
+//! Pass received bytes to [`codec::decode_vote`] and the result to [`Engine::handle_vote`]. If they
+//! are not a voting packet, use [`codec::decode`] and [`Engine::handle_packet`]. The driver must
+//! authenticate the sender.
+//!
+//! # Modules
 //!
 //! | Module | Contents |
 //! |---|---|
 //! | [`engine`], [`output`] | The state machine, and the packets, events and deadlines it emits |
+//! | [`voting`] | Quorum by an agreed voter set, and the bootstrap of a new cluster |
 //! | [`config`] | Timers, limits and the `local`, `lan` and `wan` presets |
 //! | [`name`], [`member`] | Node names, member states and the precedence of updates |
 //! | [`message`], [`codec`] | Protocol messages and their wire encoding |
 //! | [`reconcile`] | Anti-entropy between two member lists |
 //! | [`stats`], [`case`] | Counters and the failure detector's decision log |
+//! | [`time`] | The monotonic time that the driver passes in |
 //! | [`services`] | Key-value state, user events, queries and key ownership, built on the member list |
 //! | `sim` (feature `sim`) | Cluster simulator that runs in virtual time |
+//!
+//! # Terms
+//!
+//! | Term | Meaning |
+//! |---|---|
+//! | Live member | A member that is alive or suspect |
+//! | Observer | One of up to ten neighbors on the hash rings that probe a member: see [`observers`] |
+//! | Primary observer | One of the first four observers, which confirm a suspicion |
+//! | Rumor | A gossiped update about one member: see [`message::Rumor`] |
+//! | Refutation | A member's answer to a suspicion, with a higher [`Incarnation`] |
+//! | Failure declaration | The decision that a suspect has failed; SWIM calls it *confirm* |
+//! | Port check | A UDP packet that tests whether a member's port is closed: see [`Output::Knock`] |
+//! | Reaping | Dropping a failed or left member from the list: see [`Config::autoclean`] |
+//! | Tombstone | The record of a member that an operator removed |
 
 mod anti_entropy;
 pub mod case;

@@ -1,11 +1,11 @@
-//! What can be known about a member, and which of two facts about it wins.
+//! Member states, versions and profiles, and the precedence of updates.
 //!
-//! Facts are compared, never counted: every node that has heard the same facts, in any order and
-//! any number of times, holds the same. [`Standing`]'s order is that rule, in one place. Evidence
-//! (who accuses whom) is not a fact; it is kept apart and never merged here.
+//! Nodes that have received the same updates about a member hold the same state, whatever their
+//! order or repetition. The ordering of [`Standing`] defines which update wins. Suspicion is local
+//! to a node and is not merged.
 //!
-//! Source: SWIM §4.2 (incarnations and precedence), widened by admissions, so that a removal ends
-//! a member's whole stay and not one incarnation of it.
+//! The rule is that of SWIM §4.2, extended by a join epoch ([`Admission`]) so that a removal
+//! outranks every incarnation of the removed member.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -20,120 +20,130 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::name::{NodeId, NodeName};
 use crate::time::Instant;
 
-/// The longest text, in bytes, that a profile's tags may take together. Keeps a profile inside
-/// one datagram.
+/// Maximum total size of a member's tags, in bytes. Each tag counts as its key, its value and two
+/// more bytes. The limit keeps a profile within one datagram.
 pub const TAGS_BYTES_MAX: usize = 512;
 
-/// Which stay of a name in the cluster: the cluster counts a name's joins as a newcomer. Kept
-/// over restarts; a removal ends it for good.
+/// A member's join epoch, which rises when its name joins the cluster again as a new member. It
+/// survives restarts, and a removal ends it permanently.
+#[doc(alias = "join epoch")]
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Admission(pub u32);
 
-/// A member's own version number within an admission. Only its owner raises it, to refute a
-/// suspicion or to announce a change; at start it is at least the milliseconds since 1970, so
-/// that a restarted process outranks its former life.
+/// A member's version number within one [`Admission`].
+///
+/// Only the member raises it, to refute a suspicion or to announce a change. At startup it is at
+/// least the Unix time in milliseconds, so that a restarted process outranks its predecessor.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Incarnation(pub u64);
 
-/// A moment of a member's life in the cluster: admission first, then incarnation.
+/// A member's version, ordered by admission and then by incarnation.
+#[doc(alias = "member version")]
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Life {
-    /// The stay in the cluster.
+    /// The join epoch.
     pub admission: Admission,
-    /// The version within it.
+    /// The version number within that epoch.
     pub incarnation: Incarnation,
 }
 
-/// Tells two processes of one name apart: the start time in milliseconds since 1970 above 22
-/// random bits, so that of two instances the smaller one started earlier.
+/// Identifies one process of a node.
+///
+/// It consists of the start time in Unix milliseconds followed by 22 random bits, so an instance
+/// that started earlier compares as less.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Instance(#[serde(with = "postcard::fixint::le")] u64);
 
-/// What the cluster agrees about a member. Suspicion is not among these: it is evidence.
+/// A member's gossiped state. A suspect is still `Alive`: see [`Member::suspected`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum State {
-    /// Takes part.
+    /// The member takes part in the cluster.
     Alive,
-    /// Was found dead by the failure detector; revives by a higher incarnation.
+    /// The failure detector declared the member failed. A higher incarnation revives it.
     Failed,
-    /// Said goodbye; revives by a higher incarnation (a restart).
+    /// The member left gracefully. A higher incarnation, as after a restart, revives it.
     Left,
-    /// Was removed by an operator: the admission is over.
+    /// An operator removed the member. Only a new [`Admission`] brings it back.
     Removed,
 }
 
-/// A fact about a member: its life and its state. The order of standings is the precedence of
-/// facts, and merging two is taking the greater.
+/// A member's state at one version. Of two values, the greater takes precedence.
+#[doc(alias = "versioned state")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Standing {
-    /// The life that the fact speaks of.
+    /// The version that the state applies to.
     pub life: Life,
-    /// What it says.
+    /// The state at that version.
     pub state: State,
 }
 
-/// What a member says of itself. Immutable: a change is a new profile at a higher incarnation.
+/// A member's description of itself. To change it, the member announces a new profile at a higher
+/// incarnation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Profile {
-    /// The name, from which the id follows.
+    /// The node name, which determines the id.
     pub name: NodeName,
-    /// The life at which this was said.
+    /// The member's version when it announced this profile.
     pub life: Life,
-    /// Which process says it.
+    /// The process that announced it.
     pub instance: Instance,
-    /// Where its gossip endpoint is reached by others.
+    /// The advertised gossip address.
     pub address: SocketAddr,
-    /// The port of its RPC endpoint on the same host.
+    /// The port of the RPC endpoint on the same host.
     pub rpc_port: u16,
-    /// The software version it runs.
+    /// The Convoke release that the member runs, in at most 64 bytes. It may have a suffix, which
+    /// [`release_of`](crate::services::release_of) removes.
     #[serde(deserialize_with = "shared")]
     pub version: Arc<str>,
-    /// The side of a partition on which it said this: the least id of those whom it had not lost.
-    /// `None` where it knew of no partition.
+    /// The member's side of a partition when it announced this profile, identified by the lowest id
+    /// on that side. `None` if it knew of no partition.
     pub side: Option<NodeId>,
-    /// Free labels, [`TAGS_BYTES_MAX`] bytes at the most in all.
+    /// Application-defined labels, limited to [`TAGS_BYTES_MAX`].
     pub tags: BTreeMap<String, String>,
 }
 
-/// A member as this node holds it.
+/// An entry of the local member list.
 #[derive(Clone, Debug)]
 pub struct Member {
-    /// What it last said of itself.
+    /// The member's latest known profile.
     pub profile: Arc<Profile>,
-    /// The accepted fact about it.
+    /// The member's state and version.
     pub standing: Standing,
-    /// Whether this node holds evidence against it that is neither refuted nor confirmed.
+    /// Whether this node currently suspects the member.
     pub suspected: bool,
-    /// When the state as an operator sees it (alive, suspect, failed, left) last changed, or another
-    /// process took the name.
+    /// When the member last changed between alive, suspect, failed and left, or another process
+    /// took its name.
     pub since: Instant,
-    /// Of one that failed: whether its host said that nothing listens at its port.
+    /// For a failed member: whether its port was found closed.
     pub refused: bool,
-    /// Of one that failed: whether somebody on this side hears it all the same.
+    /// For a failed member: whether a node on this side still receives its packets, which indicates
+    /// a one-way partition.
     pub heard: bool,
-    /// Of one that failed: whether a partition took it that stands, so that it is not forgotten.
+    /// For a failed member: whether it was lost to an active partition, which keeps it from being
+    /// reaped.
     pub held: bool,
 }
 
-/// An order-independent sum over members: equal on two nodes exactly when they hold the same
-/// members at the same lives (a collision has a chance of 2⁻⁶⁴).
+/// An order-independent hash of the live members and their versions. Two nodes with different live
+/// members or versions have the same fingerprint with a probability of about 2⁻⁶⁴.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Fingerprint(#[serde(with = "postcard::fixint::le")] pub u64);
 
 impl Life {
-    /// The life before every other.
+    /// The lowest version.
     pub const ZERO: Self = Self {
         admission: Admission(0),
         incarnation: Incarnation(0),
     };
 
-    /// The same stay, `incarnation` raised just above `other` and itself.
+    /// The version with the same admission and an incarnation one above the greater of its own and
+    /// `other`. Saturates at [`u64::MAX`].
     #[must_use]
     pub fn above(self, other: Incarnation) -> Self {
         let incarnation = Incarnation(self.incarnation.max(other).0.saturating_add(1));
@@ -150,13 +160,13 @@ impl Instance {
     /// the later word.
     pub(crate) const UNKNOWN: Self = Self(u64::MAX);
 
-    /// The instance that started `started_ms` milliseconds after 1970, with `random` to tell
-    /// apart those that started in one millisecond.
+    /// Creates the instance of a process that started at `started_ms`, in Unix milliseconds. The
+    /// low 22 bits of `random` distinguish processes that start in the same millisecond.
     pub fn new(started_ms: u64, random: u64) -> Self {
         Self(started_ms << Self::RANDOM_BITS | random & ((1 << Self::RANDOM_BITS) - 1))
     }
 
-    /// When the process started, in milliseconds since 1970 by its own clock.
+    /// When the process started, in Unix milliseconds by its own clock.
     pub fn started_ms(self) -> u64 {
         self.0 >> Self::RANDOM_BITS
     }
@@ -169,7 +179,7 @@ impl fmt::Debug for Instance {
 }
 
 impl Standing {
-    /// The member is alive at this life.
+    /// The alive state at this version.
     pub const fn alive(life: Life) -> Self {
         Self {
             life,
@@ -177,7 +187,7 @@ impl Standing {
         }
     }
 
-    /// The member failed at this life.
+    /// The failed state at this version.
     pub const fn failed(life: Life) -> Self {
         Self {
             life,
@@ -185,7 +195,7 @@ impl Standing {
         }
     }
 
-    /// The member left at this life.
+    /// The left state at this version.
     pub const fn left(life: Life) -> Self {
         Self {
             life,
@@ -193,8 +203,8 @@ impl Standing {
         }
     }
 
-    /// The member's stay has ended. Says nothing of an incarnation, so that all removals of one
-    /// admission are the same fact.
+    /// The removed state for this admission. Its incarnation is always [`u64::MAX`], so all
+    /// removals of one admission are equal.
     pub const fn removed(admission: Admission) -> Self {
         let life = Life {
             admission,
@@ -206,13 +216,13 @@ impl Standing {
         }
     }
 
-    /// The fact that holds after both were heard: the greater one.
+    /// Returns whichever of the two takes precedence.
     #[must_use]
     pub fn merge(self, other: Self) -> Self {
         self.max(other)
     }
 
-    /// Whether a member of this standing takes part.
+    /// Whether the state is [`State::Alive`].
     pub const fn is_present(self) -> bool {
         matches!(self.state, State::Alive)
     }
@@ -228,8 +238,8 @@ impl Standing {
     }
 }
 
-/// The precedence of facts: the later admission; within it a removal over everything; then the
-/// later incarnation; then left over failed over alive.
+/// The precedence of updates. The higher admission wins. Within an admission a removal wins, then
+/// the higher incarnation, and at equal incarnations left outranks failed, which outranks alive.
 impl Ord for Standing {
     fn cmp(&self, other: &Self) -> Ordering {
         let removed = |s: &Self| s.state == State::Removed;
@@ -270,7 +280,7 @@ fn shared<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Arc<str>, D::Err
 }
 
 impl Profile {
-    /// The id of the name.
+    /// The member's id.
     pub fn id(&self) -> NodeId {
         self.name.id()
     }
@@ -289,8 +299,8 @@ impl Profile {
         }
     }
 
-    /// Whether this profile says the later word than `other`: the later life, and at one life
-    /// that of the instance that started first. A total order, so profiles merge as facts do.
+    /// Whether this profile takes precedence over `other`. The higher version wins, and at equal
+    /// versions the process that started first.
     pub fn supersedes(&self, other: &Self) -> bool {
         (self.life, other.instance) > (other.life, self.instance)
     }
@@ -307,13 +317,14 @@ impl Profile {
             && self.tags == before.tags
     }
 
-    /// Whether the sizes are within their bounds. Bytes from a peer that are not, are refused.
+    /// Whether the tags satisfy [`tags_fit`] and the version string has at most 64 bytes. The
+    /// decoder rejects other profiles.
     pub fn is_within_bounds(&self) -> bool {
         tags_fit(&self.tags) && self.version.len() <= 64
     }
 }
 
-/// Whether tags keep within [`TAGS_BYTES_MAX`].
+/// Whether the tags are within [`TAGS_BYTES_MAX`].
 pub fn tags_fit(tags: &BTreeMap<String, String>) -> bool {
     tags.iter()
         .map(|(key, value)| key.len() + value.len() + 2)
@@ -322,17 +333,17 @@ pub fn tags_fit(tags: &BTreeMap<String, String>) -> bool {
 }
 
 impl Member {
-    /// Alive or suspect: takes part in rings, fingerprint and dissemination.
+    /// Whether the member is live: alive or suspect.
     pub fn is_present(&self) -> bool {
         self.standing.is_present()
     }
 
-    /// Found dead.
+    /// Whether the member was declared failed.
     pub fn is_failed(&self) -> bool {
         self.standing.state == State::Failed
     }
 
-    /// Alive and not suspect.
+    /// Whether the member is alive and not suspect.
     pub fn is_healthy(&self) -> bool {
         self.is_present() && !self.suspected
     }

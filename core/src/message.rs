@@ -1,10 +1,9 @@
-//! What nodes say to each other, as typed values. The [`crate::codec`] alone turns them into
-//! bytes and back.
+//! The messages of the membership protocol. [`crate::codec`] encodes and decodes them.
 //!
 //! ```text
-//!   prober ── Ping ──▶ target          prober ── PingRequest ──▶ helper ── Ping ──▶ target
-//!          ◀── Ack ───                         ◀── Ack or Nack ──       ◀── Ack ───
-//!   accuser ── Suspect ──▶ target and its observers      anyone ── Rumor ──▶ ring neighbours
+//!   prober ── Ping ──▶ target          prober ── PingRequest ──▶ relay ── Ping ──▶ target
+//!          ◀── Ack ───                         ◀── Ack or Nack ──      ◀── Ack ───
+//!   prober ── Suspect ──▶ target and its observers       any node ── Rumor ──▶ ring neighbors
 //!   joiner ── JoinRequest ──▶ member ── JoinGranted or JoinRefused ──▶ joiner
 //!   A ── Compare ──▶ B ── Compare, Summaries ──▶ A ── Records, Want ──▶ B ── Records ──▶ A
 //! ```
@@ -23,91 +22,93 @@ use crate::member::{Admission, Fingerprint, Incarnation, Life, Profile, Standing
 use crate::name::{NodeId, NodeName};
 pub use compact::{IdPrefix, Refutation, Refutations, Short};
 
-/// The identity of a cluster: random, or derived from its name where discovery is on.
+/// Identifies a cluster. It is random, or [derived from the cluster name](ClusterId::from_name) if
+/// discovery is on.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ClusterId(#[serde(with = "postcard::fixint::le")] pub u128);
 
-/// What a datagram carries of the cluster's id: enough to drop a stranger's datagram. Whatever
-/// decides who is a member names the whole id.
+/// A 32-bit digest of a [`ClusterId`]. Every packet carries one, so that packets of other clusters
+/// can be dropped. Join and anti-entropy messages carry the full id.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ClusterTag(pub u32);
 
-/// A number by which an answer names its question.
+/// A sequence number that matches a response to its request.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct SeqNo(pub u32);
 
-/// What crosses the network at once: a header and any number of messages.
+/// The unit of transmission: a header and any number of messages.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Packet {
-    /// The cluster that the sender is in.
+    /// The sender's cluster.
     pub cluster: ClusterTag,
-    /// The sender's fingerprint of its present members.
+    /// The fingerprint of the sender's live members. A lasting mismatch starts anti-entropy.
     pub fingerprint: Fingerprint,
-    /// What is said.
+    /// The messages, in the order in which they are handled.
     pub messages: Messages,
 }
 
-/// The messages of a packet. Most packets are probes and their answers, and have one: it lies in
-/// the packet itself.
+/// The messages of a packet. A single message, the usual case, is stored inline.
 pub type Messages = SmallVec<[Message; 1]>;
 
-/// One thing said.
+/// A protocol message.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Message {
-    /// Are you there?
+    /// A direct probe.
     Ping(Ping),
-    /// I am.
+    /// The response to a direct or indirect probe.
     Ack(Ack),
-    /// Ask `target` whether it is there, for me.
+    /// Asks the receiver to probe a member on the sender's behalf.
     PingRequest(PingRequest),
-    /// I asked for you, and have heard nothing so far (Lifeguard, LHA-Probe).
+    /// Reports that the target of an indirect probe has not responded yet (Lifeguard, LHA-Probe).
     Nack(Nack),
-    /// The sender accuses a member: it did not answer.
+    /// Reports that the sender suspects a member.
     Suspect(Suspect),
-    /// A fact, to be passed on where it is news.
+    /// An update about a member, which the receiver forwards if it is new.
     Rumor(Rumor),
-    /// Several verdicts, each to be passed on where it is news.
+    /// A batch of failure declarations. The receiver forwards those that are new.
+    #[doc(alias = "failure declarations")]
     Verdicts(Vec<Short>),
-    /// Several members who live, each to be passed on where it is news.
+    /// A batch of refutations. The receiver forwards those that are new.
     Refutations(Refutations),
-    /// Let me into your cluster.
+    /// Asks to join the receiver's cluster.
     JoinRequest(Box<JoinRequest>),
-    /// You are in.
+    /// Accepts a join request.
     JoinGranted(Box<JoinGranted>),
-    /// You are not.
+    /// Rejects a join request.
     JoinRefused(JoinRefused),
-    /// Range hashes of what the sender holds.
+    /// Anti-entropy: hashes of ranges of the sender's member list.
     Compare(Compare),
-    /// What the sender holds in small ranges that differ.
+    /// Anti-entropy: the sender's member states in small ranges that differ.
     Summaries(Summaries),
-    /// Whole facts.
+    /// Anti-entropy: full member records.
     Records(Vec<Rumor>),
-    /// Send me what you hold about these.
+    /// Requests the records of these members.
     Want(Vec<NodeId>),
-    /// Your packet was for a cluster that I am not in.
+    /// Reports that a packet was for a cluster that the sender is not in.
     WrongCluster,
 }
 
-/// A probe.
+/// A direct probe.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ping {
-    /// Named by the answer.
+    /// The sequence number that the [`Ack`] echoes.
     pub seq: SeqNo,
-    /// The life at which the sender suspects the receiver (Lifeguard, Buddy System).
+    /// The receiver's version that the sender suspects, if any (Lifeguard, Buddy System).
     pub suspect: Option<Life>,
-    /// From an observer: which of the next places, each 0.35 probe intervals long (0.28 among up to ten
-    /// members), it has given away for others to meet it. The nearest is the lowest bit, which is always set;
-    /// 0 asks for no turn.
+    /// A bit mask of the sender's occupied probe slots, from which the receiver picks a free one
+    /// for [`Ack::turn`]. A slot lasts 0.35 probe intervals, or 0.28 in a cluster of up to ten
+    /// members. The lowest bit is the nearest slot and is always set. 0 requests no slot.
+    #[doc(alias = "probe slots")]
     pub taken: u32,
-    /// The sender's round trip to the receiver, in milliseconds: who is only ever asked cannot measure
-    /// it. 0 where it is not known.
+    /// The sender's round-trip time to the receiver in milliseconds, or 0 if unknown. A node that
+    /// only answers pings cannot measure it.
     pub round_trip: u16,
 }
 
 impl Ping {
-    /// A ping that asks for no turn.
+    /// A ping that requests no probe slot and reports no round-trip time.
     pub const fn new(seq: SeqNo, suspect: Option<Life>) -> Self {
         Self {
             seq,
@@ -118,181 +119,190 @@ impl Ping {
     }
 }
 
-/// The answer to a probe.
+/// The response to a probe.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ack {
-    /// The probe.
+    /// The sequence number of the [`Ping`] or [`PingRequest`].
     pub seq: SeqNo,
-    /// Digest of what the sender holds about members that are not present.
+    /// A digest of the sender's records of members that are not live.
     pub absent: u32,
-    /// To an observer: when they meet again, in units of 10 ms from now; 0 is no word about it.
+    /// The time until the next probe between the two nodes, in units of 10 ms. 0 proposes no time.
+    #[doc(alias = "probe slot")]
     pub turn: u16,
 }
 
-/// The request of an indirect probe.
+/// A request for an indirect probe.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PingRequest {
-    /// Named by the answer to the requester.
+    /// The sequence number that the relay's [`Ack`] or [`Nack`] echoes.
     pub seq: SeqNo,
-    /// Whom to probe.
+    /// The member to probe.
     pub target: NodeId,
-    /// Carried to the target.
+    /// The value for [`Ping::suspect`] in the relay's ping.
     pub suspect: Option<Life>,
-    /// When to answer with a [`Nack`], in milliseconds from now.
+    /// How long the relay waits for an ack before it sends a [`Nack`], in milliseconds.
     pub nack_after_ms: u16,
 }
 
-/// A helper's sign of life without an answer from the target.
+/// A relay's report that the target has not responded. It shows that the relay is reachable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Nack {
-    /// The request.
+    /// The sequence number of the [`PingRequest`].
     pub seq: SeqNo,
 }
 
-/// An accusation by the sender itself; never passed on.
+/// The sender's own suspicion of a member. It is never forwarded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Suspect {
-    /// The accused.
+    /// The suspected member.
     pub id: NodeId,
-    /// The life that did not answer.
+    /// The member's version that did not respond.
     pub life: Life,
-    /// Whether its host said that nothing listens at its port.
+    /// Whether the sender found the member's port closed.
     pub refused: bool,
 }
 
-/// A fact on its way.
+/// An update about one member, spread by gossip or anti-entropy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Rumor {
-    /// A member lives, and says this of itself.
+    /// The member is alive and has this profile.
     Alive(#[serde(deserialize_with = "shared")] Arc<Profile>),
-    /// A member was found dead.
+    /// The member was declared failed.
     Failed(Failed),
-    /// A member said goodbye.
+    /// The member left gracefully.
+    #[doc(alias = "leave message")]
     Left {
         /// The member.
         id: NodeId,
-        /// The life that it ended.
+        /// The member's version when it left.
         life: Life,
     },
-    /// A member was removed by an operator.
+    /// An operator removed the member.
     Removed {
         /// The member.
         id: NodeId,
-        /// The stay that is over.
+        /// The admission that the removal ends.
         admission: Admission,
     },
-    /// A member that is not alive, with its profile, for those who may not know it.
+    /// The full record of a failed or left member, for nodes that may not know it.
     Absent {
-        /// What it last said of itself.
+        /// The member's latest profile.
         #[serde(deserialize_with = "shared")]
         profile: Arc<Profile>,
-        /// Failed or left.
+        /// The member's version and its state, which is failed or left.
         standing: Standing,
-        /// For how many seconds already, so that those who learn it late forget it with the others.
+        /// Seconds since the member failed or left, so that all nodes reap it at about the same
+        /// time.
         age: u32,
-        /// Of one that failed: see [`Failed::refused`].
+        /// For a failed member: see [`Failed::refused`].
         refused: bool,
-        /// Of one that failed: see [`Failed::heard`].
+        /// For a failed member: see [`Failed::heard`].
         heard: bool,
     },
 }
 
-/// A verdict of the failure detector.
+/// A failure declaration, which SWIM calls *confirm*.
+#[doc(alias("failure declaration", "confirm"))]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failed {
-    /// The member.
+    /// The failed member.
     pub id: NodeId,
-    /// The life that ended.
+    /// The member's version that failed.
     pub life: Life,
-    /// Whose verdict it is.
+    /// The node that declared the failure.
     pub by: NodeId,
-    /// How many members accused it. Fewer than the quorum make an accusation of the verdict.
+    /// Number of nodes that suspected the member. With fewer than
+    /// [`Config::verdict_quorum`](crate::Config::verdict_quorum), receivers treat the declaration
+    /// as a suspicion. Small clusters need fewer.
     pub accusers: u8,
-    /// Whether the judge finds nearly everybody silent. Then it may be deaf: only those who find
-    /// the same believe it.
+    /// Whether the declaring node may itself be isolated, because it hears from few members. Only
+    /// nodes in the same condition accept such a declaration.
     pub doubtful: bool,
-    /// Whether a quorum of the accusers was refused: the process ended, and the network is whole.
+    /// Whether enough of the suspecting nodes found the member's port closed. That indicates a dead
+    /// process and not a partition.
     pub refused: bool,
-    /// Whether somebody hears it all the same: what it is sent does not reach it.
+    /// Whether some node still receives the member's packets, although the member receives none.
     pub heard: bool,
 }
 
-/// Why a join is asked for.
+/// The reason for a join request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Intent {
-    /// An operator says so: the joiner changes cluster.
+    /// An operator or the application requested the join. The joiner moves to the target's cluster.
     Explicit,
-    /// Discovery proposed the address: the smaller cluster joins the larger one.
+    /// Discovery proposed the target. The smaller cluster joins the larger one.
     Discovered,
-    /// The joiner was here before, and returns.
+    /// The joiner is reconnecting to its own cluster, for example after a restart.
     Return,
 }
 
-/// A request to be let in.
+/// A request to join a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinRequest {
-    /// Named by the answer.
+    /// The sequence number that the response echoes.
     pub seq: SeqNo,
-    /// Why.
+    /// The reason for the request.
     pub intent: Intent,
-    /// The name of the cluster that the joiner is configured for.
+    /// The joiner's configured cluster name.
     pub cluster_name: Arc<str>,
-    /// The cluster that the joiner is in now.
+    /// The joiner's current cluster.
     pub cluster: ClusterId,
-    /// How many present members that one has.
+    /// Number of live members in that cluster.
     pub size: u32,
-    /// Whether the cluster that the joiner is in admitted it; a newcomer is given an admission.
+    /// The joiner's [`Membership::admitted`](crate::Membership::admitted).
     pub admitted: bool,
-    /// What the joiner says of itself.
+    /// The joiner's profile.
     pub profile: Arc<Profile>,
 }
 
-/// The answer that lets a joiner in.
+/// The response that accepts a join request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinGranted {
-    /// The request.
+    /// The sequence number of the [`JoinRequest`].
     pub seq: SeqNo,
-    /// The cluster.
+    /// The sender's cluster.
     pub cluster: ClusterId,
-    /// The joiner's admission.
+    /// The joiner's admission in that cluster.
     pub admission: Admission,
-    /// The highest incarnation known of the joiner's name: it is to start above.
+    /// The highest incarnation that the sender knows for the joiner's name. The joiner must use a
+    /// higher one.
     pub floor: Incarnation,
-    /// How many present members the sender holds.
+    /// Number of live members in the sender's list.
     pub size: u32,
-    /// Whether they are a quorum, and the sender has met whom it remembers or knows them for failed:
-    /// then whoever else the joiner remembers is not missing.
+    /// Whether the sender has quorum and knows the state of every member that it had stored. If so,
+    /// the joiner stops waiting for its own stored members.
     pub quorum: bool,
-    /// Some of them, the sender first.
+    /// Some of the live members, starting with the sender. The joiner fetches the full list from
+    /// them.
     pub members: Vec<Arc<Profile>>,
 }
 
-/// The answer that does not.
+/// The response that rejects a join request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinRefused {
-    /// The request.
+    /// The sequence number of the [`JoinRequest`].
     pub seq: SeqNo,
-    /// Why.
+    /// The reason for the rejection.
     pub refusal: Refusal,
 }
 
-/// Why a member does not let a joiner in.
+/// Why a member rejected a join request. The *target* is the member that was asked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// A live member has the joiner's name.
     #[error("a live member at {address} has the same name: stop it, or rename the joining node")]
     NameInUse {
-        /// Where that member is.
+        /// That member's gossip address.
         address: SocketAddr,
     },
-    /// The clusters' names differ.
+    /// The two nodes have different cluster names.
     #[error(
         "the target belongs to a cluster named {theirs:?}, but the joining node is configured for {ours:?}: set the same cluster.name on both"
     )]
     ClusterName {
-        /// The name at the target.
+        /// The target's cluster name.
         theirs: Arc<str>,
-        /// The name that the joiner gave.
+        /// The joiner's cluster name.
         ours: Arc<str>,
     },
     /// The returning node was removed while it was away.
@@ -303,13 +313,13 @@ pub enum Refusal {
         /// The admission that ended.
         admission: Admission,
     },
-    /// The joiner's cluster is the larger one: the target comes to it.
+    /// The joiner's cluster is the larger one, so the target joins it instead.
     #[error("the target's cluster is smaller, so the clusters merge in the other direction")]
     SmallerCluster,
     /// The target is leaving its cluster or joining another.
     #[error("the target is joining or leaving a cluster: try again")]
     Busy,
-    /// The target holds as many members as it may.
+    /// The target's member list has reached [`Config::members_max`](crate::Config::members_max).
     #[error(
         "the cluster is full: it has reached its limit of {members_max} members (detector.members_max)"
     )]
@@ -322,20 +332,21 @@ pub enum Refusal {
         "the target left its cluster or was removed: enable discovery on it, or join it explicitly"
     )]
     Withdrawn,
-    /// The target gave up in a partition: who came to it would serve beside the other side.
+    /// A split-brain policy has downed the target. A node that joined it would serve alongside the
+    /// surviving side.
     #[error(
         "the target was downed by cluster.split_brain: join a member on the surviving side, or wait for the partition to heal"
     )]
     Down,
 }
 
-/// A range of ids: those whose first `bits` bits are those of `prefix`.
+/// The range of node ids that share their first `bits` bits with `prefix`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "FixedBits", into = "FixedBits")]
 pub struct Range {
-    /// The bits that the range fixes, from the top; the others are zero.
+    /// The common prefix, in the most significant bits. All other bits are zero.
     pub prefix: u64,
-    /// How many bits it fixes.
+    /// The length of the prefix in bits, from 0 to 64.
     pub bits: u8,
 }
 
@@ -364,46 +375,47 @@ impl TryFrom<FixedBits> for Range {
     }
 }
 
-/// A node's share in a range: how many facts, and their sum.
+/// A digest of a node's member states in one range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RangeHash {
     /// The range.
     pub range: Range,
-    /// How many facts.
+    /// Number of members in the range.
     pub count: u32,
-    /// The order-independent sum of their digests.
+    /// The wrapping sum of the hashes of their ids, versions and states.
     #[serde(with = "postcard::fixint::le")]
     pub sum: u64,
 }
 
-/// A step of reconciliation: hashes of ranges that may differ.
+/// An anti-entropy request: hashes of ranges that may differ. See [`crate::reconcile`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Compare {
-    /// The cluster: whole, because what follows decides who is a member.
+    /// The sender's cluster. The full id is sent because the exchange can add members.
     pub cluster: ClusterId,
-    /// The hashes.
+    /// The sender's hashes, for ascending and disjoint ranges.
     pub ranges: Vec<RangeHash>,
 }
 
-/// A step of reconciliation: everything that the sender holds in some small ranges.
+/// An anti-entropy response: all of the sender's member states in some small ranges. See
+/// [`crate::reconcile`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summaries {
-    /// The cluster.
+    /// The sender's cluster.
     pub cluster: ClusterId,
-    /// The ranges.
+    /// The ranges, ascending and disjoint.
     pub ranges: Vec<Range>,
-    /// The facts in them, without profiles.
+    /// The member states in those ranges, without profiles.
     pub items: Vec<(NodeId, Standing)>,
 }
 
 impl ClusterId {
-    /// The id that a cluster formed by discovery has: the same on every node that is configured
-    /// with the same cluster name.
+    /// Derives the id of a cluster that forms by discovery. Nodes with the same cluster name get
+    /// the same id.
     pub fn from_name(cluster_name: &str) -> Self {
         Self(xxhash_rust::xxh3::xxh3_128(cluster_name.as_bytes()))
     }
 
-    /// What stands for it in datagrams.
+    /// The short form of the id that packets carry.
     pub fn tag(self) -> ClusterTag {
         let folded = self.0 ^ self.0 >> 64;
         ClusterTag((folded ^ folded >> 32) as u32)
@@ -429,7 +441,8 @@ impl fmt::Debug for ClusterTag {
 }
 
 impl Refusal {
-    /// Whether it is part of how clusters find together, and nothing that anybody has to mend.
+    /// Whether the refusal is expected while clusters form and merge, and needs no action from an
+    /// operator.
     pub fn is_ordinary(&self) -> bool {
         matches!(
             self,
@@ -469,7 +482,7 @@ impl Rumor {
         matches!(self, Self::Absent { refused: true, .. })
     }
 
-    /// Whom it is about.
+    /// The id of the member that the update is about.
     pub fn id(&self) -> NodeId {
         match self {
             Self::Alive(profile) | Self::Absent { profile, .. } => profile.id(),
@@ -479,7 +492,7 @@ impl Rumor {
         }
     }
 
-    /// What it says.
+    /// The state and version that the update reports.
     pub fn standing(&self) -> Standing {
         match self {
             Self::Alive(profile) => Standing::alive(profile.life),
@@ -491,17 +504,17 @@ impl Rumor {
     }
 }
 
-/// Where a packet goes, or comes from: a node by name, and its gossip address.
+/// The sender or recipient of a packet: a node name and a gossip address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Contact {
-    /// The node's name. The transport vouches for it: it is the one in the peer's certificate.
+    /// The node's name. For a sender, the transport must have authenticated it.
     pub name: NodeName,
     /// The node's gossip address.
     pub address: SocketAddr,
 }
 
 impl Contact {
-    /// The id of the name.
+    /// The node's id.
     pub fn id(&self) -> NodeId {
         self.name.id()
     }

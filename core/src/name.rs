@@ -1,7 +1,8 @@
-//! Node names, and the port rule that makes a name an address.
+//! Node names and ids, and the ports that a name implies.
 //!
-//! A node is `name@host`. The digits that end the name are an offset to three base ports, so that
-//! several nodes live on one machine and a peer is named by its name alone.
+//! A node name has the form `name@host`. The number at the end of `name` is an offset that is added
+//! to three base ports. Several nodes can therefore share a host, and a name is enough to find a
+//! peer: `convoke1@10.0.0.5` gossips on UDP port 4371 by default.
 
 use std::borrow::{Borrow, Cow};
 use std::fmt;
@@ -15,49 +16,49 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use thiserror::Error;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// UDP port of gossip for offset 0.
+/// The UDP gossip port at offset 0.
 pub const GOSSIP_PORT_BASE: u16 = 4370;
-/// UDP port of remote calls between nodes for offset 0.
+/// The UDP port for remote calls between nodes at offset 0.
 pub const RPC_PORT_BASE: u16 = 5370;
-/// TCP port of the HTTP API for offset 0.
+/// The TCP port of the HTTP API at offset 0.
 pub const HTTP_PORT_BASE: u16 = 18083;
-/// The largest offset that the port rule takes. Beyond it a suffix would silently carry a port
-/// out of the range that a firewall opens.
+/// Maximum port offset. It keeps derived ports within a range that a firewall can allow.
 pub const PORT_OFFSET_MAX: u16 = 999;
-/// The longest node name in bytes: a DNS name's 253, the `@` and 64 before it.
+/// Maximum length of a node name in bytes: 64 before the `@`, and 253 for the host.
 pub const NAME_BYTES_MAX: usize = 318;
 const LOCAL_PART_BYTES_MAX: usize = 64;
 const HOST_BYTES_MAX: usize = 253;
 
-/// The name of a node, `name@host`, checked and normalised: cheap to clone, ordered as text. It
-/// knows its id, which all that is kept about members asks for at every turn.
+/// A validated and normalized node name, `name@host`.
+///
+/// Create one with [`str::parse`]. It is cheap to clone, sorts as text, and caches its [`NodeId`].
 #[derive(Clone, Eq, PartialOrd, Ord)]
 pub struct NodeName {
     text: Arc<str>,
     id: NodeId,
 }
 
-/// A node's name as 64 bits: the hash by which members are indexed, ordered on rings and named
-/// on the wire.
+/// The 64-bit hash of a [`NodeName`]. It identifies a member in the member list and on the wire.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NodeId(#[serde(with = "postcard::fixint::le")] pub u64);
 
 /// The part of a node name after the `@`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Host {
-    /// An address, IPv4 or IPv6.
+    /// An IPv4 or IPv6 address.
     Ip(IpAddr),
-    /// A fully qualified domain name, to be resolved by whoever dials it.
+    /// A domain name, which the driver resolves.
     Domain(String),
 }
 
-/// Why a text is not a node name. Each message says what would be right.
+/// Why a string is not a valid node name. Each variant holds the input, cut to [`NAME_BYTES_MAX`]
+/// characters.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum NameError {
     /// There is no `@`, or nothing before it.
     #[error("invalid node name {0:?}: expected name@host, for example convoke@127.0.0.1")]
     NoLocalPart(String),
-    /// A character outside `[A-Za-z0-9_-]` before the `@`, or too many of them.
+    /// The part before the `@` is longer than 64 bytes, or has a character outside `[A-Za-z0-9_-]`.
     #[error(
         "invalid node name {0:?}: the part before the '@' must be 1 to 64 letters, digits, '_' or '-'"
     )]
@@ -69,7 +70,7 @@ pub enum NameError {
     Host(String),
 }
 
-/// The number that ends a name is too large to be a port offset.
+/// The number at the end of a name's local part exceeds [`PORT_OFFSET_MAX`].
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
     "node name {name:?} ends in {digits}, which exceeds the maximum port offset of 999: rename the node, or set node.listen and node.rpc_listen"
@@ -99,16 +100,16 @@ impl NodeName {
             .map_or_else(|_| Host::Domain(host.to_owned()), Host::Ip)
     }
 
-    /// The id that stands for this name.
+    /// The node's id.
     pub fn id(&self) -> NodeId {
         self.id
     }
 
-    /// The port offset: the number that the local part ends with, 0 where there is none. A dash
-    /// before the digits is no sign: `convoke-1` has offset 1.
+    /// The port offset: the number at the end of the local part, or 0 if there is none. A dash is
+    /// not a minus sign, so `convoke-1` has offset 1.
     ///
     /// # Errors
-    /// When the number is larger than [`PORT_OFFSET_MAX`].
+    /// If the number exceeds [`PORT_OFFSET_MAX`].
     pub fn port_offset(&self) -> Result<u16, OffsetError> {
         let local = self.local_part();
         let digits = &local[local.trim_end_matches(|c: char| c.is_ascii_digit()).len()..];
@@ -134,8 +135,8 @@ impl NodeName {
 impl FromStr for NodeName {
     type Err = NameError;
 
-    /// Reads `name@host`. Hosts are normalised, so that one node has one spelling: domain names in
-    /// lower case without a final dot, IPv6 addresses without brackets and in their short form.
+    /// Parses `name@host` and normalizes the host. Domain names are lowercased and lose a final
+    /// dot. IPv6 addresses lose their brackets and take their canonical form.
     fn from_str(text: &str) -> Result<Self, NameError> {
         let Some((local, host)) = text.split_once('@').filter(|(local, _)| !local.is_empty())
         else {
@@ -221,7 +222,7 @@ impl PartialEq for NodeName {
     }
 }
 
-/// As the text, by which maps are asked too.
+/// Hashes like the name's string, so a map with `NodeName` keys can be queried by `&str`.
 impl Hash for NodeName {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.text.hash(state);

@@ -1,4 +1,4 @@
-//! What the engine wants done, one value at a time.
+//! The engine's outputs (packets, events, signals and deadlines) and the errors of its commands.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -12,223 +12,236 @@ use crate::message::{ClusterId, Contact, Packet, Refusal};
 use crate::name::{NodeId, NodeName};
 use crate::time::Instant;
 
-/// One thing that the caller is to do. [`Output::Timeout`] comes last: when it has been returned,
-/// there is nothing more until the next input.
+/// An action for the driver, from [`Engine::poll_output`](crate::Engine::poll_output).
+/// [`Output::Timeout`] comes last, and nothing else follows until the next input.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Output {
     /// Send a packet.
     Transmit(Transmit),
-    /// Ask this node's host whether anything listens at its gossip port, by a datagram that a node
-    /// does not answer. If the host refuses it, say so by [`crate::Engine::handle_refused`];
-    /// whatever else comes of it says nothing.
+    /// Run a port check: send the member's gossip port a UDP datagram that a running node ignores.
+    /// If its host returns ICMP port unreachable, call
+    /// [`Engine::handle_refused`](crate::Engine::handle_refused). Ignore any other result.
+    #[doc(alias = "port check")]
     Knock(Contact),
-    /// Tell whoever listens.
+    /// Deliver an event to the application.
     Event(Event),
-    /// Something that the caller itself has to act on.
+    /// Act on a change of the local node.
     Signal(Signal),
-    /// What [`crate::Engine::member`] says of this id has changed (it may be gone).
+    /// The result of [`Engine::member`](crate::Engine::member) for this id has changed. The member
+    /// may no longer be listed.
     Changed(NodeId),
-    /// Call [`crate::Engine::handle_timeout`] at this moment, unless another input comes first.
+    /// Call [`Engine::handle_timeout`](crate::Engine::handle_timeout) at this time. It replaces any
+    /// earlier deadline. `None` means that no timer is pending.
     Timeout(Option<Instant>),
 }
 
-/// A packet to be sent.
+/// A packet to send.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Transmit {
-    /// To whom.
+    /// The recipient.
     pub to: Target,
-    /// How.
+    /// Whether to use a datagram or a stream.
     pub class: Class,
-    /// What.
+    /// The packet, for [`codec::encode`](crate::codec::encode).
     pub packet: Packet,
 }
 
-/// Whom a packet is for.
+/// The recipient of a packet, or the node to join.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// A node of which the name is known: nobody else may receive it.
+    /// A node with a known name. The driver must not deliver the packet to a node with another
+    /// name.
     Node(Contact),
-    /// Whoever listens at an address, by a connection made for this: a
-    /// [`crate::message::JoinRequest`], or a [`crate::message::Ping`] to see whether anybody does.
+    /// Whichever node listens at this address, over a new connection. Used for a
+    /// [`JoinRequest`](crate::message::JoinRequest), or a [`Ping`](crate::message::Ping) that tests
+    /// whether the address is in use.
     Address(SocketAddr),
 }
 
-/// How a packet is to be carried.
+/// How a packet is transported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Class {
-    /// As one unreliable datagram. It may be lost, repeated, delayed.
+    /// In one unreliable datagram, which may be lost, duplicated or delayed.
     Datagram,
-    /// On a stream: repeated until it arrives or the connection is lost.
+    /// On a stream, which retransmits until the packet arrives or the connection is lost.
     Reliable,
 }
 
-/// What happened in the cluster, as this node sees it.
+/// A change in the cluster, as this node sees it.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
-    /// A member came, or came back.
+    /// A member joined, or returned after it had failed or left.
     MemberJoined(Arc<Profile>),
-    /// Evidence against a member was found.
+    /// This node started to suspect a member.
     MemberSuspected(MemberEvent),
-    /// A suspected member answered.
+    /// A suspected member responded, which cleared the suspicion.
     MemberRefuted(MemberEvent),
-    /// A member was found dead.
+    /// A member was declared failed.
     MemberFailed {
         /// The member.
         member: MemberEvent,
-        /// Whether its host said that nothing listens at its port: its process ended. Else it was
-        /// silent, and so may the network be.
+        /// Whether its port was found closed, which means that its process ended. Otherwise it only
+        /// stopped responding, and the cause may be the network.
         refused: bool,
     },
-    /// A member said goodbye.
+    /// A member left gracefully.
     MemberLeft(MemberEvent),
-    /// A member was removed by an operator.
+    /// An operator removed a member.
     MemberRemoved(MemberEvent),
-    /// A member that had failed or left was forgotten (autoclean).
+    /// A failed or left member was reaped from the member list: see
+    /// [`Config::autoclean`](crate::Config::autoclean).
+    #[doc(alias = "reaped")]
     MemberForgotten(MemberEvent),
     /// A member's tags changed.
     TagsChanged(Arc<Profile>),
-    /// Several members fell silent together, or this node hears nobody.
+    /// Several members became unreachable at about the same time, or this node is isolated.
     PartitionDetected(Partition),
-    /// The partition is over: the network is whole again, or who was lost has been removed, has left or
-    /// was forgotten. Where a single member was cut off, this is the first that the others tell of it:
-    /// until it was back, it could as well have crashed.
+    /// The partition ended: the network recovered, or the unreachable members left, were removed or
+    /// were reaped.
+    ///
+    /// If only one member was cut off, the others emit this event without a preceding
+    /// [`Event::PartitionDetected`]. Until it returns, such a member looks like a crashed one.
     PartitionHealed {
-        /// For how long the partition stood.
+        /// The duration of the partition.
         lasted: Duration,
-        /// Into how many groups the network had fallen, as far as this node can tell: its own, and
-        /// as many as the members that came back name, who say whom they could reach meanwhile.
-        /// Processes that were started since name none. A node that was alone can't tell how the others
-        /// were parted: 2. Where most of the lost did not come back: 1.
+        /// The estimated number of sides: this node's, plus those that the returning members
+        /// report. Members that restarted in between report none. It is 2 on a node that was
+        /// isolated, and 1 if most of the unreachable members did not return.
         sides: usize,
     },
-    /// This node is on the side of a partition that gives up: it is down, and should serve nobody
-    /// until it is up again. It stays a member, and others see nothing of it.
+    /// The split-brain policy downed this node, which should stop serving until
+    /// [`Event::Restored`]. It remains a member, and other nodes are not told.
     Downed(Downed),
-    /// It may serve again: the partition is over, or its side goes on after all.
+    /// This node is no longer down, because the partition ended or its side now stays up.
     Restored,
-    /// This node's side no longer has quorum.
+    /// This node lost quorum.
     QuorumLost,
-    /// It has it again.
+    /// This node gained quorum.
     QuorumGained,
 }
 
-/// Which member an event is about, at which life.
+/// The member that an event is about.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberEvent {
-    /// The member.
+    /// The member's name.
     pub name: NodeName,
-    /// Its life at the event.
+    /// The member's version at the time of the event.
     pub life: Life,
 }
 
-/// Why a node is down, and since when.
+/// Why and when the split-brain policy downed this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Downed {
-    /// The policy by which it gave up.
+    /// The policy that applied.
     pub policy: SplitBrain,
-    /// How many members were on its side then, itself included.
+    /// Number of members on this node's side at that time, including itself.
     pub present: usize,
-    /// How many belonged to the cluster.
+    /// Number of members on all sides at that time.
     pub all: usize,
-    /// Since when.
+    /// When the node went down.
     pub since: Instant,
-    /// Whether it was down already when this process was started.
+    /// Whether the node was already down when this process started.
     pub resumed: bool,
 }
 
-/// A partition that stands.
+/// An active partition, as this node sees it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Partition {
-    /// What it looks like.
+    /// The kind of partition.
     pub kind: PartitionKind,
-    /// Who can't be reached, sorted.
+    /// The unreachable members, sorted by name.
     pub unreachable: Vec<NodeName>,
-    /// The part of all members (present and failed) that can't be reached, 0 to 1.
+    /// The unreachable fraction of all live and failed members, from 0 to 1.
     pub share: f64,
     /// Whether this side has quorum.
     pub quorum: bool,
-    /// Since when.
+    /// When the partition began.
     pub since: Instant,
 }
 
-/// What a partition looks like from here.
+/// The kind of a partition, as this node sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PartitionKind {
-    /// Several members fell silent together.
+    /// Several members became unreachable at about the same time.
+    #[doc(alias = "partition")]
     Cut,
-    /// A quarter or more of those who can't be reached are heard all the same: what this side sends
-    /// does not arrive. (Who does not hear the others either can't tell it from a cut.) Or this node
-    /// hears others, and nobody ever answers it.
+    /// Packets arrive from the other side, but this side's packets do not arrive there. Either this
+    /// side still hears at least a quarter of the unreachable members, or this node receives
+    /// packets but no replies. The side that receives nothing cannot detect the direction.
     OneWay,
-    /// This node hears nobody.
+    /// This node receives no packets from any member.
     Isolated,
 }
 
-/// What the caller itself has to act on.
+/// A change of the local node that the driver must act on.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Signal {
-    /// The program may stop and clear what it keeps; then call [`crate::Engine::prepared`].
+    /// The node is about to change cluster. Let the application stop and clear its state, then call
+    /// [`Engine::prepared`](crate::Engine::prepared).
     Prepare(Change),
-    /// The change that was prepared is done: the program may go on, in the cluster named. `false`:
-    /// it was called off, and everything is as before.
+    /// The change announced by [`Signal::Prepare`] has ended, and the application may continue. The
+    /// flag tells whether the change took effect; the engine currently always reports `true`.
     Resume(Change, bool),
-    /// The join that [`crate::Engine::join`] began has ended.
+    /// The join started by [`Engine::join`](crate::Engine::join) has ended, with this result.
     JoinEnded(Result<(), JoinError>),
-    /// The leave that [`crate::Engine::leave`] began has ended: goodbyes were heard, or enough
-    /// time was given.
+    /// The leave started by [`Engine::leave`](crate::Engine::leave) has ended. The leave messages
+    /// were acknowledged, or the wait timed out.
     LeaveEnded,
-    /// This node's membership changed: to be persisted.
+    /// This node's membership changed. Store it for the next start.
     Membership(Membership),
-    /// This node is down from now on, or up again: its program is to stop serving, or may go on. See
-    /// [`Event::Downed`].
+    /// The application must stop serving (`true`) or may resume (`false`). See [`Event::Downed`].
     Down(bool),
-    /// An operator removed this node. It goes on alone and does not look for others.
+    /// An operator removed this node. It continues alone, with discovery off.
     Removed,
-    /// Another live process has this node's name and started earlier: this one goes on alone.
+    /// Another process holds this node's name, so this node continues alone. Of two processes with
+    /// one name, the one that started first keeps it.
     NameConflict {
-        /// Where the other one is.
+        /// The other process's gossip address.
         winner: SocketAddr,
     },
-    /// A node was refused at the door, or refused us: to be logged.
+    /// A join request from or to this node was refused. The driver should log it.
     Refused {
         /// The other node.
         peer: Contact,
-        /// Whether this node refused (else it was refused).
+        /// `true` if this node refused the peer, and `false` if the peer refused this node.
         by_us: bool,
-        /// Why.
+        /// The reason.
         refusal: Refusal,
     },
 }
 
-/// A change of cluster that a program may have to prepare for.
+/// A change of cluster that the application may need to prepare for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
     /// This node joins another cluster.
     Join,
     /// This node leaves its cluster.
     Leave,
-    /// This node was removed, or lost its name to another process. It is not waited for.
+    /// This node was removed, or lost its name to another process. The engine does not wait for
+    /// [`Engine::prepared`](crate::Engine::prepared).
     Removed,
 }
 
-/// What a node must remember over a restart.
+/// The local node's membership state, which must survive a restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Membership {
-    /// The cluster it is in.
+    /// The node's cluster.
     pub cluster: ClusterId,
-    /// Its stay there.
+    /// The node's join epoch in that cluster.
     pub admission: Admission,
-    /// Whether the cluster admitted it (else it made the cluster for itself).
+    /// Whether the node has ever shared that cluster with another member. `false` for a founder
+    /// that is still alone.
     pub admitted: bool,
-    /// Its incarnation. A restarted process must begin above: persist ahead of use.
+    /// The node's incarnation. A restarted process must start above every incarnation that it has
+    /// announced, so store a higher value ahead of its use.
     pub incarnation: Incarnation,
-    /// Whether discovery may bring this node together with others.
+    /// Whether discovery may merge this node with other nodes.
     pub discovery: bool,
-    /// Whether it left its cluster or was removed: discovery of others does not bring it back
-    /// either, until it joins or is joined, or discovery is enabled on it.
+    /// Whether the node left its cluster or was removed. Other nodes' discovery then does not bring
+    /// it back, until it joins or is joined explicitly, or discovery is enabled on it.
     pub withdrawn: bool,
-    /// Whether it is down, by [`Config::split_brain`](crate::Config::split_brain): started again, it
-    /// is down until it has met those whom it remembers, or knows that its side goes on.
+    /// Whether [`Config::split_brain`](crate::Config::split_brain) has downed the node. After a
+    /// restart it stays down until it reaches its stored members, or learns that its side stays up.
     pub down: bool,
 }
 
@@ -248,47 +261,48 @@ impl Membership {
     }
 }
 
-/// Why a join failed. Whichever it is, the node is still in the cluster it was in.
+/// Why a join failed. Except after [`JoinError::Incomplete`], the node is still in its previous
+/// cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum JoinError {
     /// The target is this node.
     #[error("this node cannot join itself")]
     Myself,
-    /// The target is a member already.
+    /// The target is already a member of this node's cluster.
     #[error("already in the cluster")]
     AlreadyInCluster,
-    /// A join or a leave is going on.
+    /// Another join or a leave is in progress.
     #[error("another join or leave is in progress: wait for it to finish")]
     Busy,
-    /// The target refused.
+    /// The target refused the request.
     #[error("refused by {by}: {refusal}")]
     Refused {
-        /// Who.
+        /// The node that refused.
         by: NodeName,
-        /// Why.
+        /// The reason.
         refusal: Refusal,
     },
-    /// The target could not be talked to.
+    /// The driver could not reach the target. The text describes the cause.
     #[error("{0}")]
     Unreachable(String),
-    /// The target did not answer in time.
+    /// The target did not respond within this timeout.
     #[error("no response within {0:?}")]
     Timeout(Duration),
-    /// The target let this node in, but the members it named did not tell the rest in time.
-    /// This node is in the new cluster.
+    /// The node joined the new cluster, but did not receive the full member list within this
+    /// timeout.
     #[error(
         "joined, but did not receive the full member list within {0:?}: check the cluster status again shortly"
     )]
     Incomplete(Duration),
 }
 
-/// Why a leave was not begun.
+/// Why a leave did not start.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum LeaveError {
-    /// There is nobody to leave.
+    /// The node is alone.
     #[error("not in a cluster")]
     NotInCluster,
-    /// A join or a leave is going on.
+    /// A join or another leave is in progress.
     #[error("another join or leave is in progress: wait for it to finish")]
     Busy,
 }
@@ -296,15 +310,15 @@ pub enum LeaveError {
 /// Why a member was not removed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ForceLeaveError {
-    /// The name is this node's own: that is what leave is for.
+    /// The name is this node's own. Use [`Engine::leave`](crate::Engine::leave) instead.
     #[error("this node cannot remove itself: use leave instead")]
     Myself,
-    /// Nobody of that name is known.
+    /// No member has that name.
     #[error("not in the cluster")]
     NotInCluster,
 }
 
-/// Why tags were not taken.
+/// The tags exceed [`TAGS_BYTES_MAX`](crate::member::TAGS_BYTES_MAX).
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("tags are too large: keys and values are limited to {max} bytes in total", max = crate::member::TAGS_BYTES_MAX)]
 pub struct TagsError;

@@ -1,72 +1,71 @@
-//! Finding what two nodes hold differently without naming what they hold alike.
+//! Anti-entropy: finds the differences between two member lists without sending either list.
 //!
-//! Intuition: two people with the same thick book compare the sums of its chapters. Equal sums:
-//! skip the chapter. Different ones: compare the sums of its pages; and once a page has a few lines
-//! only, read them out. What crosses is proportional to the difference and not to the book.
+//! Two nodes compare hashes of ranges of node ids. They skip equal ranges, split large ranges that
+//! differ, and list the members of small ones. The traffic grows with the difference and only
+//! logarithmically with the size of the lists.
 //!
 //! ```text
-//!   A ── Compare: my hashes of 16 ranges ──▶ B
-//!   A ◀── Compare: my hashes of the parts of those that differ
-//!         Summaries: all I hold in those that are small ── B
-//!   …each answers so, until nothing large differs; for Summaries:
-//!   A ── Records: what I hold later; Want: what you hold later ──▶ B ── Records ──▶ A
+//!   A ── Compare: hashes of the 16 top-level ranges ──▶ B
+//!   A ◀── Compare: hashes of the subranges of large ranges that differ
+//!         Summaries: all member states in small ranges that differ ── B
+//!   This repeats until no large range differs. Each Summaries is then answered:
+//!   A ── Records: newer on A; Want: newer on B ──▶ B ── Records ──▶ A
 //! ```
 //!
-//! Rules: facts lie on the line of ids, and a range is a prefix of bits. A range that differs is
-//! listed when this node holds few facts in it; handed back with this node's own hash when the
-//! other holds few (it will list it, and is sent the rest unasked); else cut into 16. So a question
-//! has at most 16 cuts (4, 8, … 64 bits), whoever names the ids.
+//! A range is a prefix of the id's bits. A node answers a range that differs in one of three ways:
 //!
-//! Nothing here has a memory: each answer follows from what is held now and from the other's last
-//! message, so either side may change, restart or forget in between. Answers are bounded: what does
-//! not fit is left out from the end of the line, and as everything before it has come to be equal,
-//! the next comparison begins where this one stopped. Ranges that overlap an earlier one of their
-//! message, or are out of order, are ignored, so that answering costs one pass over the facts at the most; what keeps the sums of
-//! ranges ([`Facts`]) answers at the price of the difference.
+//! - If it has at most [`LISTED_MAX`] members in the range, it lists them.
+//! - Otherwise, if the peer has that few, it returns its own hash so that the peer lists them.
+//! - Otherwise it splits the range into 16. That can happen at most 16 times.
 //!
-//! Source: range-based set reconciliation (Meyer 2023), over hashed ids and with lattice facts
-//! instead of opaque items.
+//! The functions are stateless, so either node may change or restart during an exchange. Answers
+//! are bounded: the highest ranges are left out if they do not fit, and a later exchange covers
+//! them. Ranges that overlap or are out of order are ignored, so an answer takes at most one pass
+//! over the list.
+//!
+//! Source: Meyer, "Range-Based Set Reconciliation" (2023).
+#![doc(alias = "anti-entropy")]
 
 use crate::member::Standing;
 use crate::message::limits::{ITEMS_MAX, RANGES_MAX, RECORDS_MAX, WANT_MAX};
 use crate::message::{Compare, Range, RangeHash, Summaries};
 use crate::name::NodeId;
 
-/// How many facts are listed sooner than cut further: as many as cost about the bytes of the 16
-/// hashes that they would be cut into.
+/// Maximum number of members in a range that is listed and not split. Listing that many takes about
+/// as many bytes as the 16 hashes of a split.
 pub const LISTED_MAX: usize = 8;
 const CUT_BITS: u8 = 4;
 
-/// What [`answer_compare`] has to say. All three may be empty: then nothing differs.
+/// The result of [`answer_compare`]. All fields are empty if no range differs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CompareAnswer {
-    /// For the next [`Compare`]: this node's hashes of ranges that need a closer look.
+    /// The hashes to send in the next [`Compare`].
     pub compare: Vec<RangeHash>,
-    /// For a [`Summaries`]: the small ranges.
+    /// The small ranges to send in a [`Summaries`].
     pub ranges: Vec<Range>,
-    /// For the same: all that this node holds in them.
+    /// This node's member states in those ranges, for the same message.
     pub items: Vec<(NodeId, Standing)>,
 }
 
-/// What [`answer_summaries`] finds.
+/// The result of [`answer_summaries`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SummariesAnswer {
-    /// What this node holds later, or alone: to be sent.
+    /// Members whose state is newer on this node, or unknown to the peer. Send their records.
     pub send: Vec<NodeId>,
-    /// What the other holds later, or alone: to be asked for.
+    /// Members whose state is newer on the peer, or unknown to this node. Request their records.
     pub want: Vec<NodeId>,
 }
 
-/// The facts that a node compares.
+/// A set of member states that can be compared by range.
 pub trait Facts {
-    /// How many there are in a range, and their sum.
+    /// The number of members in a range, and the sum of their hashes.
     fn hash(&self, range: Range) -> RangeHash;
 
-    /// Those in a range, sorted by id, each id once.
+    /// The member states in a range, sorted by id, without duplicate ids.
     fn within(&self, range: Range) -> Vec<(NodeId, Standing)>;
 }
 
-/// A list that is sorted by id, each id once.
+/// The slice must be sorted by id, without duplicate ids.
 impl Facts for [(NodeId, Standing)] {
     fn hash(&self, range: Range) -> RangeHash {
         hash(within(self, range), range)
@@ -77,12 +76,12 @@ impl Facts for [(NodeId, Standing)] {
     }
 }
 
-/// The question that begins a comparison: the hashes of the 16 top ranges.
+/// The hashes of the 16 top-level ranges, for the [`Compare`] that starts an exchange.
 pub fn opening(facts: &(impl Facts + ?Sized)) -> Vec<RangeHash> {
     cut(Range::ALL).map(|range| facts.hash(range)).collect()
 }
 
-/// The answer to a [`Compare`] by a node that holds these facts.
+/// Compares a peer's range hashes with the local `facts`, and returns what to send back.
 pub fn answer_compare(facts: &(impl Facts + ?Sized), question: &Compare) -> CompareAnswer {
     let mut answer = CompareAnswer::default();
     for theirs in disjoint(&question.ranges, |hash| hash.range) {
@@ -94,7 +93,8 @@ pub fn answer_compare(facts: &(impl Facts + ?Sized), question: &Compare) -> Comp
     answer
 }
 
-/// The answer to a [`Summaries`] by a node that holds these facts.
+/// Compares a peer's member states with the local `facts`, and returns which records to exchange.
+/// The lists are cut to [`RECORDS_MAX`] and [`WANT_MAX`].
 pub fn answer_summaries(facts: &(impl Facts + ?Sized), summaries: &Summaries) -> SummariesAnswer {
     let mut listed = summaries.items.clone();
     listed.sort_unstable_by(|a, b| b.cmp(a));
@@ -135,7 +135,7 @@ impl CompareAnswer {
 }
 
 impl Range {
-    /// All ids.
+    /// The range of all ids.
     pub const ALL: Self = Self { prefix: 0, bits: 0 };
 
     /// The smallest id in it.

@@ -1,44 +1,51 @@
-//! Counters of what the engine did and refused, for metrics and for tests.
+//! The engine's counters, for metrics and tests.
 
 use std::time::Duration;
 
-/// Counts since the engine was made. All only grow.
+/// Monotonic counters since the engine was created.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Stats {
-    /// Probes begun.
+    /// Probes started.
     pub probes: u64,
-    /// Probes that nobody answered, by any path.
+    /// Probes that got no ack on any path.
     pub probes_failed: u64,
-    /// Probes that failed while nobody at all was heard: counted against this node itself.
+    /// Unanswered probes that raised no suspicion, because this node may have been isolated or was
+    /// overloaded.
     pub probes_gated: u64,
-    /// Suspicions begun.
+    /// Times that this node marked a member as suspect.
     pub suspicions: u64,
-    /// Times this node refuted an accusation.
+    /// Times that this node refuted a suspicion or another outdated claim about itself.
     pub refutations: u64,
-    /// Members that this node found dead by its own deadline.
+    /// Members that this node declared failed at the end of a suspicion.
+    #[doc(alias = "failure declarations")]
     pub verdicts: u64,
-    /// Members examined as a juror.
+    /// Confirmation probes started.
+    #[doc(alias = "confirmation probes")]
     pub trials: u64,
-    /// Times that a silent member's host was asked whether anything listens at its port.
+    /// Port checks started.
+    #[doc(alias = "port checks")]
     pub knocks: u64,
-    /// Times that the host answered that nothing does.
+    /// Port checks that found the port closed.
     pub refusals: u64,
     /// Crash hints that started a probe.
     pub crash_hints: u64,
-    /// Packets of another cluster, dropped.
+    /// Packets dropped because they belong to another cluster.
     pub foreign_packets: u64,
-    /// Messages from members that are not believed (failed, left or removed), dropped.
+    /// Messages dropped as untrusted: for example those from failed, left or removed members, and
+    /// those with an implausible version.
     pub unbelieved: u64,
-    /// Facts that brought nothing new.
+    /// Updates received that were duplicates, outdated or about an unknown member.
     pub stale_rumors: u64,
-    /// Rumors dropped because too many waited.
+    /// Updates dropped because the gossip queue was full.
     pub rumors_dropped: u64,
-    /// Comparisons begun.
+    /// Anti-entropy syncs started.
     pub reconciliations: u64,
-    /// Messages refused because a limit was reached (relays, members, challenges, knocks).
+    /// Operations skipped because of a limit on members, indirect probes, confirmation probes, port
+    /// checks or name conflict checks.
     pub over_limit: u64,
-    /// Own pauses long enough to distrust oneself.
+    /// Local stalls: timers that fired at least [`Config::stall_min`](crate::Config::stall_min)
+    /// late.
     pub stalls: u64,
     /// Member records sent to peers during anti-entropy.
     pub records_sent: u64,

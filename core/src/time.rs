@@ -1,4 +1,4 @@
-//! Time as the engine sees it: a number that its caller passes in.
+//! Monotonic time, which the driver passes to the engine.
 //!
 //! The engine never reads a clock. Each driver chooses its own origin.
 
@@ -6,16 +6,18 @@ use std::fmt;
 use std::ops::{Add, AddAssign, Sub};
 use std::time::Duration;
 
-/// A moment on the caller's monotonic clock, in microseconds since an origin that the caller
-/// chose. It is half the size of [`std::time::Instant`], and tests can construct one.
+/// A point on the driver's monotonic clock, in microseconds since an origin of its choice.
+///
+/// Unlike [`std::time::Instant`], it can be constructed from a number. Arithmetic saturates and
+/// never panics.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Instant(u64);
 
 impl Instant {
-    /// The caller's origin.
+    /// The origin of the driver's clock.
     pub const ORIGIN: Self = Self(0);
 
-    /// The moment `micros` microseconds after the origin.
+    /// The instant `micros` microseconds after the origin.
     pub const fn from_micros(micros: u64) -> Self {
         Self(micros)
     }
@@ -25,14 +27,14 @@ impl Instant {
         self.0
     }
 
-    /// How long before `self` the moment `earlier` was; zero if it was not before.
+    /// The time from `earlier` to `self`, or zero if `earlier` is later.
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_micros(self.0.saturating_sub(earlier.0))
     }
 }
 
 impl Instant {
-    /// The moment `duration` ago; the origin where that was before it.
+    /// The instant `duration` before `self`, or the origin if that is later.
     pub fn before(self, duration: Duration) -> Self {
         let micros = u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
         Self(self.0.saturating_sub(micros))

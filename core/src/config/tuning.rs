@@ -121,7 +121,8 @@ impl Config {
             .saturating_add(verdict)
     }
 
-    /// How long a member may stop without being declared failed: see [`Tuning::tolerate_pause`].
+    /// Longest pause that a member survives without being declared failed: see
+    /// [`Tuning::tolerate_pause`].
     pub fn tolerate_pause(&self) -> Duration {
         self.suspicion_min
     }

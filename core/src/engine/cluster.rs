@@ -18,10 +18,12 @@ use crate::voting::Election;
 impl Engine {
     // ---- joining ----
 
-    /// Starts a join. It ends with a [`Signal::JoinEnded`] within [`crate::Config::join_timeout`].
+    /// Starts to join the cluster of `target`. A [`Signal::JoinEnded`] reports the result within
+    /// [`Config::join_timeout`](crate::Config::join_timeout).
     ///
     /// # Errors
-    /// When the target is this node or already a member, or a join or leave is in progress.
+    /// [`JoinError::Myself`] or [`JoinError::AlreadyInCluster`] if the target is this node or a
+    /// member, and [`JoinError::Busy`] if a join or leave is in progress.
     pub fn join(&mut self, now: Instant, target: Target) -> Result<(), JoinError> {
         self.lifecycle.join(&mut self.shared.at(now), target)
     }

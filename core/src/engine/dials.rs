@@ -5,14 +5,14 @@ use crate::output::{Class, Target};
 use crate::time::Instant;
 
 impl Engine {
-    /// By how much overload currently stretches the node's timeouts and intervals: a power of two
-    /// from 1 (no overload) to 32.
+    /// The factor by which overload currently stretches the node's timeouts and intervals: a power
+    /// of two from 1 (no overload) to 32.
     pub fn slowdown(&self) -> u32 {
         self.shared.overload.factor()
     }
 
-    /// By how much the driver should stretch its handshake timeouts. A handshake that is abandoned
-    /// because of queueing delay has cost both ends their CPU time for nothing.
+    /// The factor by which the driver should stretch its handshake timeouts. A handshake that is
+    /// abandoned because of queueing delay wastes CPU time at both ends.
     pub fn dial_slowdown(&self) -> u32 {
         self.shared.overload.dial_factor()
     }

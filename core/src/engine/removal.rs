@@ -10,10 +10,10 @@ use crate::time::Instant;
 use crate::voting::Removal;
 
 impl Engine {
-    /// [`Engine::remove`], without the report on how far the removal has come.
+    /// Like [`Engine::remove`], but does not report whether the removal is complete.
     ///
     /// # Errors
-    /// When it is this node, or unknown.
+    /// If `name` is this node or is unknown.
     pub fn force_leave(&mut self, now: Instant, name: &NodeName) -> Result<(), ForceLeaveError> {
         self.remove(now, name).map(drop)
     }

@@ -15,12 +15,19 @@ use crate::voting::{Bootstrap, Election, Fleet, QuorumStatus, VotePacket, VoteRe
 impl Engine {
     // ---- the driver's side of voting ----
 
-    /// Like [`Engine::new`], but counts quorum against an agreed voter set ([`crate::voting`]) and
-    /// not against the node's own member list. `stored` is the last stored [`Engine::vote_record`].
+    /// Creates an engine that counts quorum against an agreed voter set: see [`crate::voting`].
+    ///
+    /// - `stored` is the last stored [`Engine::vote_record`], or `None` at the first start.
+    /// - `bootstrap` is what a node that has never been in a cluster waits for before it has
+    ///   quorum.
+    /// - `seed` seeds all random choices, so the same arguments and inputs give the same outputs.
     ///
     /// After every input the driver must also send what [`Engine::poll_vote`] returns and store the
     /// record if [`Engine::unstored_votes`] asks for it. Voting is suspended while any member's
     /// [`Start::version`] is `0.1.0`.
+    ///
+    /// # Panics
+    /// This or a later call may panic if `config` does not pass [`Config::validate`].
     pub fn with_voting(
         config: Config,
         start: Start,

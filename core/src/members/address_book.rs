@@ -11,7 +11,8 @@ use crate::member::{Admission, Standing};
 use crate::message::Contact;
 use crate::name::{NodeId, NodeName};
 
-/// An entry of the address book.
+/// An entry of the address book: a previously known peer, which the node can contact after a
+/// restart or a long partition. See [`Engine::acquaintances`](crate::Engine::acquaintances).
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[doc(alias = "known peer")]
 pub struct Acquaintance {

@@ -13,22 +13,26 @@ const KV_BYTES_MAX: usize = 256 << 20;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ServicesConfig {
-    /// Largest value that this node writes, at most [`VALUE_BYTES_MAX`]. Default 64 KiB.
+    /// Largest value that this node writes, in bytes: from 1 to [`VALUE_BYTES_MAX`]. Default
+    /// 64 KiB.
     pub value_bytes_max: usize,
-    /// Size of the key-value state above which this node refuses writes that grow it. An entry counts
-    /// as its key, its value and 128 bytes. At most 256 MiB. Default 16 MiB.
+    /// Size of the key-value state, in bytes, above which this node refuses writes that grow it. An
+    /// entry counts as its key, its value and 128 bytes. From 1 KiB to 256 MiB. Default 16 MiB.
     pub kv_bytes_max: usize,
     /// Number of deletions whose timestamps are kept, to order them against concurrent writes. An
-    /// older deletion still removes every value that the deleting node had seen. Default 16,384.
+    /// older deletion still removes every value that the deleting node had seen. From 1 to 65,536.
+    /// Default 16,384.
     pub tombstones_max: usize,
-    /// Number of past writer processes that are remembered after their last value is gone. A replica
-    /// that was away for more of them can bring deleted keys back. Default 8,192.
+    /// Number of past writer processes that are remembered after their last value is gone. A
+    /// replica that was away for more of them can bring deleted keys back. From 1 to 65,536.
+    /// Default 8,192.
     pub writers_max: usize,
     /// How long the hidden keys of a node that is not running stay in storage. Default 1 hour.
     pub orphan_grace: Duration,
-    /// How long a user event is kept for members that missed it. Default 60 s.
+    /// How long a user event is kept for members that missed it. From 1 s to 1 hour. Default 60 s.
     pub event_window: Duration,
-    /// Time between two digests. Shorter repairs a loss sooner and sends more. Default 1 s.
+    /// Interval between digests. A lower value repairs a loss sooner and sends more. From 10 ms to
+    /// 1 min. Default 1 s.
     pub sync_interval: Duration,
     /// How long a graceful stop may take to hand off writes and events, and to finish queries and
     /// calls. At most 1 hour. Default 15 s.

@@ -53,8 +53,9 @@ pub struct Services {
 }
 
 impl Services {
-    /// The services of a node without peers. `stored` holds the records that
-    /// [`Services::take_record`] returned in an earlier run, in order. `seed` must be fresh.
+    /// Creates the services of a node without peers. `stored` holds the records that
+    /// [`Services::take_record`] returned in an earlier run, in order. `seed` must be a new random
+    /// value at every start. `config` is not checked: call [`ServicesConfig::validate`] first.
     pub fn new(
         config: ServicesConfig,
         me: NodeName,
@@ -175,7 +176,8 @@ impl Services {
         }
     }
 
-    /// Has another member confirm that it holds all keys and events that this node holds now.
+    /// Asks another member to confirm that it holds all keys and events that this node holds now.
+    /// [`Services::outstanding`] reports the progress.
     pub fn hand_off(&mut self, now: Now) {
         self.cx.now = now;
         let (writes, events) = (

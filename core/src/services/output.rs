@@ -43,7 +43,7 @@ pub enum Rejected {
     /// A key or name is empty, is too long or contains a control character.
     #[error("invalid {what}: use 1 to {limit} bytes of text without control characters")]
     InvalidName {
-        /// What was named.
+        /// The kind of name, such as `key`.
         what: &'static str,
         /// The longest valid name in bytes.
         limit: usize,
@@ -51,9 +51,9 @@ pub enum Rejected {
     /// A value or payload exceeds its limit.
     #[error("the {what} is too large: {bytes} bytes, and the limit is {limit}")]
     TooLarge {
-        /// What was too large.
+        /// The kind of data, such as `event payload`.
         what: &'static str,
-        /// Its size.
+        /// Its size in bytes.
         bytes: usize,
         /// The limit in bytes.
         limit: usize,
@@ -63,7 +63,7 @@ pub enum Rejected {
         "the key-value state is full: this write would take it to {bytes} bytes, and the limit is {limit}; delete keys or raise the limit"
     )]
     Full {
-        /// The size after the write.
+        /// The size after the write, in bytes.
         bytes: usize,
         /// The limit in bytes.
         limit: usize,
@@ -80,7 +80,7 @@ pub enum Rejected {
     /// This node has too many requests in progress, or has used its budget for user events.
     #[error("this node has too many requests in progress: retry in {retry_after:?}")]
     Busy {
-        /// When a retry is likely to succeed.
+        /// The delay after which a retry is likely to succeed.
         retry_after: Duration,
     },
     /// This node is stopping.

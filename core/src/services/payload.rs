@@ -9,13 +9,13 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::output::Rejected;
 
-/// Largest payload of a user event, a query or an answer to a query.
+/// Maximum size of the payload of a user event, a query or an answer to a query, in bytes.
 pub const PAYLOAD_BYTES_MAX: usize = 64 << 10;
-/// Largest value that the wire format carries. The configured limit is usually lower.
+/// Maximum size of a value on the wire, in bytes. The configured limit is usually lower.
 pub const VALUE_BYTES_MAX: usize = 1 << 20;
-/// Longest name of a user event, a query or a call handler.
+/// Maximum length of the name of a user event, a query or a call handler, in bytes.
 pub const NAME_BYTES_MAX: usize = 128;
-/// Longest key.
+/// Maximum length of a key, in bytes.
 pub const KEY_BYTES_MAX: usize = 512;
 
 /// Immutable bytes that are cheap to clone.

@@ -13,7 +13,7 @@ use super::query::{QueryMessage, Routed};
 use super::user_event::{AgedEvent, RepairMessage};
 use crate::name::NodeId;
 
-/// Largest encoded message.
+/// Maximum size of an encoded [`Message`], in bytes.
 pub const MESSAGE_BYTES_MAX: usize = 4 << 20;
 /// Size at which a batch of entries or events is closed.
 pub(super) const BATCH_BYTES: usize = 128 << 10;

@@ -11,7 +11,8 @@ use crate::name::NodeName;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Bootstrap {
-    /// Nothing: the node is a cluster of one.
+    /// No wait: the node has quorum as a cluster of one. Nodes that start apart each have quorum
+    /// until they meet.
     #[default]
     Alone,
     /// A majority of these seeds. The node itself counts if it is listed.

@@ -10,7 +10,7 @@ use crate::member::Life;
 use crate::name::NodeId;
 use crate::time::Instant;
 
-/// How far the removal of a member has come.
+/// The progress of [`Engine::remove`](crate::Engine::remove).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Removal {

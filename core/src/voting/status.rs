@@ -95,7 +95,7 @@ impl QuorumStatus {
     /// Checks that the other members would keep quorum if this node stopped gracefully now.
     ///
     /// # Errors
-    /// When they might not.
+    /// If this node has no quorum, or too few working voters would remain.
     pub fn check_stop(&self) -> Result<(), UnsafeStop> {
         match self.margin {
             _ if self.is_spare => Ok(()),
@@ -126,7 +126,7 @@ impl QuorumStatus {
         names
     }
 
-    /// Why the node has no quorum. `None` if it has.
+    /// Why the node has no quorum, or `None` if it has quorum.
     pub fn reason(&self) -> Option<&NoQuorum> {
         self.reason.as_ref()
     }

@@ -10,7 +10,8 @@ use crate::member::{Life, Standing};
 use crate::message::Failed;
 use crate::name::NodeId;
 
-/// A failure declaration in a batch.
+/// The compact form of a [`Failed`], used in batches.
+#[doc(alias = "batched failure declaration")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Short {
     /// The failed member.

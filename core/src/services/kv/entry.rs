@@ -116,7 +116,8 @@ impl Entry {
         &self.writer
     }
 
-    /// What the entry counts towards the size limit.
+    /// The number of bytes that the entry counts towards the size limit: its key, its value and
+    /// 128.
     pub fn bytes(&self) -> usize {
         self.key.bytes_with(self.value.as_ref())
     }

@@ -35,7 +35,7 @@ impl Record {
         self.entries.iter().filter(|entry| !entry.is_deletion())
     }
 
-    /// The record's bytes.
+    /// Encodes the record for storage.
     pub fn encode(&self) -> Vec<u8> {
         postcard::to_stdvec(self).expect("a record is plain data")
     }

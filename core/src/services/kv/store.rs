@@ -45,7 +45,7 @@ impl KvDigest {
 pub struct KvUsage {
     /// Keys with a value, including the hidden keys of nodes that are not running.
     pub keys: usize,
-    /// What they count towards [`ServicesConfig::kv_bytes_max`].
+    /// Their size in bytes, as counted towards [`ServicesConfig::kv_bytes_max`].
     pub bytes: usize,
     /// Deletions that are still remembered by key.
     pub tombstones: usize,

@@ -38,10 +38,10 @@ const REASON_BYTES_MAX: usize = 1024;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct QueryId(#[serde(with = "postcard::fixint::le")] u64);
 
-/// A query that this node was asked.
+/// A query that this node received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Query {
-    /// The node that asked.
+    /// The node that sent it.
     pub from: NodeName,
     /// Its name.
     pub name: Arc<str>,
@@ -56,7 +56,7 @@ pub struct Query {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum QueryReply {
-    /// The member has no handler for it, or the handler had nothing to say.
+    /// The member has no handler for the query, or the handler returned no answer.
     None,
     /// An answer of at most [`PAYLOAD_BYTES_MAX`] bytes.
     Answer(Payload),

@@ -345,7 +345,8 @@ fn is_active(stream: &Stream, now: Instant) -> bool {
 }
 
 impl UserEvent {
-    /// What the event counts towards memory budgets.
+    /// The number of bytes that the event counts towards memory budgets: its name, its payload and
+    /// 256.
     pub fn bytes(&self) -> usize {
         OVERHEAD_BYTES + self.name.len() + self.payload.len()
     }
