@@ -5,6 +5,10 @@
 //! errors, and passes each seed to the node. Discovery never adds or removes members itself, so a
 //! stale or wrong seed only costs a connection attempt.
 //!
+//! An application that embeds a node passes its strategy to `Node::discover` in the `convoke` crate,
+//! which runs the loop, pauses it after a leave and withdraws the registration at shutdown. It
+//! should also set `Options::bootstrap`, or a new node that finds no seed has quorum on its own.
+//!
 //! For sources that require registration, the same loop keeps the local node registered: see
 //! [`Strategy::register`].
 //!
@@ -42,10 +46,11 @@
 //! }
 //!
 //! # #[tokio::main(flavor = "current_thread")] async fn main() {
-//! let found = watch(Arc::new(Environment), WatchOptions::default(), |seed| {
-//!     Box::pin(async move { println!("try {seed}") }) // in a program: node.propose(&seed)
+//! // With a node, this is `node.discover(Environment)`.
+//! let discovery = watch(Arc::new(Environment), WatchOptions::default(), |seed| {
+//!     Box::pin(async move { println!("try {seed}") })
 //! });
-//! assert!(found.run_once().await.is_err(), "the variable is not set");
+//! assert!(discovery.run_once().await.is_err(), "the variable is not set");
 //! # }
 //! ```
 
@@ -88,3 +93,12 @@ pub use strategy::{BoxFuture, DiscoverError, Strategy};
 pub use watch::{
     Counters, Found, Pass, Registration, SEEDS_MAX, Status, Watch, WatchOptions, watch,
 };
+
+// The Rust examples of the guides are compiled as doc tests.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;
+
+#[cfg(doctest)]
+#[doc = include_str!("../docs/strategies.md")]
+struct StrategiesGuide;

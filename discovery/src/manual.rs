@@ -3,7 +3,7 @@
 use crate::seed::Seed;
 use crate::strategy::{BoxFuture, DiscoverError, Strategy};
 
-/// Finds nothing, always. A node that runs it joins where `cluster join` says.
+/// A strategy that finds no seeds, for clusters whose nodes are joined explicitly.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Manual;
 

@@ -4,13 +4,15 @@ use std::net::SocketAddr;
 
 use convoke_core::NodeName;
 
-/// What a source that lists nodes is told of this one.
+/// The local node's identity, for strategies that register it. `Node::discovery_identity` in the
+/// `convoke` crate returns one.
+#[doc(alias = "local node")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Me {
-    /// The name of the node.
+    /// The node's name.
     pub name: NodeName,
-    /// Where it gossips: the address that others are to dial.
+    /// The gossip address that the node advertises.
     pub address: SocketAddr,
-    /// The name of its cluster: nodes of other clusters in the same source are not found.
+    /// The cluster name. Nodes that use the same source with another cluster name are not found.
     pub cluster: String,
 }

@@ -7,17 +7,18 @@ use std::str::FromStr;
 use convoke_core::NodeName;
 use convoke_core::name::NameError;
 
-/// Where a member might be: a node by name, whose port follows from the name, or a bare address.
+/// A possible member of the cluster. Parses from a node name, such as `app2@10.0.0.7`, or from an
+/// IP address with a port, such as `10.0.0.7:4372`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Seed {
-    /// A node: its host is resolved and its port found (by the port rule or by epmd) when it is
-    /// dialled.
+    /// The node with this name. Its host is resolved, and its port is computed or looked up, when
+    /// it is dialed.
     Name(NodeName),
-    /// A gossip address, whoever answers there.
+    /// Any node that listens at this gossip address.
     Address(SocketAddr),
 }
 
-/// The text is neither a node name nor an address.
+/// The string is neither a node name nor an IP address with a port.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{text:?} is not a valid seed: expected a node name (convoke2@10.0.0.7) or an address with a port (10.0.0.7:4370, [::1]:4370){reason}"

@@ -5,21 +5,22 @@ use arc_swap::ArcSwap;
 use crate::seed::Seed;
 use crate::strategy::{BoxFuture, DiscoverError, Strategy};
 
-/// Finds the seeds of a list. Not every member need be on it: one that answers is enough.
+/// A strategy that returns a fixed list of seeds. The list may be partial and may include the local
+/// node: one reachable member is enough to join.
 #[derive(Debug)]
 pub struct Static {
     seeds: ArcSwap<Vec<Seed>>,
 }
 
 impl Static {
-    /// A strategy that finds these, in this order.
+    /// Creates the strategy with these seeds.
     pub fn new(seeds: Vec<Seed>) -> Self {
         Self {
             seeds: ArcSwap::from_pointee(seeds),
         }
     }
 
-    /// Finds these from the next pass on: the configuration was read again.
+    /// Replaces the seeds, starting with the next pass.
     pub fn replace(&self, seeds: Vec<Seed>) {
         self.seeds.store(seeds.into());
     }

@@ -11,39 +11,42 @@ use convoke_core::NodeName;
 
 use crate::seed::Seed;
 
-/// A future on the heap, so that a [`Strategy`] can be an object that the configuration chose.
+/// The boxed future that [`Strategy`] methods return, which keeps the trait usable as
+/// `dyn Strategy`.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// A way to find nodes that may be members of the cluster, and to be found.
+/// A source of seeds, which may also register the local node.
 ///
-/// [`discover`](Self::discover) is asked at the start, at every interval, when an operator says so
-/// and when [`changed`](Self::changed) tells of news; never twice at once. Strategies keep no
-/// schedule, no retries and no time limits of their own: [`crate::watch`] has them for all. Only
-/// `name` and `discover` must be written; the rest is for sources that list whoever registers.
+/// Only [`name`](Self::name) and [`discover`](Self::discover) are required. A strategy needs no
+/// schedule, retries or timeouts of its own: [`watch`](crate::watch) supplies them. It calls
+/// `discover` at the start, at every interval, on request and after [`changed`](Self::changed)
+/// returns, but never twice at once.
 pub trait Strategy: Send + Sync + 'static {
-    /// The name that the configuration gives it: `static`, `dns`.
+    /// A short name for logs and status output, such as `static` or `dns`.
     fn name(&self) -> &'static str;
 
-    /// What is asked, in words for an operator: `A records of nodes.example.org at 10.0.0.53:53`.
-    /// No passwords. Default: the name.
+    /// Describes the source for an operator, such as
+    /// `A records of nodes.example.org at 10.0.0.53:53`. It must not contain passwords. Default:
+    /// the name.
     fn source(&self) -> String {
         self.name().to_owned()
     }
 
-    /// What an operator should know besides, while the strategy works as it should: a short line.
-    /// Default: nothing.
+    /// An optional one-line note for status output, about a condition that is not an error.
+    /// Default: none.
     fn remark(&self) -> Option<String> {
         None
     }
 
-    /// Where members might be, now. The own node may be among them; duplicates do no harm.
-    /// Nothing found is an empty list, not an error.
+    /// Returns the current seeds. The list may be empty, contain duplicates or include the local
+    /// node.
     ///
     /// # Errors
-    /// When the source did not answer, or not in a way that can be understood. It is asked again.
+    /// If the source does not respond, or its response is invalid. The loop retries with backoff.
     ///
     /// # Cancel safety
-    /// The future is dropped where it takes too long: whatever it holds must be safe to drop.
+    /// Must be cancel safe: the future is dropped after
+    /// [`WatchOptions::timeout`](crate::WatchOptions::timeout).
     fn discover(&self) -> BoxFuture<'_, Result<Vec<Seed>, DiscoverError>>;
 
     /// The IP addresses that the source lists for a [`Seed::Name`] of the last `discover`. Dial
@@ -59,64 +62,68 @@ pub trait Strategy: Send + Sync + 'static {
     /// preferred for dual-stack peers. Default: does nothing.
     fn set_local_address(&self, _address: SocketAddr) {}
 
-    /// Makes the own node findable. Called at every pass of an enabled loop, at the same time as
-    /// `discover`: cheap while the registration holds, and the place to make it anew once the
-    /// source lost it. The default registers nowhere.
+    /// Registers the local node with the source. Default: does nothing.
+    ///
+    /// An enabled loop calls this in every pass, concurrently with `discover`. It should be cheap
+    /// while the registration is valid, and restore one that the source has lost.
     ///
     /// # Errors
-    /// When the source refused or did not answer. What `discover` found is proposed all the same,
-    /// and the next pass tries again.
+    /// If the source refuses or does not respond. The seeds from `discover` are still proposed, and
+    /// the next pass tries again.
     ///
     /// # Cancel safety
-    /// As for `discover`.
+    /// Must be cancel safe, like `discover`.
     fn register(&self) -> BoxFuture<'_, Result<(), DiscoverError>> {
         Box::pin(async { Ok(()) })
     }
 
-    /// Takes the registration back, because discovery was disabled or the node ends. Called once
-    /// after one or more calls of `register`, whether those succeeded or not.
+    /// Removes the registration, when discovery is disabled or shut down. Called once after one or
+    /// more calls of `register`, whether or not they succeeded. Default: does nothing.
     ///
     /// # Errors
-    /// When the source could not be told. It is not tried again: a registration should lapse by
-    /// itself where its node is gone.
+    /// If the source cannot be updated. The call is not repeated, so registrations should also
+    /// expire by themselves.
     ///
     /// # Cancel safety
-    /// As for `discover`.
+    /// Must be cancel safe, like `discover`.
+    #[doc(alias = "deregister")]
     fn withdraw(&self) -> BoxFuture<'_, Result<(), DiscoverError>> {
         Box::pin(async { Ok(()) })
     }
 
-    /// Returns when `discover` may have something new to tell, so that it is asked at once rather
-    /// than at the next interval. Waited for while the loop is enabled; called again after each
-    /// pass that it caused. The default never returns.
+    /// Waits until the source may have changed, so that the next pass runs before the interval
+    /// ends. Such passes are at least 200 ms apart. Default: never returns.
+    ///
+    /// An enabled loop awaits this between passes.
     ///
     /// # Cancel safety
-    /// News that come while nobody waits must make the next call return at once.
+    /// Must be cancel safe: a change that occurs while no call is waiting must make the next call
+    /// return immediately.
     fn changed(&self) -> BoxFuture<'_, ()> {
         Box::pin(std::future::pending())
     }
 }
 
-/// Why there is no answer to "where might members be". The node is untouched, and what was found
-/// before stays known to it.
+/// Why a discovery pass or a registration failed. The node's membership is unaffected.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum DiscoverError {
-    /// The strategy's source failed: its own words.
+    /// The strategy reported this error.
     #[error("{0}")]
     Source(Arc<dyn Error + Send + Sync>),
-    /// The strategy did not answer in time.
+    /// The strategy did not finish within [`WatchOptions::timeout`](crate::WatchOptions::timeout).
     #[error("no response within {0:?}")]
     Timeout(Duration),
-    /// The strategy panicked: a bug in it, which ends nothing else.
+    /// The strategy panicked with this message. The loop keeps running.
     #[error("the strategy panicked: {0}")]
     Panicked(Arc<str>),
-    /// The watch loop is over, because the runtime is shutting down.
+    /// The loop has ended, after [`Watch::shutdown`](crate::Watch::shutdown) or because the runtime
+    /// is shutting down.
     #[error("discovery stopped because its runtime shut down")]
     Ended,
 }
 
 impl DiscoverError {
-    /// An error of a strategy's source, in its own words.
+    /// Wraps a strategy's error or message in [`DiscoverError::Source`].
     pub fn source(error: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         Self::Source(error.into().into())
     }

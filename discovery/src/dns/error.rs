@@ -8,61 +8,61 @@ use thiserror::Error;
 
 use super::options::{DnsOptionsError, DnsRecord};
 
-/// Why the records are not known. That there are none is no error.
+/// Why a DNS lookup failed. A name without records is not an error: it yields no seeds.
 #[derive(Clone, Debug, Error)]
 pub enum DnsError {
-    /// No server answered in time, or none could be reached.
+    /// No server responded in time, or none could be reached.
     #[error(
         "no response from the DNS server {server} for {name} ({record}): check that it is running and reachable over UDP and TCP"
     )]
     Silent {
-        /// Who was asked.
+        /// The server that was queried.
         server: String,
-        /// For which name.
+        /// The domain name in the query.
         name: String,
-        /// For which records.
+        /// The record type in the query.
         record: DnsRecord,
     },
-    /// The server said that it can't or won't answer.
+    /// The server responded with an error code.
     #[error("the DNS server {server} returned {code} for {name} ({record}): {hint}")]
     Refused {
-        /// Who was asked.
+        /// The server that was queried.
         server: String,
-        /// For which name.
+        /// The domain name in the query.
         name: String,
-        /// For which records.
+        /// The record type in the query.
         record: DnsRecord,
-        /// In the words of the protocol: `SERVFAIL`, `REFUSED`.
+        /// The response code, such as `SERVFAIL` or `REFUSED`.
         code: String,
-        /// Where to look.
+        /// A suggestion for the operator.
         hint: &'static str,
     },
-    /// The question or the answer could not be carried, or made no sense.
+    /// The query failed for another reason, such as a malformed response.
     #[error("query to the DNS server {server} for {name} ({record}) failed: {cause}")]
     Failed {
-        /// Who was asked.
+        /// The server that was queried.
         server: String,
-        /// For which name.
+        /// The domain name in the query.
         name: String,
-        /// For which records.
+        /// The record type in the query.
         record: DnsRecord,
-        /// What went wrong.
+        /// The resolver's error.
         cause: String,
     },
-    /// The system says of no server that it is to be asked.
+    /// The system's resolver configuration cannot be read, or lists no server.
     #[error(
         "cannot use the system resolver ({0}): fix /etc/resolv.conf, or set cluster.dns.server"
     )]
     System(String),
-    /// What is to be asked can't be.
+    /// The [`DnsOptions`](crate::DnsOptions) are invalid.
     #[error(transparent)]
     Options(#[from] DnsOptionsError),
-    /// An address gives no node name.
+    /// No valid node name can be formed from the address in a record.
     #[error("cannot derive a node name from the address {address}: {cause}")]
     Address {
-        /// The address of the record.
+        /// The address in the record.
         address: IpAddr,
-        /// What is wrong.
+        /// Why the node name is invalid.
         cause: String,
     },
 }

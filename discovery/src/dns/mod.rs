@@ -29,8 +29,14 @@ pub use error::DnsError;
 pub use options::{DnsOptions, DnsOptionsError, DnsRecord};
 use question::Question;
 
-/// Finds the nodes that the records of a name list. Registers nowhere: the records are others'
-/// business.
+/// A strategy that finds nodes in the A, AAAA or SRV records of a domain name.
+///
+/// An A or AAAA record yields the node name `app@address`, whose port follows from the name. An SRV
+/// record yields addresses with the record's port; priority and weight are ignored.
+///
+/// A response is cached for its TTL, from 1 s to 5 minutes, and then queried again. An empty
+/// response is not cached. The strategy does not register the local node. Its errors are
+/// [`DnsError`]s.
 #[derive(Debug)]
 pub struct Dns {
     options: DnsOptions,
@@ -39,7 +45,8 @@ pub struct Dns {
 }
 
 impl Dns {
-    /// A strategy that asks for this. Nothing is sent before it is asked.
+    /// Creates the strategy. It sends no query and does not [check](DnsOptions::check) the options
+    /// until the first pass.
     pub fn new(options: DnsOptions) -> Self {
         Self {
             options,

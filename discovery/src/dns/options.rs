@@ -7,50 +7,50 @@ use convoke_core::NodeName;
 use hickory_resolver::proto::rr::{Name, RecordType};
 use thiserror::Error;
 
-/// What [`Dns`](crate::Dns) asks for.
+/// The settings of [`Dns`](crate::Dns).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DnsOptions {
-    /// The name whose records are the nodes: `nodes.example.org`. For SRV records it usually has
-    /// the form `_service._udp.example.org`. With the system's resolver, a name that does not end
-    /// in a dot is looked for in the search domains too.
+    /// The domain name whose records list the nodes, such as `nodes.example.org`, or
+    /// `_service._udp.example.org` for SRV records. With the system resolver, the search domains
+    /// apply unless the name ends in a dot.
     pub name: String,
-    /// The nodes' own name, for records that have addresses only: those of 10.0.0.7 and `convoke`
-    /// give `convoke@10.0.0.7`. SRV records do without.
+    /// The part before the `@` in every node's name. With `convoke`, a record for 10.0.0.7 yields
+    /// `convoke@10.0.0.7`. Not used for SRV records.
     pub app: String,
-    /// Which records are asked for.
+    /// The record type to query.
     pub record: DnsRecord,
-    /// The server to ask. Default: the servers of the system (`/etc/resolv.conf`, read at every
-    /// question), after the system's hosts file.
+    /// The DNS server to query. `None` uses the system's `/etc/hosts` and `/etc/resolv.conf`, which
+    /// are read for every lookup.
     pub server: Option<SocketAddr>,
 }
 
-/// A type of record.
+/// A DNS record type.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DnsRecord {
-    /// IPv4 addresses.
+    /// IPv4 addresses. The default.
     #[default]
     A,
     /// IPv6 addresses.
     Aaaa,
-    /// Hosts with their port. Their addresses are taken from the same answer where it has them,
-    /// else asked for.
+    /// Host names with ports. Their addresses come from the same response if it has them, and
+    /// otherwise from further queries.
     Srv,
 }
 
-/// Why options can't be used.
+/// Why [`DnsOptions`] are invalid.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum DnsOptionsError {
-    /// The name is none.
+    /// [`DnsOptions::name`] is not a valid domain name.
     #[error(
         "{name:?} is not a valid domain name: expected one such as \"nodes.example.org\" ({cause})"
     )]
     Name {
-        /// What was given.
+        /// The name, truncated to 80 characters.
         name: String,
-        /// What is wrong with it.
+        /// Why it is invalid.
         cause: String,
     },
-    /// The nodes' own name is none.
+    /// [`DnsOptions::app`] is not valid as the part of a node name before the `@`.
     #[error(
         "{0:?} is not a valid app name (the part of a node name before the @): use letters, digits, - and _"
     )]
@@ -58,10 +58,10 @@ pub enum DnsOptionsError {
 }
 
 impl DnsOptions {
-    /// Whether they can be asked for.
+    /// Validates the options without using the network.
     ///
     /// # Errors
-    /// When the name is no domain name, or the nodes' own name is none.
+    /// If `name` is not a domain name, or `app` is not valid in a node name.
     pub fn check(&self) -> Result<(), DnsOptionsError> {
         self.domain()?;
         let node = format!("{}@127.0.0.1", self.app).parse::<NodeName>();

@@ -12,20 +12,21 @@ use tokio::time::timeout;
 use super::codec::{self, DecodeError, Request};
 use super::error::EpmdError;
 
-/// A node that an `epmd` lists.
+/// A registered node, as returned by [`names`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listed {
-    /// The part of its name before the `@`.
+    /// The part of the node's name before the `@`.
     pub name: String,
-    /// Its port.
+    /// The port that the node registered.
     pub port: u16,
 }
 
-/// The port of the node of this name (its part before the `@`), by the `epmd` at `at`, asked for
-/// `limit` at the most. Cancel safe.
+/// Asks the `epmd` at `at` for a node's port. `name` is the part of the node name before the `@`.
+/// Cancel safe.
 ///
 /// # Errors
-/// When that does not answer in time, answers something else, or knows no such node.
+/// If the server cannot be reached, does not respond within `limit`, sends an invalid response, or
+/// has no such node.
 pub async fn look_up(name: &str, at: SocketAddr, limit: Duration) -> Result<u16, EpmdError> {
     let found = within(at, limit, async {
         let mut stream = connect(at).await?;
@@ -45,10 +46,10 @@ pub async fn look_up(name: &str, at: SocketAddr, limit: Duration) -> Result<u16,
     }
 }
 
-/// All nodes that the `epmd` at `at` knows, asked for `limit` at the most. Cancel safe.
+/// Lists the nodes that are registered with the `epmd` at `at`. Cancel safe.
 ///
 /// # Errors
-/// When that does not answer in time, or answers something else.
+/// If the server cannot be reached, does not respond within `limit`, or sends an invalid response.
 pub async fn names(at: SocketAddr, limit: Duration) -> Result<Vec<Listed>, EpmdError> {
     let bytes = within(at, limit, async {
         let mut stream = connect(at).await?;

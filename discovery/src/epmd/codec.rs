@@ -1,18 +1,19 @@
-//! The bytes of the protocol, big-endian, both ways.
+//! Encoding and decoding of EPMD messages.
 //!
-//! A request is a 16-bit length and that many bytes, of which the first names its kind. Answers
-//! have no length: they say themselves when they are whole, or end with the connection.
+//! Integers are big-endian. A request is a 16-bit length followed by that many bytes, the first of
+//! which is the request type. A response has no length prefix: it is self-delimiting, or ends when
+//! the connection closes.
 
 use std::fmt;
 
-/// The longest name in bytes: 255 letters of up to four bytes, as in Erlang's own.
+/// The longest node name, in bytes: 255 characters of up to four bytes, as in Erlang's `epmd`.
 pub const NAME_BYTES_MAX: usize = 255 * 4;
-/// The longest request that a server reads: a registration with the longest name, and room for
-/// what a node says about itself besides. Convoke says nothing.
+/// The largest request that the server reads, in bytes. It fits a registration with the longest
+/// name and some extra data.
 pub const REQUEST_BYTES_MAX: usize = 2048;
-/// The longest answer to a look-up that is read.
+/// The largest lookup response that the client reads, in bytes.
 pub const FOUND_BYTES_MAX: usize = 4096;
-/// The longest list of names that is read.
+/// The largest list of names that the client reads, in bytes.
 pub const NAMES_BYTES_MAX: usize = 64 << 10;
 
 const REGISTER: u8 = 120;
@@ -22,33 +23,33 @@ const LOOK_UP: u8 = 122;
 const FOUND: u8 = 119;
 const NAMES: u8 = 110;
 const KILL: u8 = 107;
-/// The answer to an order to end while nodes are registered.
+/// The response that refuses a [`Request::Kill`].
 pub const KILL_DENIED: &[u8] = b"NO";
 
 /// From this version of Erlang's distribution on, a node's creation has 32 bits.
 const LONG_CREATION: u16 = 6;
 
-/// A node, as it describes itself.
+/// A node's registration record.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// The part before the `@`.
+    /// The part of the node's name before the `@`.
     pub name: String,
-    /// Its port.
+    /// The port that the node listens on.
     pub port: u16,
-    /// 77 for a node like all others, 72 for a hidden one.
+    /// The node type: 77 for a normal node, 72 for a hidden one.
     pub kind: u8,
-    /// 0: TCP over IPv4, in Erlang's eyes. There is no number for QUIC.
+    /// The transport protocol. Convoke uses 0 (TCP over IPv4), because QUIC has no assigned value.
     pub protocol: u8,
-    /// The highest version of Erlang's distribution that it speaks.
+    /// The highest version of the Erlang distribution protocol that the node supports.
     pub highest: u16,
-    /// The lowest.
+    /// The lowest version of the Erlang distribution protocol that the node supports.
     pub lowest: u16,
-    /// Anything else.
+    /// Opaque extra data. Convoke sends none.
     pub extra: Vec<u8>,
 }
 
 impl Entry {
-    /// A node of ours.
+    /// The record of a Convoke node: a normal node with versions 5 to 6 and no extra data.
     pub fn of(name: &str, port: u16) -> Self {
         Self {
             name: name.to_owned(),
@@ -68,39 +69,44 @@ impl fmt::Debug for Entry {
     }
 }
 
-/// What an `epmd` is asked.
+/// A request to an `epmd`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// Keep this node registered for as long as the connection is open.
+    /// Registers a node for as long as the connection stays open (`ALIVE2_REQ`).
     Register(Entry),
-    /// Which port has the node of this name?
+    /// Asks for the record of the node with this name (`PORT_PLEASE2_REQ`).
     LookUp(String),
-    /// Who is registered?
+    /// Asks for all registered names (`NAMES_REQ`).
     Names,
-    /// End.
+    /// Asks the server to exit (`KILL_REQ`). [`Server`](super::Server) always refuses.
     Kill,
 }
 
-/// Why bytes are no message.
+/// Why a message could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DecodeError {
-    /// They may become one when more come.
+    /// The input ends early, and more bytes may complete the message.
     Incomplete,
-    /// They never will.
+    /// The input is invalid, for the given reason.
+    #[doc(alias("invalid", "malformed"))]
     Strange(&'static str),
 }
 
-/// What became of a registration.
+/// The response to a [`Request::Register`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Registered {
-    /// Whether it was taken.
+    /// Whether the server accepted the registration.
+    #[doc(alias = "accepted")]
     pub taken_in: bool,
-    /// A number that differs from that of the last node of this name.
+    /// A number that distinguishes this registration from the previous one of the same name.
     pub creation: u32,
 }
 
 impl Request {
-    /// With its length before it.
+    /// Encodes the request, including its length prefix.
+    ///
+    /// # Panics
+    /// If the request is longer than 65,535 bytes.
     pub fn encode(&self) -> Vec<u8> {
         let mut body = Vec::new();
         match self {
@@ -120,10 +126,10 @@ impl Request {
         [&length.to_be_bytes(), body.as_slice()].concat()
     }
 
-    /// Reads what came after the length.
+    /// Decodes a complete request, without its length prefix.
     ///
     /// # Errors
-    /// When that is no request; never [`DecodeError::Incomplete`].
+    /// [`DecodeError::Strange`] if the request is invalid, truncated or of an unknown type.
     pub fn decode(body: &[u8]) -> Result<Self, DecodeError> {
         let strange = DecodeError::Strange;
         match body {
@@ -141,7 +147,8 @@ impl Request {
 }
 
 impl Registered {
-    /// The answer to a node that speaks up to this version.
+    /// Encodes the response for a node whose [`Entry::highest`] is `highest`. From version 6, the
+    /// creation number has 32 bits; for older nodes it is reduced to the range 1 to 3.
     pub fn encode(self, highest: u16) -> Vec<u8> {
         let result = u8::from(!self.taken_in);
         if highest >= LONG_CREATION {
@@ -153,10 +160,10 @@ impl Registered {
         [&[REGISTERED, result], creation.to_be_bytes().as_slice()].concat()
     }
 
-    /// Reads the answer to a registration.
+    /// Decodes the response to a registration.
     ///
     /// # Errors
-    /// When it is none, or not yet.
+    /// If the input is incomplete or is not such a response.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader(bytes);
         let kind = reader.u8()?;
@@ -172,7 +179,10 @@ impl Registered {
     }
 }
 
-/// The answer to a look-up.
+/// Encodes the response to a [`Request::LookUp`]; `None` means that the node is not registered.
+///
+/// # Panics
+/// If the entry's name or extra data is longer than 65,535 bytes.
 pub fn encode_found(found: Option<&Entry>) -> Vec<u8> {
     match found {
         None => vec![FOUND, 1],
@@ -184,10 +194,10 @@ pub fn encode_found(found: Option<&Entry>) -> Vec<u8> {
     }
 }
 
-/// Reads the answer to a look-up; `None` where there is no such node.
+/// Decodes the response to a [`Request::LookUp`]. Returns `None` if the node is not registered.
 ///
 /// # Errors
-/// When it is no answer, or not yet.
+/// If the input is incomplete or invalid.
 pub fn decode_found(bytes: &[u8]) -> Result<Option<Entry>, DecodeError> {
     let mut reader = Reader(bytes);
     if reader.u8()? != FOUND {
@@ -205,7 +215,8 @@ pub fn decode_found(bytes: &[u8]) -> Result<Option<Entry>, DecodeError> {
     Ok(Some(entry))
 }
 
-/// The list of names, as Erlang's `epmd -names` prints it, after the server's own port.
+/// Encodes the response to [`Request::Names`]: the server's own `port`, then one line for each
+/// node, as `epmd -names` prints it.
 pub fn encode_names<'a>(port: u16, entries: impl Iterator<Item = &'a Entry>) -> Vec<u8> {
     let mut bytes = u32::from(port).to_be_bytes().to_vec();
     for Entry { name, port, .. } in entries {
@@ -214,10 +225,10 @@ pub fn encode_names<'a>(port: u16, entries: impl Iterator<Item = &'a Entry>) -> 
     bytes
 }
 
-/// Reads a list of names, whole: each with its port.
+/// Decodes a complete response to [`Request::Names`] into names and ports.
 ///
 /// # Errors
-/// When it is none.
+/// If the input is shorter than its header, is not UTF-8, or has a malformed line.
 pub fn decode_names(bytes: &[u8]) -> Result<Vec<(String, u16)>, DecodeError> {
     let mut reader = Reader(bytes);
     reader.u32()?;

@@ -4,64 +4,65 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// Why an `epmd` did not do what it was asked. Nothing has changed.
+/// Why a request to an `epmd` failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum EpmdError {
-    /// No connection.
+    /// The connection could not be made, or it broke.
     #[error("cannot connect to epmd at {at} ({})", words(*kind))]
     Unreachable {
-        /// Where it was sought.
+        /// The server's address.
         at: SocketAddr,
-        /// What the system said.
+        /// The kind of I/O error.
         kind: io::ErrorKind,
     },
-    /// It took too long.
+    /// The server did not respond in time.
     #[error("epmd at {at} did not respond within {after:?}")]
     Timeout {
-        /// Where it is.
+        /// The server's address.
         at: SocketAddr,
-        /// The bound.
+        /// The timeout that expired.
         after: Duration,
     },
-    /// It closed the connection before its answer was whole.
+    /// The server closed the connection before its response was complete.
     #[error(
         "epmd at {at} closed the connection after {bytes} bytes of its response: check whether another program is using the port"
     )]
     Truncated {
-        /// Where it is.
+        /// The server's address.
         at: SocketAddr,
-        /// How much came.
+        /// The number of bytes received.
         bytes: usize,
     },
-    /// It answered something else.
+    /// The response is invalid. Another program may be using the port.
+    #[doc(alias("invalid", "malformed"))]
     #[error(
         "invalid epmd response from {at} ({what}): check whether another program is using the port"
     )]
     Strange {
-        /// Where it is.
+        /// The server's address.
         at: SocketAddr,
-        /// What is wrong with the answer.
+        /// What is wrong with the response.
         what: &'static str,
     },
-    /// It knows no node of that name.
+    /// No node is registered under the name.
     #[error(
         "node {name:?} is not registered with epmd at {at}: check that it is running in epmd mode"
     )]
     Unknown {
-        /// Where it is.
+        /// The server's address.
         at: SocketAddr,
-        /// The name.
+        /// The name that was looked up.
         name: String,
     },
-    /// It does not take the name.
+    /// The server refused the registration, normally because another node has the name.
     #[error(
         "epmd at {at} rejected the name {name:?}: a node with that name is already running on this host (see `epmd -names`). Stop that node, or rename this one"
     )]
     Taken {
-        /// Where it is.
+        /// The server's address.
         at: SocketAddr,
-        /// The name.
+        /// The name that was refused.
         name: String,
     },
 }

@@ -1,19 +1,18 @@
-//! EPMD, Erlang's port mapper: which port the node of a name has on its host.
+//! A client and server for EPMD, the Erlang port mapper, which maps node names to ports on a host.
 //!
-//! Every host has one `epmd`, at TCP port 4369. A node opens a connection to the one of its own
-//! host and registers its name (the part before the `@`) and its port; it stays registered for as
-//! long as that connection is open. Whoever wants to reach it asks the `epmd` of its host.
+//! Each host runs one `epmd`, on TCP port 4369 by default. A node registers its port and the part
+//! of its name before the `@` with the local server, and stays registered while that connection is
+//! open. Peers ask the server on the node's host for the port.
 //!
 //! ```text
 //!   node ── Register: name, port ──▶ epmd of its host     the connection stays open
-//!   peer ── Lookup: name ──────────▶ epmd of that host    one answer, then it closes
+//!   peer ── LookUp: name ──────────▶ epmd of that host    one response, then it closes
 //! ```
 //!
-//! [`Registration`] keeps a node registered, [`look_up`] and [`names`] ask, and [`Server`] is an
-//! `epmd` for hosts without one. All speak the protocol of Erlang's own: its `epmd -names` lists
-//! our nodes, with either server.
+//! [`Registration`] keeps a node registered, [`look_up`] and [`names`] query a server, and
+//! [`Server`] serves hosts that have no `epmd`. All interoperate with Erlang's `epmd`.
 //!
-//! Source: "Erlang Distribution Protocol", the chapter on EPMD, in Erlang's documentation.
+//! The protocol is specified in "Erlang Distribution Protocol", in Erlang's documentation.
 
 mod client;
 pub mod codec;

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-/// The port where the others do not say so.
+/// The default TCP port of `epmd`.
 pub const PORT: u16 = 4369;
 /// Erlang's variable for another one.
 const PORT_VARIABLE: &str = "ERL_EPMD_PORT";
@@ -11,16 +11,17 @@ const ADDRESS_VARIABLE: &str = "ERL_EPMD_ADDRESS";
 /// The most addresses that a server listens on.
 const ADDRESSES_MAX: usize = 16;
 
-/// The port of `epmd`, the same on every host, and the addresses that an embedded one listens on.
+/// The port of `epmd`, and the addresses on which an embedded [`Server`](super::Server) listens.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Place {
-    /// The port. Default 4369.
+    /// The TCP port, which must be the same on every host. Default 4369.
     pub port: u16,
-    /// What an embedded server listens on, besides loopback. Default none named: everything.
+    /// The addresses on which an embedded server listens, in addition to IPv4 loopback. Default
+    /// empty, which means all addresses.
     pub listen: Vec<IpAddr>,
 }
 
-/// A variable of the environment says nothing that `epmd` would understand.
+/// `ERL_EPMD_PORT` or `ERL_EPMD_ADDRESS` has an invalid value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("environment {variable}: invalid value {value:?}: expected {expected}")]
 pub struct PlaceError {
@@ -39,12 +40,13 @@ impl Default for Place {
 }
 
 impl Place {
-    /// As Erlang's programs take it from the environment: `ERL_EPMD_PORT`, and for servers
-    /// `ERL_EPMD_ADDRESS` (addresses separated by commas or spaces; loopback is added).
-    /// `variable` is asked for each; empty is unset.
+    /// Reads Erlang's environment variables: `ERL_EPMD_PORT`, and `ERL_EPMD_ADDRESS` with up to 16
+    /// IP addresses separated by commas or spaces.
+    ///
+    /// `variable` returns the value of the named variable. An empty value counts as unset.
     ///
     /// # Errors
-    /// When one of them is malformed.
+    /// If either value is malformed.
     pub fn from_variables(variable: impl Fn(&str) -> Option<String>) -> Result<Self, PlaceError> {
         let set = |name| variable(name).filter(|value| !value.is_empty());
         let port = set(PORT_VARIABLE).map_or(Ok(PORT), |value| {
@@ -63,8 +65,8 @@ impl Place {
         ]
     }
 
-    /// Where the `epmd` of the host with this address is asked. Each address of loopback is this
-    /// host's, and a server may be at the first alone.
+    /// The address of the `epmd` on `host`. Every IPv4 loopback address maps to 127.0.0.1, because
+    /// a server may listen on that one only.
     pub fn of_host(&self, host: IpAddr) -> SocketAddr {
         let ip = match host {
             IpAddr::V4(v4) if v4.is_loopback() => Ipv4Addr::LOCALHOST.into(),

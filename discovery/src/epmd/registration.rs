@@ -30,35 +30,37 @@ const REGISTERED_LEAST: Duration = Duration::from_secs(1);
 /// node may have ended a moment ago.
 const TAKEN_PATIENCE: Duration = Duration::from_secs(2);
 
-/// What is to be registered.
+/// The settings of a [`Registration`].
 #[derive(Clone, Debug)]
 pub struct Registering {
     /// The part of the node's name before the `@`.
     pub name: String,
-    /// Its gossip port.
+    /// The node's gossip port.
     pub port: u16,
-    /// Where `epmd` is.
+    /// The port of `epmd`, and the listen addresses of an embedded server.
     pub place: Place,
-    /// Whether this process serves where nobody else does.
+    /// Whether to start an embedded [`Server`] whenever no `epmd` listens on this host.
     pub embedded: bool,
 }
 
-/// Whether a node is registered.
+/// The state of a [`Registration`].
+#[doc(alias("state", "status"))]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// It is.
+    /// The node is registered.
     Registered {
-        /// Where.
+        /// The server's address.
         at: SocketAddr,
-        /// Whether this very process serves there.
+        /// Whether the server is embedded in this process.
         embedded: bool,
     },
-    /// It is not, and tries again and again.
+    /// The last attempt failed with this error. Attempts continue, at most 2 s apart.
     Unregistered(EpmdError),
 }
 
-/// A registration, kept for as long as this value lives; with it ends the embedded server, if this
-/// process has it.
+/// Keeps a node registered with the local `epmd`, and registers again if the server restarts.
+///
+/// Dropping it ends the registration, and stops the embedded server if it started one.
 #[derive(Debug)]
 pub struct Registration {
     standing: watch::Receiver<Standing>,
@@ -66,12 +68,14 @@ pub struct Registration {
 }
 
 impl Registration {
-    /// Registers a node and keeps it registered. Where no `epmd` answers that goes on in the
-    /// background: see [`Registration::standing`]. Takes about a second at the most, two where the
-    /// name is taken. Dropped half-way, nothing is registered.
+    /// Registers a node, and spawns a Tokio task that keeps it registered.
+    ///
+    /// An unreachable server is not an error: the task keeps trying, and [`Registration::standing`]
+    /// gives the reason. Each attempt times out after 1 s. If the future is dropped, nothing stays
+    /// registered.
     ///
     /// # Errors
-    /// When another node has the name: [`EpmdError::Taken`].
+    /// [`EpmdError::Taken`] if the name is still in use after about 2 s of retries.
     pub async fn begin(registering: Registering) -> Result<Self, EpmdError> {
         let mut keeper = Keeper {
             registering,
@@ -94,12 +98,13 @@ impl Registration {
         Ok(Self { standing, task })
     }
 
-    /// How it stands now.
+    /// The current state.
     pub fn standing(&self) -> Standing {
         self.standing.borrow().clone()
     }
 
-    /// Returns when the standing has changed since it was last looked at by this. Cancel safe.
+    /// Waits until the state differs from the one that this method last returned, or from the
+    /// initial one, and returns it. Cancel safe.
     pub async fn changed(&mut self) -> Standing {
         // Its end is that of the runtime: nothing changes any more.
         if self.standing.changed().await.is_err() {

@@ -30,19 +30,25 @@ const BACKLOG: i32 = 128;
 /// Pause after the system had no connection to give, as when files run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// A running server. It ends when this is dropped, and with it every registration.
+/// An embedded `epmd`. Dropping it stops the server and ends all registrations.
+///
+/// Only processes on the same host may register, up to 512 at a time. Other connections are limited
+/// to 2 s each, and to 64 for each listen address; beyond that, the oldest is closed.
 #[derive(Debug)]
 pub struct Server {
     tasks: Vec<JoinHandle<()>>,
 }
 
 impl Server {
-    /// Begins to serve: at every address, or at loopback and those that `place` names. An address
-    /// that can't be had is passed over, unless it is the first. Must be called within a tokio
-    /// runtime.
+    /// Starts a server on all addresses or, if [`Place::listen`] is not empty, on IPv4 loopback and
+    /// those addresses. A listed address that cannot be bound is logged and skipped.
     ///
     /// # Errors
-    /// When the port is taken at the first address (another `epmd` serves), or can't be had.
+    /// If the wildcard or loopback address cannot be bound. [`io::ErrorKind::AddrInUse`] usually
+    /// means that another `epmd` is running.
+    ///
+    /// # Panics
+    /// Outside a Tokio runtime.
     pub fn start(place: &Place) -> io::Result<Self> {
         let (first, rest) = listeners(place)?;
         let registry = Arc::new(Registry::default());

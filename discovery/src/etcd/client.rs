@@ -20,10 +20,11 @@ use crate::backoff;
 const ROUNDS_MAX: u32 = 10;
 const ROUND_PAUSE: Duration = Duration::from_millis(250);
 
-/// Who asks, where etcd wants to know.
+/// A user name and password for etcd authentication. They travel in clear text unless the server
+/// uses HTTPS.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Credentials {
-    /// The user's name.
+    /// The user name. It needs read and write access to `<prefix>/<cluster name>/nodes/`.
     pub user: String,
     /// The user's password. Not shown by `Debug`.
     pub password: String,

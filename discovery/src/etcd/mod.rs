@@ -1,9 +1,9 @@
-//! The nodes that are written down in an etcd (v3).
+//! Discovery through keys in etcd v3.
 //!
-//! Every node writes itself down under `<prefix>/<cluster name>/nodes/<node name>`, on a lease
-//! that runs out a while after its process dies and is revoked when it leaves. Every node reads
-//! those keys, and is told by etcd when one appears. There is no lock and no order: two nodes that
-//! start together see each other, and gossip decides what becomes of them.
+//! Each node registers its address under `<prefix>/<cluster name>/nodes/<node name>`. The key has a
+//! lease, which the node renews while it runs and revokes when it leaves or shuts down. Each node
+//! lists the keys once and then watches them. There is no lock: nodes that start together find each
+//! other, and the membership protocol merges them.
 //!
 //! ```text
 //!   register ──▶ lease ◀── kept alive      discover ──▶ keys of the cluster, at a revision
@@ -38,19 +38,20 @@ use self::keys::Keys;
 use self::registration::Registration;
 use crate::{BoxFuture, DiscoverError, Me, Seed, Strategy};
 
-/// How to use an etcd.
+/// The settings of [`Etcd`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EtcdOptions {
-    /// Its members: whichever answers is asked. Default: one, `http://127.0.0.1:2379`.
+    /// The etcd endpoints. One is used at a time, and the next if it fails. Default
+    /// `http://127.0.0.1:2379`.
     pub servers: Vec<Server>,
-    /// What all keys begin with. Default `convokecl`.
+    /// The prefix of all keys. Default `convokecl`.
     pub prefix: String,
-    /// How long a node stays written down after its process died, in whole seconds; etcd may
-    /// make it a little longer. Default 60 s.
+    /// The TTL of the lease, in whole seconds: how long a crashed node stays listed. etcd may
+    /// extend a very short one. Default 60 s.
     pub node_ttl: Duration,
-    /// The files for `https://` servers; without them those can't be used.
+    /// The TLS files, which `https://` endpoints require. Default none.
     pub tls: Option<TlsFiles>,
-    /// Who asks, where etcd wants to know.
+    /// The user and password, if etcd requires authentication. Default none.
     pub credentials: Option<Credentials>,
 }
 
@@ -70,7 +71,7 @@ impl Default for EtcdOptions {
     }
 }
 
-/// Finds the nodes that are written down in an etcd, and writes the own one down.
+/// A strategy that registers the local node in etcd and finds the other registered nodes.
 pub struct Etcd {
     client: Arc<Client>,
     me: Me,
@@ -79,7 +80,8 @@ pub struct Etcd {
 }
 
 impl Etcd {
-    /// Does nothing yet: what can't be reached is told by the first pass.
+    /// Creates the strategy for the local node `me`. It does not connect until the first pass,
+    /// which reports any error.
     pub fn new(me: &Me, options: EtcdOptions) -> Self {
         let keys = Keys::new(&options.prefix, &me.cluster);
         let EtcdOptions {

@@ -9,8 +9,9 @@ const PORT: u16 = 2379;
 /// How much of what is no address an error shows.
 const SHOWN_MAX: usize = 200;
 
-/// The address of a member of etcd: `http://host:port` or `https://host:port`; port 2379 where
-/// none is named.
+/// An etcd endpoint, parsed from `http://host:port` or `https://host:port`. The port defaults to
+/// 2379.
+#[doc(alias = "endpoint")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Server {
     tls: bool,
@@ -19,7 +20,7 @@ pub struct Server {
     port: u16,
 }
 
-/// The text is not the address of an etcd server.
+/// The string is not a valid etcd [`Server`] URL.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{0:?} is not a valid etcd URL: expected http://host:port or https://host:port, without a path"
@@ -27,7 +28,7 @@ pub struct Server {
 pub struct ServerError(String);
 
 impl Server {
-    /// Whether it is spoken to over TLS.
+    /// Whether the URL has the scheme `https`.
     pub fn is_tls(&self) -> bool {
         self.tls
     }

@@ -17,22 +17,22 @@ use tokio_rustls::TlsConnector;
 use super::error::ServerFault;
 use crate::certificate;
 
-/// The files of TLS, PEM each.
+/// The PEM files for TLS connections to etcd. They are read for every connection, so a renewed
+/// certificate needs no restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsFiles {
-    /// Who signs the certificates of etcd's servers: one authority or several.
+    /// One or more CA certificates that verify the servers.
     pub ca: PathBuf,
-    /// The own certificate with what it is signed by, and its key, where etcd asks clients for
-    /// theirs.
+    /// The client certificate and key, if etcd requires them.
     pub client: Option<ClientFiles>,
 }
 
-/// The files by which a client shows who it is.
+/// The PEM files of a TLS client identity.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientFiles {
-    /// The certificate, then what it is signed by.
+    /// The client certificate, followed by any intermediates.
     pub certificate: PathBuf,
-    /// Its private key.
+    /// The certificate's unencrypted private key.
     pub key: PathBuf,
 }
 

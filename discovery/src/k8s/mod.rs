@@ -1,12 +1,11 @@
-//! The pods behind a Kubernetes Service.
+//! Discovery of the pods behind a Kubernetes Service.
 //!
-//! The API server keeps a list of them, the Service's EndpointSlices. It is read once and then
-//! watched: as long as the watch stands, nothing is asked.
+//! The strategy lists the Service's EndpointSlices once and then watches them, so it needs the
+//! permissions `list` and `watch` on `endpointslices`. It sends no requests while the watch is
+//! open.
 //!
-//! Pods that are ready and pods that are not are both proposed, the ready ones first where there
-//! are more than are proposed at once. Pods that start together are all not ready, and become
-//! ready by forming a cluster: whoever waited for the others' readiness would wait for ever. A pod
-//! that can't answer costs a dial.
+//! Pods are proposed whether or not they are ready, because they may become ready only by forming a
+//! cluster. If there are too many to propose in one pass, ready pods take precedence.
 
 mod access;
 mod api;
@@ -52,7 +51,8 @@ struct State {
 }
 
 impl K8s {
-    /// Does nothing yet: what can't be reached is told by the first pass.
+    /// Creates the strategy. It does not connect until the first pass, which reports any error. Use
+    /// [`K8sOptions::check`] to validate the options beforehand.
     pub fn new(options: K8sOptions) -> Self {
         Self {
             options,

@@ -5,58 +5,62 @@ use std::path::PathBuf;
 use convoke_core::NodeName;
 use thiserror::Error;
 
-/// How the nodes of pods are named.
+/// How a pod's node name is formed. It must match the name that the node in the pod uses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AddressType {
-    /// By address: `app@10.1.2.3`.
+    /// From the pod's IP address: `app@10.1.2.3`. The default.
     #[default]
     Ip,
-    /// By the pod's name in DNS: `app@10-1-2-3.<namespace>.<suffix>`; by address without a suffix.
+    /// From the pod's DNS name: `app@10-1-2-3.<namespace>.<suffix>`. Without a suffix, the same as
+    /// [`AddressType::Ip`].
     Dns,
-    /// By the pod's own host name, as a StatefulSet gives it:
-    /// `app@<host name>.<service>.<namespace>.<suffix>`; `app@<host name>` without a suffix.
+    /// From the pod's host name, as in a StatefulSet:
+    /// `app@<host name>.<service>.<namespace>.<suffix>`, or `app@<host name>` without a suffix.
     Hostname,
 }
 
-/// Which pods, and how their nodes are named.
+/// The settings of [`K8s`](super::K8s). `service_name` and `app_name` are empty by default, and
+/// must be set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct K8sOptions {
-    /// The API server, `https://host:port`. Default: what the credentials name.
+    /// The API server's URL, `https://host:port`. Default: the one in the in-cluster configuration
+    /// or the kubeconfig.
     pub apiserver: Option<String>,
-    /// The Service.
+    /// The name of the Service that selects the cluster's pods.
     pub service_name: String,
-    /// Its namespace. Default: the pod's own, or the kubeconfig's.
+    /// The Service's namespace. Default: the pod's own, or else the kubeconfig's.
     pub namespace: Option<String>,
-    /// How nodes are named. Default: by address.
+    /// The form of the node names. Default [`AddressType::Ip`].
     pub address_type: AddressType,
-    /// The part of their names before the `@`, and so their port.
+    /// The part before the `@` in every node's name. It also determines their ports.
     pub app_name: String,
-    /// What ends their names, such as `pod.cluster.local` or `svc.cluster.local`.
+    /// The domain that ends the node names, such as `pod.cluster.local` or `svc.cluster.local`, up
+    /// to 128 bytes. Default empty.
     pub suffix: String,
-    /// The file of credentials outside a cluster. Default: what `KUBECONFIG` names, else
+    /// The kubeconfig file to use outside a cluster. Default: `KUBECONFIG`, or else
     /// `~/.kube/config`.
     pub kubeconfig: Option<PathBuf>,
 }
 
-/// Why options can't be used.
+/// Why [`K8sOptions`] are invalid. Each variant holds the value, truncated to 80 characters.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum K8sOptionsError {
-    /// The Service's name is none.
+    /// [`K8sOptions::service_name`] is not a valid DNS label.
     #[error(
         "{0:?} is not a valid Service name: expected up to 63 lower-case letters, digits and -, such as \"convoke\""
     )]
     Service(String),
-    /// The namespace is none.
+    /// [`K8sOptions::namespace`] is not a valid DNS label.
     #[error(
         "{0:?} is not a valid namespace: expected up to 63 lower-case letters, digits and -, such as \"default\""
     )]
     Namespace(String),
-    /// The nodes' own name is none.
+    /// [`K8sOptions::app_name`] is not valid as the part of a node name before the `@`.
     #[error(
         "{0:?} is not a valid app name (the part of a node name before the @): use letters, digits, - and _"
     )]
     App(String),
-    /// The end of names is none.
+    /// [`K8sOptions::suffix`] is not a valid domain, or is too long.
     #[error(
         "{0:?} is not a valid suffix: expected a domain without a leading or trailing dot, such as \"svc.cluster.local\""
     )]
@@ -64,10 +68,10 @@ pub enum K8sOptionsError {
 }
 
 impl K8sOptions {
-    /// Whether there can be such pods, as far as that is known without the API server.
+    /// Validates the options without contacting the API server.
     ///
     /// # Errors
-    /// When a name is none of its kind.
+    /// If the Service name, the namespace, the app name or the suffix is malformed.
     pub fn check(&self) -> Result<(), K8sOptionsError> {
         let namespace = self.namespace.as_deref();
         let app = format!("{}@127.0.0.1", self.app_name).parse::<NodeName>();

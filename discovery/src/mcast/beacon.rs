@@ -28,13 +28,14 @@ pub(super) const NONCE_BYTES: usize = 16;
 pub(super) const BEACON_BYTES_MAX: usize =
     HEAD_BYTES + 2 + NONCE_BYTES + 2 + NAME_BYTES_MAX + 1 + 16 + 3 + PROOF_BYTES;
 
-/// What the nodes of a cluster prove their beacons with. Never shown by `Debug`.
+/// The HMAC-SHA-256 key that authenticates multicast queries and replies. `Debug` does not show it.
 #[derive(Clone)]
 pub struct BeaconKey(hmac::Key);
 
 impl BeaconKey {
-    /// The key of these bytes, which only the nodes of the cluster may know: 256 random bits, or
-    /// derived from such for this purpose alone.
+    /// Creates a key from 256 bits that only the cluster's nodes know. They must be random, or
+    /// derived from a random secret for this purpose alone, as `convoke::discovery::beacon_key`
+    /// does.
     pub fn new(bytes: &[u8; 32]) -> Self {
         Self(hmac::Key::new(hmac::HMAC_SHA256, bytes))
     }

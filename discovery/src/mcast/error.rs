@@ -9,50 +9,50 @@ use thiserror::Error;
 use super::iface::{Iface, IfaceError};
 use super::options::McastOptionsError;
 
-/// Why the group can't be asked or listened to. Nothing was opened, or it is closed again.
+/// Why the node cannot query or listen on the multicast group.
 #[derive(Clone, Debug, Error)]
 pub enum McastError {
-    /// The options contradict themselves.
+    /// The options are invalid.
     #[error(transparent)]
     Options(#[from] McastOptionsError),
-    /// The interface can't be used.
+    /// The network interface cannot be used.
     #[error("{0} (cluster.mcast.iface)")]
     Iface(#[from] IfaceError),
-    /// Other programs hold every port.
+    /// Other programs are using all of the configured ports.
     #[error(
         "cannot listen on {group}: the ports {ports:?} are in use by other programs; add a free port to cluster.mcast.ports on all nodes"
     )]
     PortsTaken {
-        /// The group.
+        /// The multicast group.
         group: IpAddr,
         /// The ports that were tried.
         ports: Vec<u16>,
     },
-    /// The group can't be joined.
+    /// Joining the multicast group failed.
     #[error(
         "cannot join the multicast group {group} on the network interface {iface} ({cause}): check cluster.mcast.iface"
     )]
     Join {
-        /// The group.
+        /// The multicast group.
         group: IpAddr,
-        /// Where.
+        /// The network interface.
         iface: Iface,
-        /// What the system said.
+        /// The operating system's error.
         cause: Arc<io::Error>,
     },
-    /// A question can't be sent.
+    /// Sending a query failed.
     #[error(
         "cannot send a query to {to} on the network interface {iface} ({cause}): check cluster.mcast.iface and the host's routes"
     )]
     Send {
-        /// The group and port.
+        /// The destination group and port.
         to: SocketAddr,
-        /// By which interface.
+        /// The network interface.
         iface: Iface,
-        /// What the system said.
+        /// The operating system's error.
         cause: Arc<io::Error>,
     },
-    /// A socket can't be made.
+    /// A socket could not be created or configured.
     #[error("cannot open a multicast socket: {0}")]
     Socket(Arc<io::Error>),
 }

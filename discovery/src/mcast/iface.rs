@@ -8,31 +8,33 @@ use std::str::FromStr;
 use if_addrs::{IfAddr, Interface};
 use thiserror::Error;
 
-/// A network interface, as an operator names it: by an address of it, its name or its index. The
-/// unspecified address (`0.0.0.0`, `::`) means [`Iface::Any`].
+/// The network interface for multicast. Parses from an IP address, an interface name or an index;
+/// `0.0.0.0` and `::` mean [`Iface::Any`].
+#[doc(alias = "interface")]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Iface {
-    /// The gossip interface, then the one that the routing table selects if no node answers.
+    /// The interface that has the gossip address; if no node replies there, the one that the
+    /// routing table selects. The default.
     #[default]
     Any,
-    /// The one with this address.
+    /// The interface that has this address.
     Address(IpAddr),
-    /// The one of this name: `eth0`.
+    /// The interface with this name, such as `eth0`.
     Name(String),
-    /// The one of this index, from 1.
+    /// The interface with this index, starting at 1.
     Index(u32),
 }
 
-/// Why the interface can't be used.
+/// Why a network interface cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum IfaceError {
-    /// There is none like it.
+    /// The host has no such interface.
     #[error("this host has no network interface {0}: list the interfaces with `ip address`")]
     Missing(Iface),
-    /// It has no address of the group's family.
+    /// The group is IPv4, but the interface has no IPv4 address.
     #[error("the network interface {0} has no IPv4 address: assign one, or use an IPv6 group")]
     NoIpv4(Iface),
-    /// The system does not say which there are.
+    /// The host's interfaces could not be listed.
     #[error("cannot list network interfaces: {0}")]
     Unlisted(String),
 }

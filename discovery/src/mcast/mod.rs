@@ -51,7 +51,16 @@ pub use options::{McastOptions, McastOptionsError, PORTS_MAX};
 use route::Routes;
 use strangers::Strangers;
 
-/// Finds the nodes that answer on a multicast group, and answers there.
+/// A strategy that finds nodes by UDP multicast, and replies to their queries.
+///
+/// A node sends a query to the group, and listeners reply by unicast with their name and gossip
+/// address. To avoid a flood of replies, the first query addresses one listener in 256, and the
+/// share grows until enough have replied.
+///
+/// Messages are authenticated with a [`BeaconKey`] and bound to the cluster name. They are not
+/// encrypted, so anyone on the network can read node names and addresses. The strategy's errors are
+/// [`McastError`]s.
+#[doc(alias = "multicast")]
 #[derive(Debug)]
 pub struct Mcast {
     options: McastOptions,
@@ -65,11 +74,10 @@ pub struct Mcast {
 }
 
 impl Mcast {
-    /// A strategy for this node. No socket is opened before it is asked or registered.
+    /// Creates the strategy for the local node `me`. It opens no socket until the first pass.
     ///
-    /// The key is what the nodes of the cluster prove themselves with. One with a shared secret
-    /// derives it from that; nodes that have nothing in common but an authority that signed each
-    /// of them need a key beside.
+    /// All nodes of the cluster need the same `key`. If it can change, as it does when the cluster
+    /// secret is rotated, use [`Mcast::with_keys`].
     pub fn new(me: Me, options: McastOptions, key: &BeaconKey) -> Self {
         Self::with_sealer(Sealer::new(key, &me.cluster), me, options)
     }
@@ -95,8 +103,8 @@ impl Mcast {
         }
     }
 
-    /// How many messages came that no node of this cluster sent: of other clusters, of holders of
-    /// other secrets, of other programs.
+    /// The number of messages that were ignored because they came from another cluster or program,
+    /// or were signed with a different key.
     pub fn strangers(&self) -> u64 {
         self.strangers.count()
     }

@@ -6,60 +6,61 @@ use thiserror::Error;
 
 use super::iface::Iface;
 
-/// The most ports that are asked.
+/// The maximum length of [`McastOptions::ports`].
 pub const PORTS_MAX: usize = 16;
 
-/// Where [`Mcast`](crate::Mcast) asks and listens. All nodes that are to find each other have the
-/// same group and ports.
+/// The settings of [`Mcast`](crate::Mcast). All nodes of a cluster need the same group and ports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct McastOptions {
-    /// The multicast group, IPv4 or IPv6.
+    /// The multicast group, IPv4 or IPv6. The `convoke` agent defaults to 239.192.0.1.
     pub group: IpAddr,
-    /// The ports: a node listens on the first that is free of other programs, and asks all.
-    /// Nodes of one host share a port. [`PORTS_MAX`] at most.
+    /// The UDP ports, from 1 to [`PORTS_MAX`] of them. A node queries all, and listens on the first
+    /// that no other program uses; nodes on one host share a port. The agent defaults to 4369 and
+    /// 4370.
     pub ports: Vec<u16>,
-    /// The network interface. Default: [`Iface::Any`].
+    /// The network interface. The agent defaults to [`Iface::Any`].
     pub iface: Iface,
-    /// How many routers a question may pass; 0 keeps it on the host. Answers travel as they do.
+    /// The TTL (hop limit) of queries; 0 keeps them on this host. It does not apply to replies. The
+    /// agent defaults to 255.
     pub ttl: u8,
-    /// Whether other nodes of the same host hear the questions.
+    /// Whether other nodes on this host receive the queries. The agent defaults to `true`.
     pub loopback: bool,
 }
 
-/// Why options can't be used.
+/// Why [`McastOptions`] are invalid.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum McastOptionsError {
-    /// The address is not one of a group.
+    /// The group is not a multicast address.
     #[error(
         "{0} is not a multicast address: use an address in 239.0.0.0/8 (239.192.0.1) or ff00::/8 (ff15::4370)"
     )]
     Group(IpAddr),
-    /// No port, port 0, or too many.
+    /// The list of ports is empty, contains 0, or is longer than [`PORTS_MAX`].
     #[error("expected 1 to {PORTS_MAX} ports, each from 1 to 65535")]
     Ports,
-    /// The group is one of a link, and the interface is left to the system.
+    /// The group is an IPv6 link-local or interface-local address, which needs an explicit
+    /// interface.
     #[error(
         "the group {0} is link-local: specify an interface, such as \"eth0\", or use a site-local group (ff15::4370)"
     )]
     Link(IpAddr),
-    /// The interface is given by an address of the other family.
+    /// The interface's address and the group are in different address families.
     #[error(
         "the interface {iface} and the group {group} have different address families: use an address of the same family, or the interface's name"
     )]
     Family {
         /// The interface's address.
         iface: IpAddr,
-        /// The group.
+        /// The multicast group.
         group: IpAddr,
     },
 }
 
 impl McastOptions {
-    /// Whether they can be used, as far as that is known without the network.
+    /// Validates the options without using the network.
     ///
     /// # Errors
-    /// When the group is none, the ports are none or too many, the interface's address is of
-    /// another family than the group's, or missing where the group is nothing without it.
+    /// If the group or the ports are invalid, or the interface does not suit the group.
     pub fn check(&self) -> Result<(), McastOptionsError> {
         if !self.group.is_multicast() {
             return Err(McastOptionsError::Group(self.group));

@@ -20,23 +20,27 @@ use crate::backoff;
 use crate::seed::Seed;
 use crate::strategy::{BoxFuture, DiscoverError, Strategy};
 
-/// The most seeds that one pass proposes; those beyond are dropped, and the log says so.
+/// The maximum number of seeds that one pass proposes. If the strategy returns more, each pass
+/// takes a random subset.
 pub const SEEDS_MAX: usize = 1024;
 /// How many orders wait for the loop; a caller waits for room.
 const ORDERS_MAX: usize = 16;
 
-/// When to ask.
+/// The settings of the discovery loop that [`watch`] starts.
 #[derive(Clone, Debug)]
 pub struct WatchOptions {
-    /// Between two passes, a quarter more or less at random. Shorter finds newcomers sooner and
-    /// loads the source more. Default 5 s.
+    /// The time between successful passes, varied at random by up to 25%. A shorter one finds new
+    /// nodes sooner and puts more load on the source. Default 5 s.
+    ///
+    /// After failures, the delay instead doubles from 1 s to 60 s, and is reduced at random by up
+    /// to half.
     pub interval: Duration,
-    /// How long a strategy may take over each of its answers, and its proposals to be handed on.
+    /// The time limit for each call of the strategy, and for proposing the seeds of one pass.
     /// Default 10 s.
     pub timeout: Duration,
-    /// Whether it begins enabled. Default true.
+    /// Whether the loop starts enabled. Default `true`.
     pub enabled: bool,
-    /// The seed of the jitter. Default: another one at every call of `default`.
+    /// The seed for the random variation of delays. Default: a random value.
     pub jitter_seed: u64,
 }
 
@@ -51,48 +55,48 @@ impl Default for WatchOptions {
     }
 }
 
-/// What a pass found.
+/// The result of a successful pass.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Found {
-    /// The seeds, sorted, each once, [`SEEDS_MAX`] at most.
+    /// The seeds, sorted and without duplicates; at most [`SEEDS_MAX`].
     pub seeds: Vec<Seed>,
 }
 
-/// A pass that is over.
+/// A completed discovery pass: one call of [`Strategy::discover`].
 #[derive(Clone, Debug)]
 pub struct Pass {
-    /// When it ended.
+    /// When the pass ended.
     pub at: SystemTime,
-    /// What it found.
+    /// The seeds that it found, or its error.
     pub outcome: Result<Found, DiscoverError>,
-    /// Since when passes have ended like this one, well or badly.
+    /// When the current run of consecutive successes or failures began.
     pub since: SystemTime,
-    /// How many failed in a row; 0 after one that went well.
+    /// The number of consecutive failed passes; 0 after a success.
     pub failures: u32,
 }
 
-/// Whether others can find this node by the strategy's source.
+/// The state of the local node's registration with the source.
 #[derive(Clone, Debug)]
 pub struct Registration {
-    /// What the last try came to.
+    /// The result of the last call of [`Strategy::register`].
     pub outcome: Result<(), DiscoverError>,
-    /// Since when tries have ended like the last one, well or badly.
+    /// When the current run of consecutive successes or failures began.
     pub since: SystemTime,
 }
 
-/// What the loop is doing.
+/// A snapshot of a discovery loop's state, from [`Watch::status`].
 #[derive(Clone, Debug)]
 pub struct Status {
     /// The strategy's name.
     pub strategy: &'static str,
-    /// Whether it asks by itself.
+    /// Whether the loop runs passes automatically.
     pub enabled: bool,
-    /// The last pass; none before the first has ended.
+    /// The last pass, or `None` until the first has ended.
     pub last: Option<Pass>,
-    /// How registering goes; none while disabled and before the first try has ended. A strategy
-    /// that registers nowhere succeeds in it.
+    /// The state of the registration, or `None` while the loop is disabled and until the first
+    /// attempt has ended. A strategy that does not register reports success.
     pub registration: Option<Registration>,
-    /// When it asks next; none while disabled or asking.
+    /// When the next pass is due, or `None` during a pass and while the loop is disabled.
     pub next: Option<SystemTime>,
 }
 
@@ -108,8 +112,10 @@ pub struct Counters {
     pub registration_failures: u64,
 }
 
-/// A handle to a running loop, which ends when the handle is dropped: at once, without taking a
-/// registration back. [`Watch::shutdown`] does that.
+/// A handle to a discovery loop.
+///
+/// Dropping it stops the loop immediately, without withdrawing the registration. Call
+/// [`Watch::shutdown`] to withdraw it.
 #[derive(Debug)]
 pub struct Watch {
     enabled: cell::Sender<bool>,
@@ -120,10 +126,14 @@ pub struct Watch {
     task: tokio::task::JoinHandle<()>,
 }
 
-/// Starts to ask `strategy`, and to hand what it finds to `propose`: at once, then every interval.
+/// Spawns a loop that runs `strategy` and calls `propose` for each seed.
+///
+/// If enabled, the loop runs a pass immediately and then at every interval. Each pass proposes all
+/// of its seeds again, up to 32 concurrently. Failures are logged when they begin and when they
+/// end.
 ///
 /// # Panics
-/// Outside a tokio runtime with timers.
+/// Outside a Tokio runtime with timers enabled.
 pub fn watch<P>(strategy: Arc<dyn Strategy>, options: WatchOptions, propose: P) -> Watch
 where
     P: Fn(Seed) -> BoxFuture<'static, ()> + Send + Sync + 'static,
@@ -151,13 +161,13 @@ where
 }
 
 impl Watch {
-    /// Asks by itself from now on, beginning at once.
+    /// Enables automatic passes. If the loop was disabled, the first runs immediately.
     pub fn enable(&self) {
         self.enabled.send_replace(true);
     }
 
-    /// Asks no more by itself, and takes the registration back. A pass that is under way proposes
-    /// nothing more.
+    /// Disables automatic passes, and withdraws the registration in the background. An automatic
+    /// pass in progress proposes no more seeds.
     pub fn disable(&self) {
         self.enabled.send_replace(false);
     }
@@ -171,14 +181,14 @@ impl Watch {
         let _ = self.orders.send(Order::SetAddress(address)).await;
     }
 
-    /// Queries the source now, enabled or not and bypassing any cache. Returns the seeds once they
-    /// are proposed.
+    /// Runs a pass now, even if the loop is disabled, bypassing any cache. Returns the seeds once
+    /// they have been proposed.
     ///
     /// # Errors
-    /// When the strategy failed, or the runtime is shutting down.
+    /// If the strategy fails, times out or panics, or the loop has ended.
     ///
     /// # Cancel safety
-    /// The pass is made even when nobody waits for its result any more.
+    /// Dropping the future does not cancel a pass that has been requested.
     pub async fn run_once(&self) -> Result<Found, DiscoverError> {
         let (reply, answer) = oneshot::channel();
         self.orders
@@ -188,11 +198,12 @@ impl Watch {
         answer.await.map_err(|_| DiscoverError::Ended)?
     }
 
-    /// Ends the loop and takes the registration back, within the time that a strategy has for an
-    /// answer; returns at once where the loop has ended.
+    /// Withdraws the registration and stops the loop. Waits for a pass in progress, and then up to
+    /// [`WatchOptions::timeout`] for the withdrawal. Returns immediately if the loop has ended.
     ///
     /// # Cancel safety
-    /// The loop ends all the same, unless the handle is dropped.
+    /// Dropping the future does not cancel a shutdown that has been requested, but dropping the
+    /// handle does.
     pub async fn shutdown(&self) {
         let (reply, ended) = oneshot::channel();
         if self.orders.send(Order::End(reply)).await.is_ok() {
@@ -201,7 +212,7 @@ impl Watch {
         }
     }
 
-    /// What the loop is doing.
+    /// The loop's current state. Never waits.
     pub fn status(&self) -> Status {
         let mut status = self.status.borrow().clone();
         status.enabled = *self.enabled.borrow();
