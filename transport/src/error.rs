@@ -1,4 +1,4 @@
-//! What can go wrong, an enum an operation. Every message says what, where, and how to mend it.
+//! The errors of [`Node`](crate::Node) operations, one enum for each operation.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -17,14 +17,16 @@ use crate::peer::ResolveError;
 use crate::port_map::PortError;
 use crate::security::CredentialError;
 
-/// Why a node did not start. Whichever it is, no port is taken and no data directory is locked.
+/// Why a node did not start. After any of these, no port is bound and the data directory is
+/// unlocked.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum StartError {
-    /// The name gives no port, and none was configured.
+    /// The number that ends the node name is too large for the [port rule](crate::PortRule), and no
+    /// port was configured.
     #[error(transparent)]
     Offset(#[from] OffsetError),
-    /// The name's host has no address.
+    /// The host in the node name does not resolve.
     #[error("{}", own_host(.0))]
     Host(ResolveError),
     /// The machine has no address that fits the settings.
@@ -40,57 +42,58 @@ pub enum StartError {
         "the {purpose} port {address} is in use by another program, or by a node whose name ends in the same number: stop that process, or set {setting}"
     )]
     PortTaken {
-        /// What the port is for.
+        /// The port's purpose, such as `gossip` or `RPC`.
         purpose: &'static str,
-        /// Where.
+        /// The address that could not be bound.
         address: SocketAddr,
-        /// The setting that chooses another.
+        /// The agent's configuration key that selects another port.
         setting: &'static str,
     },
-    /// Every port that the node may take is in use.
+    /// Every port in the range of [`PortMap::gossip_ports`](crate::PortMap::gossip_ports) is in
+    /// use.
     #[error(
         "the gossip ports {first} to {last} on {host} are all in use: stop a node, or widen the range from node.dist_listen_min to node.dist_listen_max"
     )]
     PortsTaken {
-        /// Where.
+        /// The IP address on which the ports were tried.
         host: IpAddr,
-        /// The first that was tried.
+        /// The first port of the range.
         first: u16,
-        /// The last.
+        /// The last port of the range.
         last: u16,
     },
-    /// The service that maps names to ports refused this node's.
+    /// The port mapping service, such as EPMD, refused to register this node.
     #[error(transparent)]
     PortMap(PortError),
-    /// Others would be told an address that nobody can reach.
+    /// The address to advertise is a wildcard, to which other nodes cannot connect.
     #[error(
         "other nodes cannot reach {address}: use a routable address of this host in node.advertise or node.name"
     )]
     Unreachable {
-        /// The address that would be told.
+        /// The address that would be advertised.
         address: SocketAddr,
     },
-    /// An address can't be listened on.
+    /// A socket cannot be bound, for a reason other than a port in use.
     #[error(
         "cannot listen on {address} for {purpose} ({cause}): set {setting} to an address of this machine"
     )]
     Bind {
-        /// What the address is for.
+        /// The socket's purpose, such as `gossip` or `RPC`.
         purpose: &'static str,
-        /// Where.
+        /// The address that could not be bound.
         address: SocketAddr,
-        /// The setting that chooses another.
+        /// The agent's configuration key that selects another address.
         setting: &'static str,
-        /// What the system said.
+        /// The operating system's error.
         cause: io::Error,
     },
-    /// The tags are too large.
+    /// [`Options::tags`](crate::Options::tags) exceeds the size limit.
     #[error(transparent)]
     Tags(#[from] TagsError),
-    /// The data directory can't be used.
+    /// The data directory cannot be used.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The node's certificate could not be made.
+    /// The node's certificate could not be generated.
     #[error("cannot generate the node certificate: {0}")]
     Identity(String),
     /// The credentials of [`Options::security`](crate::Options::security) are unusable.
@@ -102,7 +105,7 @@ pub enum StartError {
     /// [`Options::services`](crate::Options::services) is out of range.
     #[error("invalid services configuration: {0}")]
     Services(ServicesConfigError),
-    /// The cluster name does not fit in a join request.
+    /// [`Options::cluster_name`](crate::Options::cluster_name) is longer than 255 bytes.
     #[error("the cluster name is too long: the limit is {CLUSTER_NAME_BYTES_MAX} bytes")]
     ClusterName,
 }
@@ -139,73 +142,73 @@ fn own_host(error: &ResolveError) -> String {
     }
 }
 
-/// Why a data directory can't be used.
+/// Why a data directory cannot be opened or written.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum StoreError {
-    /// Another process holds it.
+    /// Another process has locked the directory.
     #[error("the data directory {} is in use by another process{}: stop that process, or change node.data_dir", dir.display(), .holder.map_or_else(String::new, |pid| format!(" (pid {pid})")))]
     InUse {
-        /// The directory.
+        /// The data directory.
         dir: PathBuf,
-        /// The other process, where it is known.
+        /// The ID of the other process, if known.
         holder: Option<u32>,
     },
-    /// It belongs to a node of another name.
+    /// The directory belongs to a node with a different name.
     #[error(
         "the data directory {} belongs to the node {found}, not to {wanted}, and a node cannot be renamed. Start it as {found}, or use a different node.data_dir for {wanted}", dir.display()
     )]
     OtherName {
-        /// The directory.
+        /// The data directory.
         dir: PathBuf,
-        /// Whose it is.
+        /// The stored node name.
         found: NodeName,
-        /// Who asked.
+        /// The configured node name.
         wanted: NodeName,
     },
-    /// Its node was configured for another cluster name.
+    /// The directory was used with a different cluster name.
     #[error(
         "the data directory {} was used in a cluster named {found:?}, but cluster.name is now {wanted:?}: restore cluster.name, or remove {} to start with empty state", dir.display(), dir.join("state.json").display()
     )]
     OtherCluster {
-        /// The directory.
+        /// The data directory.
         dir: PathBuf,
-        /// The cluster name that is remembered.
+        /// The stored cluster name.
         found: String,
-        /// The one that is configured.
+        /// The configured cluster name.
         wanted: String,
     },
-    /// Its state file is unreadable, and nothing shows that a node wrote it. A node sets its own
-    /// damaged files aside instead.
+    /// The state file is invalid, and the directory may belong to another program. A damaged file
+    /// in a directory that a node has used before is renamed instead, and the node starts.
     #[error(
         "the state file {} is corrupt ({cause}): remove it to start with empty state, or use an empty or new directory if another program wrote it", file.display()
     )]
     Corrupt {
-        /// The file.
+        /// The path of the state file.
         file: PathBuf,
-        /// What is wrong with it.
+        /// A description of the defect.
         cause: String,
     },
-    /// It was written by a later version of this software.
+    /// A file has a format from a later release.
     #[error(
         "the state file {} has format {found}, but this version supports formats up to {known}: run the version that wrote it, or a newer one", file.display()
     )]
     Newer {
-        /// The file.
+        /// The path of the file.
         file: PathBuf,
-        /// Its format.
+        /// The file's format version.
         found: u32,
-        /// The newest known one.
+        /// The highest format version that this release reads.
         known: u32,
     },
-    /// It can't be written or read.
+    /// A file system operation failed.
     #[error("cannot {action} {} ({cause}): {}", path.display(), mending(cause))]
     Io {
-        /// What was tried.
+        /// The operation, as a verb for the error message.
         action: &'static str,
-        /// On what.
+        /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         cause: io::Error,
     },
     /// A write did not finish in time. It may still succeed.
@@ -242,16 +245,18 @@ fn mending(cause: &io::Error) -> &'static str {
     }
 }
 
-/// Why a join failed.
+/// Why [`Node::join`](crate::Node::join) failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum JoinError {
-    /// The cluster, the network or the engine said no: see there for what became of this node.
+    /// The peer was unreachable, refused this node or did not respond in time, or the join could
+    /// not start. The node is still in its previous cluster, except after
+    /// [`Incomplete`](convoke_core::output::JoinError::Incomplete).
     #[error(transparent)]
     Cluster(#[from] output::JoinError),
-    /// The peer's address could not be found. Nothing has changed.
+    /// The peer's address could not be determined. Nothing has changed.
     #[error(transparent)]
     Resolve(#[from] ResolveError),
-    /// The node has ended.
+    /// The node has stopped.
     #[error("the node has stopped")]
     Stopped,
 }
@@ -263,74 +268,77 @@ impl JoinError {
     }
 }
 
-/// Why a leave failed. Nothing has changed.
+/// Why [`Node::leave`](crate::Node::leave) failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum LeaveError {
-    /// The engine said no.
+    /// The node is not in a cluster, or a join or leave is in progress. Nothing has changed.
     #[error(transparent)]
     Cluster(#[from] output::LeaveError),
-    /// The node has ended.
+    /// The node has stopped.
     #[error("the node has stopped")]
     Stopped,
 }
 
-/// Why a member was not removed. Nothing has changed.
+/// Why [`Node::force_leave`](crate::Node::force_leave) or [`Node::remove`](crate::Node::remove)
+/// failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ForceLeaveError {
-    /// The engine said no.
+    /// The name is the local node's, or is reported as not in the cluster. Those methods list the
+    /// cases. No member was removed.
     #[error(transparent)]
     Cluster(#[from] output::ForceLeaveError),
-    /// The node has ended.
+    /// The node has stopped.
     #[error("the node has stopped")]
     Stopped,
 }
 
-/// Why tags were not taken. The old ones stand.
+/// Why a set of tags was rejected. The previous tags remain.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum TagsError {
-    /// They are too large.
+    /// The tags exceed 512 bytes, counting the key, the value and 2 bytes for each.
     #[error(transparent)]
     Cluster(#[from] output::TagsError),
-    /// The node has ended.
+    /// The node has stopped.
     #[error("the node has stopped")]
     Stopped,
 }
 
-/// Why another node gave no answer to a call.
+/// Why a built-in request to another node's RPC port failed. Application calls fail with
+/// [`CallError`](crate::CallError) instead.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum RpcError {
-    /// No connection to its RPC port.
+    /// No connection to the peer's RPC port could be made, or it was lost.
     #[error("cannot reach {address}: {cause}")]
     Unreachable {
-        /// Its RPC address.
+        /// The peer's RPC address.
         address: SocketAddr,
-        /// Why.
+        /// A description of the failure.
         cause: String,
     },
-    /// It took too long.
+    /// The peer did not respond in time.
     #[error("no response from {address} within {after:?}")]
     Timeout {
-        /// Its RPC address.
+        /// The peer's RPC address.
         address: SocketAddr,
-        /// The bound.
+        /// The timeout that expired.
         after: Duration,
     },
-    /// It answered something else.
+    /// The response could not be decoded, or does not match the request.
     #[error(
         "cannot decode the response from {address}: check that both nodes run compatible versions"
     )]
     Malformed {
-        /// Its RPC address.
+        /// The peer's RPC address.
         address: SocketAddr,
     },
-    /// It is in another cluster by now.
+    /// The peer is in a different cluster.
     #[error("the peer is in another cluster")]
     OtherCluster,
-    /// The peer does not know the request.
+    /// The peer runs a release that does not support the request.
     #[error("the peer runs a version that is too old for this request")]
     Unsupported,
-    /// This node has ended.
+    /// The local node has stopped.
     #[error("the node has stopped")]
     Stopped,
 }

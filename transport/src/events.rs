@@ -1,8 +1,8 @@
-//! What happened, for those who listen.
+//! Subscriptions to membership, partition and quorum events.
 //!
-//! All subscribers read one bounded queue of notices, which forgets what all have read. The driver
-//! writes and never waits: a subscriber that falls behind by more than the queue may hold is told how
-//! many it missed, and goes on with the oldest one that is still there.
+//! All subscribers read one bounded queue, and the node never waits for them. A subscriber that
+//! falls more than [`NOTICES_MAX`] events behind receives [`Received::Missed`], and continues with
+//! the oldest event that is still queued.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -13,31 +13,32 @@ use async_broadcast::{InactiveReceiver, Receiver, RecvError, Sender, broadcast};
 use convoke_core::Event;
 use futures_util::{Stream, StreamExt};
 
-/// How many notices a slow subscriber may lie behind before it misses some.
+/// The number of events that a subscriber may fall behind before it misses some.
 pub const NOTICES_MAX: usize = 2048;
 /// The room for notices that a node starts with. It doubles whenever a subscriber lies that far behind.
 const NOTICES_ROOM: usize = 16;
 
-/// Something that happened in the cluster, as this node sees it.
+/// An [`Event`] that this node observed, with its sequence number and time.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Notice {
-    /// Counts this node's notices since it started, from 1, without gaps.
+    /// The sequence number. Starts at 1 when the node starts, and has no gaps.
     pub seq: u64,
-    /// When it happened, by this host's clock.
+    /// When the node observed the event, by the local system clock.
     pub at: SystemTime,
-    /// Of a partition that was detected, and of a node that is down: since when, by this host's
-    /// clock. `None` of everything else.
+    /// When the condition began, for [`Event::PartitionDetected`] and [`Event::Downed`], by the
+    /// local system clock. `None` for other events.
     pub since: Option<SystemTime>,
-    /// What happened.
+    /// The event.
     pub event: Event,
 }
 
-/// What a [`Subscription`] yields.
+/// An item of a [`Subscription`].
 #[derive(Clone, Debug, PartialEq)]
 pub enum Received {
-    /// The next notice.
+    /// The next event.
     Notice(Arc<Notice>),
-    /// The subscriber was too slow: so many notices are gone.
+    /// The subscriber fell behind, and this many events were dropped. The subscription continues.
+    /// Read [`Node::view`](crate::Node::view) for the current state.
     Missed(u64),
 }
 
@@ -74,14 +75,17 @@ impl Subscriptions {
     }
 }
 
-/// Notices from the moment of [`crate::Node::subscribe`] on, or from a node's start.
+/// A stream of membership, partition and quorum events, which ends when the node stops.
+///
+/// Created by [`Node::subscribe`](crate::Node::subscribe) or
+/// [`Node::start_subscribed`](crate::Node::start_subscribed).
 #[derive(Debug)]
 pub struct Subscription(Receiver<Arc<Notice>>);
 
 impl Subscription {
-    /// The next notice, or how many were missed; `None` when the node has ended.
+    /// Waits for the next item. Returns `None` once the node has stopped and the queue is empty.
     ///
-    /// Cancel safe: a notice is lost only when it is returned.
+    /// Cancel safe: dropping the future loses no event.
     pub async fn next(&mut self) -> Option<Received> {
         StreamExt::next(self).await
     }

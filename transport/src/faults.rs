@@ -1,7 +1,8 @@
-//! A network that misbehaves on purpose, for tests and demonstrations.
+//! Packet loss and partitions for tests and demonstrations.
 //!
-//! Nodes that share a [`FaultyNetwork`] send over real UDP sockets, but each datagram first asks
-//! the current plan whether it gets through. The plan is changed at run time by a [`FaultHandle`].
+//! Set [`Options::network`](crate::Options::network) of several nodes to clones of one
+//! [`FaultyNetwork`], and change the faults at run time through its [`FaultHandle`]. The nodes use
+//! real UDP sockets; datagrams are dropped on the sending side. Such nodes use no TCP crash hints.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt;
@@ -18,13 +19,13 @@ use quinn::{AsyncUdpSocket, UdpPoller};
 
 use crate::network::{Network, Udp};
 
-/// A [`Network`] of which the datagrams can be dropped.
+/// A [`Network`] that drops datagrams as its [`FaultHandle`] directs. Clones share their faults.
 #[derive(Clone, Debug)]
 pub struct FaultyNetwork {
     handle: FaultHandle,
 }
 
-/// Says what a [`FaultyNetwork`] does to datagrams from now on.
+/// Controls the faults of a [`FaultyNetwork`]. Changes take effect immediately.
 #[derive(Clone, Debug)]
 pub struct FaultHandle(Arc<Faults>);
 
@@ -43,7 +44,7 @@ struct Plan {
 }
 
 impl FaultyNetwork {
-    /// A network without faults so far. `seed` decides which datagrams a loss hits.
+    /// Creates a network without faults, and its handle. `seed` seeds the random packet loss.
     pub fn new(seed: u64) -> (Self, FaultHandle) {
         let faults = Faults {
             plan: ArcSwap::default(),
@@ -61,13 +62,17 @@ impl FaultyNetwork {
 }
 
 impl FaultHandle {
-    /// Drops this share of all datagrams, 0 to 1.
+    /// Sets the probability that a datagram is dropped, clamped to the range 0 to 1. Default 0.
     pub fn set_loss(&self, share: f64) {
         self.change(|plan| plan.loss = share.clamp(0.0, 1.0));
     }
 
-    /// Lets nothing pass between sockets of different groups. Sockets in no group reach everyone.
-    /// Takes the place of an earlier cut.
+    /// Partitions the network: drops all datagrams between sockets in different groups. A socket
+    /// that is in no group is unaffected. Replaces any earlier partition.
+    ///
+    /// Gossip and RPC use separate sockets, so list both addresses of each node to cut all its
+    /// traffic.
+    #[doc(alias = "partition")]
     pub fn cut(&self, groups: &[Vec<SocketAddr>]) {
         let sides = groups.iter().enumerate();
         let sides =
@@ -76,26 +81,27 @@ impl FaultHandle {
         self.change(|plan| plan.sides = sides.clone());
     }
 
-    /// Lets nothing pass from or to this socket.
+    /// Drops all datagrams from and to the socket with this address.
+    #[doc(alias = "isolate")]
     pub fn silence(&self, address: SocketAddr) {
         self.change(|plan| {
             plan.silent.insert(address);
         });
     }
 
-    /// Takes a silence back.
+    /// Reverses [`FaultHandle::silence`] for this address.
     pub fn unsilence(&self, address: SocketAddr) {
         self.change(|plan| {
             plan.silent.remove(&address);
         });
     }
 
-    /// Ends all faults.
+    /// Removes all faults: packet loss, the partition and silenced addresses.
     pub fn heal(&self) {
         self.0.plan.store(Arc::default());
     }
 
-    /// How many datagrams were dropped so far.
+    /// The number of datagrams dropped since the network was created.
     pub fn dropped(&self) -> u64 {
         self.0.dropped.load(Ordering::Relaxed)
     }

@@ -2,26 +2,56 @@
 //!
 //! A [`Node`] maintains the cluster's member list without a leader. It runs the [`convoke_core`]
 //! protocol engine on Tokio and authenticates peers with mutual TLS, using certificates derived
-//! from a shared [`Secret`] or issued by a CA. Read the membership from a [`View`], an immutable local snapshot, and
-//! follow changes through a [`Subscription`]:
+//! from a shared [`Secret`] or issued by a CA. Read the membership from a [`View`], an immutable
+//! local snapshot, and follow changes through a [`Subscription`].
 //!
 //! ```no_run
-//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-//! use convoke::{Node, Options, Received, Secret};
+//! use convoke::discovery::Static;
+//! use convoke::{Bootstrap, Node, Options, Received, Secret};
 //!
-//! let (secret, _) = Secret::load_or_create("/etc/my-program/secret".as_ref())?;
-//! let node = Node::start(Options::new("app1@10.0.0.1".parse()?, secret)).await?;
-//! let mut events = node.subscribe();
-//! node.join(&"app2@10.0.0.2".parse()?).await?;
-//! for member in node.view().members() {
-//!     println!("{} is {}", member.name, member.state);
+//! /// Runs one of three nodes until `stop` completes. The others differ only in their names.
+//! async fn run(stop: impl Future) -> Result<(), Box<dyn std::error::Error>> {
+//!     // Every node needs a copy of this file. `convoke secret generate` creates one.
+//!     let secret = Secret::load("/etc/my-program/secret".as_ref())?;
+//!     let options = Options {
+//!         // Keep the cluster and this node's votes across restarts.
+//!         data_dir: Some("/var/lib/my-program/convoke".into()),
+//!         // Report no quorum until two of the three nodes have met.
+//!         bootstrap: Bootstrap::Expect(3),
+//!         discovery: true,
+//!         ..Options::new("app@10.0.0.1".parse()?, secret)
+//!     };
+//!     let (node, mut events) = Node::start_subscribed(options).await?;
+//!     node.discover(Static::new(vec![
+//!         "app@10.0.0.1".parse()?,
+//!         "app@10.0.0.2".parse()?,
+//!         "app@10.0.0.3".parse()?,
+//!     ]));
+//!
+//!     let follow = async {
+//!         while let Some(received) = events.next().await {
+//!             match received {
+//!                 Received::Notice(notice) => println!("{:?}", notice.event),
+//!                 Received::Missed(count) => println!("missed {count} events"),
+//!             }
+//!             let view = node.view();
+//!             println!("{} members, quorum: {}", view.size(), view.quorum());
+//!         }
+//!     };
+//!     tokio::select! {
+//!         _ = follow => {}
+//!         _ = stop => {}
+//!     }
+//!     // Dropping the node instead would look like a crash to the other members.
+//!     node.shutdown().await;
+//!     Ok(())
 //! }
-//! while let Some(Received::Notice(notice)) = events.next().await {
-//!     println!("{:?}", notice.event);
-//! }
-//! # Ok(())
-//! # }
 //! ```
+//!
+//! Views are eventually consistent, and [quorum](View::quorum) is not a lock. The guides
+//! `docs/embedding.md` and `docs/services.md` in this package cover the library in more detail.
+//!
+//! # Modules
 //!
 //! | Module | Contents |
 //! |---|---|
@@ -35,6 +65,11 @@
 //! | [`peer`], [`port_map`] | Resolving node names to addresses and ports |
 //! | [`diagnose`], [`why`] | Connectivity checks and the failure detector's decision log |
 //! | [`network`], [`faults`] | Custom sockets and fault injection for tests |
+//!
+//! # Cargo features
+//!
+//! None is enabled by default. `dns`, `etcd`, `k8s` and `mcast` each add a strategy to
+//! [`discovery`], and `epmd` adds a client and server for the Erlang port mapper.
 
 mod address;
 pub mod ca;
@@ -110,3 +145,20 @@ pub use stats::NodeStats;
 pub use view::lone_publisher::LonePublisher;
 pub use view::{Down, MemberState, MemberView, Partition, View};
 pub use why::{Testimony, Witness};
+
+// The Rust examples of the guides are compiled as doc tests.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;
+
+#[cfg(doctest)]
+#[doc = include_str!("../docs/architecture.md")]
+struct ArchitectureGuide;
+
+#[cfg(all(doctest, feature = "mcast"))]
+#[doc = include_str!("../docs/embedding.md")]
+struct EmbeddingGuide;
+
+#[cfg(doctest)]
+#[doc = include_str!("../docs/services.md")]
+struct ServicesGuide;

@@ -1,4 +1,4 @@
-//! What carries a node's datagrams: UDP, or something that misbehaves on purpose.
+//! The source of a node's UDP sockets, which tests can replace.
 
 pub(crate) mod metered;
 
@@ -14,28 +14,37 @@ use socket2::SockRef;
 /// that is taken. Large enough for the burst of a join storm of some hundred nodes.
 const SOCKET_BUFFER_BYTES: usize = 4 << 20;
 
-/// Makes sockets. Its implementations decide what happens to a datagram; QUIC copes.
+/// Creates the sockets that carry a node's QUIC traffic. Set it in
+/// [`Options::network`](crate::Options::network).
+///
+/// A socket may drop, delay or reorder datagrams, as
+/// [`FaultyNetwork`](crate::faults::FaultyNetwork) does with loss.
 pub trait Network: fmt::Debug + Send + Sync + 'static {
-    /// A socket at this address; port 0 takes a free one. Called within a tokio runtime.
+    /// Binds a socket to `address`; port 0 selects a free port. Called within a Tokio runtime.
     ///
     /// # Errors
-    /// Those of binding a UDP socket.
+    /// If the address cannot be bound. Return [`io::ErrorKind::AddrInUse`] for a port in use.
     fn bind(&self, address: SocketAddr) -> io::Result<Arc<dyn AsyncUdpSocket>>;
 
-    /// Whether a knock or a reset probe (datagrams by a socket of their own, to see whether the host refuses
-    /// them or the process answers) and its answer get through. Called with the gossip addresses of both ends.
+    /// Whether a port check or a reset probe, and its reply, may pass between two gossip addresses.
+    /// Default `true`.
+    ///
+    /// These probes test whether a peer's process is running. They use sockets of their own, so an
+    /// implementation that simulates faults must block them here.
+    #[doc(alias("port check", "reset probe"))]
     fn carries_knock(&self, _from: SocketAddr, _to: SocketAddr) -> bool {
         true
     }
 
-    /// Whether TCP reaches the same peers at the same addresses. If not, the node neither gives nor
-    /// takes [crash hints](convoke_core::Config::crash_hints), which would bypass this network.
+    /// Whether TCP reaches the same peers at the same addresses. Default `false`, which disables
+    /// [crash hints](convoke_core::Config::crash_hints) because they would bypass this network.
     fn carries_tcp(&self) -> bool {
         false
     }
 }
 
-/// Plain UDP, with segmentation offload where the system has it.
+/// The default [`Network`]: the operating system's UDP sockets, with segmentation offload where
+/// available. Requests buffers of 4 MiB in each direction, which the system may reduce.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Udp;
 

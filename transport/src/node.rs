@@ -47,8 +47,19 @@ use crate::why::{self, Witness};
 /// The deadline of [`Node::flush`].
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A running node. Clones are handles to the same one; when the last handle is dropped, the node
-/// ends as by [`Node::abort`].
+/// A handle to a running node.
+///
+/// Clones refer to the same node. Dropping the last one stops the node like [`Node::abort`], so its
+/// peers report a failure. Call [`Node::shutdown`] to stop gracefully.
+///
+/// | To | Use |
+/// |---|---|
+/// | Join or leave a cluster | [`discover`](Node::discover), [`join`](Node::join), [`leave`](Node::leave), [`force_leave`](Node::force_leave) |
+/// | Read the membership | [`view`](Node::view), [`wait_for`](Node::wait_for), [`subscribe`](Node::subscribe) |
+/// | Share data | [`kv`](Node::kv), [`update_tags`](Node::update_tags), [`send_event`](Node::send_event), [`query`](Node::query), [`call`](Node::call) |
+/// | Check the node | [`ready`](Node::ready), [`health`](Node::health), [`storage_problem`](Node::storage_problem), [`stats`](Node::stats) |
+/// | Investigate a failure | [`why`](Node::why), [`diagnose`](Node::diagnose), [`seed_failures`](Node::seed_failures) |
+/// | Stop the node | [`shutdown`](Node::shutdown), [`halt`](Node::halt), [`abort`](Node::abort) |
 #[derive(Clone)]
 pub struct Node(Arc<Inner>);
 
@@ -70,25 +81,29 @@ struct Inner {
 }
 
 impl Node {
-    /// Starts a node: takes its ports and its data directory, and, where that remembers a
-    /// cluster, begins to return to it. Must be called within a tokio runtime, on which the
-    /// node's tasks run.
+    /// Starts a node on the current Tokio runtime.
     ///
-    /// Not cancel safe: a start that is dropped half-way leaves no node, but may leave its data
-    /// directory made.
+    /// Binds the node's ports and locks its data directory. If that directory records a cluster,
+    /// the node begins to rejoin it in the background. Otherwise the node is alone until it
+    /// [joins](Node::join) or [discovers](Node::discover) others.
+    ///
+    /// Dropping the future leaves no node running, but the data directory may have been created.
     ///
     /// # Errors
-    /// When the name gives no port, a port is taken, the data directory can't be used, the tags or
-    /// the cluster name are too large, or [`Options::engine`] is invalid. Nothing is left running.
+    /// If an option is invalid, or the address, a port, the credentials or the data directory
+    /// cannot be used. Nothing is left running. Retry if [`StartError::is_temporary`] is true.
+    ///
+    /// # Panics
+    /// Outside a Tokio runtime with I/O and timers enabled.
     pub async fn start(options: Options) -> Result<Self, StartError> {
         Self::start_subscribed(options).await.map(|(node, _)| node)
     }
 
-    /// Starts a node as [`Node::start`] does, with a subscription that misses nothing: who returns to a
-    /// cluster may be a member before [`Node::subscribe`] can be called. Not cancel safe, as that.
+    /// Like [`Node::start`], and also returns a subscription that begins with the node's first
+    /// event. A restarted node may rejoin its cluster before [`Node::subscribe`] can be called.
     ///
     /// # Errors
-    /// As of [`Node::start`].
+    /// The same as for [`Node::start`].
     pub async fn start_subscribed(options: Options) -> Result<(Self, Subscription), StartError> {
         let (started, notices) = start(options).await?;
         let rpc = RpcClient::new(started.shared.clone());
@@ -108,24 +123,27 @@ impl Node {
         self.0.started.shared.name()
     }
 
-    /// Where the node listens for gossip. It changes if the node follows the machine's address.
+    /// The bound address of the gossip socket. It changes if the node follows a change of the
+    /// machine's address. The advertised address is in the node's own
+    /// [`MemberView`](crate::MemberView).
     pub fn gossip_address(&self) -> SocketAddr {
         self.0.started.shared.bound().gossip
     }
 
-    /// Where the node listens for calls of other nodes.
+    /// The bound address of the RPC socket, which also carries the [services](crate::services).
     pub fn rpc_address(&self) -> SocketAddr {
         self.0.started.shared.bound().rpc
     }
 
-    /// What an operator should know about how the node started, a sentence each.
+    /// Problems that did not prevent the start, such as a default port in use or a damaged file.
+    /// Each is a message for an operator.
     pub fn warnings(&self) -> &[String] {
         &self.0.started.warnings
     }
 
-    /// The cluster as the node sees it now. Waits for nobody.
+    /// The current snapshot of the membership. Never waits.
     ///
-    /// Unless the node is [`Health::Running`], this is its last view, without quorum.
+    /// Unless the node is [`Health::Running`], this is its last view, with [`View::quorum`] false.
     pub fn view(&self) -> Arc<View> {
         // In this order: a lease covers the view that was published before it.
         let is_current = self.health() == Health::Running;
@@ -167,23 +185,27 @@ impl Node {
         self.0.started.shared.disk.problem()
     }
 
-    /// What happens from now on.
+    /// Subscribes to the membership, partition and quorum events that occur after this call.
     pub fn subscribe(&self) -> Subscription {
         self.0.started.published.subscriptions.subscribe()
     }
 
-    /// Leaves the present cluster, if any, and joins the one of `peer`. Returns when this node
-    /// holds every member that the peer held, or after the join timeout (10 s by default).
+    /// Joins the cluster of `peer`, leaving the current cluster if there is one. The two clusters
+    /// are not merged. Returns when this node has the peer's member list, or after
+    /// [`join_timeout`](crate::EngineConfig::join_timeout) (default 10 s).
     ///
-    /// The cluster's [key-value state](Node::kv) replaces this node's, except for the keys that this
-    /// node owns. The join waits up to 3 s more for it, and a backup of the former state goes to the
-    /// data directory.
+    /// The cluster's [key-value state](Node::kv) replaces this node's, except for the keys that
+    /// this node owns. The join waits up to 3 s more for it, and a backup of the former state goes
+    /// to the data directory.
     ///
-    /// Dropping the future does not stop the join.
+    /// This makes one attempt. To join at every start and keep retrying, use [`Node::discover`].
+    ///
+    /// Dropping the future does not stop a join that has begun.
     ///
     /// # Errors
-    /// When the peer can't be found or reached, refuses, or is in the cluster already. But for
-    /// [`convoke_core::output::JoinError::Incomplete`] the node is still in the cluster it was in.
+    /// If the peer cannot be resolved or reached, refuses this node, is this node or is already in
+    /// the same cluster, or if another join or leave is in progress. The node stays in its previous
+    /// cluster, except after [`Incomplete`](convoke_core::output::JoinError::Incomplete).
     pub async fn join(&self, peer: &Peer) -> Result<(), JoinError> {
         let target = self.resolve(peer).await?;
         let joined = self.change_cluster(|reply| Command::Join(target, reply));
@@ -194,13 +216,18 @@ impl Node {
         Ok(())
     }
 
-    /// Leaves the cluster and goes on alone, under a new cluster id, with discovery off. It keeps its
-    /// copy of the cluster-wide keys, and first waits up to 3 s for a member to have its latest writes.
+    /// Leaves the cluster gracefully and keeps running as a cluster of one, with a new cluster ID
+    /// and with discovery disabled. The node does not rejoin after a restart; for that, use
+    /// [`Node::shutdown`] instead.
+    ///
+    /// The node keeps its copy of the cluster-wide keys, and first waits up to 3 s for a member to
+    /// have its latest writes.
     ///
     /// Dropping the future does not stop the leave.
     ///
     /// # Errors
-    /// When there is nobody to leave.
+    /// If the node is not in a cluster, another join or leave is in progress, or the node has
+    /// stopped.
     pub async fn leave(&self) -> Result<(), LeaveError> {
         let left = self
             .change_cluster(|reply| Command::Leave(Departure::Leave, reply))
@@ -210,15 +237,23 @@ impl Node {
         Ok(())
     }
 
-    /// Removes a member from the cluster, running or not. It stays out until it joins anew. Returns
-    /// when the removal is on this node's disk (see [`Node::flush`]) and under way to the others.
-    /// Where there are none
-    /// ([`View::size`] is 1), it is told to them once they are met, unless this node leaves first.
+    /// Removes a member from the cluster, whether it is running or not. It stays out until it joins
+    /// explicitly again.
+    ///
+    /// Returns when the removal is being gossiped and has been written to this node's disk; see
+    /// [`Node::flush`] for disk failures. If no other member is running, they learn of the removal
+    /// when they return, unless this node leaves first.
+    ///
+    /// On a node without quorum, this removes a voter without a vote. Do that on only one side of a
+    /// partition, or both sides can gain quorum.
+    ///
+    /// Dropping the future does not stop the removal.
     ///
     /// # Errors
-    /// When nobody of that name is known, or it is this node. The name is also reported as unknown
-    /// if this node is not permitted to remove members, which [`Node::check_force_leave`] tells, and
-    /// if the voters did not confirm the removal, which [`Node::remove`] tells.
+    /// If the name is unknown or is this node's, or the node has stopped. The name is also reported
+    /// as unknown if this node is not permitted to remove members (see
+    /// [`Node::check_force_leave`]), or if the voters did not confirm the removal (see
+    /// [`Node::remove`]).
     pub async fn force_leave(&self, name: &NodeName) -> Result<(), ForceLeaveError> {
         match self.remove(name).await? {
             Removal::Unconfirmed => Err(convoke_core::output::ForceLeaveError::NotInCluster.into()),
@@ -226,14 +261,17 @@ impl Node {
         }
     }
 
-    /// [`Node::force_leave`], with the way in which it ended. On a node with quorum, a voter is voted
-    /// out first; if that fails within `suspicion_max`, the result is [`Removal::Unconfirmed`] and the
-    /// member stays. The result is never [`Removal::Pending`].
+    /// Like [`Node::force_leave`], and also returns how the removal ended.
+    ///
+    /// On a node with quorum, a voter is voted out first. If that does not succeed within
+    /// [`suspicion_max`](crate::EngineConfig::suspicion_max) (default 12 s), the result is
+    /// [`Removal::Unconfirmed`] and the member stays. The result is never [`Removal::Pending`].
     ///
     /// Dropping the future does not stop the removal.
     ///
     /// # Errors
-    /// When nobody of that name is known, it is this node, or this node may not remove members.
+    /// If the name is unknown or is this node's, this node is not permitted to remove members, or
+    /// the node has stopped.
     pub async fn remove(&self, name: &NodeName) -> Result<Removal, ForceLeaveError> {
         if let Err(error) = self.check_force_leave() {
             tracing::warn!("{error}");
@@ -247,43 +285,57 @@ impl Node {
             .map_err(ForceLeaveError::Cluster)
     }
 
-    /// Replaces this node's tags, for all to see, until it restarts. [`Node::update_tags`] stores them.
+    /// Replaces all of this node's tags and gossips them. The change is lost at a restart;
+    /// [`Node::update_tags`] makes changes that persist.
+    ///
+    /// Dropping the future does not undo the change.
     ///
     /// # Errors
-    /// When they take more than [`convoke_core::member::TAGS_BYTES_MAX`] bytes.
+    /// If the tags exceed 512 bytes, counting the key, the value and 2 bytes for each, or the node
+    /// has stopped.
     pub async fn set_tags(&self, tags: BTreeMap<String, String>) -> Result<(), TagsError> {
         let set = self.command(|reply| Command::SetTags(tags, reply)).await;
         set.ok_or(TagsError::Stopped)?.map_err(TagsError::Cluster)
     }
 
-    /// Says whether discovery may bring this node together with others. Persisted over restarts
-    /// where a strategy is configured.
+    /// Enables or disables discovery. While it is disabled, attached strategies pause and
+    /// [proposed](Node::propose) peers are ignored. If a strategy is configured, the setting is
+    /// stored in the data directory and survives a restart.
+    ///
+    /// Does nothing on a stopped node. Dropping the future does not undo the change.
     pub async fn set_discovery(&self, on: bool) {
         // No answer means that the node has ended, and discovery with it.
         let _ = self.command(|reply| Command::SetDiscovery(on, reply)).await;
     }
 
-    /// Changes after how long this node forgets a member that failed or left; `None` keeps it.
-    /// Whoever is absent for longer already is forgotten within a second or so, unless this side
-    /// lacks quorum. To be set alike on all nodes; not remembered over restarts.
+    /// Sets how long a failed or left member stays listed before it is reaped; `None` disables
+    /// reaping. The initial value is [`autoclean`](crate::EngineConfig::autoclean).
+    ///
+    /// Members that have already been absent for longer are reaped within about a second, unless
+    /// this side lacks quorum. Use the same value on all nodes. The setting is lost at a restart.
     ///
     /// Dropping the future does not undo the change.
+    #[doc(alias = "reap")]
     pub async fn set_autoclean(&self, autoclean: Option<Duration>) {
         // No answer means that the node has ended, and forgets nobody.
         let set = self.command(|reply| Command::SetAutoclean(autoclean, reply));
         let _ = set.await;
     }
 
-    /// Whether it may: false after a leave and after a removal.
+    /// Whether discovery is enabled. It becomes false when the node leaves or is removed; see
+    /// [`Node::set_discovery`].
     pub fn discovery_enabled(&self) -> bool {
         self.0.started.published.discovery.load(Ordering::Relaxed)
     }
 
-    /// Tells the node of a peer that discovery found. The node joins its cluster, or has it join,
-    /// if that is not the same one; members are ignored.
+    /// Offers a peer as a seed, as a discovery strategy does. If the peer is in another cluster
+    /// with the same name, one of the two nodes joins the other's cluster.
+    ///
+    /// Returns without waiting for the outcome; see [`Node::seed_failures`]. The peer is ignored if
+    /// it is a running member, if discovery is disabled, or during a join or leave. Cancel safe.
     ///
     /// # Errors
-    /// When the peer's host is not known.
+    /// If the peer's host or port cannot be resolved.
     pub async fn propose(&self, peer: &Peer) -> Result<(), ResolveError> {
         let target = self.resolve(peer).await?;
         self.0
@@ -319,8 +371,10 @@ impl Node {
         self.flush_within(FLUSH_TIMEOUT).await
     }
 
-    /// Asks every running member over its RPC port for its fingerprint, this node included. Equal
-    /// ones mean that all hold the same. Waits for each `limit` at the most. Cancel safe.
+    /// Asks every running member, including this node, for its [membership
+    /// fingerprint](View::fingerprint). If all are equal, the views have converged.
+    ///
+    /// Requests use the RPC port, and each times out after `limit`. Cancel safe.
     pub async fn fingerprints(
         &self,
         limit: Duration,
@@ -328,10 +382,12 @@ impl Node {
         self.0.rpc.fingerprints(&self.view(), limit).await
     }
 
-    /// Asks this node, the member itself if it runs, its observers and some others what they found
-    /// about a member of late: [`crate::why::WITNESSES_MAX`] nodes at the most, this one first.
-    /// Also of one that is no member any more something may be known. Waits for each `limit` at the
-    /// most. Cancel safe.
+    /// Collects the failure detector's recent decisions about a member, or a former member.
+    ///
+    /// Asks up to [`WITNESSES_MAX`](crate::why::WITNESSES_MAX) running nodes: this one, which comes
+    /// first in the result, the member itself, its observers, the nodes that suspected it, and then
+    /// others. Each request times out after `limit`. Cancel safe.
+    #[doc(alias = "decision log")]
     pub async fn why(&self, about: &NodeName, limit: Duration) -> Vec<Witness> {
         let (view, started) = (self.view(), &self.0.started);
         let findings = || started.published.findings.load_full();
@@ -346,9 +402,10 @@ impl Node {
         std::iter::once(own).chain(others).collect()
     }
 
-    /// Looks at every step on the way to another node, from this one's standpoint and by its own
-    /// socket, whether that is a member or not. Takes some seconds at the most, and changes
-    /// nothing. Cancel safe.
+    /// Checks connectivity from this node's gossip socket to a peer, which need not be a member.
+    ///
+    /// Every step has a timeout of a few seconds or less, and none changes the membership. Cancel
+    /// safe.
     pub async fn diagnose(&self, peer: &Peer) -> Diagnosis {
         let Started {
             shared, port_map, ..
@@ -364,7 +421,8 @@ impl Node {
         .await
     }
 
-    /// QUIC's estimate of the round trip to a member, where a connection to it is open.
+    /// QUIC's estimate of the round-trip time to a member, or `None` if no gossip connection to it
+    /// is open.
     pub fn rtt(&self, name: &NodeName) -> Option<Duration> {
         let shared = &self.0.started.shared;
         shared
@@ -373,7 +431,7 @@ impl Node {
             .map(|link| link.rtt())
     }
 
-    /// Counters.
+    /// A snapshot of the node's counters and gauges. Never waits for the protocol task.
     pub fn stats(&self) -> NodeStats {
         let started = &self.0.started;
         let shared = &started.shared;

@@ -1,4 +1,4 @@
-//! What a node is started with.
+//! The settings of a node, and its callbacks.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,33 +20,53 @@ use crate::port_map::{PortMap, PortRule};
 use crate::secret::Secret;
 use crate::security::{Limits, Security};
 
-/// Everything that can be said about a node before it starts. [`Options::new`] gives the defaults;
-/// change single fields: `Options { data_dir: Some(dir), ..Options::new(name, secret) }`.
+/// The settings for [`Node::start`](crate::Node::start).
+///
+/// [`Options::new`] gives the defaults. An application that relies on quorum should also set
+/// [`Options::data_dir`] and [`Options::bootstrap`]:
+///
+/// ```
+/// use convoke::{Bootstrap, NodeName, Options, Secret};
+///
+/// fn options(name: NodeName, secret: Secret) -> Options {
+///     Options {
+///         data_dir: Some("/var/lib/my-program/convoke".into()),
+///         bootstrap: Bootstrap::Expect(3),
+///         ..Options::new(name, secret)
+///     }
+/// }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The node's name. Fixed for the life of its data directory.
+    /// The node's name, `name@host`, which must be unique in the cluster. It cannot change for an
+    /// existing data directory.
     pub name: NodeName,
-    /// Nodes of another cluster name are refused. Default `convoke`.
+    /// The cluster's name, up to 255 bytes. Nodes with a different one are refused. Default
+    /// `convoke`.
     pub cluster_name: String,
-    /// What all nodes of the cluster share: who lacks it gets no further than the handshake.
+    /// The secret that all nodes of the cluster share. A peer without it fails the TLS handshake.
     /// Unused if [`Options::security`] selects other credentials.
     pub secret: Secret,
     /// Several secrets, a secret file, or certificates from a CA. Default: [`Options::secret`] alone.
     pub security: Security,
-    /// Limits on handshakes, connections and messages from others.
+    /// Limits on inbound handshakes, connections and messages.
     pub limits: Limits,
-    /// Where gossip is received. Default: the host of the name, and the port that
-    /// [`Options::port_map`] gives it: 4370 plus the number that ends the name. A port that is
-    /// taken is an error. Port 0 takes a free one.
+    /// The UDP address to bind for gossip. Port 0 selects a free port; a port in use is an error.
+    ///
+    /// Default: the address of the host in the name, with the port from [`Options::port_map`],
+    /// which is normally 4370 plus the number that ends the part before the `@`.
     pub listen: Option<SocketAddr>,
     /// The IP address to bind with the default gossip port. [`Options::listen`] overrides it.
+    /// Default none.
     pub listen_ip: Option<IpAddr>,
     /// Selects the address to bind and advertise, instead of the host in the name. Configured
     /// addresses override it. Default none.
     pub interface: Option<Interface>,
-    /// Where calls of other nodes are received. Default: the gossip address with port 5370 plus
-    /// the number that ends the name; where that is taken, a free one, with a warning. A port
-    /// that is given here and taken is an error.
+    /// The UDP address to bind for RPC and the [services](crate::services). A port that is set here
+    /// and in use is an error.
+    ///
+    /// Default: the gossip IP address, with port 5370 plus the number in the name. If that port is
+    /// in use, the node binds a free one and adds a [warning](crate::Node::warnings).
     pub rpc_listen: Option<SocketAddr>,
     /// The gossip address that other members use (containers, NAT). Port 0 stands for the bound
     /// port. Default: the bound address, or for a wildcard the address of the interface or name.
@@ -54,33 +74,41 @@ pub struct Options {
     pub advertise: Option<SocketAddr>,
     /// The RPC port that other members use, if a NAT changes it. Default: the bound port.
     pub rpc_advertise_port: Option<NonZeroU16>,
-    /// Where the node keeps what it remembers over restarts: its cluster, its incarnation,
-    /// addresses of others. Made if missing, mode 0700. Default none: nothing is remembered.
+    /// The directory for persistent state: the cluster ID, incarnation, votes, peer addresses, keys
+    /// and changed tags. It is created with mode 0700 if missing, and locked while the node runs.
+    ///
+    /// Default none: nothing is stored, so a restarted node has forgotten its cluster and its
+    /// votes. The quorum guarantee then holds only if a quorum of the voters never restarts
+    /// together.
     pub data_dir: Option<PathBuf>,
-    /// The engine's numbers. Default: [`Config::lan`].
+    /// The protocol's timers, limits, quorum rule and split-brain policy. Default [`Config::lan`].
     pub engine: Config,
-    /// Limits of the key-value state and of user events.
+    /// Limits of the key-value state and of user events, and the drain timeout.
     pub services: ServicesConfig,
-    /// Labels that others see, 512 bytes at the most in all. Default none.
+    /// Labels that every member sees. Limited to 512 bytes, counting the key, the value and 2 bytes
+    /// for each. Default none.
     pub tags: BTreeMap<String, String>,
-    /// Whether a discovery strategy other than manual is configured: then a node without a past
-    /// derives its cluster's id from the cluster's name, so that nodes which start together find
-    /// themselves in one cluster. Default no.
+    /// Whether the node starts with discovery enabled. A node without stored state then derives its
+    /// cluster ID from the cluster name, so nodes that start together need not merge separate
+    /// clusters. Attach a strategy with [`Node::discover`](crate::Node::discover). Default `false`.
     pub discovery: bool,
-    /// What a node that has never been in a cluster waits for before it has quorum. Default:
-    /// [`Bootstrap::Alone`], a cluster of one.
+    /// What a node that has never been in a cluster waits for before it has quorum.
+    ///
+    /// Default [`Bootstrap::Alone`]: every new node has quorum as a cluster of one, even if it
+    /// cannot reach the others.
     pub bootstrap: Bootstrap,
-    /// What the program does around a change of cluster. Default nothing.
+    /// The application's callbacks for changes of cluster and for split-brain decisions. Default
+    /// none.
     pub callbacks: Callbacks,
-    /// What carries datagrams. Default: UDP.
+    /// The source of the node's sockets. Default [`Udp`].
     pub network: Arc<dyn Network>,
-    /// How names give ports: this node's own, and those of peers that are named without one.
-    /// Default: [`PortRule`].
+    /// Maps node names to ports, for this node and for peers that are given by name. Default
+    /// [`PortRule`].
     pub port_map: Arc<dyn PortMap>,
 }
 
 impl Options {
-    /// The defaults for a node of this name in the cluster of this secret.
+    /// The default options for a node with this name and cluster secret.
     pub fn new(name: NodeName, secret: Secret) -> Self {
         Self {
             name,
@@ -116,15 +144,18 @@ impl Options {
     }
 }
 
-/// A future of unknown type.
+/// A boxed future without a result, as [`Callbacks`] stores it.
 pub type BoxFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 type Prepare = dyn Fn(Change) -> BoxFuture + Send + Sync;
 type Resume = dyn Fn(Change, bool) -> BoxFuture + Send + Sync;
 type Down = dyn Fn(bool) -> BoxFuture + Send + Sync;
 
-/// What a program does around a change of cluster: before it, stop and clear what it keeps of the
-/// old cluster; after it, go on in the new one. And what it does when this node is downed. They run one after the other, in a task of their
-/// own. One that has run for more than 8 s is cancelled when the next one is due.
+/// Application callbacks that run when the node changes cluster, or is downed by the split-brain
+/// policy.
+///
+/// Callbacks run in order, one at a time, in a separate task. The node waits up to 8 s for each;
+/// one that takes longer is cancelled when the next one is due. A panic in a callback is logged and
+/// ignored. To join or leave from a callback, spawn a task.
 #[derive(Clone, Default)]
 pub struct Callbacks {
     pub(crate) prepare: Option<Arc<Prepare>>,
@@ -133,7 +164,10 @@ pub struct Callbacks {
 }
 
 impl Callbacks {
-    /// Runs before this node joins or leaves a cluster, which waits for it, 8 s at the most.
+    /// Sets the callback that runs before the node joins or leaves a cluster. Use it to stop work
+    /// and clear data that belongs to the old cluster. The change waits for it, up to 8 s.
+    ///
+    /// It also runs with [`Change::Removed`], which has already happened and does not wait.
     #[must_use]
     pub fn on_prepare<F, Fut>(mut self, prepare: F) -> Self
     where
@@ -144,8 +178,8 @@ impl Callbacks {
         self
     }
 
-    /// Runs after the change. The second argument is false when the change was called off and
-    /// everything is as before.
+    /// Sets the callback that runs after a change of cluster. Its second argument is `false` if the
+    /// change was abandoned and the node is still in its previous cluster.
     #[must_use]
     pub fn on_resume<F, Fut>(mut self, resume: F) -> Self
     where
@@ -156,8 +190,8 @@ impl Callbacks {
         self
     }
 
-    /// Runs with `true` when this node is down, because its side of a partition gives up by
-    /// [`Config::split_brain`]: stop serving. And with `false` when it is up again.
+    /// Sets the callback that runs with `true` when [`Config::split_brain`] downs this node, and
+    /// with `false` when the node is restored. The application should not serve in between.
     #[must_use]
     pub fn on_down<F, Fut>(mut self, down: F) -> Self
     where

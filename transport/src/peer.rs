@@ -1,4 +1,4 @@
-//! Another node, as an operator names it: by node name or by address.
+//! References to other nodes, by node name or by address.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -12,43 +12,46 @@ use thiserror::Error;
 use crate::address::{lookup, serves_family};
 use crate::port_map::{PortError, PortMap};
 
-/// Another node. A name is enough: its host, and the port rule or whatever else maps names to
-/// ports ([`crate::Options::port_map`]), give the address.
+/// The target of a join, a proposal or a diagnosis.
+///
+/// Parses from a node name, such as `app2@10.0.0.7`, or from an IP address with a port, such as
+/// `10.0.0.7:4372`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Peer {
-    /// The node of this name, and no other, at its host and its gossip port.
+    /// The node with exactly this name. Its address is the host in the name, with the port from
+    /// [`Options::port_map`](crate::Options::port_map).
     Name(NodeName),
-    /// Whichever node of the cluster's secret answers there.
+    /// Any node with valid credentials that listens at this gossip address.
     Address(SocketAddr),
 }
 
-/// Why a text names no peer.
+/// Why a string is not a valid [`Peer`].
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum PeerError {
-    /// It has an `@`, but is no node name.
+    /// The string contains `@`, but is not a valid node name.
     #[error(transparent)]
     Name(#[from] NameError),
-    /// It is neither.
+    /// The string is neither a node name nor an IP address with a port.
     #[error(
         "invalid peer {0:?}: expected a node name such as convoke2@10.0.0.7, or an address such as 10.0.0.7:4999 or [::1]:4999"
     )]
     Neither(String),
 }
 
-/// Why a peer's address is not known.
+/// Why a peer's address could not be determined.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ResolveError {
-    /// The name gives no port.
+    /// The [`PortMap`] has no port for the name.
     #[error("{0}; or use the peer's address instead of its name")]
     Port(#[from] PortError),
-    /// The host's name is not known.
+    /// The host in the name does not resolve.
     #[error(
         "cannot resolve the host of {name} ({cause}): check the name, or use the peer's address"
     )]
     Host {
-        /// The peer.
+        /// The peer's name.
         name: NodeName,
-        /// What the resolver said.
+        /// The resolver's error.
         cause: String,
     },
 }

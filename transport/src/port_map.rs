@@ -1,7 +1,7 @@
-//! How a node's gossip port follows from its name.
+//! The mapping from node names to ports.
 //!
-//! By the rule it is 4370 and the number that ends the name, and nobody need be asked. Where a
-//! service on every host knows it instead, the program that embeds the node says how to ask that.
+//! By default, [`PortRule`] computes the ports from the name. Implement [`PortMap`] to look them up
+//! in a service such as EPMD instead.
 
 use std::fmt;
 use std::future::Future;
@@ -13,53 +13,65 @@ use convoke_core::NodeName;
 use convoke_core::name::{GOSSIP_PORT_BASE, OffsetError, RPC_PORT_BASE};
 use thiserror::Error;
 
-/// An answer that may take a while.
+/// The boxed future that the asynchronous methods of [`PortMap`] return.
 pub type PortFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, PortError>> + Send + 'a>>;
 
-/// Why a name has no port, in words that follow the name.
+/// Why the port for a node name could not be found or registered.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum PortError {
-    /// The port rule gives none.
+    /// The number that ends the name is too large for [`PortRule`].
     #[error(transparent)]
     Offset(#[from] OffsetError),
-    /// The service that knows ports did not tell, or refused: its words, and what to do.
+    /// The port mapping service failed or refused. The text gives the cause and the fix.
     #[error("{0}")]
     Service(String),
 }
 
-/// How the gossip port of a name is found.
+/// Chooses the local node's ports and finds the gossip ports of peers. Set it in
+/// [`Options::port_map`](crate::Options::port_map).
 pub trait PortMap: fmt::Debug + Send + Sync + 'static {
-    /// The gossip ports that a node of this name may take: the first free one is taken.
+    /// The gossip ports that the local node may bind. It takes the first that is free.
     ///
     /// # Errors
-    /// When the name gives none.
+    /// If no port can be derived from the name.
     fn gossip_ports(&self, own: &NodeName) -> Result<RangeInclusive<u16>, OffsetError>;
 
-    /// The port for calls that a node of this name takes by default; 0: any that is free.
+    /// The local node's default RPC port; 0 selects a free port.
     ///
     /// # Errors
-    /// When the name gives none.
+    /// If no port can be derived from the name.
     fn rpc_port(&self, own: &NodeName) -> Result<u16, OffsetError>;
 
-    /// Makes known that this node has a port, before it says a word to anybody.
+    /// Registers the local node's advertised gossip port. Called once during startup, before the
+    /// node sends its first packet.
     ///
     /// # Errors
-    /// When it must not start, for its name is taken. A service that does not answer is no error.
+    /// An error makes the start fail. Return one if the name is already registered, but not if the
+    /// service is merely unreachable.
     fn announce<'a>(&'a self, own: &'a NodeName, port: u16) -> PortFuture<'a, ()>;
 
-    /// The gossip port of a node, whose host has this address. Bounded in time. Cancel safe.
+    /// Finds the gossip port of the node `name`, whose host has the address `host`. The future must
+    /// have its own timeout, and must be cancel safe.
+    ///
+    /// # Errors
+    /// If the node has no known port, or the service does not respond.
     fn look_up<'a>(&'a self, name: &'a NodeName, host: IpAddr) -> PortFuture<'a, u16>;
 
-    /// How it finds a port, as a clause that follows one.
+    /// Describes where ports come from, for diagnostic messages. An example is
+    /// `conventional port (4370 + the name's numeric suffix)`.
+    #[doc(alias = "description")]
     fn words(&self) -> String;
 
-    /// Whether a node that starts again has the port that it had. Where not, what is remembered
-    /// of others over a restart is looked up again.
+    /// Whether a node has the same port after a restart. If not, a starting node looks up the ports
+    /// of its stored peers again.
     fn is_fixed(&self) -> bool;
 }
 
-/// The port rule: 4370 for gossip and 5370 for calls, and the number that ends the name, 999 at
-/// the most.
+/// The default [`PortMap`]: port 4370 for gossip and 5370 for RPC, each plus the number that ends
+/// the part of the name before the `@`.
+///
+/// For example, `app2@10.0.0.7` uses 4372 and 5372. The number may be up to 999, and is 0 if
+/// absent.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PortRule;
 

@@ -1,64 +1,70 @@
-//! Counters of a node: what its engine and its transport did.
+//! A node's counters and gauges. [`metrics`](crate::metrics) has their Prometheus form.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use convoke_core::{Event, Stats};
 
-/// Counts since the node started, which only grow, and some current values.
+/// A snapshot from [`Node::stats`](crate::Node::stats). Fields are totals since the node started,
+/// unless they are described as current values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NodeStats {
-    /// The engine's counters, at most a second old while anything happens.
+    /// The protocol engine's counters. They may lag by about a second.
     pub engine: Stats,
-    /// The local health: 0 is well.
+    /// The current local health score (Lifeguard), from 0 (healthy) to
+    /// [`awareness_max`](crate::EngineConfig::awareness_max).
+    #[doc(alias = "local health")]
     pub awareness: u32,
-    /// By how much overload stretches timeouts and intervals, from 1 (no overload) to 32.
+    /// The current factor by which overload control stretches timeouts and intervals, from 1 (no
+    /// overload) to 32.
     pub slowdown: u32,
-    /// Connections that are open now.
+    /// Gossip connections that are currently open.
     pub connections: u64,
-    /// Members to which this node now holds a TCP connection for crash hints: up to four.
+    /// Members to which this node currently holds a TCP connection for crash hints, up to four.
     pub crash_hint_connections: u64,
-    /// Connections that this node tried to open.
+    /// Attempts to open a gossip connection.
     pub dials: u64,
-    /// Those that failed.
+    /// Attempts to open a gossip connection that failed.
     pub dials_failed: u64,
-    /// Handshakes begun by others that failed.
+    /// Inbound handshakes on the gossip port that failed.
     pub handshakes_refused: u64,
-    /// Packets sent as datagrams.
+    /// Gossip packets sent as QUIC datagrams.
     pub datagrams_sent: u64,
-    /// Packets sent on streams.
+    /// Gossip packets sent on QUIC streams.
     pub streams_sent: u64,
-    /// Packets received, either way.
+    /// Gossip packets received, as datagrams or on streams.
     pub packets_received: u64,
-    /// Packets not sent because too many waited for one connection, one dial or one stream.
+    /// Gossip packets dropped before sending, because a queue or buffer was full or a dial took too
+    /// long.
     pub sends_dropped: u64,
-    /// Silent members whose hosts were not asked, because too many were at the time.
+    /// Port checks that were skipped because too many were in progress.
+    #[doc(alias = "port check")]
     pub knocks_dropped: u64,
-    /// Packets of which the bytes were malformed.
+    /// Received gossip packets that could not be decoded.
     pub malformed: u64,
-    /// The limits of the gossip port.
+    /// How often the limits of the gossip port applied.
     pub gossip_limits: LimitStats,
-    /// The limits of the RPC port.
+    /// How often the limits of the RPC port applied.
     pub rpc_limits: LimitStats,
     /// Connections closed because the peer's certificate was revoked, expired or retired.
     pub connections_revoked: u64,
     /// Packets with a removal from a node that is not permitted to remove members.
     pub removals_unconfirmed: u64,
-    /// Handshakes begun by others.
+    /// Inbound handshakes on the gossip port, successful or not.
     pub handshakes_received: u64,
-    /// UDP payload sent from both ports.
+    /// UDP payload sent from both ports, in bytes.
     pub bytes_sent: u64,
-    /// UDP payload received on both ports.
+    /// UDP payload received on both ports, in bytes.
     pub bytes_received: u64,
     /// Events by kind.
     pub events: EventCounts,
-    /// Inputs that are waiting for the engine.
+    /// Inputs that are currently waiting for the engine.
     pub inputs_queued: u64,
-    /// Membership updates that are still being gossiped.
+    /// Membership updates that are currently being gossiped.
     pub rumors_queued: u64,
-    /// Dials that are running or waiting.
+    /// Dials that are currently running or waiting.
     pub dials_queued: u64,
-    /// Unacknowledged stream data.
+    /// Gossip stream data that is currently unacknowledged, in bytes.
     pub stream_buffer_bytes: u64,
     /// Whether writes to the data directory fail or hang: see
     /// [`Node::storage_problem`](crate::Node::storage_problem).
@@ -73,7 +79,8 @@ pub struct NodeStats {
 pub struct ServiceStats {
     /// Keys that this node stores now.
     pub kv_keys: u64,
-    /// What they count towards the size limit.
+    /// The current size of those keys and their values, in bytes, as counted towards the size
+    /// limit.
     pub kv_bytes: u64,
     /// Values that a concurrent write overwrote.
     pub kv_conflicts: u64,

@@ -22,7 +22,9 @@ use convoke_core::{ClusterId, Fingerprint, Incarnation, Member, NodeName, Profil
 
 use crate::view::members::Members;
 
-/// The cluster as one node saw it at one moment.
+/// An immutable snapshot of the cluster as one node saw it. Get one from
+/// [`Node::view`](crate::Node::view).
+#[doc(alias("member list", "membership"))]
 #[derive(Clone, Debug)]
 pub struct View {
     pub(crate) cluster_name: Arc<str>,
@@ -39,64 +41,68 @@ pub struct View {
     pub(crate) manual_joins: u32,
 }
 
-/// A member in a view.
+/// One member in a [`View`].
 #[derive(Clone, Debug, PartialEq)]
 pub struct MemberView {
-    /// Its name.
+    /// The member's node name.
     pub name: NodeName,
-    /// Its gossip address.
+    /// The gossip address that the member advertises.
     pub address: SocketAddr,
-    /// The address of its RPC endpoint.
+    /// The RPC address that the member advertises.
     pub rpc_address: SocketAddr,
-    /// How it is.
+    /// The member's state, as the local node sees it.
     pub state: MemberState,
-    /// Its incarnation.
+    /// The member's incarnation number. The member raises it when it restarts, refutes a suspicion
+    /// or changes its tags.
     pub incarnation: Incarnation,
-    /// Since when it is so, by this host's clock.
+    /// When the local node saw the member enter this state, by the local system clock.
     pub since: SystemTime,
-    /// The version of the software that it runs.
+    /// The Convoke release that the member runs, such as `0.1.1`.
     pub version: Arc<str>,
     profile: Arc<Profile>,
 }
 
-/// How a member is, as an operator sees it.
+/// The state of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum MemberState {
-    /// Takes part.
+    /// The member is running.
     Alive,
-    /// Takes part, but did not answer of late.
+    /// The member missed a probe and can still refute the suspicion. It counts as running.
     Suspect,
-    /// Was found dead.
+    /// The failure detector has declared the member failed. It may have crashed or be unreachable,
+    /// and becomes alive again if it returns.
+    #[doc(alias = "dead")]
     Failed,
-    /// Said goodbye.
+    /// The member left the cluster or shut down gracefully.
+    #[doc(alias = "graceful leave")]
     Left,
 }
 
-/// A partition that stands.
+/// A network partition that is in progress, as seen from the local node's side.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Partition {
-    /// What it looks like.
+    /// The kind of partition.
     pub kind: PartitionKind,
-    /// Who can't be reached, sorted.
+    /// The unreachable members, sorted by name.
     pub unreachable: Vec<NodeName>,
-    /// The part of all members (present and failed) that can't be reached, 0 to 1.
+    /// The unreachable members as a fraction of all running and failed members, from 0 to 1.
     pub share: f64,
-    /// Since when, by this host's clock.
+    /// When the partition began, by the local system clock.
     pub since: SystemTime,
 }
 
-/// Why a node is down.
+/// Why the split-brain policy has downed the local node: see [`View::down`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Down {
-    /// The policy by which its side of a partition gave up.
+    /// The policy under which the node's side of the partition lost.
     pub policy: SplitBrain,
-    /// How many members were on its side then, itself included.
+    /// The number of members on the node's side at that time, including the node.
     pub present: usize,
-    /// How many belonged to the cluster.
+    /// The number of members in the whole cluster at that time.
     pub all: usize,
-    /// Since when, by this host's clock.
+    /// When the node went down, by the local system clock.
     pub since: SystemTime,
-    /// Whether it was down already when this process was started.
+    /// Whether the node was already down before this process started.
     pub resumed: bool,
 }
 
@@ -106,24 +112,29 @@ impl View {
         &self.cluster_name
     }
 
-    /// The cluster's identity.
+    /// The cluster's ID. Nodes with different IDs are in separate clusters, even if their cluster
+    /// names are equal.
     pub fn cluster_id(&self) -> ClusterId {
         self.cluster_id
     }
 
-    /// The node whose view this is.
+    /// The name of the node that produced this view.
     pub fn local(&self) -> &NodeName {
         &self.local
     }
 
-    /// Equal on two nodes exactly when they hold the same running members at the same
-    /// incarnations.
+    /// A hash of the running members and their incarnations. Nodes that agree on those have the
+    /// same fingerprint.
     pub fn fingerprint(&self) -> Fingerprint {
         self.fingerprint
     }
 
-    /// Whether this node's side of the cluster has quorum. False in a view taken while the node
-    /// was not [`Health::Running`](crate::Health::Running).
+    /// Whether this node's side of the cluster has quorum. False in a view taken while the node was
+    /// not [`Health::Running`](crate::Health::Running).
+    ///
+    /// A view does not change, so take a new one for each decision. Quorum is not a lock: both
+    /// sides of a new partition may report it for up to twice
+    /// [`suspicion_max`](crate::EngineConfig::suspicion_max) (24 s by default).
     pub fn quorum(&self) -> bool {
         self.quorum
     }
@@ -134,25 +145,26 @@ impl View {
         &self.quorum_status
     }
 
-    /// The partition that stands, if any.
+    /// The partition that is in progress, if the node has detected one.
     pub fn partition(&self) -> Option<&Partition> {
         self.partition.as_deref()
     }
 
-    /// Whether this node is down: its side of a partition gave up, by
-    /// [`convoke_core::Config::split_brain`]. A program that asked for that stops serving until
-    /// this is `None` again.
+    /// Returns `Some` while [`split_brain`](crate::EngineConfig::split_brain) has downed this node,
+    /// because its side of a partition lost. The application should not serve during that time.
     pub fn down(&self) -> Option<&Down> {
         self.down.as_ref()
     }
 
-    /// How many members run: alive or suspect, this node included.
+    /// The number of running (alive or suspect) members, including this node.
     pub fn size(&self) -> usize {
         self.size
     }
 
-    /// All that is known, sorted by name. The first call after somebody came or was forgotten sorts them,
-    /// some milliseconds for 10,000; [`View::member`] never does.
+    /// All members in any state, including this node, sorted by name.
+    ///
+    /// The first call after a member was added or reaped sorts them, which takes a few milliseconds
+    /// for 10,000 members. [`View::member`] does not sort.
     pub fn members(&self) -> impl Iterator<Item = &MemberView> {
         self.members.iter()
     }
@@ -162,7 +174,7 @@ impl View {
         self.members.count(state)
     }
 
-    /// One of them.
+    /// The member with this name, in any state.
     pub fn member(&self, name: &NodeName) -> Option<&MemberView> {
         self.members.get(name)
     }
@@ -180,14 +192,14 @@ impl View {
         })
     }
 
-    /// The names of those that run (alive or suspect), sorted.
+    /// The names of the running (alive or suspect) members, sorted.
     pub fn running(&self) -> impl Iterator<Item = &NodeName> {
         self.members()
             .filter(|member| member.state.is_running())
             .map(|member| &member.name)
     }
 
-    /// The names of those that failed, sorted.
+    /// The names of the failed members, sorted. Members that left are not included.
     pub fn stopped(&self) -> impl Iterator<Item = &NodeName> {
         self.members()
             .filter(|member| member.state == MemberState::Failed)
@@ -222,17 +234,17 @@ impl MemberView {
         })
     }
 
-    /// Whether its release has the [services](crate::services). Release 0.1.0 does not.
+    /// Whether the member's release has the [services](crate::services). Release 0.1.0 does not.
     pub fn supports_services(&self) -> bool {
         convoke_core::services::is_supported_by(&self.version)
     }
 
-    /// Its labels.
+    /// The member's tags.
     pub fn tags(&self) -> &BTreeMap<String, String> {
         &self.profile.tags
     }
 
-    /// What it last said of itself, whole.
+    /// The profile that the member last announced, with its name, address, version and tags.
     pub fn profile(&self) -> &Arc<Profile> {
         &self.profile
     }
@@ -242,7 +254,7 @@ impl MemberState {
     /// Every state.
     pub const ALL: [Self; 4] = [Self::Alive, Self::Suspect, Self::Failed, Self::Left];
 
-    /// Alive or suspect.
+    /// Whether the state is [`Alive`](Self::Alive) or [`Suspect`](Self::Suspect).
     pub fn is_running(self) -> bool {
         matches!(self, Self::Alive | Self::Suspect)
     }

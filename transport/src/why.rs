@@ -1,10 +1,9 @@
-//! Why a member is held as it is: what this node and others found about it of late, asked of
-//! several at once.
+//! The failure detector's decision log, as [`Node::why`](crate::Node::why) collects it.
 //!
-//! No node knows the whole of it. The accused's observers know best; after them those who are
-//! named as accusers, and the accused itself, if it runs. Each tells how long ago a thing was, not
-//! at what time, so that clocks that differ do not mix up the order: all times of the answer are by
-//! the clock of whoever asks, and late by what an answer takes to arrive.
+//! Each node logs only its own probes and decisions, so several nodes are asked. They report the
+//! age of each entry instead of its time, and the local node converts that to its own clock. The
+//! order therefore does not depend on synchronized clocks, but times are late by the delay of the
+//! response.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -16,28 +15,30 @@ use serde::{Deserialize, Serialize};
 use crate::error::RpcError;
 use crate::view::{MemberView, View};
 
-/// The most nodes that are asked, the local one included.
+/// The maximum number of nodes that are asked, including the local node.
 pub const WITNESSES_MAX: usize = 16;
 /// The most bytes of one node's findings: they must fit into one answer. The oldest are left out.
 const FINDINGS_BYTES_MAX: usize = 48 << 10;
 
-/// What one node says about a member.
+/// One node's decision log about a member.
+#[doc(alias = "decision log")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Witness {
-    /// Who says it.
+    /// The node that was asked.
     pub node: NodeName,
-    /// Its findings, the oldest first, or why it said nothing.
+    /// Its log entries, oldest first, or the reason why the request failed.
     pub answer: Result<Vec<Testimony>, RpcError>,
 }
 
-/// One finding of a witness.
+/// One entry of a decision log.
+#[doc(alias = "decision log entry")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Testimony {
-    /// When, by this host's clock.
+    /// When the entry was logged, by the local system clock.
     pub at: SystemTime,
-    /// The incarnation of the member that it concerns.
+    /// The member's incarnation at that time.
     pub incarnation: Incarnation,
-    /// What.
+    /// What the node observed or decided.
     pub what: What,
 }
 

@@ -1,13 +1,8 @@
-//! Why another node can't be reached: every step on the way to it, and the first that fails.
+//! Connectivity checks that explain why another node cannot be reached or joined.
 //!
-//! ```text
-//!   name ─▶ port ─▶ udp ─▶ tls ─▶ secret ─▶ identity ─▶ cluster ─▶ version ─▶ admission ─▶ return
-//!   host's  rule    any-   QUIC,   both     who is it   both       both       is its place   does it
-//!   address or map  body?  ours?   alike?   after all?  alike?     alike?     free?          reach us?
-//! ```
-//!
-//! Nothing is changed by it, here or there: what is asked at the end is an introduction, not to be
-//! let in.
+//! A diagnosis runs the steps of [`Check`] in order, and reports the first that fails together with
+//! a fix. It changes the membership on neither side. Use [`Node::diagnose`](crate::Node::diagnose)
+//! on a running node, or [`diagnose`] without one.
 
 mod address;
 mod advertised;
@@ -31,35 +26,35 @@ use crate::quic::shared::Shared;
 use crate::view::View;
 use walk::Walk;
 
-/// A step on the way to another node, in their order.
+/// One step of a diagnosis. Steps run in the order of the variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Check {
-    /// The address of the host that it is named for.
+    /// The host in the peer's name resolves to an address.
     Name,
-    /// Its gossip port.
+    /// The peer's gossip port can be determined.
     Port,
-    /// Whether datagrams reach anybody there, and answers come back.
+    /// UDP datagrams reach that port, and replies return.
     Udp,
-    /// Whether who answers speaks QUIC, and a protocol of ours.
+    /// The port serves QUIC with a Convoke application protocol.
     Tls,
-    /// Whether each accepts the other's secret or certificate.
+    /// Each side accepts the other's secret or certificate.
     Secret,
-    /// Whether it is the node that is meant.
+    /// The node that responds has the expected name.
     Identity,
-    /// Whether both are of the same cluster name.
+    /// Both nodes have the same cluster name.
     Cluster,
-    /// Whether both speak the same version of the protocol.
+    /// Both nodes use the same protocol version.
     Version,
-    /// Whether its cluster has room for this node's name.
+    /// No other member of the peer's cluster has this node's name.
     Admission,
-    /// Whether it reaches this node too, without having been called. Looked at by a running node
-    /// that is known by the address that its packets come from.
+    /// The peer can open a connection to this node. Only a running node tests this, and only if it
+    /// advertises the source address of its packets.
     Return,
 }
 
 impl Check {
-    /// All of them.
+    /// Every check, in the order in which they run.
     pub const ALL: [Self; 10] = [
         Self::Name,
         Self::Port,
@@ -73,8 +68,7 @@ impl Check {
         Self::Return,
     ];
 
-    /// Its name: `name`, `port`, `udp`, `tls`, `secret`, `identity`, `cluster`, `version`,
-    /// `admission` or `return`.
+    /// The lower-case name of the variant, such as `udp`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Name => "name",
@@ -97,39 +91,39 @@ impl fmt::Display for Check {
     }
 }
 
-/// How a step came out.
+/// The result of one [`Check`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// As it should: what was found.
+    /// The check passed. The text describes what was found.
     Good(String),
-    /// Not so: what was found, and how to mend it.
+    /// The check failed.
     Bad {
-        /// What was found.
+        /// A description of the problem.
         found: String,
-        /// How to mend it.
+        /// The suggested fix.
         fix: String,
     },
-    /// It was not looked at: an earlier step went wrong, or it makes no sense here.
+    /// The check was skipped, because an earlier one failed or it does not apply.
     Untested,
 }
 
-/// What was found on the way to a node.
+/// The results of all connectivity checks for one peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Diagnosis {
-    /// Whom it is about.
+    /// The peer that was checked.
     pub peer: Peer,
-    /// Where that is, as far as was found out.
+    /// The peer's gossip address, if it could be determined.
     pub address: Option<SocketAddr>,
-    /// Who answered there, with a certificate of the cluster's secret.
+    /// The name in the certificate of the node that responded, if the handshake succeeded.
     pub answered: Option<NodeName>,
-    /// Whether the peer is the very node that looked. Then nothing was tried.
+    /// Whether the peer is the local node. If so, every step is [`Outcome::Untested`].
     pub is_myself: bool,
-    /// Every step, in the order of [`Check::ALL`].
+    /// Every check with its result, in the order of [`Check::ALL`].
     pub steps: Vec<(Check, Outcome)>,
 }
 
 impl Diagnosis {
-    /// The first step that went wrong.
+    /// The first check that failed, or `None` if none did.
     pub fn failed(&self) -> Option<Check> {
         let bad = |outcome: &Outcome| matches!(outcome, Outcome::Bad { .. });
         let failed = self.steps.iter().find(|(_, outcome)| bad(outcome));
@@ -137,12 +131,14 @@ impl Diagnosis {
     }
 }
 
-/// Diagnoses the way to a peer without a running node: from this host, by a socket of its own,
-/// with the secret, the names and the port map of the options. Takes some seconds at the most.
-/// Cancel safe.
+/// Checks connectivity to a peer without starting a node.
+///
+/// Uses a temporary socket, and the credentials, names and port map in `options`. Every step has a
+/// timeout of a few seconds or less. Cancel safe.
 ///
 /// # Errors
-/// When no socket can be had, or no certificate be made: in words.
+/// Returns a message if the credentials are unusable or no UDP socket can be opened. A check that
+/// fails is not an error: see [`Diagnosis::failed`].
 pub async fn diagnose(options: &Options, peer: &Peer) -> Result<Diagnosis, String> {
     let keeper = Keeper::open(
         &options.name,

@@ -86,7 +86,8 @@ impl Node {
         discovery
     }
 
-    /// This node as the strategies that register it need it.
+    /// This node's name, advertised address and cluster name, for strategies that register the
+    /// node.
     pub fn discovery_identity(&self) -> Me {
         let view = self.view();
         Me {
@@ -143,8 +144,8 @@ impl Node {
 }
 
 impl Discovery {
-    /// The loop that runs the strategy, for its status and counters, and to run it now. Switch it with
-    /// [`Node::set_discovery`].
+    /// The loop that runs the strategy: use it to read the status and counters, or to run a pass
+    /// now. To enable or disable it, use [`Node::set_discovery`].
     pub fn watch(&self) -> &Watch {
         &self.watch
     }

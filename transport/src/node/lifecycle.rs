@@ -60,13 +60,17 @@ impl Node {
         self.0.started.services.drain().await
     }
 
-    /// [Drains](Node::drain) the node, sends a leave message, so that the others see it as left at
-    /// once, and stops it. A node that starts on the same data directory returns to the cluster.
+    /// Stops the node gracefully: [drains](Node::drain) it and sends a leave message, so that the
+    /// other members list it as left immediately. A node that starts on the same data directory
+    /// rejoins the cluster.
     ///
     /// Returns when the ports are free. After the drain, that takes at most about 6 s plus
-    /// [`leave_max`](crate::EngineConfig::leave_max), which a voter may need to have itself voted out.
+    /// [`leave_max`](crate::EngineConfig::leave_max), which a voter may need to have itself voted
+    /// out.
     ///
-    /// Not cancel safe: a shutdown that is dropped leaves the node somewhere on the way.
+    /// Not cancel safe: if the future is dropped, the node may keep running in a partly stopped
+    /// state. Call [`Node::abort`] then.
+    #[doc(alias("stop", "graceful leave"))]
     pub async fn shutdown(&self) {
         self.drain().await;
         self.0.started.services.finish_sending().await;
@@ -106,11 +110,12 @@ impl Node {
         self.halt().await;
     }
 
-    /// Ends the node without a leave message: the others will find it failed, and it stays one of those
-    /// whom a quorum is of. Returns when all that is to be remembered is written and the ports are
-    /// free.
+    /// Stores the node's state and stops it, without a drain or a leave message. The other members
+    /// declare it failed, and it keeps counting as a voter.
     ///
-    /// Not cancel safe: what is dropped leaves the node running, or ends as [`Node::abort`] does.
+    /// Waits up to 2 s for the disk, and returns when the ports are free.
+    ///
+    /// Not cancel safe: if the future is dropped, the node may or may not keep running.
     pub async fn halt(&self) {
         let services = timeout(LAST_WRITE_TIMEOUT, self.0.started.services.flush());
         let (state, keys) = tokio::join!(self.flush_within(LAST_WRITE_TIMEOUT), services);
@@ -121,8 +126,9 @@ impl Node {
         self.closed().await;
     }
 
-    /// Ends the node at once and without a word, as a kill would: the others will find it failed.
-    /// The ports are free a moment later: see [`Node::closed`].
+    /// Stops the node immediately, as a crash would: it sends nothing more, and the other members
+    /// declare it failed. Await [`Node::closed`] before reusing its ports.
+    #[doc(alias = "kill")]
     pub fn abort(&self) {
         self.0.end();
     }

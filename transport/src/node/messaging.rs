@@ -36,13 +36,15 @@ impl Node {
             .await
     }
 
-    /// The user events that arrive from now on: each once, and in its sender's order.
+    /// Subscribes to the user events that arrive after this call. Each is delivered once, in its
+    /// sender's order, or reported as [missed](crate::services::Missed).
     pub fn user_events(&self) -> Listener<Arc<UserEvent>> {
         self.0.started.services.user_events()
     }
 
-    /// Asks the running members, including this node. Every member answers the query `ping` by
-    /// itself. Cancel safe.
+    /// Sends a query with a payload of up to 64 KiB to the running members that `options` selects,
+    /// including this node, and returns the stream of their responses. Every member answers the
+    /// query `ping` without a listener. Cancel safe.
     ///
     /// # Errors
     /// If the name, the payload or the timeout is invalid, 128 queries are in progress, or the node
@@ -57,12 +59,13 @@ impl Node {
         services.query(name, payload.into(), options).await
     }
 
-    /// The queries that this node is asked from now on. Drop those that you do not answer.
+    /// Subscribes to the queries that arrive after this call. Answer or drop each one promptly,
+    /// because its sender waits until every listener has done so.
     pub fn queries(&self) -> Listener<IncomingQuery> {
         self.0.started.services.queries()
     }
 
-    /// The queries that this node is asked from now on, for logging or display. Unlike
+    /// Subscribes to the queries that arrive after this call, for logging or display. Unlike with
     /// [`Node::queries`], a listener that is not read never keeps a sender waiting.
     pub fn observe_queries(&self) -> Listener<ObservedQuery> {
         self.0.started.services.observe_queries()

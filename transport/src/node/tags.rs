@@ -22,12 +22,13 @@ impl Node {
         own.map(|member| member.tags().clone()).unwrap_or_default()
     }
 
-    /// Sets the tags that come with a value, deletes those that come with `None`, and returns all
-    /// tags. The changes are stored in the data directory, and override [`Options::tags`] after a
-    /// restart. Dropping the future does not undo them.
+    /// Sets each tag that is paired with a value, deletes each that is paired with `None`, and
+    /// returns all tags. The changes are stored in the data directory, and override
+    /// [`Options::tags`] after a restart. Dropping the future does not undo them.
     ///
     /// # Errors
-    /// If a key is empty or contains `=`, the tags would exceed 512 bytes, or the disk fails.
+    /// If a key is empty or contains `=`, the tags would exceed 512 bytes, the disk fails, or the
+    /// node has stopped.
     ///
     /// [`Options::tags`]: crate::Options::tags
     pub async fn update_tags<K: Into<String>, V: Into<String>>(

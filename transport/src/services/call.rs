@@ -18,9 +18,9 @@ pub(crate) use server::Handlers;
 pub(super) use server::serve;
 use thiserror::Error;
 
-/// Largest payload of a call or of its response.
+/// The largest payload of a call or of its response, in bytes (1 MiB).
 pub const CALL_BYTES_MAX: usize = 1 << 20;
-/// Longest timeout of a call.
+/// The longest timeout of a call (10 minutes).
 pub const CALL_TIMEOUT_MAX: Duration = Duration::from_secs(600);
 /// Largest encoded request or response.
 const ENCODED_BYTES_MAX: usize = CALL_BYTES_MAX + 1024;

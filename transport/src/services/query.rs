@@ -20,7 +20,8 @@ use super::lock;
 pub struct QueryOptions {
     /// Only members with all of these tags are asked. Default: every running member.
     pub tags: BTreeMap<String, String>,
-    /// At most [`QUERY_TIMEOUT_MAX`](super::QUERY_TIMEOUT_MAX). Default 5 s.
+    /// How long to wait for responses, up to [`QUERY_TIMEOUT_MAX`](super::QUERY_TIMEOUT_MAX).
+    /// Default 5 s.
     pub timeout: Duration,
 }
 
@@ -54,7 +55,7 @@ impl QueryOptions {
 pub struct QueryResponses(pub(super) mpsc::UnboundedReceiver<QueryUpdate>);
 
 impl QueryResponses {
-    /// The next update. Cancel safe.
+    /// Waits for the next update. Returns `None` after the last one. Cancel safe.
     pub async fn next(&mut self) -> Option<QueryUpdate> {
         self.0.recv().await
     }
@@ -142,7 +143,8 @@ impl IncomingQuery {
         self.deadline.saturating_duration_since(Instant::now())
     }
 
-    /// Answers. An answer above [`PAYLOAD_BYTES_MAX`](super::PAYLOAD_BYTES_MAX) is sent as a failure.
+    /// Sends an answer. One larger than [`PAYLOAD_BYTES_MAX`](super::PAYLOAD_BYTES_MAX) is sent as
+    /// a failure. Has no effect after the deadline, or if a clone has already replied.
     pub fn answer(self, answer: impl Into<Payload>) {
         self.reply(QueryReply::Answer(answer.into()));
     }
