@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use convoke_tests::{Fleet, Run, artifact, run, run_within};
 
+use crate::readme::links::assert_links_resolve;
+
 const PATIENCE: Duration = Duration::from_secs(240);
 
 fn build(binary: &Path, out: &Path) -> Run {
@@ -49,6 +51,10 @@ fn the_package_is_complete_and_its_program_runs_the_demo() {
         ("usr/share/zsh/vendor-completions/_convoke", "force-leave"),
         ("usr/share/convoke/alerts.yml", "ConvokePartition"),
         (
+            "usr/share/doc/convoke/README.md",
+            "](cli/docs/operations.md)",
+        ),
+        (
             "usr/share/doc/convoke/copyright",
             "Permission is hereby granted",
         ),
@@ -56,6 +62,7 @@ fn the_package_is_complete_and_its_program_runs_the_demo() {
         let text = fs::read_to_string(root.join(path)).expect(path);
         assert!(text.contains(expected), "no {expected:?} in {path}");
     }
+    assert_links_resolve(&root.join("usr/share/doc/convoke"));
     for page in ["convoke.1.gz", "convoke-cluster-join.1.gz"] {
         let page = run(Command::new("zcat").arg(root.join("usr/share/man/man1").join(page)));
         assert!(page.stdout.contains(".SH SYNOPSIS"), "{page:?}");

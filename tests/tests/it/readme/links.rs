@@ -6,8 +6,13 @@ use super::{read, repository};
 
 #[test]
 fn relative_links_resolve() {
-    let pages = pages(repository());
-    assert!(pages.contains(&repository().join("README.md")));
+    assert_links_resolve(repository());
+}
+
+/// Checks every page under `folder`, which must have a README.
+pub(crate) fn assert_links_resolve(folder: &Path) {
+    let pages = pages(folder);
+    assert!(pages.contains(&folder.join("README.md")));
     let mut broken = Vec::new();
     for page in pages {
         for link in relative_links(&read(&page)) {

@@ -1,6 +1,6 @@
 //! Checks the manual against the program and the repository.
 
-mod links;
+pub(crate) mod links;
 mod tour;
 
 use std::path::Path;
