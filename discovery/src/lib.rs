@@ -66,6 +66,9 @@ mod manual;
 #[cfg(feature = "mcast")]
 mod mcast;
 mod me;
+#[cfg(feature = "pem")]
+#[doc(hidden)]
+pub mod pem;
 mod seed;
 mod static_list;
 mod strategy;

@@ -7,8 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rustls::crypto::ring;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, ClientConfig, InconsistentKeys, RootCertStore};
@@ -16,6 +15,7 @@ use tokio_rustls::TlsConnector;
 
 use super::error::ServerFault;
 use crate::certificate;
+use crate::pem::{Kind, Pem};
 
 /// The files of TLS, PEM each.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +34,34 @@ pub struct ClientFiles {
     pub certificate: PathBuf,
     /// Its private key.
     pub key: PathBuf,
+}
+
+impl TlsFiles {
+    /// Loads the files as a connection does, and returns a warning for each file that has a block
+    /// without effect. Blocks.
+    ///
+    /// # Errors
+    /// If a file is unusable, with the reason in words.
+    pub fn check(&self) -> Result<Vec<String>, String> {
+        config(self).map_err(|fault| fault.to_string())?;
+        let unused = |file: &PathBuf| {
+            let (pem, is_ca) = (Pem::read(file).ok()?, *file == self.ca);
+            let mut roots = RootCertStore::empty();
+            let problem = pem.0.iter().find_map(|block| match block.kind() {
+                Kind::Crl | Kind::Other => Some(block.unused()),
+                Kind::Certificate if is_ca => {
+                    let (error, line) = (roots.add(block.der[..].into()).err()?, block.line);
+                    Some(format!(
+                        "the certificate at line {line} is not used ({error})"
+                    ))
+                }
+                _ => None,
+            })?;
+            Some(format!("{}: {problem}", file.display()))
+        };
+        let client = self.client.iter().flat_map(|it| [&it.certificate, &it.key]);
+        Ok(client.chain([&self.ca]).filter_map(unused).collect())
+    }
 }
 
 /// Reads the files.
@@ -98,8 +126,8 @@ fn config(files: &TlsFiles) -> Result<ClientConfig, ServerFault> {
 
 fn identity(files: &ClientFiles) -> Result<CertifiedKey, ServerFault> {
     let ClientFiles { certificate, key } = files.clone();
-    let der = PrivateKeyDer::from_pem_file(&key)
-        .map_err(|error| unreadable(&key, &format!("{error}; expected an unencrypted PEM key")))?;
+    let der = Pem::read(&key).and_then(|pem| pem.key());
+    let der = der.map_err(|error| unreadable(&key, &error))?;
     let signer = ring::sign::any_supported_type(&der).map_err(|error| unreadable(&key, &error))?;
     let identity = CertifiedKey::new(certificates(&certificate)?, signer);
     match identity.keys_match() {
@@ -121,11 +149,8 @@ fn roots(file: &Path) -> Result<RootCertStore, ServerFault> {
 }
 
 fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, ServerFault> {
-    let read = CertificateDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    match read.map_err(|error| unreadable(file, &error))? {
-        none if none.is_empty() => Err(unreadable(file, &"the file contains no certificate")),
-        some => Ok(some),
-    }
+    let read = Pem::read(file).and_then(|pem| pem.certificates());
+    read.map_err(|error| unreadable(file, &error))
 }
 
 fn unreadable(file: &Path, error: &dyn Display) -> ServerFault {

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use kube::Client;
-use kube::config::{Config, KubeConfigOptions, Kubeconfig};
+use kube::config::{Cluster, Config, KubeConfigOptions, Kubeconfig};
 use rustls::crypto::{CryptoProvider, ring};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::error::K8sError;
-use super::{K8sOptions, proxy};
+use super::{K8sOptions, certificates, proxy};
 
 /// How long the API server may take to take a connection.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
@@ -32,6 +32,9 @@ pub(super) async fn config(options: &K8sOptions, direct: bool) -> Result<Config,
             (load(kubeconfig).await?, false)
         }
     };
+    if let Some(file) = &config.root_cert_file {
+        certificates::check_authority(file)?;
+    }
     if let Some(apiserver) = &options.apiserver {
         let url = apiserver
             .parse()
@@ -49,21 +52,26 @@ pub(super) async fn config(options: &K8sOptions, direct: bool) -> Result<Config,
 }
 
 /// The current context, with a proxy only if the file names one.
-async fn load(kubeconfig: Kubeconfig) -> Result<Config, K8sError> {
-    let proxy = proxy_url(&kubeconfig).map(|url| proxy::parse(url, "proxy-url in the kubeconfig"));
+async fn load(mut kubeconfig: Kubeconfig) -> Result<Config, K8sError> {
+    let mut proxy = None;
+    if let Some(cluster) = current_cluster(&mut kubeconfig) {
+        certificates::normalize_cluster(cluster)?;
+        let url = cluster.proxy_url.as_deref().filter(|url| !url.is_empty());
+        proxy = url.map(|url| proxy::parse(url, "proxy-url in the kubeconfig"));
+    }
     let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await;
     let mut config = config.map_err(unusable)?;
     config.proxy_url = proxy.transpose()?;
+    certificates::normalize_user(&mut config.auth_info)?;
     Ok(config)
 }
 
-fn proxy_url(file: &Kubeconfig) -> Option<&str> {
+fn current_cluster(file: &mut Kubeconfig) -> Option<&mut Cluster> {
     let current = file.current_context.as_ref()?;
     let context = file.contexts.iter().find(|named| named.name == *current)?;
-    let cluster = &context.context.as_ref()?.cluster;
-    let cluster = file.clusters.iter().find(|named| named.name == *cluster)?;
-    let url = cluster.cluster.as_ref()?.proxy_url.as_deref();
-    url.filter(|url| !url.is_empty())
+    let name = &context.context.as_ref()?.cluster;
+    let cluster = file.clusters.iter_mut().find(|named| named.name == *name)?;
+    cluster.cluster.as_mut()
 }
 
 /// The pod's service account. Where the API server is named, nothing else need name it.

@@ -10,6 +10,7 @@
 
 mod access;
 mod api;
+mod certificates;
 mod error;
 mod informer;
 mod names;

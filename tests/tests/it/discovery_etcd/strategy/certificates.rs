@@ -1,10 +1,10 @@
 //! A refused certificate is reported with its actual defect.
 
 use convoke_tests::Fleet;
-use convoke_tests::server::{Etcd, Issued};
+use convoke_tests::server::{Authority, Etcd, Issued};
 use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, date_time_ymd};
 
-use super::{expect_complaint, secured};
+use super::{Found, expect_complaint, found, me, secured};
 
 type Defect = (fn(&mut CertificateParams), &'static str);
 
@@ -58,4 +58,28 @@ async fn each_defect_is_named() {
         )
         .await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn joined_files_with_a_byte_order_mark_count_in_full() {
+    let fleet = Fleet::new();
+    let etcd = Etcd::start_tls(&fleet);
+    let (ca, client) = (&etcd.tls().authority, &etcd.tls().client);
+    let read = |path: &std::path::Path| std::fs::read_to_string(path).unwrap();
+    let (bundle, both) = (fleet.folder().join("ca"), fleet.folder().join("both"));
+    let other = read(&Authority::new().certificate());
+    std::fs::write(
+        &bundle,
+        other.trim_end().to_owned() + &read(&ca.certificate()),
+    )
+    .unwrap();
+    let (certificate, key) = (read(&client.certificate), read(&client.key));
+    std::fs::write(&both, format!("\u{feff}{}{key}", certificate.trim_end())).unwrap();
+    let joined = Issued {
+        certificate: both.clone(),
+        key: both,
+    };
+    let mut options = secured(&etcd, ca, Some(&joined));
+    options.tls.as_mut().unwrap().ca = bundle;
+    assert_eq!(found(&Found::new(&me(1), options)).await, []);
 }

@@ -1,0 +1,429 @@
+//! The PEM reader (RFC 7468) for every certificate, key and revocation list that Convoke loads.
+//!
+//! A block is either returned or reported: a skipped revocation list would keep a revoked node in
+//! the cluster. So a block may start anywhere in a line, as it does after a byte order mark or when
+//! it is appended to a file without a final newline. Text between blocks is ignored, unless it is
+//! binary or the remains of a block. Errors never quote the input, which may hold a key.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use zeroize::Zeroizing;
+
+const FILE_BYTES_MAX: u64 = 16 << 20;
+const LABEL_BYTES_MAX: usize = 40;
+/// A line with this many base64 characters is data, not a remark. Tools wrap at 64 or 76.
+const DATA_LINE_BYTES_MIN: usize = 60;
+const DASHES: &[u8] = b"-----";
+const BEGIN: &[u8] = b"-----BEGIN ";
+const END: &[u8] = b"-----END ";
+
+/// The blocks of a PEM file, in order.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Pem(pub Vec<Block>);
+
+/// One decoded block.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Block {
+    /// The words after `BEGIN`, in printable ASCII.
+    pub label: String,
+    /// The line of `BEGIN`, counted from 1.
+    pub line: usize,
+    /// The content.
+    pub der: Zeroizing<Vec<u8>>,
+}
+
+/// What a block holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// An X.509 certificate.
+    Certificate,
+    /// A certificate revocation list.
+    Crl,
+    /// An unencrypted private key.
+    Key,
+    /// The curve that `openssl ecparam` writes before a key, which repeats it.
+    Parameters,
+    /// Anything else.
+    Other,
+}
+
+/// Why a file is unusable. Each message follows the file's name, and numbers are lines.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum PemError {
+    #[error("{0}: check the path and its permissions")]
+    Io(#[from] io::Error),
+    #[error("expected a regular file of at most 16 MiB")]
+    NotRegular,
+    #[error(
+        "line {0} has binary data, such as DER or PKCS#12: convert it to PEM, as with `openssl x509 -inform DER` or `openssl crl -inform DER`"
+    )]
+    Binary(usize),
+    #[error(
+        "line {0} belongs to no block: restore the `-----BEGIN` line before it, or decode the file if all of it is base64"
+    )]
+    Unmarked(usize),
+    #[error("the block at line {0} is damaged or incomplete: copy the file again")]
+    Damaged(usize),
+    #[error(
+        "the block at line {0} has `\\n` in place of line breaks: extract it from JSON with `jq -r`"
+    )]
+    Escaped(usize),
+    #[error("the key at line {0} is encrypted: decrypt it with `openssl pkey`")]
+    Encrypted(usize),
+    #[error("it has no `BEGIN {0}` block: use the right file, in PEM format")]
+    Empty(&'static str),
+    #[error(
+        "it has no `BEGIN {wanted}` block, but `BEGIN {found}`: {}",
+        remedy(found)
+    )]
+    OtherKind { wanted: &'static str, found: String },
+}
+
+impl Pem {
+    /// Reads and parses a regular file of at most 16 MiB. Blocks.
+    ///
+    /// # Errors
+    /// If the file cannot be read, and as [`Pem::parse`].
+    pub fn read(path: &Path) -> Result<Self, PemError> {
+        // Opening a pipe would wait for a writer.
+        let metadata = fs::metadata(path)?;
+        if !metadata.is_file() || metadata.len() > FILE_BYTES_MAX {
+            return Err(PemError::NotRegular);
+        }
+        let mut bytes = Zeroizing::new(Vec::with_capacity(metadata.len() as usize + 1));
+        let mut file = File::open(path)?.take(FILE_BYTES_MAX);
+        file.read_to_end(&mut bytes)?;
+        Self::parse(&bytes)
+    }
+
+    /// Parses UTF-8 or UTF-16 text in linear time. A line that starts with `#` is a comment.
+    ///
+    /// # Errors
+    /// If any block is damaged, or there is data outside the blocks.
+    pub fn parse(input: &[u8]) -> Result<Self, PemError> {
+        let text = narrow(input);
+        let (mut rest, mut line, mut blocks) = (&text[..], 1, Vec::new());
+        while !rest.is_empty() {
+            let mut length = skip_text(rest, line)?;
+            if length == 0 {
+                let (block, block_length) = Block::parse(rest, line)?;
+                blocks.push(block);
+                length = block_length;
+            }
+            line += rest[..length].iter().filter(|byte| **byte == b'\n').count();
+            rest = &rest[length..];
+        }
+        Ok(Self(blocks))
+    }
+
+    /// The blocks of one kind.
+    pub fn of(&self, kind: Kind) -> impl Iterator<Item = &Block> {
+        self.0.iter().filter(move |block| block.kind() == kind)
+    }
+
+    /// Like [`Pem::of`].
+    ///
+    /// # Errors
+    /// If there is none. The error names what the file has instead.
+    pub fn require(&self, kind: Kind) -> Result<Vec<&Block>, PemError> {
+        let wanted = match kind {
+            Kind::Crl => "X509 CRL",
+            Kind::Key => "PRIVATE KEY",
+            _ => "CERTIFICATE",
+        };
+        let blocks: Vec<_> = self.of(kind).collect();
+        match self.of(Kind::Other).chain(&self.0).next() {
+            None => Err(PemError::Empty(wanted)),
+            Some(other) if blocks.is_empty() => Err(PemError::OtherKind {
+                wanted,
+                found: other.label.clone(),
+            }),
+            Some(_) => Ok(blocks),
+        }
+    }
+
+    /// All certificates.
+    ///
+    /// # Errors
+    /// If there is none.
+    pub fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, PemError> {
+        let blocks = self.require(Kind::Certificate)?.into_iter();
+        Ok(blocks.map(|block| block.der.to_vec().into()).collect())
+    }
+
+    /// The first private key.
+    ///
+    /// # Errors
+    /// If there is no unencrypted one.
+    pub fn key(&self) -> Result<PrivateKeyDer<'static>, PemError> {
+        let block = self.require(Kind::Key)?[0];
+        let der = block.der.to_vec();
+        Ok(match block.label.as_str() {
+            "RSA PRIVATE KEY" => PrivateKeyDer::Pkcs1(der.into()),
+            "EC PRIVATE KEY" => PrivateKeyDer::Sec1(der.into()),
+            _ => PrivateKeyDer::Pkcs8(der.into()),
+        })
+    }
+
+    /// The blocks in the strict form that every other reader accepts.
+    pub fn to_text(&self) -> Zeroizing<String> {
+        let mut text = Zeroizing::new(String::new());
+        for Block { label, der, .. } in &self.0 {
+            text.push_str(&format!("-----BEGIN {label}-----\n"));
+            for chunk in der.chunks(48) {
+                STANDARD.encode_string(chunk, &mut text);
+                text.push('\n');
+            }
+            text.push_str(&format!("-----END {label}-----\n"));
+        }
+        text
+    }
+}
+
+impl Block {
+    /// What the label says that it holds.
+    pub fn kind(&self) -> Kind {
+        match self.label.as_str() {
+            "CERTIFICATE" | "X509 CERTIFICATE" => Kind::Certificate,
+            "X509 CRL" => Kind::Crl,
+            "PRIVATE KEY" | "RSA PRIVATE KEY" | "EC PRIVATE KEY" => Kind::Key,
+            "EC PARAMETERS" => Kind::Parameters,
+            _ => Kind::Other,
+        }
+    }
+
+    /// Says that this block has no effect, and what to do.
+    pub fn unused(&self) -> String {
+        let Self { label, line, .. } = self;
+        let remedy = conversion(label).unwrap_or("move it to the right file, or remove it");
+        format!("the {label} block at line {line} is not used: {remedy}")
+    }
+
+    /// Parses the block at the start of `text`, and returns its length in bytes.
+    fn parse(text: &[u8], line: usize) -> Result<(Self, usize), PemError> {
+        let damaged = || PemError::Damaged(line);
+        let (label, rest) = split(&text[BEGIN.len()..], DASHES).ok_or_else(damaged)?;
+        let is_printable = label.iter().all(|byte| (b' '..=b'~').contains(byte));
+        let (body, rest) = split(rest, END).ok_or_else(damaged)?;
+        let rest = rest
+            .strip_prefix(label)
+            .and_then(|it| it.strip_prefix(DASHES));
+        let rest = rest.filter(|_| is_printable && label.len() <= LABEL_BYTES_MAX);
+        let rest = rest.ok_or_else(damaged)?;
+        if split(body, b"4,ENCRYPTED").is_some() {
+            return Err(PemError::Encrypted(line));
+        }
+        if split(body, b"\\n").is_some() {
+            return Err(PemError::Escaped(line));
+        }
+        let mut data = Zeroizing::new(body.to_vec());
+        data.retain(|byte| !byte.is_ascii_whitespace());
+        while data.pop_if(|byte| *byte == b'=').is_some() {}
+        let block = Self {
+            label: String::from_utf8_lossy(label).into(),
+            line,
+            der: Zeroizing::new(STANDARD_NO_PAD.decode(&*data).map_err(|_| damaged())?),
+        };
+        // A lost line leaves valid base64.
+        let is_whole = matches!(block.kind(), Kind::Parameters | Kind::Other)
+            || sequence_length(&block.der) == Some(block.der.len());
+        let length = text.len() - rest.len();
+        is_whole.then_some((block, length)).ok_or_else(damaged)
+    }
+}
+
+/// Drops the zero bytes of UTF-16, which Windows PowerShell writes even when it appends to a UTF-8
+/// file. A run of zeros is damage, and stays.
+fn narrow(input: &[u8]) -> Zeroizing<Vec<u8>> {
+    let is_kept = |at: &usize| input[*at] != 0 || input.get(at + 1) == Some(&0);
+    let mut text = Zeroizing::new(Vec::with_capacity(input.len()));
+    text.extend((0..input.len()).filter(is_kept).map(|at| input[at]));
+    text
+}
+
+/// The number of bytes before the next block or line, whichever comes first.
+fn skip_text(rest: &[u8], line: usize) -> Result<usize, PemError> {
+    let is_break = |byte: &u8| matches!(byte, b'\n' | b'\r');
+    let first = rest.iter().find(|it| it.is_ascii_graphic() || is_break(it));
+    let is_comment = first == Some(&b'#');
+    let is_end = |at: &usize| {
+        rest[..*at].last().is_some_and(is_break) || !is_comment && rest[*at..].starts_with(BEGIN)
+    };
+    let text = &rest[..(0..rest.len()).find(is_end).unwrap_or(rest.len())];
+    let is_binary = |byte: &u8| byte.is_ascii_control() && !byte.is_ascii_whitespace();
+    if text.iter().any(is_binary) {
+        Err(PemError::Binary(line))
+    } else if !is_comment && (split(text, END).is_some() || is_data(text.trim_ascii())) {
+        Err(PemError::Unmarked(line))
+    } else {
+        Ok(text.len())
+    }
+}
+
+/// Both cases are required, so that a hash or a row of `=` is not taken for base64.
+fn is_data(line: &[u8]) -> bool {
+    let is_base64 = |byte: &u8| byte.is_ascii_alphanumeric() || b"+/".contains(byte);
+    let data = line.split(|byte| !is_base64(byte)).next().unwrap_or(line);
+    data.len() >= DATA_LINE_BYTES_MIN
+        && data.iter().any(u8::is_ascii_lowercase)
+        && data.iter().any(u8::is_ascii_uppercase)
+}
+
+/// The bytes before and after the first `marker`.
+fn split<'a>(text: &'a [u8], marker: &[u8]) -> Option<(&'a [u8], &'a [u8])> {
+    let at = text.windows(marker.len()).position(|it| it == marker)?;
+    Some((&text[..at], &text[at + marker.len()..]))
+}
+
+/// The length that a DER sequence declares, with its header.
+fn sequence_length(der: &[u8]) -> Option<usize> {
+    match *der {
+        [0x30, short @ 0..=0x7f, ..] => Some(2 + usize::from(short)),
+        [0x30, long @ 0x81..=0x83, ..] => {
+            let digits = der.get(2..2 + usize::from(long - 0x80))?;
+            let length = digits.iter().fold(0, |sum, it| sum << 8 | usize::from(*it));
+            Some(2 + digits.len() + length)
+        }
+        _ => None,
+    }
+}
+
+fn remedy(label: &str) -> &'static str {
+    conversion(label).unwrap_or("use the right file")
+}
+
+/// What to do with a format that is often mistaken for a supported one.
+fn conversion(label: &str) -> Option<&'static str> {
+    Some(match label {
+        "ENCRYPTED PRIVATE KEY" => "it is encrypted, so decrypt it with `openssl pkey`",
+        "OPENSSH PRIVATE KEY" => "convert it with `ssh-keygen -p -m PKCS8`",
+        "TRUSTED CERTIFICATE" => "convert it with `openssl x509`",
+        "PKCS7" => "convert it with `openssl pkcs7 -print_certs`",
+        "CERTIFICATE REQUEST" | "NEW CERTIFICATE REQUEST" => {
+            "use the certificate that the CA issues for this request"
+        }
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A block whose content is a sequence of 100 bytes of `fill`.
+    fn block(label: &str, fill: u8) -> String {
+        let der = [&[0x30, 100][..], &[fill; 100]].concat().into();
+        let (label, line) = (label.into(), 1);
+        Pem(vec![Block { label, line, der }]).to_text().to_string()
+    }
+
+    fn fills(input: &[u8]) -> Result<Vec<u8>, String> {
+        let pem = Pem::parse(input).map_err(|error| error.to_string())?;
+        Ok(pem.0.iter().map(|block| block.der[2]).collect())
+    }
+
+    #[test]
+    fn every_pair_of_forms_gives_both_blocks() {
+        let forms: [fn(String) -> Vec<u8>; 11] = [
+            String::into_bytes,
+            |it| it.trim_end().into(),
+            |it| format!("\u{feff}{it}").into(),
+            |it| it.replace('\n', "\r\n").into(),
+            |it| it.replace('\n', "\r").into(),
+            |it| it.replace('\n', " ").into(),
+            |it| format!("  {}", it.replace('\n', " \n\t")).into(),
+            |it| {
+                format!(
+                    "Bag Attributes\nsubject=CN = Zürich\n{}\n{it}",
+                    "=".repeat(70)
+                )
+                .into()
+            },
+            |it| format!("# BEGIN MANAGED BLOCK\n{it}# END MANAGED BLOCK\n").into(),
+            |it| {
+                Vec::from_iter(
+                    format!("\u{feff}{it}")
+                        .encode_utf16()
+                        .flat_map(u16::to_le_bytes),
+                )
+            },
+            |it| {
+                Vec::from_iter(
+                    format!("\u{feff}{it}")
+                        .encode_utf16()
+                        .flat_map(u16::to_be_bytes),
+                )
+            },
+        ];
+        for (a, first) in forms.iter().enumerate() {
+            for (b, second) in forms.iter().enumerate() {
+                let file = [first(block("X509 CRL", 1)), second(block("X509 CRL", 2))].concat();
+                assert_eq!(fills(&file), Ok(vec![1, 2]), "forms {a} and {b}");
+            }
+        }
+    }
+
+    #[test]
+    fn damage_after_a_valid_block_is_reported_with_its_line() {
+        let (valid, next) = (block("CERTIFICATE", 1), block("CERTIFICATE", 106));
+        let without =
+            |line| next.replacen(&format!("{}\n", next.lines().nth(line).unwrap()), "", 1);
+        let header = "-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00\n\n";
+        for (damage, cause) in [
+            (without(0), "line 6 belongs to no block"),
+            (without(2), "line 6 is damaged"),
+            (without(4), "line 6 is damaged"),
+            (without(4) + &valid, "line 6 is damaged"),
+            (
+                next.replace("END CERTIFICATE", "END X509 CRL"),
+                "line 6 is damaged",
+            ),
+            (next.replace("CERTIFICATE", "\x1b[2J"), "line 6 is damaged"),
+            (
+                next.replace("-----", "\u{2014}\u{2013}"),
+                "line 7 belongs to no block",
+            ),
+            (
+                format!("# no final newline{next}"),
+                "line 7 belongs to no block",
+            ),
+            (STANDARD.encode(&next), "line 6 belongs to no block"),
+            (next.replace('\n', "\\n"), "line 6 has `\\n`"),
+            (next.replacen("-----\n", header, 1), "line 6 is encrypted"),
+            ("0\x03\x02\x01\x01".into(), "line 6 has binary data"),
+            ("\0".repeat(512), "line 6 has binary data"),
+        ] {
+            let error = fills(format!("{valid}{damage}").as_bytes()).unwrap_err();
+            assert!(error.contains(cause), "{damage:?}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_block_that_is_commented_out_does_not_count() {
+        let comment = |line| format!("# {line}\n");
+        let disabled: String = block("CERTIFICATE", 1).lines().map(comment).collect();
+        let file = disabled + &block("CERTIFICATE", 2);
+        assert_eq!(fills(file.as_bytes()), Ok(vec![2]));
+    }
+
+    #[test]
+    fn a_missing_kind_is_reported_with_what_the_file_has() {
+        for (file, cause) in [
+            (String::new(), "no `BEGIN PRIVATE KEY` block: use"),
+            (block("PUBLIC KEY", 1), "but `BEGIN PUBLIC KEY`"),
+            (
+                block("CERTIFICATE", 1) + &block("ENCRYPTED PRIVATE KEY", 1),
+                "decrypt",
+            ),
+        ] {
+            let error = Pem::parse(file.as_bytes()).unwrap().key().unwrap_err();
+            assert!(error.to_string().contains(cause), "{error}");
+        }
+    }
+}
