@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use convoke_core::NodeName;
+use convoke_discovery::pem::Kind;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType,
     ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, PublicKeyData,
@@ -86,16 +87,17 @@ pub enum CaError {
     Io {
         /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         cause: io::Error,
     },
 }
 
 impl Authority {
     /// Creates a CA with an empty revocation list. A missing directory is made with mode 0700.
+    /// The key is ECDSA P-256, and `lifetime` may be from 1 second to 100 years.
     ///
     /// # Errors
-    /// If the directory already has one of the CA's files, or cannot be written.
+    /// If the lifetime is out of range, or the directory has one of the CA's files or is not writable.
     pub fn create(directory: &Path, lifetime: Duration) -> Result<Self, CaError> {
         let key = KeyPair::generate().map_err(generating)?;
         let mut params = parameters(&key);
@@ -134,9 +136,10 @@ impl Authority {
         }
         let lock = lock(directory)?;
         let foreign = || CaError::Foreign(directory.into());
-        let key = KeyPair::try_from(&pem("the CA's key", &key).key()?).map_err(|_| foreign())?;
+        let key = KeyPair::try_from(&PemFile::read("the CA's key", &key)?.key()?)
+            .map_err(|_| foreign())?;
         // An operator may have appended other CAs to the file.
-        let mut certificates = pem("the CA certificate", &certificate)
+        let mut certificates = PemFile::read("the CA certificate", &certificate)?
             .certificates(64)?
             .into_iter();
         let name = common_name(&key);
@@ -157,6 +160,7 @@ impl Authority {
     }
 
     /// Issues a certificate with a new key. The CA keeps a copy of the certificate only.
+    /// It is valid from 5 minutes ago until `lifetime` from now, or until the CA expires.
     ///
     /// # Errors
     /// If the CA has expired, the lifetime is out of range, or the copy cannot be written.
@@ -207,7 +211,7 @@ impl Authority {
             for entry in fs::read_dir(&directory).map_err(accessing(&directory))? {
                 let path = entry.map_err(accessing(&directory))?.path();
                 if path.extension().is_some_and(|extension| extension == "pem") {
-                    let copies = pem("an issued certificate", &path)
+                    let copies = PemFile::read("an issued certificate", &path)?
                         .certificates(1)?
                         .into_iter();
                     certificates
@@ -223,8 +227,10 @@ impl Authority {
     /// # Errors
     /// If another CA issued it, or the revocation list cannot be updated.
     pub fn revoke_file(&self, path: &Path) -> Result<usize, CaError> {
-        let chain = pem("the certificate to revoke", path).certificates(64)?;
-        self.revoke(&chain[..1], &path.display().to_string())
+        let chain = PemFile::read("the certificate to revoke", path)?.certificates(64)?;
+        let leaf = chain.iter().position(|der| certified_name(der).is_ok());
+        let leaf = leaf.unwrap_or(0);
+        self.revoke(&chain[leaf..=leaf], &path.display().to_string())
     }
 
     fn revoke(&self, certificates: &[CertificateDer<'_>], subject: &str) -> Result<usize, CaError> {
@@ -251,10 +257,10 @@ impl Authority {
 
     fn read_crl(&self) -> Result<BTreeMap<Vec<u8>, OffsetDateTime>, CaError> {
         let path = self.directory.join("crl.pem");
-        let file = pem("the CA's revocation list", &path);
+        let file = PemFile::read("the CA's revocation list", &path)?;
         let damaged = |error| file.error(format!("{error}: restore it from a node or a backup"));
-        let crls = file.crls(1)?;
-        let crl = BorrowedCertRevocationList::from_der(&crls[0]).map_err(damaged)?;
+        let crls = file.blocks(Kind::Crl, 1)?;
+        let crl = BorrowedCertRevocationList::from_der(&crls[0].der).map_err(damaged)?;
         let mut revoked = BTreeMap::new();
         for entry in &crl {
             let entry = entry.map_err(damaged)?;
@@ -341,10 +347,6 @@ fn date(seconds: u64) -> OffsetDateTime {
         .ok()
         .and_then(|at| OffsetDateTime::from_unix_timestamp(at).ok());
     date.unwrap_or_else(|| rcgen::date_time_ymd(9999, 12, 31))
-}
-
-fn pem<'a>(purpose: &'static str, path: &'a Path) -> PemFile<'a> {
-    PemFile { purpose, path }
 }
 
 fn lock(directory: &Path) -> Result<File, CaError> {

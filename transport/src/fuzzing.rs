@@ -3,7 +3,9 @@
 //! Each takes any bytes, and panics if a private parser breaks its contract.
 
 use convoke_core::services::Message;
+use convoke_discovery::pem::Pem;
 
+use crate::identity::x509;
 use crate::quic::hello::Hello;
 use crate::rpc;
 use crate::secret::Keyring;
@@ -24,6 +26,25 @@ pub fn rpc(input: &[u8]) {
 /// Valid messages that release 0.1.0 does not have.
 pub fn rpc_seeds() -> Vec<Vec<u8>> {
     rpc::fuzz_seeds()
+}
+
+/// Reads `input` as a PEM file, and it and each block as a certificate and a revocation list.
+pub fn pem(input: &[u8]) {
+    x509::fuzz(input);
+    let Ok(pem) = Pem::parse(input) else { return };
+    pem.0.iter().for_each(|block| x509::fuzz(&block.der));
+    let text = pem.to_text();
+    let again = Pem::parse(text.as_bytes()).expect("the strict form is valid");
+    assert!(again.to_text() == text);
+    // An appended block counts or is refused.
+    let appended = [
+        input,
+        b"-----BEGIN X509 CRL-----\nMAA=\n-----END X509 CRL-----",
+    ]
+    .concat();
+    if let Ok(longer) = Pem::parse(&appended) {
+        assert_eq!(longer.0.len(), pem.0.len() + 1);
+    }
 }
 
 /// Reads `input` as a state file, as the content of one with a valid checksum, and as a secret file.

@@ -11,18 +11,21 @@
 //! A derived certificate names exactly one node, twice: as the URI `convoke://name@host`, and as the DNS
 //! name `n<id>.convoke.internal`, which keeps the TLS sessions of different nodes apart.
 //! It does not expire, so a wrong clock cannot lock a node out. A certificate from a CA needs only
-//! the URI: see [`crate::security`].
+//! the URI, or a [`NameBinding`](crate::security::NameBinding): see [`crate::security`].
 
 pub(crate) mod authorities;
 pub(crate) mod credentials;
+mod crl;
 pub(crate) mod following;
 pub(crate) mod pem;
 pub(crate) mod pki;
+mod refusal;
 pub(crate) mod rejection;
 pub(crate) mod reset_keys;
 mod shared_secret;
 mod tls;
 mod verify;
+pub(crate) mod x509;
 
 use std::fmt;
 use std::sync::Arc;
@@ -38,16 +41,18 @@ use crate::secret::{DerivedKeys, Secret};
 use crate::security::Mode;
 use credentials::Credentials;
 
-/// The protocol of the gossip port. A peer that speaks another is refused in the handshake.
+/// The ALPN protocol of the gossip port. A peer that offers another fails the handshake.
 pub const GOSSIP_ALPN: &[u8] = b"convoke/1";
-/// The protocol of the RPC port.
+/// The ALPN protocol of the RPC port.
 pub const RPC_ALPN: &[u8] = b"convoke-rpc/1";
 /// The protocol of the services, which the RPC port also accepts.
 pub(crate) const SERVICES_ALPN: &[u8] = b"convoke-services/1";
 /// The protocol of hello requests, which the gossip port also accepts.
 pub(crate) const HELLO_ALPN: &[u8] = b"convoke-hello/1";
 
-/// What a process proves itself with, and how it examines others.
+/// A node's TLS identity: the certificate that it presents, and the authorities that it trusts.
+///
+/// Clones are cheap and share their state.
 #[derive(Clone)]
 pub struct Identity {
     name: NodeName,
@@ -57,21 +62,21 @@ pub struct Identity {
     current: Arc<ArcSwap<Credentials>>,
 }
 
-/// Why no identity could be made.
+/// The certificate library failed to generate a key or a certificate.
 #[derive(Debug, Error)]
 #[error("{0}")]
 pub struct IdentityError(String);
 
-/// Why a peer with a certificate of the cluster still has no name.
+/// A peer's certificate does not identify exactly one node.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("its certificate carries no valid node name")]
 pub struct Unnamed;
 
 impl Identity {
-    /// The identity of the node of this name in the cluster of this secret, with a fresh key.
+    /// Generates an ECDSA P-256 key, and a certificate for `name` that derives from `secret`.
     ///
     /// # Errors
-    /// When the certificate library refuses; no name or secret is known that makes it do so.
+    /// If the certificate library fails, which no valid name or secret is known to cause.
     pub fn new(name: &NodeName, secret: &Secret) -> Result<Self, IdentityError> {
         let credentials =
             Credentials::new(name, Mode::Secret, std::slice::from_ref(secret), None, None);
@@ -88,7 +93,7 @@ impl Identity {
         }
     }
 
-    /// The name that this identity proves.
+    /// The node name that this identity authenticates.
     pub fn name(&self) -> &NodeName {
         &self.name
     }
@@ -122,17 +127,18 @@ impl Identity {
         peer_chain(connection) == self.credentials().own.cert
     }
 
-    /// Tells apart the secrets of two clusters, and nothing of them: it may be shown to anybody.
+    /// The fingerprint of the active secret, or in PKI mode of the node's CA, as 16 hexadecimal
+    /// digits. It reveals nothing about the secret, and is safe to log.
     pub fn fingerprint(&self) -> String {
         self.credentials().fingerprint()
     }
 
-    /// This process's certificate.
+    /// The certificate that this identity was created with, in DER.
     pub fn certificate(&self) -> &CertificateDer<'static> {
         &self.initial.own.cert[0]
     }
 
-    /// The key of that certificate.
+    /// A copy of the private key of [`Identity::certificate`]. Empty in PKI mode.
     pub fn private_key(&self) -> PrivatePkcs8KeyDer<'static> {
         PrivatePkcs8KeyDer::from(self.initial.derived_key.to_vec())
     }
@@ -146,23 +152,36 @@ impl fmt::Debug for Identity {
     }
 }
 
-/// [`Identity::fingerprint`] of a secret.
+/// The fingerprint of a secret, as [`Identity::fingerprint`] reports it.
 pub fn fingerprint(secret: &Secret) -> String {
     DerivedKeys::from(secret).fingerprint()
 }
 
-/// The name in TLS under which a node is dialed.
+/// The TLS server name (SNI) for connecting to a node: `n<id>.convoke.internal`.
 pub fn server_name(id: NodeId) -> String {
     format!("n{id}.convoke.internal")
 }
 
-/// The name of the node at the other end, from its certificate. Known once the handshake is done,
-/// which has verified the certificate.
+/// The name of the node at the other end of a connection that an [`Identity`] has authenticated.
+///
+/// This is the name in the peer's certificate or, under a
+/// [`NameBinding`](crate::security::NameBinding), the one that the handshake has checked against it.
 ///
 /// # Errors
-/// When the certificate does not name exactly one node.
+/// If the handshake is incomplete, or the certificate does not identify exactly one node.
 pub fn peer_name(connection: &quinn::Connection) -> Result<NodeName, Unnamed> {
-    certified_name(peer_chain(connection).first().ok_or(Unnamed)?)
+    let chain = peer_chain(connection);
+    let (leaf, rest) = chain.split_first().ok_or(Unnamed)?;
+    match webpki::EndEntityCert::try_from(leaf) {
+        Ok(leaf) if is_bindable(&leaf) => credentials::claimed_name(rest).ok_or(Unnamed),
+        _ => certified_name(leaf),
+    }
+}
+
+/// Whether a certificate is from a CA and has no `convoke://` URI, which would take precedence.
+fn is_bindable(certificate: &webpki::Cert<'_>) -> bool {
+    let mut uris = certificate.valid_uri_names();
+    !shared_secret::is_issuer_of(certificate) && !uris.any(|uri| uri.starts_with("convoke://"))
 }
 
 /// The certificates that the peer presented, its own first.

@@ -17,7 +17,9 @@ use crate::identity::credentials::Credentials;
 use crate::identity::pki::Pki;
 use crate::identity::{Identity, fingerprint};
 use crate::secret::{Keyring, KeyringError, Secret, SecretError, file};
-use crate::security::{CredentialError, CredentialStatus, Mode, Secrets, Security};
+use crate::security::{
+    Concern, CredentialError, CredentialStatus, Mode, NameBinding, Secrets, Security,
+};
 pub(crate) use stamp::Stamps;
 pub(crate) use step::{Step, StepError};
 pub(crate) use watcher::watch_files;
@@ -27,6 +29,7 @@ pub(crate) struct Keeper {
     identity: Identity,
     /// For [`Secrets::FromOptions`].
     given: Secret,
+    bindings: Vec<NameBinding>,
     settings: ArcSwap<Security>,
     status: ArcSwap<CredentialStatus>,
     /// The files as they were last loaded. The lock orders changes; readers do not take it.
@@ -41,13 +44,15 @@ impl Keeper {
     pub(crate) fn open(
         name: &NodeName,
         given: Secret,
+        bindings: Vec<NameBinding>,
         settings: Security,
     ) -> Result<Self, CredentialError> {
         let stamps = Stamps::of(&settings);
-        let (credentials, status) = load(name, &given, &settings, None)?;
+        let (credentials, status) = load(name, &given, &bindings, &settings, None)?;
         Ok(Self {
             identity: Identity::with(name, credentials),
             given,
+            bindings,
             settings: ArcSwap::from_pointee(settings),
             status: ArcSwap::from_pointee(status),
             loaded: Mutex::new(stamps),
@@ -68,14 +73,10 @@ impl Keeper {
         self.status.load_full()
     }
 
-    /// Why peers would reject this node's certificate now, as a sentence.
-    pub(crate) fn own_defect(&self) -> Option<String> {
-        let defect = self.identity.credentials().pki.as_ref()?.defect()?;
-        Some(format!(
-            "this node's certificate {}, so peers refuse it: {}",
-            defect.defect(),
-            defect.fix()
-        ))
+    /// What needs attention in the loaded certificate files.
+    pub(crate) fn concerns(&self) -> Vec<Concern> {
+        let credentials = self.identity.credentials();
+        credentials.pki.iter().flat_map(Pki::concerns).collect()
     }
 
     /// Switches to other settings, or loads the files of the same ones again.
@@ -129,7 +130,13 @@ impl Keeper {
     fn apply(&self, loaded: &mut Stamps, settings: Arc<Security>) -> Result<(), CredentialError> {
         let (name, previous) = (self.identity.name(), self.identity.credentials());
         let stamps = Stamps::of(&settings);
-        let (credentials, status) = load(name, &self.given, &settings, Some(&previous))?;
+        let (credentials, status) = load(
+            name,
+            &self.given,
+            &self.bindings,
+            &settings,
+            Some(&previous),
+        )?;
         if status != *self.status() {
             tracing::info!(
                 node = %name, mode = %status.mode, secrets = status.secrets.join(","),
@@ -161,6 +168,7 @@ fn secret_file(settings: &Security) -> Option<&Path> {
 fn load(
     name: &NodeName,
     given: &Secret,
+    bindings: &[NameBinding],
     settings: &Security,
     previous: Option<&Credentials>,
 ) -> Result<(Credentials, CredentialStatus), CredentialError> {
@@ -172,7 +180,7 @@ fn load(
     };
     let pki = settings
         .accepts(Mode::Pki)
-        .then(|| load_pki(name, settings, previous));
+        .then(|| load_pki(name, bindings, settings, previous));
     let pki = pki.transpose()?;
     let secrets = keyring.as_ref().map_or(&[][..], Keyring::secrets);
     let (authorities, revoked) = pki.as_ref().map(Pki::trusted).unwrap_or_default();
@@ -195,11 +203,13 @@ fn load(
 /// A running node does not change to a certificate that peers would reject.
 fn load_pki(
     name: &NodeName,
+    bindings: &[NameBinding],
     settings: &Security,
     previous: Option<&Credentials>,
 ) -> Result<Pki, CredentialError> {
     let files = settings.pki.as_ref().ok_or(CredentialError::NoPkiFiles)?;
-    let pki = Pki::load(name, files)?;
+    let pki = Pki::load(files, bindings)?;
+    pki.check_name(name, files)?;
     let is_new = previous.is_some_and(|previous| {
         let is_same = previous
             .pki

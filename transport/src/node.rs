@@ -3,6 +3,7 @@
 //! Reads use published snapshots and never wait. Changes are queued for the protocol task.
 
 mod bind;
+mod check;
 mod credentials;
 pub(crate) mod discovery;
 mod lifecycle;

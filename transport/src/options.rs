@@ -18,7 +18,7 @@ use crate::address::{Interface, Policy};
 use crate::network::{Network, Udp};
 use crate::port_map::{PortMap, PortRule};
 use crate::secret::Secret;
-use crate::security::{Limits, Security};
+use crate::security::{Limits, NameBinding, Security};
 
 /// Everything that can be said about a node before it starts. [`Options::new`] gives the defaults;
 /// change single fields: `Options { data_dir: Some(dir), ..Options::new(name, secret) }`.
@@ -33,6 +33,9 @@ pub struct Options {
     pub secret: Secret,
     /// Several secrets, a secret file, or certificates from a CA. Default: [`Options::secret`] alone.
     pub security: Security,
+    /// In PKI mode, the SPIFFE IDs or DNS names that may stand in for the `convoke://` URI of a
+    /// certificate. Use the same list on all nodes. Default: empty, which requires the URI.
+    pub name_bindings: Vec<NameBinding>,
     /// Limits on handshakes, connections and messages from others.
     pub limits: Limits,
     /// Where gossip is received. Default: the host of the name, and the port that
@@ -87,6 +90,7 @@ impl Options {
             cluster_name: "convoke".to_owned(),
             secret,
             security: Security::default(),
+            name_bindings: Vec::new(),
             limits: Limits::default(),
             listen: None,
             listen_ip: None,

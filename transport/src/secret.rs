@@ -1,6 +1,6 @@
-//! The cluster's secret: 256 bits that every node of a cluster holds, and nobody else.
+//! The cluster secret: 256 random bits that all nodes of a cluster share.
 //!
-//! Everything that proves membership is derived from it (see [`crate::identity`]). It crosses the
+//! Node certificates in secret mode are derived from it (see [`crate::identity`]). It crosses the
 //! network only in a rotation, inside TLS. On disk it is hexadecimal or base64 text, in a file that
 //! other users cannot read. During a rotation that file holds a [`Keyring`] of several secrets.
 
@@ -24,27 +24,29 @@ use zeroize::Zeroizing;
 pub use keyring::{Keyring, KeyringError, SECRETS_MAX};
 pub(crate) use keys::DerivedKeys;
 
-/// How long a secret is.
+/// The length of a secret in bytes.
 pub const SECRET_BYTES: usize = 32;
 /// Fewer distinct bytes mean a repeated pattern. 32 random bytes have about 30.
 const DIFFERENT_BYTES_MIN: usize = 12;
 
-/// The cluster's secret. Wiped from memory when it is dropped; never shown by `Debug`.
+/// The cluster secret. It is erased from memory when dropped, and `Debug` does not show it.
+///
+/// It parses from 64 hexadecimal digits, or from 32 bytes in standard or URL-safe base64.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(Zeroizing<[u8; SECRET_BYTES]>);
 
-/// Why there is no secret.
+/// Why a secret could not be parsed, loaded or created. No message contains the secret.
 #[derive(Debug, Error)]
 pub enum SecretError {
-    /// The text is no secret at all.
+    /// The text is not 32 bytes in hexadecimal or base64.
     #[error(
         "a secret must be 64 hexadecimal digits, or 32 bytes in base64: create one with `convoke secret generate`"
     )]
     Malformed,
-    /// The text is a secret that can be guessed.
+    /// The secret is guessable: it has fewer than 12 distinct bytes, or is an arithmetic sequence.
     #[error("the secret is too weak: create one with `convoke secret generate`")]
     Weak,
-    /// The file's content is one of the above.
+    /// The file's content is malformed or weak.
     #[error("invalid secret file {}: {cause}", path.display())]
     Content {
         /// The file.
@@ -52,34 +54,34 @@ pub enum SecretError {
         /// What is wrong.
         cause: Box<SecretError>,
     },
-    /// Others may read the file.
+    /// Other users can read or write the file.
     #[error("the secret file {path} is accessible to other users (mode {mode:04o}): run `chmod 600 {path}`, or in a container mount it read-only", path = path.display())]
     Exposed {
         /// The file.
         path: PathBuf,
-        /// Its permissions.
+        /// Its Unix permission bits.
         mode: u32,
     },
-    /// There is no such file.
+    /// The file does not exist.
     #[error("the secret file {path} does not exist: copy it from another node, or run `convoke secret generate --out {path}`", path = path.display())]
     Missing {
         /// The file.
         path: PathBuf,
     },
-    /// The file can't be read or made.
+    /// The file cannot be read or created.
     #[error("cannot {action} the secret file {} ({cause}): check the path and its permissions, or set security.secret_file", path.display())]
     Io {
-        /// What was tried.
+        /// The operation that failed: `read` or `create`.
         action: &'static str,
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         cause: io::Error,
     },
 }
 
 impl Secret {
-    /// A new random secret, from the system's generator.
+    /// Generates a secret with the operating system's random number generator.
     pub fn generate() -> Self {
         let mut bytes = Zeroizing::new([0; SECRET_BYTES]);
         SystemRandom::new()
@@ -88,10 +90,10 @@ impl Secret {
         Self(bytes)
     }
 
-    /// The secret in a file, or the active one of several.
+    /// Reads a secret file of at most 64 KiB, and returns its active secret. Blocks.
     ///
     /// # Errors
-    /// When there is none, when it is malformed or weak, or when the file is exposed: anyone but
+    /// If the file is missing, unreadable, malformed or weak, or if it is exposed: anyone but
     /// its owner may write it, or all users may read it. The latter is accepted on a read-only
     /// mount and under `/run/secrets`, where container runtimes choose the mode.
     pub fn load(path: &Path) -> Result<Self, SecretError> {
@@ -99,12 +101,12 @@ impl Secret {
         Ok(keyring.active().clone())
     }
 
-    /// The secret in a file, which is made with a new random one if it is missing (mode 0600, its
-    /// folder 0700). Whether it was made is the second value. Safe against others that do the same
-    /// at the same time: all get the one secret.
+    /// Like [`Secret::load`], but creates a missing file with a new secret (mode 0600, and 0700 for
+    /// new directories). The second value is `true` if this call created it. Concurrent callers
+    /// all get the same secret. Blocks.
     ///
     /// # Errors
-    /// As [`Secret::load`], and when the file can't be made.
+    /// As [`Secret::load`], and if the file cannot be created.
     pub fn load_or_create(path: &Path) -> Result<(Self, bool), SecretError> {
         match Self::load(path) {
             Err(SecretError::Missing { .. }) => {}
@@ -122,7 +124,7 @@ impl Secret {
         }
     }
 
-    /// The secret as text: 64 hexadecimal digits.
+    /// Formats the secret as 64 hexadecimal digits. The string is not erased when dropped.
     pub fn to_text(&self) -> String {
         use fmt::Write as _;
         let mut text = String::with_capacity(2 * SECRET_BYTES);
@@ -132,9 +134,9 @@ impl Secret {
         text
     }
 
-    /// A key for something beside the node that its cluster's nodes do together, such as finding
-    /// each other: the same on all of them, and of no use for anything else. `purpose` says what it
-    /// is for; each has a key of its own, from which neither the secret nor another key follows.
+    /// Derives a 256-bit key for an application's own use, with HKDF-SHA256. Every holder of the
+    /// secret gets the same key for the same `purpose`. A key reveals neither the secret nor the
+    /// key of another purpose.
     pub fn derive_key(&self, purpose: &str) -> Zeroizing<[u8; 32]> {
         DerivedKeys::from(self).for_purpose(purpose)
     }

@@ -1,4 +1,4 @@
-//! How a node authenticates, and how much it lets others ask of it.
+//! Authentication settings and connection limits.
 //!
 //! [`Security`] selects shared secrets or certificates from a CA. The node re-reads its files when
 //! they change, and [`Node::set_security`](crate::Node::set_security) replaces the settings while it
@@ -17,6 +17,8 @@
 //! # }
 //! ```
 
+mod binding;
+mod concern;
 mod rotation;
 
 use std::fmt;
@@ -27,19 +29,22 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::secret::{Keyring, KeyringError};
+pub use binding::{NameBinding, NameBindingError};
+pub use concern::{Concern, ConcernKind};
 pub use rotation::{Obstacle, Progress, Rotated, RotationError, Stage};
 
 /// A node's credentials. The default is [`Options::secret`](crate::Options::secret) alone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Security {
-    /// Which kind of credential the node presents.
+    /// The kind of credential that the node presents. Default: [`Mode::Secret`].
     pub mode: Mode,
     /// Whether peers may present the other kind too, while a cluster changes its mode. Requires
-    /// both kinds. Default no.
+    /// both kinds. Default: `false`.
     pub accept_both: bool,
-    /// The shared secrets.
+    /// The source of the shared secrets. Default: [`Secrets::FromOptions`].
     pub secrets: Secrets,
     /// The certificates. Required in [`Mode::Pki`] and with `accept_both`, and otherwise unused.
+    /// Default: `None`.
     pub pki: Option<PkiFiles>,
     /// In [`Mode::Pki`], the nodes that may remove others, as names with the wildcards `*` and `?`.
     /// Use the same list on all nodes. Default: empty, which allows every member.
@@ -71,17 +76,19 @@ pub enum Secrets {
     File(PathBuf),
 }
 
-/// The PEM files of [`Mode::Pki`].
+/// The PEM files of [`Mode::Pki`], each of at most 16 MiB. Several fields may name the same file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PkiFiles {
-    /// One or more trusted CA certificates.
+    /// The trusted CA certificates, 1 to 64.
     pub ca: PathBuf,
-    /// The node's certificate, followed by any intermediates. It must have the subject alternative
-    /// name `URI:convoke://<node name>`, and allow both server and client authentication.
+    /// The node's certificate, with up to 7 intermediates, in any order. It must allow both server
+    /// and client authentication, and have the subject alternative name `URI:convoke://<node name>`
+    /// or match a [`NameBinding`].
     pub cert: PathBuf,
     /// The certificate's unencrypted private key.
     pub key: PathBuf,
-    /// One or more certificate revocation lists.
+    /// The certificate revocation lists, 1 to 64, and the certificates of any issuers that are in
+    /// neither `ca` nor `cert`. Default: `None`.
     pub crl: Option<PathBuf>,
 }
 
@@ -118,7 +125,7 @@ pub struct CredentialStatus {
     pub authorities: Vec<String>,
     /// Its certificate, if it has one from a CA.
     pub certificate: Option<CertificateStatus>,
-    /// The number of entries in its revocation lists.
+    /// The number of entries in those of its revocation lists that a known CA has signed.
     pub revoked: u64,
     /// Why its files could not be reloaded. It keeps using the previous credentials.
     pub reload_error: Option<String>,

@@ -172,6 +172,22 @@ groups:
           summary: "The certificate of {{ $labels.instance }} expires soon, or has expired"
           runbook: cli/docs/runbook.md#convokecertificateexpiring
 
+      - alert: ConvokeCrlIneffective
+        expr: convoke_crls_ineffective > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has a revocation list that cannot take effect"
+          runbook: cli/docs/runbook.md#convokecrlineffective
+
+      - alert: ConvokeCrlOutdated
+        expr: convoke_crls_outdated > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has a revocation list that is past its next update"
+          runbook: cli/docs/runbook.md#convokecrloutdated
+
       - alert: ConvokeCredentialsNotReloading
         expr: convoke_credentials_reload_failing == 1
         for: 5m

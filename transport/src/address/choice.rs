@@ -34,6 +34,18 @@ pub(crate) enum Source {
     Primary,
 }
 
+impl Choice {
+    fn checked(self) -> Result<Self, AddressError> {
+        let Self {
+            listen, advertise, ..
+        } = self;
+        match serves_family(listen, advertise) {
+            true => Ok(self),
+            false => Err(AddressError::Family { listen, advertise }),
+        }
+    }
+}
+
 impl Policy {
     /// Chooses from the current interfaces. Resolves the host name only if the settings need it.
     pub(crate) async fn choose(&self) -> Result<Choice, AddressError> {
@@ -42,13 +54,22 @@ impl Policy {
             Some(choice) => choice,
             None => self.by_name(&interfaces, lookup(&self.name).await)?,
         };
-        let Choice {
-            listen, advertise, ..
-        } = choice;
-        match serves_family(listen, advertise) {
-            true => Ok(choice),
-            false => Err(AddressError::Family { listen, advertise }),
-        }
+        choice.checked()
+    }
+
+    /// What [`Policy::choose`] returns on every host, if the settings alone decide it.
+    pub(crate) fn configured(&self) -> Option<Result<Choice, AddressError>> {
+        let is_decisive = |ip: &IpAddr| !ip.is_unspecified() || self.advertise.is_some();
+        let ip = match (
+            self.listen,
+            &self.interface,
+            self.advertise,
+            self.name.host(),
+        ) {
+            (None, None, None, Host::Ip(ip)) if ip.is_unspecified() => ip,
+            (listen, ..) => listen.filter(is_decisive)?,
+        };
+        Some(self.complete(ip, Source::Configured).checked())
     }
 
     /// What is probably unintended about a choice.

@@ -147,6 +147,7 @@ pub async fn diagnose(options: &Options, peer: &Peer) -> Result<Diagnosis, Strin
     let keeper = Keeper::open(
         &options.name,
         options.secret.clone(),
+        options.name_bindings.clone(),
         options.security.clone(),
     );
     let identity = keeper

@@ -1,22 +1,21 @@
 //! The trusted CAs and revocation lists of PKI mode, and verification against them.
-//!
-//! A certificate is revoked only by an entry in a list. A missing or outdated list locks nobody
-//! out, because a late CA would otherwise stop the whole cluster.
 
 use std::time::Duration;
 
+use convoke_core::NodeName;
+use convoke_discovery::pem::Kind;
 use ring::digest::{SHA256, digest};
 use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
-use webpki::{
-    BorrowedCertRevocationList, CertRevocationList, EndEntityCert, KeyUsage, RevocationOptions,
-    RevocationOptionsBuilder, UnknownStatusPolicy, VerifiedPath,
-};
+use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
 
+use super::crl::Crl;
+use super::is_bindable;
 use super::pem::PemFile;
 use super::rejection::Rejection;
-use crate::security::{CredentialError, PkiFiles};
+use super::x509::Certificate;
+use crate::security::{Concern, CredentialError, NameBinding};
 
-const AUTHORITIES_MAX: usize = 64;
+pub(super) const AUTHORITIES_MAX: usize = 64;
 const CRLS_MAX: usize = 64;
 
 #[derive(Debug)]
@@ -24,9 +23,10 @@ pub(super) struct Authorities {
     anchors: Vec<TrustAnchor<'static>>,
     /// In the order of `anchors`.
     pub(super) certificates: Vec<CertificateDer<'static>>,
-    crls: Vec<CertRevocationList<'static>>,
-    /// The number of entries in `crls`.
-    pub(super) revoked: u64,
+    /// The fields of `certificates`.
+    pub(super) roots: Vec<Certificate>,
+    pub(super) crls: Vec<Crl>,
+    pub(super) bindings: Vec<NameBinding>,
 }
 
 /// A validity period, in seconds since 1970.
@@ -47,42 +47,70 @@ pub(super) struct Chained {
 }
 
 impl Authorities {
-    pub(super) fn load(files: &PkiFiles) -> Result<Self, CredentialError> {
-        let file = PemFile {
-            purpose: "the CA certificates (security.ca)",
-            path: &files.ca,
-        };
+    pub(super) fn load(
+        ca: &PemFile<'_>,
+        crl: Option<&PemFile<'_>>,
+        bindings: &[NameBinding],
+    ) -> Result<Self, CredentialError> {
         let mut authorities = Self {
             anchors: Vec::new(),
-            certificates: file.certificates(AUTHORITIES_MAX)?,
+            certificates: Vec::new(),
+            roots: Vec::new(),
             crls: Vec::new(),
-            revoked: 0,
+            bindings: bindings.to_vec(),
         };
-        for (index, certificate) in authorities.certificates.iter().enumerate() {
-            let invalid =
-                |error| file.error(format!("certificate {} is invalid ({error})", index + 1));
-            let anchor = webpki::anchor_from_trusted_cert(certificate).map_err(invalid)?;
+        for block in ca.blocks(Kind::Certificate, AUTHORITIES_MAX)? {
+            let (der, line) = (CertificateDer::from(block.der.to_vec()), block.line);
+            let invalid = |error| {
+                ca.error(format!(
+                    "the certificate at line {line} is invalid ({error})"
+                ))
+            };
+            let anchor = webpki::anchor_from_trusted_cert(&der).map_err(invalid)?;
+            let root = Certificate::parse(&der).ok_or_else(|| invalid(webpki::Error::BadDer))?;
             authorities.anchors.push(anchor.to_owned());
+            authorities.roots.push(root);
+            authorities.certificates.push(der);
         }
-        if let Some(path) = &files.crl {
-            let purpose = "the revocation list (security.crl)";
-            authorities.load_crls(PemFile { purpose, path })?;
+        if let Some(file) = crl {
+            for block in file.blocks(Kind::Crl, CRLS_MAX)? {
+                authorities.crls.push(Crl::parse(file, block)?);
+            }
         }
         Ok(authorities)
     }
 
-    fn load_crls(&mut self, file: PemFile<'_>) -> Result<(), CredentialError> {
-        let invalid = |error| {
-            file.error(format!(
-                "{error}: expected a complete version 2 CRL (for `openssl ca`, set crlnumber in its configuration)"
-            ))
-        };
-        for der in file.crls(CRLS_MAX)? {
-            let crl = BorrowedCertRevocationList::from_der(&der).map_err(invalid)?;
-            self.crls.push(crl.to_owned().map_err(invalid)?.into());
-            self.revoked += crl.into_iter().count() as u64;
+    /// The trusted CAs and those of `offered` that descend from them, and the latter in DER.
+    pub(super) fn issuers<'a>(&self, offered: Vec<&'a [u8]>) -> (Vec<Certificate>, Vec<&'a [u8]>) {
+        let parse = |der: &'a [u8]| Some((Certificate::parse(der)?, der));
+        let mut offered: Vec<_> = offered.into_iter().filter_map(parse).collect();
+        let (mut issuers, mut accepted, mut next) = (self.roots.clone(), Vec::new(), 0);
+        while let Some(issuer) = issuers.get(next).cloned() {
+            for (certificate, der) in offered.extract_if(.., |it| it.0.is_issued_by(&issuer)) {
+                if is_ca(der) {
+                    accepted.push(der);
+                    issuers.push(certificate);
+                }
+            }
+            next += 1;
         }
-        Ok(())
+        (issuers, accepted)
+    }
+
+    /// The lists that cannot take effect, and the number of entries in those of known `issuers`.
+    pub(super) fn review_crls(&self, issuers: &[Certificate]) -> (Vec<Concern>, u64) {
+        let defects = self.crls.iter();
+        let defects = defects.filter_map(|crl| crl.defect(issuers, &self.roots));
+        let is_known = |crl: &&Crl| issuers.iter().any(|it| crl.is_from(it));
+        let entries = self.crls.iter().filter(is_known).map(|crl| crl.entries);
+        (defects.collect(), entries.sum())
+    }
+
+    /// Whether a binding entitles a certificate without a `convoke://` URI to this name.
+    pub(super) fn binds(&self, certificate: &CertificateDer<'_>, name: &NodeName) -> bool {
+        EndEntityCert::try_from(certificate).is_ok_and(|leaf| {
+            is_bindable(&leaf) && self.bindings.iter().any(|it| it.allows(&leaf, name))
+        })
     }
 
     /// Builds a path that is valid at `now`, apart from revocation and the CA's own expiry.
@@ -91,19 +119,7 @@ impl Authorities {
         leaf: &EndEntityCert<'_>,
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
-    ) -> Result<Chained, Rejection> {
-        let verify = |usage, revocation: Option<RevocationOptions<'_>>| {
-            let algorithms = webpki::ALL_VERIFICATION_ALGS;
-            leaf.verify_for_usage(
-                algorithms,
-                &self.anchors,
-                intermediates,
-                now,
-                usage,
-                revocation,
-                None,
-            )
-        };
+    ) -> Result<Chained, webpki::Error> {
         // Without anchors this checks only the leaf itself. Every node is both client and server.
         let as_client =
             leaf.verify_for_usage(&[], &[], &[], now, KeyUsage::client_auth(), None, None);
@@ -111,22 +127,21 @@ impl Authorities {
             .err()
             .filter(|error| *error != webpki::Error::UnknownIssuer)
         {
-            return Err(error.into());
+            return Err(error);
         }
-        let path = verify(KeyUsage::server_auth(), None)?;
-        let revoked = self.crls.iter().filter(|crl| lists(crl, &path)).any(|crl| {
-            let crls = [crl];
-            let options = RevocationOptionsBuilder::new(&crls).expect("there is one list");
-            let options = options
-                .with_status_policy(UnknownStatusPolicy::Allow)
-                .build();
-            // A list that another CA of the same name signed does not apply.
-            verify(KeyUsage::server_auth(), Some(options)).is_err_and(|error| !is_foreign(&error))
-        });
+        let path = leaf.verify_for_usage(
+            webpki::ALL_VERIFICATION_ALGS,
+            &self.anchors,
+            intermediates,
+            now,
+            KeyUsage::server_auth(),
+            None,
+            None,
+        )?;
         // A renewed CA certificate has the same name and key as its predecessor.
         let same = (0..self.anchors.len()).filter(|index| self.anchors[*index] == *path.anchor());
         let authority = same.max_by_key(|index| validity(&self.certificates[*index]).until);
-        let authority = authority.ok_or(Rejection::UnknownCa)?;
+        let authority = authority.ok_or(webpki::Error::UnknownIssuer)?;
         let periods = path
             .intermediate_certificates()
             .map(|cert| validity(&cert.der()));
@@ -139,8 +154,21 @@ impl Authorities {
             validity: periods
                 .min_by_key(|period| period.until)
                 .expect("there is a leaf"),
-            revoked,
+            revoked: self.is_revoked(&path, authority),
         })
+    }
+
+    fn is_revoked(&self, path: &VerifiedPath<'_>, authority: usize) -> bool {
+        let leaf: &webpki::Cert<'_> = path.end_entity();
+        let chain = || path.intermediate_certificates().chain([leaf]);
+        if !chain().any(|it| self.crls.iter().any(|crl| crl.lists(it.serial()))) {
+            return false;
+        }
+        let parsed: Option<Vec<_>> = chain().map(|it| Certificate::parse(&it.der())).collect();
+        let Some(chain) = parsed else { return true };
+        let issuers = [&chain[..], &self.roots[authority..=authority]].concat();
+        let is_revoked = |it| self.crls.iter().any(|crl| crl.revokes(it, &issuers));
+        chain.iter().any(is_revoked)
     }
 }
 
@@ -156,19 +184,14 @@ impl Chained {
     }
 }
 
-fn lists(crl: &CertRevocationList<'_>, path: &VerifiedPath<'_>) -> bool {
-    let is_listed = |cert: &webpki::Cert<'_>| {
-        crl.issuer() == cert.issuer() && matches!(crl.find_serial(cert.serial()), Ok(Some(_)))
-    };
-    is_listed(path.end_entity()) || path.intermediate_certificates().any(is_listed)
-}
-
-fn is_foreign(error: &webpki::Error) -> bool {
-    matches!(
-        error,
-        webpki::Error::InvalidCrlSignatureForPublicKey
-            | webpki::Error::UnsupportedCrlSignatureAlgorithmForPublicKeyContext(_)
-    )
+/// webpki exposes the basic constraints only through an error.
+fn is_ca(der: &[u8]) -> bool {
+    let der = CertificateDer::from(der);
+    let (issued, usage) = (at(validity(&der).from), KeyUsage::client_auth());
+    EndEntityCert::try_from(&der).is_ok_and(|it| {
+        let verified = it.verify_for_usage(&[], &[], &[], issued, usage, None, None);
+        verified.err() == Some(webpki::Error::CaUsedAsEndEntity)
+    })
 }
 
 /// A certificate's validity period; unbounded where it cannot be read. webpki exposes the dates only

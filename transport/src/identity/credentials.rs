@@ -16,8 +16,10 @@ use crate::secret::{DerivedKeys, SECRETS_MAX, Secret};
 use crate::security::{CredentialError, Mode};
 
 /// Starts an entry that follows a CA's chain and identifies the process. A cloned machine has the
-/// same certificate, and must still be told apart from the node itself.
+/// same certificate, and must still be told apart from the node itself. Random bytes follow, and
+/// from release 0.1.2 the node's name, which counts only under a name binding.
 const PROCESS_ID: &[u8] = b"convoke process ";
+const PROCESS_ID_BYTES: usize = 16;
 
 pub(crate) struct Credentials {
     /// Counts the changes since the node started.
@@ -57,7 +59,7 @@ impl Credentials {
         });
         let (own, derived_key) = match (unchanged, mode, &pki) {
             (Some(previous), ..) => (previous.own.clone(), previous.derived_key.clone()),
-            (None, Mode::Pki, Some(pki)) => (with_process_id(&pki.own), Zeroizing::default()),
+            (None, Mode::Pki, Some(pki)) => (with_process_id(&pki.own, name), Zeroizing::default()),
             (None, Mode::Pki, None) => return Err(CredentialError::NoPkiFiles),
             (None, Mode::Secret, _) => derive(name, &secrets[0]).map_err(|error| failed(&error))?,
         };
@@ -129,10 +131,20 @@ fn derive(name: &NodeName, secret: &DerivedKeys) -> Result<Derived, Box<dyn std:
     Ok((Arc::new(own), key))
 }
 
-fn with_process_id(own: &CertifiedKey) -> Arc<CertifiedKey> {
-    let mut own = own.clone();
-    own.cert.push([PROCESS_ID, &random::<16>()].concat().into());
+fn with_process_id(own: &CertifiedKey, name: &NodeName) -> Arc<CertifiedKey> {
+    let (mut own, id) = (own.clone(), random::<PROCESS_ID_BYTES>());
+    own.cert
+        .push([PROCESS_ID, &id, name.as_str().as_bytes()].concat().into());
     Arc::new(own)
+}
+
+/// The name that the presenter of a chain states. The handshake signs it, but no CA does.
+pub(super) fn claimed_name(chain: &[CertificateDer<'_>]) -> Option<NodeName> {
+    let name = chain
+        .last()?
+        .strip_prefix(PROCESS_ID)?
+        .get(PROCESS_ID_BYTES..)?;
+    std::str::from_utf8(name).ok()?.parse().ok()
 }
 
 pub(super) fn without_process_id<'a, 'b>(

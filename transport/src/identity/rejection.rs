@@ -90,8 +90,8 @@ const TABLE: [(Rejection, &str, &str, &str); 12] = [
     (
         Rejection::Unnamed,
         "no node name",
-        "does not name exactly one node",
-        "issue one with the subjectAltName URI:convoke://<node name>",
+        "does not name the node that presented it",
+        "issue one with the subjectAltName URI:convoke://<node name>, or use the same security.name_bindings on both nodes",
     ),
     (
         Rejection::Invalid,

@@ -16,7 +16,7 @@ use rustls::{DigitallySignedStruct, DistinguishedName, PeerIncompatible, Signatu
 use webpki::{EndEntityCert, KeyUsage};
 
 use super::authorities::{Authorities, at, validity};
-use super::credentials::without_process_id;
+use super::credentials::{claimed_name, without_process_id};
 use super::rejection::Rejection;
 use super::{certified_name, shared_secret};
 
@@ -45,7 +45,11 @@ impl Trust {
         }
         let authorities = self.authorities.as_ref().ok_or(Rejection::SecretRequired)?;
         let chained = authorities.chain(&leaf, without_process_id(intermediates), now)?;
-        certified_name(certificate).map_err(|_| Rejection::Unnamed)?;
+        let is_bound =
+            || claimed_name(intermediates).is_some_and(|it| authorities.binds(certificate, &it));
+        if certified_name(certificate).is_err() && !is_bound() {
+            return Err(Rejection::Unnamed);
+        }
         Ok(Some(chained.check(now)?.validity.until))
     }
 

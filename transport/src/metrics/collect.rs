@@ -32,7 +32,12 @@ pub(super) fn all(node: Option<&Node>, out: &mut Writer<'_>) -> fmt::Result {
         "1 if writes to the data directory fail or hang",
         stats.storage_failing.into(),
     )?;
-    super::security::all(&node.credentials(), &stats, out)?;
+    super::security::all(
+        &node.credentials(),
+        &node.credential_concerns(),
+        &stats,
+        out,
+    )?;
     lifecycle(&node.lifecycle(), out)?;
     membership(&view, &stats, out)?;
     quorum(&view, out)?;

@@ -5,15 +5,17 @@ use std::fmt;
 use rustls::pki_types::UnixTime;
 
 use super::writer::Writer;
-use crate::security::CredentialStatus;
+use crate::security::{Concern, ConcernKind, CredentialStatus};
 use crate::stats::NodeStats;
 
 pub(super) fn all(
     status: &CredentialStatus,
+    concerns: &[Concern],
     stats: &NodeStats,
     out: &mut Writer<'_>,
 ) -> fmt::Result {
     let (certificate, now) = (status.certificate.as_ref(), UnixTime::now().as_secs());
+    let count = |kind| concerns.iter().filter(|it| it.kind == kind).count() as u64;
     for (name, help, value) in [
         (
             "certificate_expiry_timestamp_seconds",
@@ -29,6 +31,16 @@ pub(super) fn all(
             "credentials_reload_failing",
             "1 if changed credential files cannot be loaded",
             status.reload_error.is_some().into(),
+        ),
+        (
+            "crls_ineffective",
+            "Revocation lists that cannot take effect",
+            count(ConcernKind::IneffectiveCrl),
+        ),
+        (
+            "crls_outdated",
+            "Revocation lists that are past their next update",
+            count(ConcernKind::OutdatedCrl),
         ),
         (
             "secrets_accepted",

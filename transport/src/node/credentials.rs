@@ -1,11 +1,11 @@
 //! A running node's credentials: its API for them, and the task that keeps them current.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use convoke_core::NodeName;
 use futures_util::{StreamExt, stream};
-use rustls::pki_types::UnixTime;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
@@ -13,14 +13,17 @@ use super::Node;
 use crate::error::{RpcError, StartError};
 use crate::file_watch::FileWatch;
 use crate::identity::following::Following;
+use crate::identity::pki::Pki;
 use crate::keeper::{Keeper, Stamps, watch_files};
 use crate::options::Options;
 use crate::quic::shared::Shared;
-use crate::security::{CredentialError, CredentialStatus, NotPermitted, Security};
+use crate::security::{
+    Concern, ConcernKind, CredentialError, CredentialStatus, Mode, NotPermitted, Security,
+};
 
 /// The time over which connections begin to drain after the node's certificate has changed.
 pub(super) const RENEW_SPREAD: Duration = Duration::from_secs(2);
-/// Time between two repetitions of a warning about the node's certificate.
+/// Time between two repetitions of a warning about the certificate files.
 const WARNING_INTERVAL: Duration = Duration::from_secs(3600);
 /// Members that are asked at a time.
 pub(super) const ASKED_MAX: usize = 32;
@@ -101,6 +104,11 @@ impl Node {
         move || keys.get().to_vec()
     }
 
+    /// The problems of the certificate files in use, which the node also logs. Empty in secret mode.
+    pub fn credential_concerns(&self) -> Vec<Concern> {
+        self.keeper().concerns()
+    }
+
     pub(super) fn keeper(&self) -> &Arc<Keeper> {
         &self.0.started.shared.keeper
     }
@@ -112,23 +120,46 @@ impl Options {
     /// # Errors
     /// If they are unusable.
     pub fn check_credentials(&self) -> Result<CredentialStatus, CredentialError> {
-        let keeper = Keeper::open(&self.name, self.secret.clone(), self.security.clone())?;
-        Ok(CredentialStatus::clone(&keeper.status()))
+        Ok(CredentialStatus::clone(
+            &open_keeper(self.clone())?.status(),
+        ))
     }
+
+    /// Loads the certificate files, and returns what [`Node::credential_concerns`] would, preceded
+    /// by any [`ConcernKind::WrongName`]. Blocks.
+    ///
+    /// # Errors
+    /// If a file is unusable, or the files do not fit each other.
+    pub fn credential_concerns(&self) -> Result<Vec<Concern>, CredentialError> {
+        if !self.security.accepts(Mode::Pki) {
+            return Ok(Vec::new());
+        }
+        let files = self.security.pki.as_ref();
+        let files = files.ok_or(CredentialError::NoPkiFiles)?;
+        let pki = Pki::load(files, &self.name_bindings)?;
+        let name = pki
+            .check_name(&self.name, files)
+            .err()
+            .map(|error| Concern {
+                kind: ConcernKind::WrongName,
+                message: error.to_string(),
+            });
+        Ok(name.into_iter().chain(pki.concerns()).collect())
+    }
+}
+
+fn open_keeper(options: Options) -> Result<Keeper, CredentialError> {
+    let (secret, bindings) = (options.secret, options.name_bindings);
+    Keeper::open(&options.name, secret, bindings, options.security)
 }
 
 /// Loads the credentials of a node that is about to start.
 pub(super) async fn open(options: &Options) -> Result<Keeper, StartError> {
-    let (name, secret, security) = (
-        options.name.clone(),
-        options.secret.clone(),
-        options.security.clone(),
-    );
-    let has_files = Stamps::exist_for(&security);
+    let (has_files, options) = (Stamps::exist_for(&options.security), options.clone());
     if has_files {
         FileWatch::prepare();
     }
-    let open = move || Keeper::open(&name, secret, security);
+    let open = move || open_keeper(options);
     let opened = match has_files {
         true => tokio::task::spawn_blocking(open)
             .await
@@ -141,13 +172,13 @@ pub(super) async fn open(options: &Options) -> Result<Keeper, StartError> {
     })
 }
 
-/// Reloads changed files, closes connections that are no longer valid, and warns of expiry.
+/// Reloads changed files, closes connections that are no longer valid, and logs concerns.
 pub(super) async fn maintain(shared: Arc<Shared>) {
     let mut current = shared.identity.initial();
-    let (mut warned, tasks) = (None, &shared.tasks);
+    let (mut warned, tasks) = (HashMap::new(), &shared.tasks);
     tasks.spawn(watch_files(shared.keeper.clone(), tasks.clone()));
     loop {
-        warn_of_expiry(&shared, &mut warned);
+        log_concerns(&shared, &mut warned);
         tokio::select! {
             () = shared.keeper.changed.notified() => {}
             // Expiry follows the wall clock, which can be set, so it has no fixed deadline.
@@ -168,30 +199,23 @@ pub(super) async fn maintain(shared: Arc<Shared>) {
     }
 }
 
-/// `warned` holds the time of the last warning, and whether it reported a defect.
-fn warn_of_expiry(shared: &Shared, warned: &mut Option<(Instant, bool)>) {
-    let (status, now) = (shared.keeper.status(), UnixTime::now().as_secs());
-    let defect = shared.keeper.own_defect();
-    let due = status
-        .certificate
-        .as_ref()
-        .filter(|it| now >= it.renew_after);
-    let is_repetition = warned.is_some_and(|(at, was_defect)| {
-        was_defect == defect.is_some() && at.elapsed() < WARNING_INTERVAL
-    });
-    let node = shared.name();
-    match (&defect, due) {
-        (None, None) => return *warned = None,
-        _ if is_repetition => return,
-        (Some(defect), _) => tracing::error!(%node, "{defect}"),
-        (None, Some(certificate)) => {
-            let left = match certificate.expires.saturating_sub(now) {
-                seconds @ ..7200 => format!("{seconds} seconds"),
-                seconds @ ..172_800 => format!("{} hours", seconds / 3600),
-                seconds => format!("{} days", seconds / 86_400),
-            };
-            tracing::warn!(%node, "this node's certificate, or one in its chain, expires in {left}: renew it");
+/// Logs each concern when it appears, and again after every [`WARNING_INTERVAL`].
+fn log_concerns(shared: &Shared, warned: &mut HashMap<(ConcernKind, String), Instant>) {
+    let (node, before) = (shared.name(), std::mem::take(warned));
+    for Concern { kind, message } in shared.keeper.concerns() {
+        let key = match kind {
+            // This message counts down.
+            ConcernKind::ExpiringCertificate => (kind, String::new()),
+            _ => (kind, message.clone()),
+        };
+        let recent = before
+            .get(&key)
+            .filter(|at| at.elapsed() < WARNING_INTERVAL);
+        match (recent, kind) {
+            (Some(_), _) => {}
+            (None, ConcernKind::InvalidCertificate) => tracing::error!(%node, "{message}"),
+            (None, _) => tracing::warn!(%node, "{message}"),
         }
+        warned.insert(key, recent.copied().unwrap_or_else(Instant::now));
     }
-    *warned = Some((Instant::now(), defect.is_some()));
 }

@@ -7,17 +7,16 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use convoke_core::codec::CLUSTER_NAME_BYTES_MAX;
 use convoke_core::member::tags_fit;
 use convoke_core::services::announced_version;
-use convoke_core::{ClusterId, Engine, Incarnation, Instance, Membership, Start, output};
+use convoke_core::{ClusterId, Engine, Incarnation, Instance, Membership, Start};
 use futures_util::{StreamExt, stream};
 use tokio::sync::{Mutex, mpsc};
 
 use crate::crash_hints::Listener;
 use crate::driver::Driver;
 use crate::driver::seeds::name_seeds;
-use crate::error::{StartError, TagsError};
+use crate::error::StartError;
 use crate::events::Subscription;
 use crate::identity::{GOSSIP_ALPN, RPC_ALPN};
 use crate::network::metered::{Metered, Traffic};
@@ -67,14 +66,7 @@ pub(crate) struct Started {
 /// Starts a node, with a subscription from before its first word. Nothing is left running when it
 /// fails.
 pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription), StartError> {
-    options.engine.validate().map_err(StartError::Config)?;
-    options.services.validate().map_err(StartError::Services)?;
-    if options.cluster_name.len() > CLUSTER_NAME_BYTES_MAX {
-        return Err(StartError::ClusterName);
-    }
-    if !tags_fit(&options.tags) {
-        return Err(TagsError::from(output::TagsError).into());
-    }
+    options.validate()?;
     let keeper = credentials::open(&options).await?;
     let (mut store, remembered) = open_store(&options).await?;
     let (tags, kv, mut warnings) = open_service_files(&options).await?;

@@ -23,7 +23,7 @@ pub struct Keyring {
     has_next: bool,
 }
 
-/// Why there is no keyring. No message repeats a secret.
+/// Why a keyring could not be built or loaded. No message contains a secret.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum KeyringError {
@@ -61,7 +61,7 @@ impl Keyring {
     /// A keyring that also accepts the given secrets. Repeated ones count once.
     ///
     /// # Errors
-    /// [`KeyringError::TooMany`].
+    /// [`KeyringError::TooMany`] if there are more than [`SECRETS_MAX`] distinct secrets.
     pub fn new(
         active: Secret,
         accepted: impl IntoIterator<Item = Secret>,
@@ -73,7 +73,7 @@ impl Keyring {
         Ok(keyring)
     }
 
-    /// Reads a secret file.
+    /// Reads a secret file of at most 64 KiB. Blocks.
     ///
     /// # Errors
     /// As [`Secret::load`], with the number of an invalid line.

@@ -32,16 +32,28 @@ pub(crate) fn make_private(
         .mode(0o700)
         .create(dir)
         .map_err(failed())?;
+    if !needs_private_mode(dir, has_state)? {
+        return Ok(());
+    }
+    fs::set_permissions(dir, Permissions::from_mode(0o700)).map_err(failed())
+}
+
+/// Whether other users can access an existing directory. That is an error if it is not a node's.
+pub(crate) fn needs_private_mode(
+    dir: &Path,
+    has_state: impl FnOnce() -> Result<bool, StoreError>,
+) -> Result<bool, StoreError> {
+    let failed = || failed("create the data directory", dir);
     let mode = fs::metadata(dir).map_err(failed())?.permissions().mode();
     if mode & 0o077 == 0 {
-        return Ok(());
+        return Ok(false);
     }
     if !has_state()? && !is_unshared(dir).map_err(failed())? {
         return Err(failed()(io::Error::other(
             "the directory contains unrelated files and is accessible to other users: use an empty or new directory",
         )));
     }
-    fs::set_permissions(dir, Permissions::from_mode(0o700)).map_err(failed())
+    Ok(true)
 }
 
 /// Whether a directory without a readable state file is empty, has a lock file as [`lock`] writes it,

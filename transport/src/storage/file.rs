@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::error::{StoreError, failed};
-use crate::storage::data_dir::{has_lock, lock, make_private};
+use crate::storage::data_dir::{has_lock, lock, make_private, needs_private_mode};
 use crate::storage::health::DataFile;
 use crate::storage::{damaged, whole_file};
 
@@ -46,6 +46,28 @@ pub(crate) struct StoredState {
     pub(crate) votes: Option<VoteRecord>,
 }
 
+impl StoredState {
+    fn check_owner(&self, dir: &Path, name: &NodeName, cluster: &str) -> Result<(), StoreError> {
+        if self.node != *name {
+            return Err(StoreError::OtherName {
+                dir: dir.to_owned(),
+                found: self.node.clone(),
+                wanted: name.clone(),
+            });
+        }
+        // A node that has always been alone has no cluster to be held to.
+        let alone = !self.membership.admitted && self.contacts.is_empty();
+        if self.cluster_name != cluster && !alone {
+            return Err(StoreError::OtherCluster {
+                dir: dir.to_owned(),
+                found: self.cluster_name.clone(),
+                wanted: cluster.to_owned(),
+            });
+        }
+        Ok(())
+    }
+}
+
 /// A data directory that this process holds.
 #[derive(Debug)]
 pub(crate) struct Store {
@@ -65,13 +87,7 @@ impl Store {
         cluster_name: &str,
     ) -> Result<(Self, Option<StoredState>), StoreError> {
         make_private(dir, || Ok(matches!(Self::read(dir)?, Found::State(_))))?;
-        // No node has used this directory, so the file may belong to another program.
-        if !has_lock(dir)
-            && let Found::Damaged { cause, .. } = Self::read(dir)?
-        {
-            let file = dir.join(FILE);
-            return Err(StoreError::Corrupt { file, cause });
-        }
+        Self::refuse_foreign(dir)?;
         let mut store = Self {
             dir: dir.to_owned(),
             _lock: lock(dir)?,
@@ -88,25 +104,39 @@ impl Store {
                 return Ok((store, None));
             }
         };
-        if remembered.node != *name {
-            let (dir, wanted) = (dir.to_owned(), name.clone());
-            return Err(StoreError::OtherName {
-                dir,
-                found: remembered.node,
-                wanted,
-            });
-        }
-        // A node that has always been alone has no cluster to be held to.
-        let alone = !remembered.membership.admitted && remembered.contacts.is_empty();
-        if remembered.cluster_name != cluster_name && !alone {
-            let (dir, wanted) = (dir.to_owned(), cluster_name.to_owned());
-            return Err(StoreError::OtherCluster {
-                dir,
-                found: remembered.cluster_name,
-                wanted,
-            });
-        }
+        remembered.check_owner(dir, name, cluster_name)?;
         Ok((store, Some(remembered)))
+    }
+
+    /// What [`Store::open`] would refuse or warn of. Takes no lock and changes nothing.
+    pub(crate) fn check(
+        dir: &Path,
+        name: &NodeName,
+        cluster_name: &str,
+    ) -> Result<Option<String>, StoreError> {
+        if dir.is_dir() {
+            needs_private_mode(dir, || Ok(matches!(Self::read(dir)?, Found::State(_))))?;
+        }
+        Self::refuse_foreign(dir)?;
+        match Self::read(dir)? {
+            Found::Nothing => Ok(None),
+            Found::State(state) => state.check_owner(dir, name, cluster_name).map(|()| None),
+            Found::Damaged { cause, .. } => Ok(Some(format!(
+                "{} is damaged ({cause}): a start sets it aside, and the node loses its cluster",
+                dir.join(FILE).display()
+            ))),
+        }
+    }
+
+    /// If no node has used the directory, an invalid file may belong to another program.
+    fn refuse_foreign(dir: &Path) -> Result<(), StoreError> {
+        if !has_lock(dir)
+            && let Found::Damaged { cause, .. } = Self::read(dir)?
+        {
+            let file = dir.join(FILE);
+            return Err(StoreError::Corrupt { file, cause });
+        }
+        Ok(())
     }
 
     pub(crate) fn file(&self) -> PathBuf {

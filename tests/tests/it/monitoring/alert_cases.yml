@@ -150,6 +150,18 @@ tests:
   - interval: 1m
     input_series:
       - *up
+      - {series: 'convoke_crls_ineffective', values: '1x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeCrlIneffective"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_crls_outdated', values: '1x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeCrlOutdated"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
       - {series: 'convoke_credentials_reload_failing', values: '1x40'}
     promql_expr_test:
       - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeCredentialsNotReloading"}', value: 1}]}

@@ -15,7 +15,7 @@ fn each_unusable_file_is_named_with_its_fix_and_never_quoted() {
     convoke(&fleet, "ca init --dir other");
     convoke(&fleet, &format!("ca issue --dir ca {name} b@h"));
     let key = read(path(&format!("{name}.key")));
-    replace(&path("one-line"), key.replace('\n', " "));
+    replace(&path("escaped"), key.replace('\n', "\\n"));
     replace(&path("cut"), &read(path("ca/ca.pem"))[..200]);
     replace(&path("exposed"), &key);
     fs::set_permissions(path("exposed"), fs::Permissions::from_mode(0o644)).unwrap();
@@ -25,8 +25,9 @@ fn each_unusable_file_is_named_with_its_fix_and_never_quoted() {
         ("CA", "other/ca.pem", "not signed by a trusted CA"),
         ("CERT", "ca/ca.pem", "not a node certificate"),
         ("CERT", "/dev/zero", "regular file"),
-        ("CERT", "one-line", "security.cert"),
-        ("KEY", "one-line", "BEGIN PRIVATE KEY"),
+        ("CERT", "escaped", "security.cert"),
+        ("KEY", "escaped", "in place of line breaks"),
+        ("KEY", "b@h.pem", "BEGIN PRIVATE KEY"),
         ("KEY", "b@h.key", "does not belong to the certificate"),
         ("KEY", "exposed", "chmod 600"),
         ("CRL", "ca/ca.pem", "BEGIN X509 CRL"),

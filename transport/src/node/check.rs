@@ -1,0 +1,63 @@
+//! The checks of a start that can run without one: they bind no socket and write no file.
+
+use convoke_core::codec::CLUSTER_NAME_BYTES_MAX;
+use convoke_core::member::tags_fit;
+use convoke_core::output;
+
+use crate::error::{StartError, StoreError, TagsError};
+use crate::options::Options;
+use crate::storage::file::Store;
+
+impl Options {
+    /// Checks the engine and services settings, the cluster name and the tags, as a start does.
+    ///
+    /// # Errors
+    /// The first that is out of range.
+    pub fn validate(&self) -> Result<(), StartError> {
+        self.engine.validate().map_err(StartError::Config)?;
+        self.services.validate().map_err(StartError::Services)?;
+        if self.cluster_name.len() > CLUSTER_NAME_BYTES_MAX {
+            return Err(StartError::ClusterName);
+        }
+        if !tags_fit(&self.tags) {
+            return Err(TagsError::from(output::TagsError).into());
+        }
+        Ok(())
+    }
+
+    /// Checks the address settings as far as they do not depend on the host's interfaces or DNS.
+    /// Returns the warning that a start would give.
+    ///
+    /// # Errors
+    /// If no host could start with them.
+    pub fn check_addresses(&self) -> Result<Option<String>, StartError> {
+        let policy = self.address_policy();
+        let choice = policy.configured().transpose()?;
+        let advertise = choice.map(|it| it.advertise).or(policy.advertise);
+        if let Some(ip) = advertise.filter(|ip| ip.is_unspecified()) {
+            let address = self.advertise.unwrap_or((ip, 0).into());
+            return Err(StartError::Unreachable { address });
+        }
+        let is_shared = |it: &std::net::SocketAddr| it.port() != 0 && self.listen == Some(*it);
+        if let Some(address) = self.rpc_listen.filter(is_shared) {
+            return Err(StartError::PortTaken {
+                purpose: "RPC",
+                address,
+                setting: "node.rpc_listen",
+            });
+        }
+        Ok(choice.and_then(|choice| policy.warning(choice)))
+    }
+
+    /// Reads the state file of [`Options::data_dir`], which a running node may hold. Returns a
+    /// warning if a start would set it aside as damaged. Blocks.
+    ///
+    /// # Errors
+    /// If it is unreadable, or belongs to another node, cluster, program or a newer release.
+    pub fn check_data_dir(&self) -> Result<Option<String>, StoreError> {
+        match &self.data_dir {
+            Some(dir) => Store::check(dir, &self.name, &self.cluster_name),
+            None => Ok(None),
+        }
+    }
+}
