@@ -82,6 +82,11 @@ fn mutated_stored_files_are_refused_or_survive_a_round_trip() {
 }
 
 #[test]
+fn mutated_pem_files_are_refused_or_hide_no_block() {
+    check("pem", convoke::fuzzing::pem);
+}
+
+#[test]
 fn mutated_configurations_are_valid_or_explained() {
     check("configuration", convoke_cli::fuzzing::configuration);
 }

@@ -3,13 +3,14 @@
 use convoke_discovery::epmd::codec::{self, Entry, Registered, Request};
 
 /// The names of the targets.
-pub const TARGETS: [&str; 6] = [
+pub const TARGETS: [&str; 7] = [
     "packets",
     "rpc",
     "stored_files",
     "configuration",
     "multicast",
     "epmd",
+    "pem",
 ];
 
 const SECRET: &str = "5f1afd913b9965e2f4ac1661fd9c6f4b905d2d1834013ae0d0a1b2c3d4e5f607";
@@ -39,6 +40,7 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
         ],
         "multicast" => recorded(BEACONS),
         "epmd" => epmd(),
+        "pem" => pem(),
         other => panic!("unknown target {other}"),
     }
 }
@@ -64,6 +66,16 @@ fn stored_files() -> Vec<Vec<u8>> {
         seeds.extend([file.to_owned(), state.to_owned()]);
     }
     seeds.into_iter().map(String::into_bytes).collect()
+}
+
+/// Files as written and as joined, and their blocks in DER.
+fn pem() -> Vec<Vec<u8>> {
+    let ca = include_str!("../../tests/it/compatibility/0.1.1/stored/ca/ca.pem");
+    let crl = include_str!("../../tests/it/compatibility/0.1.1/stored/ca/crl.pem");
+    let joined = format!("\u{feff}{}{crl}# remark\r\n", ca.trim_end());
+    let blocks = convoke_discovery::pem::Pem::parse(joined.as_bytes()).expect("valid PEM");
+    let der = blocks.0.iter().map(|block| block.der.to_vec());
+    der.chain([ca.into(), crl.into(), joined.into()]).collect()
 }
 
 fn epmd() -> Vec<Vec<u8>> {
