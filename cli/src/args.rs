@@ -262,7 +262,7 @@ pub(crate) enum SecretCommand {
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
-    /// Validate the configuration
+    /// Validate the configuration and the files that it names
     Check {
         /// File to validate [default: the file and environment that `start` would use]
         file: Option<PathBuf>,

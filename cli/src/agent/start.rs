@@ -52,6 +52,7 @@ pub(crate) fn options(
         rpc_advertise_port: node.rpc_advertise_port.and_then(NonZeroU16::new),
         data_dir,
         security,
+        name_bindings: settings.security.name_bindings.clone(),
         limits: settings.limits,
         engine,
         services: settings.services.clone(),

@@ -4,6 +4,7 @@
 //! who may call what, and `routes` leads to the `handlers`. The other modules are the JSON types.
 
 mod access;
+pub(crate) mod check;
 mod connections;
 mod control;
 pub(crate) mod credentials;

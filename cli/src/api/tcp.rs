@@ -105,7 +105,7 @@ impl Endpoint {
     }
 }
 
-fn conventional_port(name: &NodeName) -> anyhow::Result<u16> {
+pub(super) fn conventional_port(name: &NodeName) -> anyhow::Result<u16> {
     let offset = name.port_offset().ok();
     Ok(HTTP_PORT_BASE + offset.with_context(|| format!("{name} has no conventional HTTP port"))?)
 }

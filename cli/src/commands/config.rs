@@ -1,16 +1,17 @@
 //! `convoke config`: what a configuration says, before a node runs on it.
 
+mod preflight;
+
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 
 use anyhow::Context as _;
+use convoke::SecretError;
 use convoke::secret::{Keyring, KeyringError};
-use convoke::security::Security;
-use convoke::{Options, Secret, SecretError};
 
 use crate::agent::credentials::is_pipe;
 use crate::args::{ConfigCommand, StartArgs};
-use crate::config::{self, ConfigError, Effective, Environment, Origin, Problem, Sources};
+use crate::config::{self, ConfigError, Effective, Environment, Problem, Sources};
 use crate::exit::Exit;
 use crate::logging::print_error;
 use crate::paths::Places;
@@ -48,7 +49,7 @@ pub(super) fn run(command: &ConfigCommand, out: &mut dyn Write) -> anyhow::Resul
     }
 }
 
-/// Prints the warnings. Fails on an ambiguous value or credentials that a node would refuse.
+/// Prints the warnings. Fails on an ambiguous value or on what a start would refuse.
 fn check(effective: &Effective, default_secret: Option<&Path>) -> Result<(), Exit> {
     const SECRET_FILE: &str = "security.secret_file";
     let mut problems = effective.ambiguities.clone();
@@ -72,7 +73,12 @@ fn check(effective: &Effective, default_secret: Option<&Path>) -> Result<(), Exi
             error.to_string(),
         );
         match error {
-            KeyringError::File(SecretError::Missing { .. }) => {}
+            // A start generates it, except during a change of mode.
+            KeyringError::File(SecretError::Missing { .. }) => {
+                if effective.settings.security.uses_pki() {
+                    warn(&problem);
+                }
+            }
             // The node may run as another user.
             KeyringError::File(SecretError::Io { cause, .. })
                 if cause.kind() == ErrorKind::PermissionDenied =>
@@ -82,41 +88,13 @@ fn check(effective: &Effective, default_secret: Option<&Path>) -> Result<(), Exi
             _ => problems.push(problem),
         }
     }
-    problems.extend(check_certificates(effective));
+    let findings = preflight::run(effective);
+    findings.warnings.iter().for_each(warn);
+    problems.extend(findings.errors);
     match problems.is_empty() {
         true => Ok(()),
         false => Err(ConfigError { problems }.into()),
     }
-}
-
-/// Only warns if the files or the node's name may be different where the node starts.
-fn check_certificates(effective: &Effective) -> Option<Problem> {
-    let settings = &effective.settings;
-    let files = settings
-        .security
-        .library()
-        .pki
-        .filter(|_| settings.security.uses_pki())?;
-    let are_present = [&files.ca, &files.cert, &files.key]
-        .into_iter()
-        .chain(&files.crl)
-        .all(|file| file.exists());
-    let is_certain = effective.origin("node.name") != Origin::Default
-        && are_present
-        && rustix::fs::access(&files.key, rustix::fs::Access::READ_OK).is_ok();
-    let options = Options {
-        security: Security::pki(files),
-        ..Options::new(settings.node.name.clone(), Secret::generate())
-    };
-    let problem = Problem {
-        origin: Origin::Default,
-        key: None,
-        message: options.check_credentials().err()?.to_string(),
-    };
-    if !is_certain {
-        warn(&problem);
-    }
-    is_certain.then_some(problem)
 }
 
 fn warn(warning: &Problem) {

@@ -100,7 +100,7 @@ pub(crate) fn is_reloadable(path: &str) -> bool {
         "cluster.static.seeds",
     ]
     .contains(&path)
-        || path.starts_with("security.")
+        || (path.starts_with("security.") && path != "security.name_bindings")
 }
 
 const SECOND: u64 = 1000;

@@ -4,13 +4,19 @@ use std::path::{Path, PathBuf};
 
 use super::value::{Caveat, Parse, Raw};
 
+/// Where systemd puts the files of `LoadCredential=`.
+const CREDENTIALS: &str = "CREDENTIALS_DIRECTORY";
+
 impl Parse for PathBuf {
     fn expects() -> String {
         "a path".into()
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
-        String::parse(raw).map(|text| expand_home(Path::new(&text)))
+        let text = String::parse(raw)?;
+        let directory = || std::env::var_os(CREDENTIALS).filter(|it| !it.is_empty());
+        let expanded = credential(&text).and_then(|name| Some(Path::new(&directory()?).join(name)));
+        Ok(expanded.unwrap_or_else(|| expand_home(Path::new(&text))))
     }
 
     fn print(&self) -> String {
@@ -19,6 +25,13 @@ impl Parse for PathBuf {
 
     fn caveat(raw: &Raw) -> Option<Caveat> {
         let text = raw.text()?;
+        if credential(text).is_some() {
+            let message = format!(
+                "${CREDENTIALS} is not set: systemd sets it for a service with LoadCredential="
+            );
+            let is_unset = Self::parse(raw).ok()? == Path::new(text);
+            return is_unset.then_some(Caveat::Surprising(message));
+        }
         let is_literal = text.starts_with(['~', '$']) && Self::parse(raw).ok()?.is_relative();
         (is_literal || text.contains("${")).then(|| {
             let path = std::path::absolute(text).unwrap_or_else(|_| text.into());
@@ -29,6 +42,15 @@ impl Parse for PathBuf {
             ))
         })
     }
+}
+
+/// The rest of a path that starts with the variable [`CREDENTIALS`], with or without braces.
+fn credential(path: &str) -> Option<&str> {
+    let (variable, name) = path.strip_prefix('$')?.split_once('/')?;
+    let braced = variable
+        .strip_prefix('{')
+        .and_then(|it| it.strip_suffix('}'));
+    (braced.unwrap_or(variable) == CREDENTIALS).then_some(name.trim_start_matches('/'))
 }
 
 /// Expands a leading `~/`, unless the literal path exists: release 0.1.0 created a directory

@@ -20,7 +20,7 @@ on the command line.
 | Command | Purpose |
 |---|---|
 | `convoke config default` | Print a commented template |
-| `convoke config check FILE` | Validate a file and the credentials that it names |
+| `convoke config check FILE` | [Report](#checking) what a start would refuse or warn of |
 | `convoke config show` | Print the effective value and the source of every key |
 | `convoke config import FILE` | [Convert an EMQX 4 or 5 file](emqx.md) |
 
@@ -49,7 +49,7 @@ A setting that has no effect, such as seeds without `cluster.discovery = "static
 | Type | In TOML | In a variable, flag or flat file |
 |---|---|---|
 | String | `"production"` | `production` |
-| Path (`~/` is expanded, `$VAR` is not) | `"~/convoke"` | `~/convoke` |
+| Path (only a leading `~/` or `${CREDENTIALS_DIRECTORY}/` is expanded) | `"~/convoke"` | `~/convoke` |
 | Integer | `4` | `4` |
 | Boolean | `true` or `false` | also `on`, `off`, `yes`, `no`, `1`, `0` |
 | Duration (unit required) | `"200ms"`, `"2.5s"`, `"1m 30s"`, `"1d 12h"` | `200ms` |
@@ -105,6 +105,17 @@ The file holds 32 random bytes in hexadecimal or base64, from `convoke secret ge
 world-readable only on a read-only mount or under `/run/secrets`, which is how Kubernetes and Docker
 provide secrets. The same holds for `security.key`. For files with several secrets, see
 [Rotating the secret](rotation.md).
+
+## Checking
+
+`convoke config check` runs the checks of a start without binding a port or changing a file, so it is safe
+beside a running node. It covers the values, the configured addresses, the secret file, the
+[certificate files](pki.md#pem-files), the HTTP token files, etcd's TLS files and the data directory's `state.json`.
+
+It exits with code 78 if a start would fail, and also for an expired or revoked certificate, a revocation
+list that cannot take effect, or an unused PEM block. A file that is missing or unreadable here is only a
+warning, because the node may run elsewhere. So is a certificate or data directory of another node, unless
+`node.name` is set.
 
 ## Limits
 

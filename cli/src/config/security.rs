@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use convoke::security::{self as library, Mode, PkiFiles, Secrets};
+use convoke::security::{self as library, Mode, NameBinding, PkiFiles, Secrets};
 
 use super::choice::SecurityMode;
 use super::key::{Key, key};
@@ -19,6 +19,7 @@ pub(crate) struct Security {
     pub(crate) cert: Option<PathBuf>,
     pub(crate) key: Option<PathBuf>,
     pub(crate) crl: Option<PathBuf>,
+    pub(crate) name_bindings: Vec<NameBinding>,
     pub(crate) force_leave_by: Vec<NodePattern>,
 }
 
@@ -29,9 +30,10 @@ pub(super) fn keys() -> Vec<Key> {
         key("security.secret_file", |s| &mut s.security.secret_file, "File with the 256-bit secret shared by all nodes, in hexadecimal or base64. Further lines hold secrets that are only accepted. Generated with mode 0600 if it does not exist. Default: $XDG_CONFIG_HOME/convoke/secret, otherwise ~/.config/convoke/secret.")
             .example("\"/etc/convoke/secret\""),
         key("security.ca", |s| &mut s.security.ca, "PEM file with the trusted CA certificates. Required in pki mode.").example("\"ca.pem\""),
-        key("security.cert", |s| &mut s.security.cert, "PEM file with the node certificate, followed by any intermediates. It must have the subjectAltName URI:convoke://<node.name>. Required in pki mode.").example("\"node.pem\""),
+        key("security.cert", |s| &mut s.security.cert, "PEM file with the node certificate and any intermediates. It must have the subjectAltName URI:convoke://<node.name>, or match security.name_bindings. Required in pki mode.").example("\"node.pem\""),
         key("security.key", |s| &mut s.security.key, "PEM file with the node's unencrypted private key. Required in pki mode.").example("\"node.key\""),
         key("security.crl", |s| &mut s.security.crl, "PEM file with certificate revocation lists.").example("\"crl.pem\""),
+        key("security.name_bindings", |s| &mut s.security.name_bindings, "SPIFFE IDs or DNS names that a certificate may have instead of the convoke:// URI, with {name} and {host} for the parts of the node name. A certificate can then take every node name that matches. Use the same list on all nodes."),
         key("security.force_leave_by", |s| &mut s.security.force_leave_by, "In pki mode, the nodes that may force-leave others. An empty list allows every member. Use the same list on all nodes."),
         key("limits.handshakes", |s| &mut s.limits.handshakes, "Inbound handshakes in progress on each port; more wait. From a quarter of this number, clients must first prove their address (QUIC Retry).").within(1, 65_536),
         key("limits.handshakes_per_source", |s| &mut s.limits.handshakes_per_source, "Handshakes in progress on each port from one IPv4 address or IPv6 /64; more are ignored until the client repeats them.").within(1, 65_536),
@@ -97,7 +99,7 @@ impl Security {
     /// Why a key of this table is unused, to follow "has no effect".
     pub(super) fn unused(&self, path: &str) -> Option<&'static str> {
         match path.strip_prefix("security.")? {
-            "ca" | "cert" | "key" | "crl" if !self.uses_pki() => {
+            "ca" | "cert" | "key" | "crl" | "name_bindings" if !self.uses_pki() => {
                 Some("unless security.mode is \"pki\" or security.accept_both is true")
             }
             "secret_file" if !self.uses_secret() => {
@@ -108,6 +110,21 @@ impl Security {
             }
             _ => None,
         }
+    }
+}
+
+impl Parse for NameBinding {
+    fn expects() -> String {
+        "a template such as \"spiffe://example.org/convoke/{host}\" or \"dns:{host}\"".into()
+    }
+
+    fn parse(raw: &Raw) -> Result<Self, String> {
+        let binding = String::parse(raw)?.parse::<Self>();
+        binding.map_err(|error| error.to_string())
+    }
+
+    fn print(&self) -> String {
+        self.to_string().print()
     }
 }
 

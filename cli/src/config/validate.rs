@@ -1,5 +1,6 @@
 //! What no single value can get wrong: ranges, and values that contradict or require each other.
 
+use convoke::StartError;
 use convoke_core::NodeName;
 use convoke_core::config::QuorumRule;
 use convoke_discovery::etcd::Server;
@@ -57,9 +58,9 @@ pub(super) fn problems(effective: &Effective) -> Vec<Problem> {
         .chain(contradictions(&effective.settings))
         .chain(seeds(effective))
         .collect();
-    // The engine would repeat some of these findings.
+    // The library would repeat some of these findings.
     if found.is_empty() {
-        found.extend(engine(&effective.settings));
+        found.extend(library(&effective.settings));
     }
     found
         .into_iter()
@@ -146,10 +147,17 @@ fn contradictions(settings: &Settings) -> Vec<Finding> {
 }
 
 /// The check that a starting node applies, so that `config check` agrees with `start`.
-fn engine(settings: &Settings) -> Option<Finding> {
-    let error = settings.engine().validate().err()?;
-    let key = super::paths().find(|path| path.rsplit('.').next() == Some(error.field()));
-    Some((key.unwrap_or("detector"), error.to_string()))
+fn library(settings: &Settings) -> Option<Finding> {
+    let options = crate::agent::start::options(settings, settings.security.library(), None, None);
+    Some(match options.validate().err()? {
+        StartError::Config(error) => {
+            let key = super::paths().find(|path| path.rsplit('.').next() == Some(error.field()));
+            (key.unwrap_or("detector"), error.to_string())
+        }
+        error @ StartError::ClusterName => ("cluster.name", error.to_string()),
+        error @ StartError::Tags(_) => ("node.tags", error.to_string()),
+        error => ("kv", error.to_string()),
+    })
 }
 
 fn expect(settings: &Settings) -> Option<Finding> {

@@ -14,6 +14,7 @@ use self::seeds::Seeds;
 use crate::api::model::{DiscoveryState, SeedState, Trouble};
 use crate::api::voting::SeedFailure;
 use crate::config::{self, Settings};
+pub(crate) use strategy::etcd_tls;
 
 /// The running discovery of a node.
 pub(crate) struct Discovery {

@@ -51,13 +51,21 @@ fn dns(settings: &Settings) -> Dns {
     Dns::new(options.expect("a strategy without a name is refused when it is read"))
 }
 
-fn etcd(settings: &settings::Etcd, me: &Me) -> Etcd {
+pub(crate) fn etcd_tls(settings: &settings::Etcd) -> Option<TlsFiles> {
     let client = settings.certfile.clone().zip(settings.keyfile.clone());
     let client = client.map(|(certificate, key)| ClientFiles { certificate, key });
-    let tls = settings
-        .cacertfile
-        .clone()
-        .map(|ca| TlsFiles { ca, client });
+    let ca = settings.cacertfile.clone()?;
+    Some(TlsFiles { ca, client })
+}
+
+fn etcd(settings: &settings::Etcd, me: &Me) -> Etcd {
+    let tls = etcd_tls(settings);
+    // A lookup reads the files only after it has connected, and they may still be corrected.
+    match tls.as_ref().map(TlsFiles::check) {
+        Some(Ok(warnings)) => warnings.iter().for_each(|it| tracing::warn!("{it}")),
+        Some(Err(error)) => tracing::warn!("cluster.etcd.ssl: {error}"),
+        None => {}
+    }
     let credentials = settings.username.clone().zip(settings.password.clone());
     let options = EtcdOptions {
         servers: settings.server.clone(),

@@ -296,6 +296,9 @@ fn systemd_accepts_the_unit() {
     let unit = text("convoke.service").replace("/usr/local/bin/convoke", "/bin/true");
     let path = folder.path().join("convoke.service");
     std::fs::write(&path, unit).expect("a fresh folder is writable");
+    let drop_ins = folder.path().join("convoke.service.d");
+    std::fs::create_dir(&drop_ins).expect("a fresh folder is writable");
+    std::fs::copy(file("pki.conf"), drop_ins.join("pki.conf")).expect("a fresh folder is writable");
     let verify = |path: &Path| {
         let mut command = Command::new("systemd-analyze");
         convoke_tests::run(command.args(["verify", "--man=no"]).arg(path))

@@ -100,7 +100,14 @@ fn includes_are_followed_and_missing_ones_listed() {
     );
     let imported = fleet.convoke(&["config", "import", "run/emqx.conf"]);
     let expected = toml! { server = ["https://h:1"] prefix = "emqxcl" ssl.cacertfile = "/ca" };
-    assert_eq!(converted(&imported)["cluster"]["etcd"], expected.into());
+    let text = &imported.expect_code(0).stdout;
+    let table: Table = text.parse().unwrap();
+    assert_eq!(table["cluster"]["etcd"], expected.into());
+    let checked = config(&["check"], text);
+    checked
+        .expect_code(0)
+        .expect_complaint(&["cannot read /ca"]);
+    assert_eq!(checked.stderr.lines().count(), 1);
     imported.expect_complaint(&["run/gone.conf was not found"]);
 }
 

@@ -4,6 +4,7 @@ mod environment;
 mod escaping;
 mod files;
 mod import;
+mod preflight;
 mod secrets;
 mod targets;
 

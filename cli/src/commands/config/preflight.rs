@@ -1,0 +1,102 @@
+//! What a start would refuse or warn of beyond the configuration itself, by the code that it runs.
+//!
+//! A configuration is often checked on another host or as another user. So a file that cannot be
+//! read here is only a warning, and so is a mismatch with a node name that the file does not set.
+
+use std::io::ErrorKind::PermissionDenied;
+use std::path::Path;
+
+use convoke::security::{ConcernKind, CredentialError};
+use convoke::{Options, StoreError};
+use rustix::fs::{Access, access};
+
+use crate::config::{Discovery, Effective, Origin, Problem};
+use crate::paths::Places;
+use crate::{agent, api, discovery};
+
+#[derive(Default)]
+pub(super) struct Findings {
+    pub(super) errors: Vec<Problem>,
+    pub(super) warnings: Vec<Problem>,
+}
+
+pub(super) fn run(effective: &Effective) -> Findings {
+    let settings = &effective.settings;
+    let default_dir = || Places::of_process().data_dir(&settings.node.name);
+    let data_dir = settings.node.data_dir.clone().unwrap_or_else(default_dir);
+    let security = settings.security.library();
+    let options = agent::start::options(settings, security, Some(data_dir), None);
+    let is_named = effective.origin("node.name") != Origin::Default;
+    let mut findings = Findings::default();
+    findings.outcome(options.check_addresses(), true);
+    findings.certificates(&options, is_named);
+    let stored = options.check_data_dir();
+    let is_denied =
+        matches!(&stored, Err(StoreError::Io { cause, .. }) if cause.kind() == PermissionDenied);
+    findings.outcome(stored, is_named && !is_denied);
+
+    let tokens = [&settings.http.token_file, &settings.http.read_token_file];
+    let http = api::check::check(&settings.http, &settings.node.name);
+    let http = http.map(|()| None).map_err(|error| format!("{error:#}"));
+    findings.outcome(http, tokens.into_iter().flatten().all(|it| is_readable(it)));
+
+    let etcd = &settings.cluster.etcd;
+    let files = discovery::etcd_tls(etcd).filter(|_| settings.cluster.discovery == Discovery::Etcd);
+    if let Some(files) = files {
+        let paths = [&etcd.cacertfile, &etcd.certfile, &etcd.keyfile];
+        let checked = files
+            .check()
+            .map_err(|it| format!("cluster.etcd.ssl: {it}"));
+        findings.outcome(
+            checked,
+            paths.into_iter().flatten().all(|it| is_readable(it)),
+        );
+    }
+    findings
+}
+
+impl Findings {
+    fn certificates(&mut self, options: &Options, is_named: bool) {
+        match options.credential_concerns() {
+            Ok(concerns) => {
+                for concern in concerns {
+                    let is_certain = is_named || concern.kind != ConcernKind::WrongName;
+                    self.add(concern.message, concern.kind.is_error() && is_certain);
+                }
+            }
+            Err(error) => {
+                let is_unread =
+                    matches!(&error, CredentialError::File { path, .. } if !is_readable(path));
+                self.add(error.to_string(), !is_unread);
+            }
+        }
+    }
+
+    /// Takes the warnings of a check or its error, which fails the command if it `is_certain`.
+    fn outcome(
+        &mut self,
+        outcome: Result<impl IntoIterator<Item = String>, impl ToString>,
+        is_certain: bool,
+    ) {
+        match outcome {
+            Ok(warnings) => warnings.into_iter().for_each(|it| self.add(it, false)),
+            Err(error) => self.add(error.to_string(), is_certain),
+        }
+    }
+
+    fn add(&mut self, message: String, is_error: bool) {
+        let problem = Problem {
+            origin: Origin::Default,
+            key: None,
+            message,
+        };
+        match is_error {
+            true => self.errors.push(problem),
+            false => self.warnings.push(problem),
+        }
+    }
+}
+
+fn is_readable(path: &Path) -> bool {
+    access(path, Access::READ_OK).is_ok()
+}

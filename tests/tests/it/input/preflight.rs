@@ -1,0 +1,111 @@
+//! `config check` reports what a start refuses or warns of, in the same words.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+use convoke_tests::{Fleet, Launch, Run, run};
+
+fn check(fleet: &Fleet, name: &str, settings: &str) -> (Run, Launch) {
+    let text = format!("node.name = {name:?}\n{settings}");
+    super::write(fleet, "checked.toml", text);
+    let launch = fleet
+        .launch_named(name)
+        .env("CONVOKE_CONFIG", "checked.toml");
+    (
+        run(&mut fleet.command(&["config", "check", "checked.toml"])),
+        launch,
+    )
+}
+
+#[test]
+fn what_a_start_refuses_fails_the_check() {
+    let fleet = Fleet::new();
+    let (name, ip) = (fleet.name(1), fleet.address(1));
+    for (directory, mode) in [("foreign", 0o700), ("shared", 0o755)] {
+        let path = fleet.folder().join(directory);
+        fs::create_dir(&path).unwrap();
+        fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
+    }
+    for (file, text) in [
+        ("short", "abc"),
+        ("shared/notes", ""),
+        ("token", "0123456789abcdef"),
+        ("foreign/state.json", "[]"),
+    ] {
+        fs::write(fleet.folder().join(file), text).unwrap();
+    }
+    let taken = fleet.folder().join("taken").display().to_string();
+    let owner = fleet.launch(2).env("CONVOKE_NODE_DATA_DIR", taken);
+    owner.clone().start().terminate();
+    for (settings, cause) in [
+        (
+            format!("cluster.name = {:?}", "shop-".repeat(60)),
+            "2:16: cluster.name: the cluster name is too long",
+        ),
+        (
+            format!("node.listen = '{ip}'\nnode.advertise = '0.0.0.0'"),
+            "cannot reach 0.0.0.0",
+        ),
+        (
+            format!("node.listen = '{ip}'\nnode.advertise = '::1'"),
+            "::1",
+        ),
+        (
+            format!("node.listen = '{ip}:7000'\nnode.rpc_listen = '{ip}:7000'"),
+            "the RPC port",
+        ),
+        ("node.data_dir = 'taken'".into(), owner.name()),
+        ("node.data_dir = 'foreign'".into(), "is corrupt"),
+        ("node.data_dir = 'shared'".into(), "unrelated files"),
+        (
+            format!("[http]\nlisten = '{ip}'\ntoken_file = 'short'"),
+            "printable ASCII",
+        ),
+        (
+            format!("[http]\nlisten = '{ip}'\ntoken_file = 'token'\nread_token_file = 'token'"),
+            "the same token",
+        ),
+    ] {
+        let (checked, launch) = check(&fleet, &name, &settings);
+        checked.expect_code(78).expect_complaint(&[cause]);
+        launch
+            .run_to_end()
+            .expect_code(78)
+            .expect_complaint(&[cause]);
+    }
+    let longest = format!(
+        "cluster.name = {:?}\nnode.data_dir = 'new'",
+        "shop-".repeat(51)
+    );
+    assert_eq!(check(&fleet, &name, &longest).0.expect_code(0).stderr, "");
+    assert!(!fleet.folder().join("new").exists());
+}
+
+#[test]
+fn what_a_start_warns_of_is_reported() {
+    let fleet = Fleet::new();
+    let (name, ip) = (fleet.name(1), fleet.address(1));
+    let ca = fleet.convoke(&["ca", "init", "--dir", "ca"]);
+    ca.expect_code(0);
+    let both = ["ca/ca.pem", "ca/crl.pem"].map(|it| fs::read(fleet.folder().join(it)).unwrap());
+    fs::write(fleet.folder().join("both"), both.concat()).unwrap();
+    let etcd = |file| {
+        format!(
+            "[cluster]\ndiscovery = 'etcd'\netcd.server = ['https://{ip}:2379']\netcd.ssl.cacertfile = '{file}'"
+        )
+    };
+    for (settings, code, cause) in [
+        (
+            format!("node.listen = '{ip}'\nnode.interface = 'lo'"),
+            0,
+            "node.interface has no effect",
+        ),
+        (etcd("both"), 0, "X509 CRL block at line"),
+        (etcd("missing"), 0, "cannot read missing"),
+        (etcd("ca/crl.pem"), 78, "no `BEGIN CERTIFICATE` block"),
+    ] {
+        let (checked, launch) = check(&fleet, &name, &settings);
+        checked.expect_code(code).expect_complaint(&[cause]);
+        launch.start().wait_for_log(&[cause]);
+    }
+}
