@@ -4,13 +4,14 @@ mod files;
 mod openssl;
 mod pki;
 mod rotation;
+mod systemd;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::Duration;
 
-use convoke_tests::{Fleet, Launch, Node, eventually};
+use convoke_tests::{Fleet, Launch, Node, Run, eventually, run};
 use serde_json::Value;
 
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -67,6 +68,18 @@ fn in_pki_mode(fleet: &Fleet, n: u8, ca: &str) -> Launch {
         .env("CONVOKE_SECURITY_CRL", format!("{ca}/crl.pem"))
         .env("CONVOKE_SECURITY_CERT", format!("{name}.pem"))
         .env("CONVOKE_SECURITY_KEY", format!("{name}.key"))
+}
+
+/// `convoke config check` with the name and the environment of a launch.
+fn check(launch: &Launch) -> Run {
+    run(launch
+        .command(&["config", "check"])
+        .env("CONVOKE_NODE_NAME", launch.name()))
+}
+
+#[track_caller]
+fn expect_clean(launch: &Launch) {
+    assert_eq!(check(launch).expect_code(0).stderr, "");
 }
 
 /// Runs a `convoke` command line that must succeed.

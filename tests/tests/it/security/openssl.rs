@@ -1,8 +1,13 @@
 //! Certificates, intermediates and revocation lists that the real `openssl` makes.
 
+mod bindings;
+mod crl;
+mod recipes;
+mod refusals;
+
 use std::process::Command;
 
-use convoke_tests::{Fleet, Node, run};
+use convoke_tests::{Fleet, Launch, Node, run};
 
 use super::{DEADLINE, convoke, in_pki_mode};
 
@@ -19,13 +24,24 @@ const FUNCTIONS: &str = r#"
         issue "$1" "$2" "$3" "subjectAltName=URI:convoke://$1,DNS:a.example.org,URI:spiffe://example.org/a\n$4"
         [ "$2" = ca/ca ] || cat "$2.pem" >> "$1.pem"
     }
-    # revoke CERTIFICATE ISSUER
-    revoke() {
+    # root NAME COMMON_NAME [KEY_TYPE [OPTIONS]]
+    root() {
+        mkdir -p "$(dirname "$1")"
+        openssl req -x509 -nodes -newkey ${3:-$ec} -keyout "$1.key" -subj "/CN=$2" -days 60 -out "$1.pem" $4
+    }
+    # list CERTIFICATE ISSUER [EXTENSIONS [OPTIONS]]: prints a CRL
+    list() {
         printf '[ca]\ndefault_ca=d\n[d]\ndatabase=index\ncrlnumber=number\ndefault_md=sha256\ndefault_crl_days=1\n' > ca.cnf
+        [ -z "$3" ] || printf "crl_extensions=e\n[e]\n$3\n" >> ca.cnf
         : > index; echo 01 > number
         sign="openssl ca -config ca.cnf -cert $2.pem -keyfile $2.key"
-        [ -z "$1" ] || $sign -revoke "$1.pem"
-        $sign -gencrl -out crl.new && mv crl.new ca/crl.pem
+        [ -z "$1" ] || $sign -revoke "$1.pem" >&2
+        $sign -gencrl $4
+    }
+    # revoke CERTIFICATE ISSUER [EXTENSIONS [OPTIONS]]
+    revoke() {
+        list "$@" > crl.new
+        mv crl.new ca/crl.pem
     }
 "#;
 
@@ -35,6 +51,15 @@ fn shell(fleet: &Fleet, script: &str) {
         .args(["-c", &script])
         .current_dir(fleet.folder()))
     .expect_code(0);
+}
+
+/// A node with a host name, on the address of node `n`.
+fn named(fleet: &Fleet, n: u8, name: &str) -> Launch {
+    let address = fleet.address(n).to_string();
+    (fleet
+        .launch_named(name)
+        .env("CONVOKE_NODE_LISTEN", &address))
+    .env("CONVOKE_NODE_ADVERTISE", address)
 }
 
 #[test]
