@@ -18,7 +18,7 @@ use crate::address::{Interface, Policy};
 use crate::network::{Network, Udp};
 use crate::port_map::{PortMap, PortRule};
 use crate::secret::Secret;
-use crate::security::{Limits, Security};
+use crate::security::{Limits, NameBinding, Security};
 
 /// The settings for [`Node::start`](crate::Node::start).
 ///
@@ -49,6 +49,9 @@ pub struct Options {
     pub secret: Secret,
     /// Several secrets, a secret file, or certificates from a CA. Default: [`Options::secret`] alone.
     pub security: Security,
+    /// In PKI mode, the SPIFFE IDs or DNS names that may stand in for the `convoke://` URI of a
+    /// certificate. Use the same list on all nodes. Default: empty, which requires the URI.
+    pub name_bindings: Vec<NameBinding>,
     /// Limits on inbound handshakes, connections and messages.
     pub limits: Limits,
     /// The UDP address to bind for gossip. Port 0 selects a free port; a port in use is an error.
@@ -115,6 +118,7 @@ impl Options {
             cluster_name: "convoke".to_owned(),
             secret,
             security: Security::default(),
+            name_bindings: Vec::new(),
             limits: Limits::default(),
             listen: None,
             listen_ip: None,
