@@ -2,7 +2,7 @@
 
 use super::Engine;
 use crate::case::What;
-use crate::member::Life;
+use crate::member::{Admission, Life};
 use crate::message::{Message, Rumor};
 use crate::name::{NodeId, NodeName};
 use crate::output::{Class, ForceLeaveError};
@@ -27,6 +27,20 @@ impl Engine {
     /// # Errors
     /// When it is this node, or unknown.
     pub fn remove(&mut self, now: Instant, name: &NodeName) -> Result<Removal, ForceLeaveError> {
+        self.remove_known(now, name, None)
+    }
+
+    /// [`Engine::remove`], which also accepts a node that is no longer listed if the caller knows
+    /// the admission at which it was `reaped`.
+    ///
+    /// # Errors
+    /// When it is this node, or unknown.
+    pub fn remove_known(
+        &mut self,
+        now: Instant,
+        name: &NodeName,
+        reaped: Option<Admission>,
+    ) -> Result<Removal, ForceLeaveError> {
         let (id, roster) = (name.id(), &self.shared.roster);
         if id == self.shared.local.id() {
             return Err(ForceLeaveError::Myself);
@@ -38,7 +52,11 @@ impl Engine {
         let life = member
             .or(unseen.map(|entry| entry.standing.life))
             .max(voter);
-        let life = life.ok_or(ForceLeaveError::NotInCluster)?;
+        let reaped = reaped.map(|admission| Life {
+            admission,
+            ..Life::ZERO
+        });
+        let life = life.or(reaped).ok_or(ForceLeaveError::NotInCluster)?;
         if election.is_some_and(|election| election.votes_on_removal(id)) {
             self.vote(now, |election, fleet| election.dismiss(fleet, id, life));
             return Ok(Removal::Pending);
