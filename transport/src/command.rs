@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use convoke_core::output::{ForceLeaveError, JoinError, LeaveError, TagsError};
 use convoke_core::voting::{Bootstrap, Removal};
-use convoke_core::{Departure, NodeName, Target};
+use convoke_core::{ClusterId, Departure, NodeName, Target};
 use tokio::sync::oneshot;
 
+use crate::absent::Absentees;
 use crate::storage::writer::StateWriter;
 
 /// Where the outcome of a command goes.
@@ -41,6 +42,10 @@ pub(crate) enum Command {
     ConcedeName,
     /// Discovery found an address.
     Propose(Target),
+    /// List the members that are not running.
+    ListAbsent(Reply<Absentees>),
+    /// Record the absent members that others in this cluster know, and list all.
+    LearnAbsent(ClusterId, Absentees, Reply<Absentees>),
     /// Write a checkpoint. The writer reports the result.
     Persist(Reply<StateWriter>),
 }

@@ -10,6 +10,7 @@
 //! handles queued inputs before expired timers, and after a stall it first lets the socket readers
 //! catch up, so a local delay is not mistaken for a peer's failure.
 
+pub(crate) mod absent;
 mod callbacks;
 mod commands;
 mod outputs;
@@ -27,6 +28,7 @@ use futures_util::FutureExt;
 use tokio::sync::mpsc;
 
 use crate::crash_hints::Observer;
+use crate::driver::absent::AbsentRecord;
 use crate::driver::callbacks::CallbackRunner;
 use crate::driver::replies::Replies;
 use crate::driver::seeds::Seeds;
@@ -67,6 +69,7 @@ pub(crate) struct Driver {
     seeds: Seeds,
     publisher: Publisher,
     checkpointer: Checkpointer,
+    absent: AbsentRecord,
     caller: CallbackRunner,
     deadline: Option<Instant>,
     swept: Instant,
@@ -82,6 +85,7 @@ impl Driver {
         engine: Engine,
         publisher: Publisher,
         checkpointer: Checkpointer,
+        absent: AbsentRecord,
         options: &Options,
     ) -> Self {
         let checker = Arc::new(PeerChecker::new(shared.clone(), options.network.clone()));
@@ -102,6 +106,7 @@ impl Driver {
             checker,
             publisher,
             checkpointer,
+            absent,
             deadline: None,
             lease,
             asked: removals::Asked::default(),

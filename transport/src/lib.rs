@@ -36,6 +36,7 @@
 //! | [`diagnose`], [`why`] | Connectivity checks and the failure detector's decision log |
 //! | [`network`], [`faults`] | Custom sockets and fault injection for tests |
 
+mod absent;
 mod address;
 pub mod ca;
 mod command;

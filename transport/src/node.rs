@@ -2,6 +2,7 @@
 //!
 //! Reads use published snapshots and never wait. Changes are queued for the protocol task.
 
+mod absent;
 mod bind;
 mod credentials;
 pub(crate) mod discovery;
@@ -210,7 +211,7 @@ impl Node {
         Ok(())
     }
 
-    /// Removes a member from the cluster, running or not. It stays out until it joins anew. Returns
+    /// Removes a member, running, stopped or reaped. It stays out until it joins anew. Returns
     /// when the removal is on this node's disk (see [`Node::flush`]) and under way to the others.
     /// Where there are none
     /// ([`View::size`] is 1), it is told to them once they are met, unless this node leaves first.

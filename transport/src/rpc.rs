@@ -1,12 +1,15 @@
 //! Requests between nodes, on a separate port: one request and one response per stream.
 //!
 //! Requests are answered from published snapshots and the credential files, so they never delay the driver.
+//! Only the list of absent members is read from the driver.
 
+mod absent;
 mod client;
 mod credentials;
 mod server;
 mod wire;
 
+pub(crate) use absent::Answer;
 pub(crate) use client::{RpcClient, address, connect};
 pub(crate) use credentials::running_digest;
 pub(crate) use server::serve;

@@ -4,6 +4,7 @@
 //! [`mod@file`] defines the format. The driver never waits for the disk, an incarnation is never
 //! reused after a crash, and a vote is sent only once it is durable.
 
+pub(crate) mod absent;
 pub(crate) mod checkpoint;
 mod damaged;
 mod data_dir;

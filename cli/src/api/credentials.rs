@@ -60,6 +60,9 @@ pub(crate) struct Rotation {
     pub(crate) resumed: bool,
     /// Members that a forced rotation locked out.
     pub(crate) skipped: Vec<RotationObstacle>,
+    /// Why further members, whose names are not known, may be locked out.
+    #[serde(default)]
+    pub(crate) warnings: Vec<String>,
     /// Why the rotation failed.
     pub(crate) error: Option<String>,
     /// The members that made it fail.
@@ -90,6 +93,9 @@ pub(crate) struct RotationObstacle {
     #[schema(value_type = String)]
     pub(crate) name: NodeName,
     pub(crate) reason: String,
+    /// Whether it is no longer in the member list, as after autoclean.
+    #[serde(default)]
+    pub(crate) reaped: bool,
 }
 
 impl From<CredentialStatus> for Credentials {
@@ -125,6 +131,7 @@ impl Rotation {
             let each = |it: Obstacle| RotationObstacle {
                 name: it.node,
                 reason: it.reason,
+                reaped: it.reaped,
             };
             obstacles.into_iter().map(each).collect()
         };
@@ -134,6 +141,7 @@ impl Rotation {
                 self.fingerprint = Some(rotated.fingerprint);
                 self.resumed = rotated.resumed;
                 self.skipped = convert(rotated.skipped);
+                self.warnings = rotated.warnings;
             }
             Err(error) => {
                 self.state = RotationState::Failed;

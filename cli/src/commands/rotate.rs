@@ -77,6 +77,9 @@ fn conclude(rotation: &Rotation, json: bool, out: &mut dyn Write) -> anyhow::Res
             escape::line(&member.reason)
         )?;
     }
+    for warning in &rotation.warnings {
+        writeln!(out, "Warning: {}", escape::line(warning))?;
+    }
     let fingerprint = escape::line(rotation.fingerprint.as_deref().unwrap_or_default());
     Ok(writeln!(
         out,

@@ -22,7 +22,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
                 "events",
                 "file_watch",
             ],
-            &["address", "security"],
+            &["absent", "address", "security"],
             &["faults", "identity", "peer", "stats"],
             &["ca", "error", "keeper", "options", "reachability", "view"],
             &["storage", "why"],

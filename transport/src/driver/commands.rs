@@ -22,7 +22,7 @@ impl Driver {
                 Ok(()) => self.replies.await_leave(departure, reply),
                 Err(error) => answer(reply, Err(error)),
             },
-            Command::ForceLeave(name, reply) => match self.engine.remove(now, &name) {
+            Command::ForceLeave(name, reply) => match self.remove(now, &name) {
                 Ok(Removal::Pending) => self.replies.await_removal(name, reply),
                 Ok(removal) => {
                     self.drain();
@@ -60,11 +60,21 @@ impl Driver {
                 self.seeds.propose(&target, now);
                 self.engine.propose(now, target);
             }
+            Command::ListAbsent(reply) => answer(reply, self.absent.list(&self.engine)),
+            Command::LearnAbsent(cluster, theirs, reply) => {
+                answer(reply, self.absent.learn(&self.engine, cluster, theirs));
+            }
             Command::Persist(reply) => {
                 self.checkpointer.write(&self.engine);
                 answer(reply, self.checkpointer.writer());
             }
         }
+    }
+
+    fn remove(&mut self, now: Instant, name: &NodeName) -> Result<Removal, ForceLeaveError> {
+        let absent = self.absent.list(&self.engine);
+        let reaped = absent.get(name.id()).map(|entry| entry.admission);
+        self.engine.remove_known(now, name, reaped)
     }
 
     pub(super) fn end_removal(

@@ -39,6 +39,7 @@ impl Driver {
                 Output::Changed(id) => {
                     has_changed = true;
                     self.checkpointer.on_members(&self.engine, now);
+                    self.absent.on_changed(&self.engine, id);
                     self.publisher.on_changed(&self.engine, id);
                 }
                 Output::Timeout(deadline) => {
@@ -58,6 +59,7 @@ impl Driver {
         if has_changed {
             self.observer.watch(&self.engine.watched(now));
         }
+        self.absent.store();
         self.seeds.publish(&self.shared.seed_failures);
         self.publisher.publish(&self.engine, now);
         // Whoever waits for a join or a leave finds it in the view.
@@ -83,6 +85,9 @@ impl Driver {
                 if self.seeds.lists(member.address) {
                     self.update_bootstrap(now);
                 }
+            }
+            Event::MemberForgotten(member) => {
+                self.absent.on_reaped(member, self.shared.clock.wall(now));
             }
             Event::MemberSuspected(_) => self.dials.expect_silence(now),
             // Another try at it is to be a fresh connection: an old one would be backing off.
@@ -151,6 +156,7 @@ impl Driver {
             }
             Signal::Membership(membership) => {
                 self.checkpointer.on_membership(&self.engine, &membership);
+                self.absent.on_cluster(membership.cluster);
                 let is_joining = self.replies.is_joining();
                 self.publisher.on_membership(&membership, is_joining);
                 self.publisher.on_whole_changed();

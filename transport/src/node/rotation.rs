@@ -3,6 +3,10 @@
 //! The leader keeps no state. Every run generates a fresh secret and finally retires all others, so
 //! running it again completes an interrupted rotation, and a member removed since then learns
 //! nothing that stays valid.
+//!
+//! Invariant: a node that was admitted and not removed either gets the new secret or is named in
+//! the outcome, provided that a member that takes part lists it or has it in its record of
+//! [absent members](crate::absent). Every survey asks all of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,13 +17,15 @@ use tokio::time::{sleep, timeout};
 
 use super::Node;
 use super::credentials::{ASKED_MAX, RENEW_SPREAD};
+use crate::absent::{Absentees, RECORDED_MAX};
+use crate::command::Command;
 use crate::error::RpcError;
 use crate::identity::fingerprint;
 use crate::keeper::{Step, StepError};
-use crate::rpc::running_digest;
+use crate::rpc::{Answer, running_digest};
 use crate::secret::Secret;
 use crate::security::{CredentialStatus, Mode, Obstacle, Progress, Rotated, RotationError, Stage};
-use crate::view::{MemberState, MemberView};
+use crate::view::{MemberView, View};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const REQUEST_ATTEMPTS: u32 = 4;
@@ -33,6 +39,8 @@ const SURVEY_DELAY: Duration = Duration::from_millis(500);
 const DRAIN_WAIT: Duration = Duration::from_secs(60);
 /// A reason may quote a member.
 const REASON_CHARS_MAX: usize = 400;
+const OLD_MEMBERS_WARNING: &str = "members that run release 0.1.1 do not report reaped members: \
+    a node that only they remember is locked out without being named";
 
 /// The members that take part, as they last answered.
 type Survey = Vec<(MemberView, CredentialStatus)>;
@@ -42,6 +50,10 @@ struct Rotation<'a, F> {
     force: bool,
     report: F,
     skipped: BTreeMap<NodeName, Obstacle>,
+    /// Whether a member could not be asked for reaped members.
+    has_old_members: bool,
+    /// Whether a record of absent members was full.
+    has_overflow: bool,
 }
 
 impl Node {
@@ -49,6 +61,9 @@ impl Node {
     /// membership. Calls in progress get 60 s to finish before the former secret is retired. Every
     /// member needs [`Secrets::File`](crate::security::Secrets::File), in a writable
     /// directory. `report` is called as members complete each stage.
+    ///
+    /// A member that is not running stops the rotation, even after autoclean, until it returns or is
+    /// [removed](Node::force_leave).
     ///
     /// With `force`, members that are down, unreachable, too old or unable to store the secret are
     /// left out, and so locked out. It also waives the quorum check. A member that drops out during
@@ -82,6 +97,8 @@ impl Node {
             force,
             report,
             skipped: BTreeMap::new(),
+            has_old_members: false,
+            has_overflow: false,
         };
         rotation.run().await
     }
@@ -101,6 +118,22 @@ impl Node {
         if timeout(DRAIN_WAIT, drained).await.is_err() {
             tracing::warn!(node = %self.name(), "calls still use the former secret after {DRAIN_WAIT:?}: retiring it will interrupt them");
         }
+    }
+
+    /// A member's status, its digest of the running members, and the absent members that it knows.
+    async fn survey_member(
+        &self,
+        view: &View,
+        member: &MemberView,
+        known: u64,
+    ) -> Result<(CredentialStatus, u64, Answer), RpcError> {
+        let rpc = &self.0.rpc;
+        let (status, digest) = rpc.credentials(view, member, REQUEST_TIMEOUT).await?;
+        let absent = match member.name == *self.name() {
+            true => Answer::Listed(Absentees::default()),
+            false => rpc.absent(view, member, known, REQUEST_TIMEOUT).await?,
+        };
+        Ok((status, digest, absent))
     }
 
     /// Repeats a request while it fails for a reason that may pass.
@@ -153,11 +186,14 @@ impl<F: FnMut(Progress)> Rotation<'_, F> {
         let survey = self
             .stage(Stage::Retire, &Step::Retire(new.clone()), survey)
             .await?;
+        let mut warnings = Vec::from_iter(self.has_overflow.then(overflow_warning));
+        warnings.extend(self.has_old_members.then(|| OLD_MEMBERS_WARNING.to_owned()));
         Ok(Rotated {
             fingerprint: new,
             members: survey.len(),
             resumed,
             skipped: self.skipped.into_values().collect(),
+            warnings,
         })
     }
 
@@ -230,7 +266,7 @@ impl<F: FnMut(Progress)> Rotation<'_, F> {
         for _ in 0..SURVEYS_MAX {
             let survey;
             (survey, differing) = self.survey_once(stage).await?;
-            if differing.is_empty() || !matches!(stage, Stage::Check | Stage::Install) {
+            if differing.is_empty() || !needs_agreement(stage) {
                 return Ok(survey);
             }
             sleep(SURVEY_DELAY).await;
@@ -243,55 +279,57 @@ impl<F: FnMut(Progress)> Rotation<'_, F> {
         stage: Stage,
     ) -> Result<(Survey, Vec<Obstacle>), RotationError> {
         let (node, view) = (self.node, &self.node.view());
-        let absent = |name| {
-            obstacle(
-                name,
-                "is not running: start it, or remove it with `convoke cluster force-leave`",
-            )
-        };
-        let unmet = view
-            .quorum_status()
-            .voters()
-            .filter(|name| view.member(name).is_none());
-        // A removed member is a voter until the others have voted it out.
-        let unmet = unmet.filter(|_| !view.quorum());
-        let stopped = view
-            .members()
-            .filter(|it| matches!(it.state, MemberState::Failed | MemberState::Left));
-        let mut obstacles: Vec<_> = stopped
-            .map(|it| &it.name)
-            .chain(unmet)
-            .map(absent)
-            .collect();
+        let stopped = || RotationError::Refused("this node has stopped".into());
+        let own = node.command(Command::ListAbsent).await;
+        let known = own.ok_or_else(stopped)?.digest();
         let running = view
             .members()
             .filter(|it| it.state.is_running() && !self.skipped.contains_key(&it.name));
         let running: Vec<_> = running.cloned().collect();
         let ask = |member: MemberView| async move {
-            let ask = || node.0.rpc.credentials(view, &member, REQUEST_TIMEOUT);
+            let ask = || node.survey_member(view, &member, known);
             (node.ask_member(&member, ask).await, member)
         };
-        let answers: Vec<_> = stream::iter(running)
-            .map(ask)
-            .buffer_unordered(ASKED_MAX)
-            .collect()
-            .await;
+        let mut answers = stream::iter(running).map(ask).buffer_unordered(ASKED_MAX);
         let (mut survey, mut differing, own) = (Vec::new(), Vec::new(), running_digest(view));
-        for (answer, member) in answers {
-            match answer {
-                Err(reason) => obstacles.push(obstacle(&member.name, reason)),
-                Ok((status, _)) if !status.secret_writable => {
-                    obstacles.push(obstacle(&member.name, StepError::NoFile));
+        let (mut obstacles, mut theirs) = (listed_absent(view), Absentees::default());
+        while let Some((answer, member)) = answers.next().await {
+            let (status, digest, absent) = match answer {
+                Ok(answer) => answer,
+                Err(reason) => {
+                    obstacles.push(obstacle(&member.name, reason));
+                    continue;
                 }
-                Ok((status, digest)) => {
-                    let reason =
-                        "has a different member list: wait until the cluster has converged";
-                    differing.extend((digest != own).then(|| obstacle(&member.name, reason)));
-                    survey.push((member, status));
-                }
+            };
+            let differs = digest != own || matches!(absent, Answer::NotAMember);
+            match absent {
+                Answer::Listed(list) => theirs.merge(list),
+                Answer::TooOld => self.has_old_members = true,
+                Answer::NotAMember => {}
+            }
+            if status.secret_writable {
+                let reason = "has a different member list: wait until the cluster has converged";
+                differing.extend(differs.then(|| obstacle(&member.name, reason)));
+                survey.push((member, status));
+            } else {
+                obstacles.push(obstacle(&member.name, StepError::NoFile));
             }
         }
+        let learn = |reply| Command::LearnAbsent(view.cluster_id(), theirs, reply);
+        let absent = node.command(learn).await.ok_or_else(stopped)?;
+        // While the lists differ, a member that this node does not list may be running.
+        let is_repeated = needs_agreement(stage) && !differing.is_empty();
+        if !is_repeated || (!self.force && !obstacles.is_empty()) {
+            obstacles.extend(unlisted_absent(view, &absent));
+        }
         self.skip(stage, obstacles)?;
+        self.has_overflow |= absent.overflow.is_some();
+        if self.has_overflow && !self.force && stage == Stage::Check {
+            return Err(RotationError::Refused(format!(
+                "{}. Use --force to continue",
+                overflow_warning()
+            )));
+        }
         Ok((survey, differing))
     }
 
@@ -320,6 +358,43 @@ impl<F: FnMut(Progress)> Rotation<'_, F> {
     }
 }
 
+/// Whether the secret has yet to be sent.
+fn needs_agreement(stage: Stage) -> bool {
+    matches!(stage, Stage::Check | Stage::Install)
+}
+
+/// Failed and left members, and voters that this node has not met.
+fn listed_absent(view: &View) -> Vec<Obstacle> {
+    let stopped = view.members().filter(|it| !it.state.is_running());
+    let names = stopped.map(|it| &it.name).chain(unmet_voters(view));
+    let reason = "is not running: start it, or remove it with `convoke cluster force-leave`";
+    names.map(|name| obstacle(name, reason)).collect()
+}
+
+fn unlisted_absent(view: &View, absent: &Absentees) -> Vec<Obstacle> {
+    let unmet: BTreeSet<_> = unmet_voters(view).collect();
+    let names = absent.iter().map(|it| &it.name);
+    let names = names.filter(|name| view.member(name).is_none() && !unmet.contains(name));
+    let reason = "is no longer listed but may come back: start it, or remove it with `convoke cluster force-leave`";
+    let reaped = |name| Obstacle {
+        reaped: true,
+        ..obstacle(name, reason)
+    };
+    names.map(reaped).collect()
+}
+
+fn unmet_voters(view: &View) -> impl Iterator<Item = &NodeName> {
+    // A removed member is a voter until the others have voted it out.
+    let voters = view.quorum_status().voters();
+    voters.filter(|name| !view.quorum() && view.member(name).is_none())
+}
+
+fn overflow_warning() -> String {
+    format!(
+        "more than {RECORDED_MAX} members were absent at once: the oldest are no longer recorded, so a rotation locks them out without naming them"
+    )
+}
+
 fn obstacle(node: &NodeName, reason: impl std::fmt::Display) -> Obstacle {
     Obstacle {
         node: node.clone(),
@@ -329,6 +404,7 @@ fn obstacle(node: &NodeName, reason: impl std::fmt::Display) -> Obstacle {
             .filter(|c| !c.is_control())
             .take(REASON_CHARS_MAX)
             .collect(),
+        reaped: false,
     }
 }
 

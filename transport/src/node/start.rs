@@ -16,14 +16,15 @@ use tokio::sync::{Mutex, mpsc};
 
 use crate::crash_hints::Listener;
 use crate::driver::Driver;
+use crate::driver::absent::AbsentRecord;
 use crate::driver::seeds::name_seeds;
 use crate::error::{StartError, TagsError};
 use crate::events::Subscription;
 use crate::identity::{GOSSIP_ALPN, RPC_ALPN};
 use crate::network::metered::{Metered, Traffic};
 use crate::node::bind::{Ports, Sockets};
-use crate::node::credentials;
 use crate::node::monitor::{Monitor, is_taken};
+use crate::node::{absent, credentials};
 use crate::options::Options;
 use crate::port_map::PortMap;
 use crate::quic::accept;
@@ -33,6 +34,7 @@ use crate::rpc;
 use crate::runtime::random;
 use crate::runtime::tasks::Tasks;
 use crate::services;
+use crate::storage::absent::{AbsentWriter, StoredAbsentees};
 use crate::storage::checkpoint::Checkpointer;
 use crate::storage::file::{Store, StoredState};
 use crate::storage::kv_log::{KvLog, Opened};
@@ -77,7 +79,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     }
     let keeper = credentials::open(&options).await?;
     let (mut store, remembered) = open_store(&options).await?;
-    let (tags, kv, mut warnings) = open_service_files(&options).await?;
+    let (tags, kv, reaped, mut warnings) = open_other_files(&options).await?;
     warnings.extend(store.as_mut().and_then(|store| store.warning.take()));
     options.tags = tags.tags();
     options.engine.crash_hints &= options.network.carries_tcp();
@@ -144,7 +146,20 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
         services.acceptor(),
     ));
     let writer = checkpointer.writer();
-    let driver = Driver::new(shared.clone(), engine, publisher, checkpointer, &options);
+    let start_writer = |dir| AbsentWriter::start(dir, &shared.tasks, shared.disk.clone());
+    let absent_writer = options.data_dir.clone().map(start_writer);
+    let record = AbsentRecord::new(shared.clone(), &engine, reaped, absent_writer);
+    let driver = Driver::new(
+        shared.clone(),
+        engine,
+        publisher,
+        checkpointer,
+        record,
+        &options,
+    );
+    shared
+        .tasks
+        .spawn(absent::follow(shared.clone(), published.clone()));
     shared.tasks.spawn(credentials::maintain(shared.clone()));
     let hints = options.engine.crash_hints.then(|| Listener::start(&shared));
     Monitor::spawn(&shared, options.network, &ports, hints.clone());
@@ -204,20 +219,23 @@ async fn open_store(options: &Options) -> Result<(Option<Store>, Option<StoredSt
     Ok((Some(store), remembered))
 }
 
-/// Reads the stored tags and the key-value log, and returns warnings about them.
-async fn open_service_files(
+/// Reads the stored tags, the key-value log and the reaped members, and returns warnings about them.
+async fn open_other_files(
     options: &Options,
-) -> Result<(StoredTags, Option<Opened>, Vec<String>), StartError> {
+) -> Result<(StoredTags, Option<Opened>, StoredAbsentees, Vec<String>), StartError> {
     let (dir, configured) = (options.data_dir.clone(), options.tags.clone());
     let open = move || {
         let (mut tags, warning) = StoredTags::open(dir.as_deref(), configured)?;
         let kv = dir.as_deref().map(KvLog::open).transpose()?;
         let mut warnings = Vec::from_iter(kv.as_ref().and_then(|kv| kv.warning.clone()));
         warnings.extend(warning);
+        let reaped = dir.as_deref().map(StoredAbsentees::read).transpose()?;
+        let (reaped, warning) = reaped.unwrap_or_default();
+        warnings.extend(warning);
         if !tags_fit(&tags.tags()) {
             warnings.push(tags.discard_as_too_large());
         }
-        Ok((tags, kv, warnings))
+        Ok((tags, kv, reaped, warnings))
     };
     match options.data_dir {
         Some(_) => tokio::task::spawn_blocking(open)

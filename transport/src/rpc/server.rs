@@ -10,8 +10,8 @@ use quinn::{RecvStream, SendStream, VarInt};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::credentials;
 use super::wire::{MESSAGE_BYTES_MAX, Request, Response};
+use super::{absent, credentials};
 use crate::identity::SERVICES_ALPN;
 use crate::quic::accept::authenticate;
 use crate::quic::hello;
@@ -120,6 +120,12 @@ async fn respond(
             credentials::rotate(shared, &view, peer, cluster, step).await
         }
         Ok(Request::Draining) => credentials::draining(shared, &view),
+        Ok(Request::Absent { known, after }) => {
+            let Some(response) = absent::page(shared, &view, peer, known, after).await else {
+                return;
+            };
+            response
+        }
         Err(_) => Response::Unknown,
     };
     let bytes = postcard::to_stdvec(&response).expect("a response is plain data");

@@ -4,10 +4,11 @@
 
 use std::net::SocketAddr;
 
-use convoke_core::{ClusterId, Fingerprint, NodeName};
+use convoke_core::{ClusterId, Fingerprint, NodeId, NodeName};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::absent::Absentees;
 use crate::keeper::{Step, StepError};
 use crate::security::CredentialStatus;
 
@@ -28,6 +29,9 @@ pub(super) enum Request {
     Rotate { cluster: ClusterId, step: Step },
     /// Whether the node still has connections with a former certificate. Since 0.1.2.
     Draining,
+    /// The members that are not running, from the first id `after` this one. None are sent if the
+    /// digest of all equals `known`. Since 0.1.2.
+    Absent { known: u64, after: Option<NodeId> },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,6 +70,12 @@ pub(super) enum Response {
         cluster: ClusterId,
         connections: u64,
     },
+    /// The answer to [`Request::Absent`]. There is no page for a caller that is not a running member.
+    Absent {
+        cluster: ClusterId,
+        page: Option<Absentees>,
+        has_more: bool,
+    },
 }
 
 impl Response {
@@ -77,6 +87,7 @@ impl Response {
             | Self::Credentials { cluster, .. }
             | Self::Rotate { cluster, .. }
             | Self::Draining { cluster, .. }
+            | Self::Absent { cluster, .. }
             | Self::Why { cluster, .. }
             | Self::Service { cluster, .. } => Some(*cluster),
         }
@@ -110,6 +121,12 @@ pub(crate) fn fuzz_seeds() -> Vec<Vec<u8>> {
     ];
     let requests = steps.map(|step| postcard::to_stdvec(&Request::Rotate { cluster, step }));
     let (running, status, result) = (1, Box::default(), Err(StepError::Failed(text())));
+    let mut page = Absentees::default();
+    page.insert(crate::absent::Absentee {
+        name: "a@192.0.2.1".parse().expect("a valid name"),
+        admission: convoke_core::Admission(1),
+        listed: 1,
+    });
     let responses = [
         Response::Credentials {
             cluster,
@@ -120,6 +137,11 @@ pub(crate) fn fuzz_seeds() -> Vec<Vec<u8>> {
         Response::Draining {
             cluster,
             connections: 1,
+        },
+        Response::Absent {
+            cluster,
+            page: Some(page),
+            has_more: true,
         },
     ];
     let responses = responses.iter().map(postcard::to_stdvec);

@@ -42,6 +42,8 @@ pub struct Obstacle {
     pub node: NodeName,
     /// Why not, and what to do. May contain text from that member.
     pub reason: String,
+    /// Whether it is no longer in the member list, as after autoclean.
+    pub reaped: bool,
 }
 
 /// A completed rotation.
@@ -56,6 +58,8 @@ pub struct Rotated {
     pub resumed: bool,
     /// Members that a forced rotation left out. They are locked out until they get the new secret.
     pub skipped: Vec<Obstacle>,
+    /// Reasons why further members, whose names are not known, may be locked out.
+    pub warnings: Vec<String>,
 }
 
 /// Why a rotation stopped. The members that took part can still authenticate each other, and

@@ -10,8 +10,9 @@ use crate::error::{StoreError, failed};
 const LOCK: &str = "lock";
 const LOCK_BYTES_MAX: u64 = 16;
 /// How the names of a node's other files begin.
-const OWN_PREFIXES: [&str; 7] = [
+const OWN_PREFIXES: [&str; 8] = [
     "state.json",
+    "absent.json",
     "kv.log",
     "kv-backup-",
     "tags.json",

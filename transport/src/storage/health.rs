@@ -21,11 +21,12 @@ pub(crate) enum DataFile {
     State,
     Keys,
     Tags,
+    Absent,
 }
 
 /// The state of the writes to each [`DataFile`]. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct DiskHealth(Arc<Mutex<[Writes; 3]>>);
+pub(crate) struct DiskHealth(Arc<Mutex<[Writes; 4]>>);
 
 #[derive(Debug, Default)]
 struct Writes {
@@ -45,13 +46,14 @@ pub(crate) struct Write {
 }
 
 impl DataFile {
-    const ALL: [Self; 3] = [Self::State, Self::Keys, Self::Tags];
+    const ALL: [Self; 4] = [Self::State, Self::Keys, Self::Tags, Self::Absent];
 
     pub(super) const fn name(self) -> &'static str {
         match self {
             Self::State => "state.json",
             Self::Keys => "kv.log",
             Self::Tags => "tags.json",
+            Self::Absent => "absent.json",
         }
     }
 }
@@ -86,7 +88,7 @@ impl DiskHealth {
         self.lock()[file as usize].problem(file)
     }
 
-    fn lock(&self) -> MutexGuard<'_, [Writes; 3]> {
+    fn lock(&self) -> MutexGuard<'_, [Writes; 4]> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

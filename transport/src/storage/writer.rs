@@ -168,7 +168,7 @@ impl<T> WriteTask<T> {
 }
 
 /// Runs a blocking write. One that panics or is cancelled has failed.
-async fn attempt(
+pub(super) async fn attempt(
     tasks: &Tasks,
     file: PathBuf,
     write: impl FnOnce() -> Result<(), StoreError> + Send + 'static,

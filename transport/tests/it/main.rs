@@ -1,5 +1,6 @@
 //! Integration tests of the embeddable node, over real sockets.
 
+mod absent;
 mod acknowledging;
 mod commands;
 mod common;

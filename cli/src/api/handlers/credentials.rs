@@ -68,6 +68,7 @@ async fn lead(service: Service, force: bool) {
         Ok(rotated) => {
             let (fingerprint, skipped) = (&rotated.fingerprint, rotated.skipped.len());
             info!(%fingerprint, members = rotated.members, skipped, "rotated the secret");
+            rotated.warnings.iter().for_each(|text| warn!("{text}"));
         }
         Err(error) => warn!("{error}"),
     }

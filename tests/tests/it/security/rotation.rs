@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use convoke_tests::{Fleet, Node, eventually, run};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{DEADLINE, convoke, credentials, read, replace, wait_for_credentials};
 
 /// Nodes that each have their own copy of the secret, and the paths of the copies.
-fn cluster<const N: usize>(fleet: &Fleet) -> ([Node; N], [PathBuf; N]) {
+fn cluster<const N: usize>(fleet: &Fleet, autoclean: &str) -> ([Node; N], [PathBuf; N]) {
     let secret = convoke(fleet, "secret generate");
     let files: [_; N] = std::array::from_fn(|n| fleet.folder().join(format!("secret{n}")));
     let nodes: [_; N] = std::array::from_fn(|n| {
@@ -18,6 +18,7 @@ fn cluster<const N: usize>(fleet: &Fleet) -> ([Node; N], [PathBuf; N]) {
             .args(&["--log-level", "trace,quinn=info,quinn_proto=info"]);
         launch
             .env("CONVOKE_SECURITY_SECRET_FILE", format!("secret{n}"))
+            .env("CONVOKE_CLUSTER_AUTOCLEAN", autoclean)
             .start()
     });
     nodes[1..]
@@ -31,7 +32,7 @@ fn cluster<const N: usize>(fleet: &Fleet) -> ([Node; N], [PathBuf; N]) {
 #[test]
 fn a_removed_node_is_locked_out_and_no_secret_is_ever_printed() {
     let fleet = Fleet::new();
-    let (nodes, files) = cluster::<3>(&fleet);
+    let (nodes, files) = cluster::<3>(&fleet, "5m");
     let (old, [leader, member, removed]) = (read(&files[0]), &nodes);
     leader
         .convoke(&["cluster", "force-leave", &removed.name])
@@ -78,7 +79,7 @@ fn a_removed_node_is_locked_out_and_no_secret_is_ever_printed() {
 #[test]
 fn a_failed_member_blocks_the_rotation_and_force_locks_it_out() {
     let fleet = Fleet::new();
-    let (mut nodes, files) = cluster::<3>(&fleet);
+    let (mut nodes, files) = cluster::<3>(&fleet, "5m");
     let old = read(&files[0]);
     nodes[2].kill();
     nodes[..2]
@@ -108,10 +109,83 @@ fn a_failed_member_blocks_the_rotation_and_force_locks_it_out() {
     Node::wait_until_one_within(&nodes.each_ref(), DEADLINE);
 }
 
+/// The members that stop a rotation, each with whether it was reaped. Waits for quorum.
+fn blockers(leader: &Node) -> Value {
+    leader.convoke(&["health", "--wait", "50s"]).expect_code(0);
+    let run = leader.convoke(&["secret", "rotate", "--json"]);
+    let rotation: Value = run.expect_code(1).stdout.parse().expect("JSON");
+    let blocked = rotation["blocked"].as_array().expect("a list").iter();
+    blocked
+        .map(|it| json!([it["name"], it["reaped"]]))
+        .collect()
+}
+
+fn wait_until_reaped(nodes: &[Node], name: &str) {
+    eventually("the member is reaped", DEADLINE, || {
+        let lists = |node: &&Node| node.view().members.iter().any(|it| it.name == name);
+        nodes
+            .iter()
+            .find(lists)
+            .map_or(Ok(()), |it| Err(it.name.clone()))
+    });
+}
+
+#[test]
+fn reaped_members_are_named_across_restarts_until_they_are_removed() {
+    let fleet = Fleet::new();
+    let (mut nodes, files) = cluster::<5>(&fleet, "10s");
+    let (old, stopped, killed) = (
+        read(&files[0]),
+        nodes[3].name.clone(),
+        nodes[4].name.clone(),
+    );
+    nodes[3].terminate();
+    nodes[4].kill();
+    wait_until_reaped(&nodes[..3], &stopped);
+    wait_until_reaped(&nodes[..3], &killed);
+    Node::wait_until_voters(&nodes[..3]);
+    let both = json!([[stopped, true], [killed, true]]);
+    assert_eq!(blockers(&nodes[0]), both);
+
+    nodes[..3].iter_mut().for_each(Node::kill);
+    std::fs::remove_dir_all(nodes[2].data_dir()).unwrap();
+    nodes[..3].iter_mut().for_each(Node::restart);
+    nodes[0]
+        .convoke(&["health", "--wait", "50s"])
+        .expect_code(0);
+    nodes[2].join(&nodes[0].name);
+    Node::wait_until_one(&[&nodes[0], &nodes[1], &nodes[2]]);
+    assert_eq!(blockers(&nodes[2]), both);
+    assert!(files.iter().all(|file| read(file) == old));
+
+    // A removal holds on every member, and against the node's return.
+    nodes[2]
+        .convoke(&["cluster", "force-leave", &killed])
+        .expect_code(0);
+    eventually("the removal has spread", DEADLINE, || {
+        let found = blockers(&nodes[1]);
+        (found == json!([[stopped, true]]))
+            .then_some(())
+            .ok_or(found.to_string())
+    });
+    nodes[4].restart();
+    nodes[4].wait_for_log(&["removed from its cluster"]);
+
+    let forced = nodes[1].convoke(&["secret", "rotate", "--force"]);
+    let report = &forced.expect_code(0).stdout;
+    assert!(report.contains(&format!("Locked out: {stopped}")) && !report.contains(&killed));
+    nodes[3].restart();
+    nodes[3].wait_for_log(&["refused", "secret"]);
+    assert!(nodes[3].ready().is_err());
+    replace(&files[3], read(&files[0]));
+    Node::wait_until_one_within(&Vec::from_iter(&nodes[..4]), DEADLINE);
+    nodes[0].convoke(&["secret", "rotate"]).expect_code(0);
+}
+
 #[test]
 fn three_edits_of_the_file_rotate_the_secret_while_nodes_lag_behind() {
     let fleet = Fleet::new();
-    let (nodes, files) = cluster::<2>(&fleet);
+    let (nodes, files) = cluster::<2>(&fleet, "5m");
     let (old, new) = (read(&files[0]), convoke(&fleet, "secret generate"));
     for content in [format!("{old}{new}"), format!("{new}{old}"), new] {
         for (node, file) in nodes.iter().zip(&files) {

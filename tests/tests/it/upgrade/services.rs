@@ -86,6 +86,9 @@ fn each_version_leads_a_secret_rotation_of_a_mixed_cluster() {
     for leader in &nodes {
         wait_until_healthy(&nodes);
         let rotated = json(&leader.convoke(&["secret", "rotate", "--json"]));
+        if leader.name == nodes[0].name {
+            assert!(rotated["warnings"][0].as_str().unwrap().contains("0.1.1"));
+        }
         for node in &nodes {
             crate::security::wait_for_credentials(node, |credentials| {
                 credentials["secrets"] == serde_json::json!([rotated["fingerprint"]])

@@ -1,0 +1,134 @@
+//! Keeps this node's record of reaped members in step with the engine.
+
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use convoke_core::output::MemberEvent;
+use convoke_core::voting::Removal;
+use convoke_core::{ClusterId, Engine, Member, NodeId};
+
+use crate::absent::{Absentee, Absentees, RECORDED_MAX};
+use crate::quic::shared::Shared;
+use crate::storage::absent::{AbsentWriter, StoredAbsentees};
+
+/// The members of the current cluster that the engine no longer lists and that were not removed.
+pub(crate) struct AbsentRecord {
+    shared: Arc<Shared>,
+    cluster: ClusterId,
+    reaped: Absentees,
+    has_changed: bool,
+    /// Absent without a data directory.
+    writer: Option<AbsentWriter>,
+}
+
+impl AbsentRecord {
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        engine: &Engine,
+        stored: StoredAbsentees,
+        writer: Option<AbsentWriter>,
+    ) -> Self {
+        let cluster = engine.membership().cluster;
+        Self {
+            shared,
+            cluster,
+            reaped: stored.of(cluster),
+            has_changed: false,
+            writer,
+        }
+    }
+
+    /// Every member that is not running: reaped, failed, left, or not seen since this node started.
+    pub(super) fn list(&self, engine: &Engine) -> Absentees {
+        self.list_with(engine, Absentees::default())
+    }
+
+    /// Records what other members of `cluster` have listed, and returns the union.
+    pub(super) fn learn(
+        &mut self,
+        engine: &Engine,
+        cluster: ClusterId,
+        theirs: Absentees,
+    ) -> Absentees {
+        if cluster != self.cluster {
+            return self.list(engine);
+        }
+        let all = self.list_with(engine, theirs);
+        let mut reaped = all.clone();
+        reaped.retain(|id| engine.member(id).is_none());
+        self.has_changed |= reaped != self.reaped;
+        self.reaped = reaped;
+        all
+    }
+
+    pub(super) fn on_reaped(&mut self, member: &MemberEvent, at: SystemTime) {
+        let since_1970 = at.duration_since(SystemTime::UNIX_EPOCH);
+        self.reaped.insert(Absentee {
+            name: member.name.clone(),
+            admission: member.life.admission,
+            listed: since_1970.unwrap_or_default().as_secs(),
+        });
+        self.has_changed = true;
+    }
+
+    /// Ends the entry of a member that has returned or was removed.
+    pub(super) fn on_changed(&mut self, engine: &Engine, id: NodeId) {
+        let Some(entry) = self.reaped.get(id) else {
+            return;
+        };
+        if is_running(engine, id) {
+            self.has_changed |= self.reaped.remove(id);
+        } else if engine.removal(&entry.name) == Removal::Done {
+            self.has_changed |= self.reaped.apply_removals(&engine.tombstones());
+        }
+    }
+
+    pub(super) fn on_cluster(&mut self, cluster: ClusterId) {
+        if std::mem::replace(&mut self.cluster, cluster) != cluster {
+            self.has_changed |= std::mem::take(&mut self.reaped) != Absentees::default();
+        }
+    }
+
+    /// Bounds and stores the record, if it has changed.
+    pub(super) fn store(&mut self) {
+        if !std::mem::take(&mut self.has_changed) {
+            return;
+        }
+        if self.reaped.trim() > 0 {
+            let secret = self.shared.keeper.status().secrets.first().cloned();
+            if secret.is_some() && secret != self.reaped.overflow {
+                tracing::warn!(node = %self.shared.name(), "more than {RECORDED_MAX} members are absent, so a secret rotation cannot name them all: force-leave members that are gone for good");
+                self.reaped.overflow = secret;
+            }
+        }
+        if let Some(writer) = &self.writer {
+            writer.write(self.cluster, self.reaped.clone());
+        }
+    }
+
+    fn list_with(&self, engine: &Engine, theirs: Absentees) -> Absentees {
+        let mut all = self.reaped.clone();
+        all.merge(theirs);
+        for known in engine.acquaintances() {
+            if !is_running(engine, known.name.id()) {
+                let life = known.standing.life;
+                all.insert(Absentee {
+                    name: known.name,
+                    admission: life.admission,
+                    // An incarnation begins as the start time in milliseconds.
+                    listed: life.incarnation.0 / 1000,
+                });
+            }
+        }
+        let local = self.shared.name().id();
+        all.retain(|id| id != local && !is_running(engine, id));
+        all.apply_removals(&engine.tombstones());
+        let status = self.shared.keeper.status();
+        all.overflow.take_if(|it| !status.secrets.contains(it));
+        all
+    }
+}
+
+fn is_running(engine: &Engine, id: NodeId) -> bool {
+    engine.member(id).is_some_and(Member::is_present)
+}

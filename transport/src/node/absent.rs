@@ -1,0 +1,125 @@
+//! Copies the record of absent members from node to node, so that it outlives every single disk.
+//!
+//! A node fetches it when it meets a cluster, when it gains quorum, and once an hour. It asks the
+//! member that has run longest, which has seen the most, and a random one.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use convoke_core::NodeName;
+use tokio::sync::oneshot;
+use tokio::time::sleep;
+
+use super::Node;
+use crate::absent::Absentees;
+use crate::command::{Command, Reply};
+use crate::quic::input::Input;
+use crate::quic::shared::Shared;
+use crate::rpc::{Answer, RpcClient};
+use crate::runtime::random;
+use crate::security::Secrets;
+use crate::view::publish::Published;
+use crate::view::{MemberView, View};
+
+/// Time before the first fetch. It doubles after each one that fails.
+const DELAY_MIN: Duration = Duration::from_secs(1);
+const INTERVAL: Duration = Duration::from_secs(3600);
+/// Members that start together spread their fetches over this time for each of them.
+const SPREAD_PER_MEMBER: Duration = Duration::from_millis(50);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+const SOURCES: usize = 2;
+/// Further members are asked in place of those that give no list.
+const ASKED_MAX: usize = 4;
+
+impl Node {
+    /// The members that are not running and were not removed, sorted by name, as far as this node
+    /// knows them. Unlike a [`View`], this includes reaped ones. Empty once the node has stopped.
+    /// Cancel safe.
+    pub async fn absent_members(&self) -> Vec<NodeName> {
+        let absent = self.command(Command::ListAbsent).await.unwrap_or_default();
+        let mut names: Vec<_> = absent.iter().map(|it| it.name.clone()).collect();
+        names.sort();
+        names
+    }
+}
+
+/// Runs until the node ends.
+pub(super) async fn follow(shared: Arc<Shared>, published: Arc<Published>) {
+    loop {
+        let in_cluster = |view: &View| (view.size() > 1).then(|| (view.cluster_id(), view.quorum));
+        let (cluster, mut had_quorum) = published.wait(in_cluster).await;
+        let has_changed = move |view: &View| {
+            let has_gained = !std::mem::replace(&mut had_quorum, view.quorum) && view.quorum;
+            (has_gained || view.size() <= 1 || view.cluster_id() != cluster).then_some(())
+        };
+        tokio::select! {
+            () = fetch_periodically(&shared, &published) => {}
+            () = published.wait(has_changed) => {}
+        }
+    }
+}
+
+async fn fetch_periodically(shared: &Arc<Shared>, published: &Published) {
+    let mut delay = DELAY_MIN;
+    loop {
+        sleep(delay).await;
+        let share = f64::from(u16::from_le_bytes(random())) / f64::from(u16::MAX);
+        let members = published.view.load().size() as f64;
+        sleep(SPREAD_PER_MEMBER.mul_f64(share * members)).await;
+        // A node without a secret file takes no part in rotations.
+        let is_needed = matches!(shared.keeper.settings().secrets, Secrets::File(_));
+        let view = published.view.load_full();
+        let is_done = !is_needed || Box::pin(fetch(shared, &view)).await.is_some();
+        delay = match is_done {
+            true => INTERVAL,
+            false => INTERVAL.min(2 * delay),
+        };
+    }
+}
+
+/// Returns `None` if it has to be repeated.
+async fn fetch(shared: &Arc<Shared>, view: &View) -> Option<()> {
+    // Under overload, handshakes are scarce.
+    if shared.slowdown() > 1 {
+        return None;
+    }
+    let known = ask_driver(shared, Command::ListAbsent).await?.digest();
+    let (rpc, mut theirs) = (RpcClient::new(shared.clone()), Absentees::default());
+    let (mut lists, mut failures) = (0, 0);
+    for member in sources(view) {
+        match rpc.absent(view, member, known, REQUEST_TIMEOUT).await {
+            Ok(Answer::Listed(list)) => {
+                theirs.merge(list);
+                lists += 1;
+            }
+            Ok(Answer::TooOld) => {}
+            Ok(Answer::NotAMember) | Err(_) => failures += 1,
+        }
+        if lists == SOURCES {
+            break;
+        }
+    }
+    let learn = |reply| Command::LearnAbsent(view.cluster_id(), theirs, reply);
+    ask_driver(shared, learn).await?;
+    (failures == 0 || lists == SOURCES).then_some(())
+}
+
+/// The other running member that started first, then random ones.
+fn sources(view: &View) -> Vec<&MemberView> {
+    let is_source = |it: &&MemberView| it.state.is_running() && it.name != *view.local();
+    let mut members: Vec<_> = view.members().filter(is_source).collect();
+    let oldest = members.iter().map(|it| it.profile().instance).min();
+    let salt = u64::from_le_bytes(random());
+    members.sort_by_key(|it| (Some(it.profile().instance) != oldest, it.name.id().0 ^ salt));
+    members.truncate(ASKED_MAX);
+    members
+}
+
+async fn ask_driver(
+    shared: &Shared,
+    command: impl FnOnce(Reply<Absentees>) -> Command,
+) -> Option<Absentees> {
+    let (reply, list) = oneshot::channel();
+    shared.submit(Input::Command(command(reply))).await;
+    list.await.ok()
+}

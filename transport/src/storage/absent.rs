@@ -1,0 +1,93 @@
+//! Reads and writes `absent.json`: the record of reaped members.
+//!
+//! It is a file of its own because older releases erase unknown fields of `state.json`.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use convoke_core::ClusterId;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::health::{DataFile, DiskHealth};
+use super::writer::{RETRY_INTERVAL, attempt};
+use super::{damaged, whole_file};
+use crate::absent::Absentees;
+use crate::error::StoreError;
+use crate::runtime::tasks::Tasks;
+
+const FILE: &str = DataFile::Absent.name();
+/// A full record takes less than 2 MiB.
+const FILE_BYTES_MAX: u64 = 16 << 20;
+
+/// The content of the file.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct StoredAbsentees {
+    cluster_id: String,
+    absent: Absentees,
+}
+
+impl StoredAbsentees {
+    /// Sets a damaged file aside, and then also returns a warning. Blocks.
+    pub(crate) fn read(dir: &Path) -> Result<(Self, Option<String>), StoreError> {
+        let Some(bytes) = whole_file::read(&dir.join(FILE), FILE_BYTES_MAX)? else {
+            return Ok(Default::default());
+        };
+        match serde_json::from_slice(&bytes) {
+            Ok(stored) => Ok((stored, None)),
+            Err(cause) => {
+                let done = damaged::set_aside(dir, FILE, &bytes, &cause.to_string())?;
+                let warning = format!("{done}: the node fetches the record from other members");
+                Ok((Self::default(), Some(warning)))
+            }
+        }
+    }
+
+    /// The record, unless it is that of another cluster.
+    pub(crate) fn of(self, cluster: ClusterId) -> Absentees {
+        match self.cluster_id == cluster.to_string() {
+            true => self.absent,
+            false => Absentees::default(),
+        }
+    }
+}
+
+/// Writes the newest record in the background, at most once per [`RETRY_INTERVAL`].
+pub(crate) struct AbsentWriter(watch::Sender<Arc<StoredAbsentees>>);
+
+impl AbsentWriter {
+    pub(crate) fn start(dir: PathBuf, tasks: &Tasks, health: DiskHealth) -> Self {
+        let (newest, records) = watch::channel(Arc::default());
+        tasks.spawn(run(dir, tasks.clone(), health, records));
+        Self(newest)
+    }
+
+    pub(crate) fn write(&self, cluster: ClusterId, absent: Absentees) {
+        let cluster_id = cluster.to_string();
+        self.0
+            .send_replace(Arc::new(StoredAbsentees { cluster_id, absent }));
+    }
+}
+
+async fn run(
+    dir: PathBuf,
+    tasks: Tasks,
+    health: DiskHealth,
+    mut records: watch::Receiver<Arc<StoredAbsentees>>,
+) {
+    while records.changed().await.is_ok() {
+        let (record, target) = (records.borrow_and_update().clone(), dir.clone());
+        let write = health.begin(&tasks, DataFile::Absent);
+        let replace = move || {
+            let text = serde_json::to_vec(&*record).expect("a record is plain data");
+            whole_file::replace(&target, FILE, &[&text, b"\n"]).map(drop)
+        };
+        let result = attempt(&tasks, dir.join(FILE), replace).await;
+        write.end(&result);
+        if result.is_err() {
+            records.mark_changed();
+        }
+        sleep(RETRY_INTERVAL).await;
+    }
+}
