@@ -122,6 +122,8 @@ export async function* events(token, session) {
 /** @param {string} path @param {string} token @param {RequestInit} options */
 async function send(path, token, options) {
   const headers = new Headers(options.headers);
+  // Shows the node that the request is same-origin, even if a proxy replaces the Host header.
+  headers.set("X-Convoke-Dashboard", "1");
   if (token) headers.set("Authorization", `Bearer ${token}`);
   const response = await fetch(path, { ...options, headers, cache: "no-store" });
   if (response.ok) return response;

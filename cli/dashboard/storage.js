@@ -22,6 +22,6 @@ function stored(storage, key) {
   };
 }
 
-/** The bearer token, private to this tab. */
-export const token = stored(() => sessionStorage, "convoke.token");
+/** The bearer token, private to this tab. A proxy may serve several nodes on one origin. */
+export const token = stored(() => sessionStorage, `convoke.token:${location.pathname}`);
 export const theme = stored(() => localStorage, "convoke.theme");

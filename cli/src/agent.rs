@@ -198,6 +198,7 @@ impl Agent {
     /// Reads the configuration again, for what can change while the node runs. `running` is what
     /// it was started with.
     async fn reload(&self, sources: &Sources, running: &Effective, level: &LevelHandle) {
+        self.api.reload_certificate();
         let changed = config::load(sources)
             .map_err(anyhow::Error::from)
             .and_then(|effective| {
@@ -322,6 +323,7 @@ pub(crate) fn details(
         gossip: node.gossip_address(),
         rpc: node.rpc_address(),
         http: None,
+        https: false,
         discovery: discovery.state(),
         epmd: epmd.and_then(Epmd::state),
         warnings: node.warnings().to_vec(),

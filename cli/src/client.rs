@@ -4,6 +4,7 @@ mod channel;
 mod elements;
 mod local;
 mod remote;
+mod tls;
 mod url;
 
 use std::time::Duration;

@@ -24,6 +24,7 @@ mod logging;
 mod metrics;
 mod orphans;
 mod paths;
+mod pem;
 mod registry;
 mod signals;
 mod systemd;

@@ -1,4 +1,4 @@
-//! The body of `GET /metrics`: the library's metrics, and those of discovery, logging and the process.
+//! The body of `GET /metrics`: the library's metrics, and those of discovery, HTTPS, logging and the process.
 
 mod process;
 
@@ -9,11 +9,12 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 
+use crate::api::tls::Tls;
 use crate::discovery::Discovery;
 use crate::logging;
 
 /// Does not wait for the engine, so a stalled node can still be scraped.
-pub(crate) fn render(node: &Node, discovery: &Discovery) -> String {
+pub(crate) fn render(node: &Node, discovery: &Discovery, tls: Option<&Tls>) -> String {
     let mut registry = Registry::default();
     registry.register_collector(Box::new(NodeCollector::new(node)));
     register_discovery(
@@ -25,8 +26,26 @@ pub(crate) fn render(node: &Node, discovery: &Discovery) -> String {
         "Log lines dropped because the log's reader was too slow",
         ConstCounter::new(logging::dropped_lines()),
     );
+    if let Some(tls) = tls {
+        register_https(registry.sub_registry_with_prefix("convoke_https"), tls);
+    }
     process::register(&mut registry);
     convoke::metrics::encode(&registry).expect("the agent's metrics always encode")
+}
+
+fn register_https(registry: &mut Registry, tls: &Tls) {
+    if let Some(expiry) = tls.expiry() {
+        registry.register(
+            "certificate_expiry_timestamp_seconds",
+            "When the certificate of the HTTP API expires",
+            ConstGauge::new(expiry),
+        );
+    }
+    registry.register(
+        "reload_failing",
+        "1 if the changed certificate files of the HTTP API cannot be loaded",
+        ConstGauge::new(usize::from(tls.is_reload_failing())),
+    );
 }
 
 fn register_discovery(registry: &mut Registry, discovery: &Discovery) {

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::{Node, http};
+use crate::server::Issued;
+use crate::{Launch, Node, http};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -149,11 +150,29 @@ impl Response {
         Some(headers.find(|(key, _)| key.eq_ignore_ascii_case(name))?.1)
     }
 
+    /// The path and query of the next page, resolved against the request's `path` (RFC 3986 §5.2).
+    pub fn next_page(&self, path: &str) -> Option<String> {
+        let link = self.header("link")?.split(['<', '>']).nth(1)?;
+        let (directory, _) = path.split('?').next()?.rsplit_once('/')?;
+        Some(match link.starts_with('/') {
+            true => link.to_owned(),
+            false => format!("{directory}/{link}"),
+        })
+    }
+
     /// The body, which must be JSON.
     #[track_caller]
     pub fn json(&self) -> Value {
         self.body
             .parse()
             .unwrap_or_else(|error| panic!("{error}: {self:?}"))
+    }
+}
+
+impl Launch {
+    /// Serves HTTPS with this certificate.
+    pub fn with_https(self, issued: &Issued) -> Self {
+        self.env("CONVOKE_HTTP_CERT", issued.certificate.to_string_lossy())
+            .env("CONVOKE_HTTP_KEY", issued.key.to_string_lossy())
     }
 }

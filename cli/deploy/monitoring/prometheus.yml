@@ -11,11 +11,15 @@ scrape_configs:
       # Some versions of Prometheus have no default type for http_sd.
       type: Bearer
       credentials_file: convoke-read.token
+    # For HTTPS, use https:// in the URLs below and uncomment the three tls_config lines.
+    # tls_config: &tls {ca_file: convoke-ca.pem}
     # Any members. A second one keeps the list current while the first is down.
     http_sd_configs:
       - url: http://10.0.0.1:18083/v1/targets
         authorization: *token
+        # tls_config: *tls
         refresh_interval: 15s
       - url: http://10.0.0.2:18083/v1/targets
         authorization: *token
+        # tls_config: *tls
         refresh_interval: 15s

@@ -20,6 +20,10 @@ use crate::config::http::{HostName, Http};
 
 /// Headers that show that a loopback connection carries a proxied request.
 const PROXY_HEADERS: [&str; 3] = ["forwarded", "x-forwarded-for", "x-real-ip"];
+/// Sent by the dashboard. A browser lets a page add a header to a request for another origin only
+/// after a CORS preflight, which always fails here. So it proves the same origin even behind a
+/// proxy that replaces `Host`.
+const SAME_ORIGIN_HEADER: &str = "x-convoke-dashboard";
 
 /// Who sent a request. Every request carries one as an extension.
 #[derive(Clone, Copy, Debug)]
@@ -109,7 +113,9 @@ impl Policy {
             origin(value)
                 .is_some_and(|origin| self.is_listed(&origin) || Some(origin) == host(headers))
         };
-        if headers.get_all(header::ORIGIN).iter().all(trusted) {
+        if headers.contains_key(SAME_ORIGIN_HEADER)
+            || headers.get_all(header::ORIGIN).iter().all(trusted)
+        {
             return Ok(());
         }
         let detail = "cross-origin requests are not allowed: if Origin names your reverse proxy, \

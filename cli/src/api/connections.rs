@@ -1,33 +1,39 @@
-//! Serves HTTP/1.1 on a bounded number of connections.
+//! Serves HTTP/1.1, with or without TLS, on a bounded number of connections.
 //!
 //! Refusing new connections at the limit would let idle clients lock everyone out. Instead, a new
-//! connection evicts the one that has been idle longest. A client that is slow to send its request
-//! or to read a response counts as idle.
+//! connection evicts the one that has been idle longest. A client that is slow to complete its
+//! handshake, to send its request or to read a response counts as idle.
 
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use axum::Router;
 use axum::body::Body;
-use axum::http::{Request, header};
+use axum::http::{Request, StatusCode, header};
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use tokio::io::{self, AsyncRead, AsyncWrite, AsyncWriteExt as _};
+use tokio::io::{self, AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader};
 use tokio::sync::watch;
 use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::access::Caller;
+use super::problem::Problem;
 use super::write_timeout::WriteTimeout;
 
 /// Per listener. Both listeners together use half of the usual limit of 1,024 open files.
 const CONNECTIONS_MAX: usize = 256;
 /// Limit on the request line and headers.
 const HEAD_BYTES_MAX: usize = 32 * 1024;
+/// Time to complete a TLS handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The first byte of a TLS handshake (RFC 8446 §5.1).
+const HANDSHAKE_RECORD: u8 = 22;
 /// Time to send the headers of the next request; also the keep-alive timeout.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a client may leave a response unread.
@@ -62,13 +68,13 @@ impl Connections {
     }
 
     /// Starts serving `stream` in the background.
-    pub(super) async fn admit<S>(&mut self, stream: S, caller: Caller)
+    pub(super) async fn admit<S>(&mut self, stream: S, tls: Option<TlsAcceptor>, caller: Caller)
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         self.make_room();
         let (activity, observer) = watch::channel(Activity::Idle(Instant::now()));
-        let task = tokio::spawn(serve(stream, self.router.clone(), caller, activity));
+        let task = tokio::spawn(serve(stream, tls, self.router.clone(), caller, activity));
         self.open.push((Server::new(task), observer));
         // Lets this connection read its request before a burst of later ones can evict it.
         tokio::task::yield_now().await;
@@ -84,8 +90,18 @@ impl Connections {
     }
 }
 
-async fn serve<S>(stream: S, router: Router, caller: Caller, activity: watch::Sender<Activity>)
-where
+/// Lets plain and encrypted connections share one instance of the HTTP server's code.
+trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
+
+async fn serve<S>(
+    stream: S,
+    tls: Option<TlsAcceptor>,
+    router: Router,
+    caller: Caller,
+    activity: watch::Sender<Activity>,
+) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let current = activity.subscribe();
@@ -93,6 +109,49 @@ where
         Activity::Idle(_) => WRITE_TIMEOUT,
         Activity::Busy(_) => STREAM_WRITE_TIMEOUT,
     });
+    match tls {
+        None => serve_http(&mut stream, router, caller, activity).await,
+        Some(tls) => match timeout(HANDSHAKE_TIMEOUT, handshake(&mut stream, tls, router)).await {
+            Ok(Ok((mut stream, router))) => {
+                serve_http(&mut *stream, router, caller, activity).await;
+            }
+            Ok(Err(error)) => tracing::debug!(%error, "TLS handshake failed"),
+            Err(_) => return tracing::debug!("TLS handshake timed out"),
+        },
+    }
+    if stream.has_expired() {
+        return tracing::warn!(
+            "closed an HTTP connection, because its client stopped reading the response"
+        );
+    }
+    // Closing with unread input sends a reset, which can destroy a 413 in transit (RFC 9112 §9.6).
+    let _ = timeout(LINGER, io::copy(&mut stream, &mut io::sink())).await;
+}
+
+/// Returns the stream and the routes to serve on it. Plain HTTP gets only an explanation.
+async fn handshake<'a>(
+    socket: &'a mut dyn Stream,
+    tls: TlsAcceptor,
+    router: Router,
+) -> io::Result<(Box<dyn Stream + 'a>, Router)> {
+    let mut socket = BufReader::with_capacity(1, socket);
+    if socket.fill_buf().await?.first() == Some(&HANDSHAKE_RECORD) {
+        return Ok((Box::new(tls.accept(socket).await?), router));
+    }
+    let refuse = || async {
+        let detail = "this port serves HTTPS: use https:// in the URL";
+        let problem = Problem::new(StatusCode::BAD_REQUEST, "https-required", detail);
+        ([(header::CONNECTION, "close")], problem)
+    };
+    Ok((Box::new(socket), Router::new().fallback(refuse)))
+}
+
+async fn serve_http(
+    stream: &mut dyn Stream,
+    router: Router,
+    caller: Caller,
+    activity: watch::Sender<Activity>,
+) {
     let router = TowerToHyperService::new(router);
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(caller);
@@ -114,19 +173,13 @@ where
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(HEAD_TIMEOUT)
+        .max_header_size(HEAD_BYTES_MAX)
         .max_buf_size(HEAD_BYTES_MAX)
-        .serve_connection(TokioIo::new(&mut stream), service);
+        .serve_connection(TokioIo::new(&mut *stream), service);
     if let Err(error) = connection.await {
         tracing::debug!(%error, "HTTP connection closed");
     }
-    if stream.has_expired() {
-        return tracing::warn!(
-            "closed an HTTP connection, because its client stopped reading the response"
-        );
-    }
-    // Closing with unread input sends a reset, which can destroy a 413 in transit (RFC 9112 §9.6).
     let _ = stream.shutdown().await;
-    let _ = timeout(LINGER, io::copy(&mut stream, &mut io::sink())).await;
 }
 
 /// Marks a connection as busy until dropped.

@@ -95,7 +95,7 @@ impl ControlSocket {
             loop {
                 tokio::select! {
                     (stream, _) = Listener::accept(&mut self.listener) => {
-                        connections.admit(stream, OWNER).await;
+                        connections.admit(stream, None, OWNER).await;
                     }
                     () = &mut changed => break,
                 }

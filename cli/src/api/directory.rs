@@ -8,13 +8,15 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use convoke::{MemberView, Node, View};
+use convoke::{MemberView, Node, RpcError, View};
 use convoke_core::{Incarnation, NodeName};
 use futures_util::{StreamExt as _, stream};
 use tokio::sync::Mutex;
 
 /// The name under which agents advertise their HTTP listener.
-pub(super) const SERVICE: &str = "convoke-http";
+const SERVICE: &str = "convoke-http";
+/// Advertised in addition if that listener serves HTTPS.
+const TLS_SERVICE: &str = "convoke-https";
 
 const CONCURRENT_LOOKUPS: usize = 32;
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -24,13 +26,27 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_MIN: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(300);
 
+/// A member's TCP listener.
+#[derive(Clone, Copy)]
+pub(super) struct Listener {
+    pub(super) address: SocketAddr,
+    pub(super) is_https: bool,
+}
+
+/// Publishes the local node's listener.
+pub(super) fn advertise(node: &Node, address: SocketAddr, is_https: bool) {
+    // In this order, a member that finds the address also finds its scheme.
+    node.advertise_service(TLS_SERVICE, is_https.then_some(address));
+    node.advertise_service(SERVICE, Some(address));
+}
+
 /// A cache with at most one entry per member.
 #[derive(Default)]
 pub(super) struct Directory(Mutex<BTreeMap<NodeName, Entry>>);
 
 #[derive(Clone, Copy)]
 struct Entry {
-    address: Option<SocketAddr>,
+    address: Option<Listener>,
     incarnation: Incarnation,
     asked_at: Instant,
     /// `None` once this incarnation has given an address.
@@ -39,11 +55,7 @@ struct Entry {
 
 impl Directory {
     /// The known addresses of the members of `view`. Cancel safe.
-    pub(super) async fn addresses(
-        &self,
-        node: &Node,
-        view: &View,
-    ) -> BTreeMap<NodeName, SocketAddr> {
+    pub(super) async fn addresses(&self, node: &Node, view: &View) -> BTreeMap<NodeName, Listener> {
         let deadline = tokio::time::sleep(REFRESH_TIMEOUT);
         // Held during the lookups, so that concurrent requests do not repeat them.
         let mut entries = self.0.lock().await;
@@ -86,8 +98,7 @@ async fn look_up(node: &Node, member: MemberView, previous: Option<Entry>) -> (N
         .filter(|entry| entry.incarnation == member.incarnation)
         .and_then(|entry| entry.retry_after)
         .map_or(RETRY_MIN, |delay| RETRY_MAX.min(delay * 2));
-    let (address, retry_after) = match node.service_address(&member, SERVICE, LOOKUP_TIMEOUT).await
-    {
+    let (address, retry_after) = match listener(node, &member).await {
         Ok(Some(address)) => (Some(address), None),
         // A starting agent joins its cluster before it opens its listener.
         Ok(None) => (None, Some(backoff)),
@@ -100,4 +111,13 @@ async fn look_up(node: &Node, member: MemberView, previous: Option<Entry>) -> (N
         retry_after,
     };
     (member.name, entry)
+}
+
+async fn listener(node: &Node, member: &MemberView) -> Result<Option<Listener>, RpcError> {
+    let ask = |service| node.service_address(member, service, LOOKUP_TIMEOUT);
+    let Some(address) = ask(SERVICE).await? else {
+        return Ok(None);
+    };
+    let is_https = ask(TLS_SERVICE).await?.is_some();
+    Ok(Some(Listener { address, is_https }))
 }

@@ -23,7 +23,7 @@ pub(crate) struct Api {
 
 impl Api {
     /// # Errors
-    /// If the control socket, or a configured HTTP address or token file, is unusable.
+    /// If the control socket, or a configured HTTP address or file, is unusable.
     pub(crate) fn start(
         mut service: Service,
         http: &Http,
@@ -37,9 +37,12 @@ impl Api {
             &mut details.warnings,
         )?;
         details.http = tcp.as_ref().map(Endpoint::address);
+        service.tls = tcp.as_ref().and_then(Endpoint::tls);
+        details.https = service.tls.is_some();
+        let scheme = if details.https { "https" } else { "http" };
         let http_summary = match &tcp {
             Some(tcp) => format!(
-                "http://{} (token in {})",
+                "{scheme}://{} (token in {})",
                 tcp.address(),
                 tcp.token_file().display()
             ),
@@ -69,6 +72,13 @@ impl Api {
     /// The URL and token file, for the startup banner.
     pub(crate) fn http_summary(&self) -> &str {
         &self.http_summary
+    }
+
+    /// Reads the files of the HTTPS certificate again.
+    pub(crate) fn reload_certificate(&self) {
+        if let Some(tls) = &self.service.tls {
+            tls.reload();
+        }
     }
 
     /// Completes after `POST /v1/stop`. Cancel safe.

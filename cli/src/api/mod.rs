@@ -24,6 +24,7 @@ mod routes;
 mod service;
 pub(crate) mod services;
 pub(crate) mod tcp;
+pub(crate) mod tls;
 pub(crate) mod token;
 pub(crate) mod voting;
 pub(crate) mod why;

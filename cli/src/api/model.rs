@@ -115,6 +115,9 @@ pub(crate) struct Details {
     #[serde(default)]
     #[schema(value_type = Option<String>)]
     pub(crate) http: Option<SocketAddr>,
+    /// Whether that address serves HTTPS.
+    #[serde(default)]
+    pub(crate) https: bool,
     pub(crate) discovery: DiscoveryState,
     /// Its registration; null where it is not in epmd mode.
     pub(crate) epmd: Option<EpmdState>,

@@ -12,6 +12,7 @@ use super::feed::HeldQueries;
 use super::journal::Journal;
 use super::limits::StreamLimits;
 use super::model::Details;
+use super::tls::Tls;
 use crate::discovery::Discovery;
 use crate::epmd::Epmd;
 
@@ -24,6 +25,8 @@ pub(crate) struct Service {
     pub(super) epmd: Option<Arc<Epmd>>,
     /// As of startup.
     pub(super) details: Arc<Details>,
+    /// Present if the TCP listener serves HTTPS.
+    pub(super) tls: Option<Arc<Tls>>,
     pub(super) directory: Arc<Directory>,
     pub(super) streams: StreamLimits,
     pub(super) rotation: watch::Sender<Rotation>,
@@ -46,6 +49,7 @@ impl Service {
             discovery,
             epmd,
             details,
+            tls: None,
             directory: Arc::default(),
             streams: StreamLimits::default(),
             rotation: watch::Sender::default(),

@@ -3,6 +3,7 @@
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
+use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow};
 use axum::Router;
@@ -11,10 +12,12 @@ use convoke_core::NodeName;
 use convoke_core::name::HTTP_PORT_BASE;
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpSocket};
+use tokio_util::task::AbortOnDropHandle;
 
 use super::access::{Caller, Policy, Role};
 use super::connections::{Connections, Server};
 use super::service::Service;
+use super::tls::Tls;
 use super::{directory, routes};
 use crate::config::http::{Http, Listen};
 use crate::exit::{Code, Exit};
@@ -27,13 +30,14 @@ pub(crate) struct Endpoint {
     address: SocketAddr,
     advertised: SocketAddr,
     policy: Policy,
+    tls: Option<Arc<Tls>>,
 }
 
 impl Endpoint {
     /// Binds the listener and loads or generates the tokens. Returns `None` if HTTP is off.
     ///
     /// # Errors
-    /// If a configured address or token file is unusable. With the defaults, a failure only adds to
+    /// If a configured address or file is unusable. With the defaults, a failure only adds to
     /// `warnings`: a listener that nobody asked for must not keep the node from starting.
     pub(crate) fn open(
         settings: &Http,
@@ -67,16 +71,24 @@ impl Endpoint {
         warnings: &mut Vec<String>,
     ) -> anyhow::Result<Self> {
         let address = listener.local_addr()?;
+        let tls = Tls::load(settings).map_err(|it| anyhow!("{}: {}", it.key, it.message))?;
+        warnings.extend(tls.as_ref().and_then(Tls::warning));
         Ok(Self {
             listener,
             address,
             advertised: settings.advertise.map_or(address, |advertise| advertise.0),
             policy: Policy::load(settings, data_dir, warnings)?,
+            tls: tls.map(Arc::new),
         })
     }
 
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// Present if the listener serves HTTPS.
+    pub(super) fn tls(&self) -> Option<Arc<Tls>> {
+        self.tls.clone()
     }
 
     /// The file with the operator token.
@@ -86,11 +98,13 @@ impl Endpoint {
 
     /// Serves the API, and `extra` under the same access rules and limits.
     pub(crate) fn serve(mut self, service: Service, extra: Router) -> Server {
-        service
-            .node
-            .advertise_service(directory::SERVICE, Some(self.advertised));
+        directory::advertise(&service.node, self.advertised, self.tls.is_some());
+        let reloading = self
+            .tls()
+            .map(|tls| AbortOnDropHandle::new(tokio::spawn(tls.follow())));
         let mut connections = Connections::new(routes::tcp(service, extra, self.policy));
         Server::new(tokio::spawn(async move {
+            let _reloading = reloading;
             loop {
                 let (stream, peer) = Listener::accept(&mut self.listener).await;
                 // Failure only delays small writes.
@@ -99,7 +113,8 @@ impl Endpoint {
                     role: Role::Anonymous,
                     is_local: peer.ip().to_canonical().is_loopback(),
                 };
-                connections.admit(stream, caller).await;
+                let tls = self.tls.as_deref().map(Tls::acceptor);
+                connections.admit(stream, tls, caller).await;
             }
         }))
     }

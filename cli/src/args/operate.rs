@@ -11,12 +11,15 @@ use crate::exit::{Code, Exit};
 
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct RemoteArgs {
-    /// Connect to a node's HTTP address, such as 10.0.0.7:18083 [default: $CONVOKE_URL]
+    /// Connect to a node's HTTP address, such as 10.0.0.7:18083 or https://node7:18083 [default: $CONVOKE_URL]
     #[arg(long, global = true, value_name = "URL", display_order = 901)]
     pub(crate) url: Option<String>,
     /// File with the bearer token for --url [default: the token in $CONVOKE_TOKEN]
     #[arg(long, global = true, value_name = "FILE", display_order = 902)]
     pub(crate) token_file: Option<PathBuf>,
+    /// PEM file with the CAs to trust for an https:// URL [default: $CONVOKE_CA_FILE, or the system's]
+    #[arg(long, global = true, value_name = "FILE", display_order = 903)]
+    pub(crate) ca_file: Option<PathBuf>,
 }
 
 impl RemoteArgs {
@@ -24,7 +27,9 @@ impl RemoteArgs {
     pub(crate) fn check(&self, command: &Command) -> Result<(), Exit> {
         use Command::{Ca, Completions, Config, Demo, Man, Secret, Simulate, Start};
         let advice = match command {
-            _ if self.url.is_none() && self.token_file.is_none() => return Ok(()),
+            _ if self.url.is_none() && self.token_file.is_none() && self.ca_file.is_none() => {
+                return Ok(());
+            }
             Start(_) => "set http.listen and http.token_file instead",
             Secret(SecretCommand::Rotate(_)) => return Ok(()),
             Ca(_)
@@ -36,7 +41,7 @@ impl RemoteArgs {
             | Simulate(_) => "this command does not connect to one",
             _ => return Ok(()),
         };
-        let message = format!("--url and --token-file select a running node: {advice}");
+        let message = format!("--url, --token-file and --ca-file select a running node: {advice}");
         Err(Exit::new(Code::Usage, message))
     }
 }

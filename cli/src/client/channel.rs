@@ -10,10 +10,11 @@ use convoke_core::NodeName;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1;
-use hyper::{Response, header};
+use hyper::{Response, StatusCode, header};
 use hyper_util::rt::TokioIo;
 use serde::de::DeserializeOwned;
 use tempfile::SpooledTempFile;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;
 use tokio_util::either::Either;
@@ -65,7 +66,13 @@ impl Channel {
     }
 
     pub(crate) async fn is_listening(&self) -> bool {
-        self.connect().await.is_ok()
+        let is_open = self.connect().await.is_ok();
+        let (true, Self::Remote(_), Ok(probe)) = (is_open, self, get("/livez")) else {
+            return is_open;
+        };
+        // A reverse proxy outlives the node.
+        let response = timeout(READ_TIMEOUT, self.exchange(probe)).await;
+        !matches!(response, Ok(Ok(it)) if it.status() == StatusCode::BAD_GATEWAY)
     }
 
     /// The id of a local node's process, in the caller's PID namespace.
@@ -126,10 +133,7 @@ impl Channel {
 
     /// Returns the body of a successful response, and turns any other into an error.
     async fn open(&self, request: Request) -> anyhow::Result<Incoming> {
-        let response = self
-            .send(request)
-            .await
-            .with_context(|| self.unreachable())?;
+        let response = self.exchange(request).await?;
         let (status, body) = (response.status(), response.into_body());
         if status.is_success() {
             return Ok(body);
@@ -142,6 +146,9 @@ impl Channel {
                 "{}; pass it with --token-file or CONVOKE_TOKEN",
                 problem.detail
             ),
+            Some("no-such-path") if !self.sub_path().is_empty() => {
+                format!("{self} has no such route: check the URL's path, and the node's version")
+            }
             Some("no-such-path") => format!("{self} runs a version without this command"),
             _ => problem.detail,
         };
@@ -153,19 +160,43 @@ impl Channel {
         .into())
     }
 
-    async fn send(&self, mut request: Request) -> anyhow::Result<Response<Incoming>> {
-        let (host, authorization) = match self {
-            Self::Local { .. } => ("localhost", None),
-            Self::Remote(remote) => (remote.authority.as_str(), remote.authorization.clone()),
+    async fn exchange(&self, request: Request) -> anyhow::Result<Response<Incoming>> {
+        let socket = self.connect().await.with_context(|| self.unreachable())?;
+        let stream = match (socket, self) {
+            (Either::Right(socket), Self::Remote(Remote { tls: Some(tls), .. })) => {
+                let failed = || format!("the TLS handshake with {self} failed");
+                Either::Right(tls.connect(socket).await.with_context(failed)?)
+            }
+            (socket, _) => Either::Left(socket),
         };
+        let response = self.send(stream, request).await;
+        response.with_context(|| self.unreachable())
+    }
+
+    async fn send(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        mut request: Request,
+    ) -> anyhow::Result<Response<Incoming>> {
+        let (host, authorization) = match self {
+            Self::Local { .. } => ("localhost".into(), None),
+            Self::Remote(remote) => (remote.base.authority(), remote.authorization.clone()),
+        };
+        *request.uri_mut() = format!("{}{}", self.sub_path(), request.uri()).parse()?;
         let headers = request.headers_mut();
         headers.insert(header::HOST, host.parse()?);
         headers.extend(authorization.map(|value| (header::AUTHORIZATION, value)));
-        let (mut sender, connection) =
-            http1::handshake(TokioIo::new(self.connect().await?)).await?;
+        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
         // A connection error also fails the request.
         tokio::spawn(connection);
         Ok(sender.send_request(request).await?)
+    }
+
+    fn sub_path(&self) -> &str {
+        match self {
+            Self::Local { .. } => "",
+            Self::Remote(remote) => &remote.base.path,
+        }
     }
 
     async fn connect(&self) -> std::io::Result<Either<UnixStream, TcpStream>> {
@@ -210,7 +241,7 @@ impl fmt::Display for Channel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Local { name, .. } => write!(f, "{name}"),
-            Self::Remote(remote) => write!(f, "http://{}", remote.authority),
+            Self::Remote(remote) => write!(f, "{}", remote.base),
         }
     }
 }

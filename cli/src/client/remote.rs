@@ -1,8 +1,8 @@
 //! A node that is reached over TCP, as selected by `--url`.
 
-use std::io;
 use std::net::Ipv6Addr;
 use std::time::Duration;
+use std::{fmt, io};
 
 use anyhow::{Context as _, bail, ensure};
 use convoke_core::name::HTTP_PORT_BASE;
@@ -11,6 +11,7 @@ use hyper::Uri;
 use hyper::header::HeaderValue;
 use tokio::net::{TcpStream, lookup_host};
 
+use super::tls::Connector;
 use crate::api::token::Token;
 use crate::args::RemoteArgs;
 use crate::config::Environment;
@@ -20,8 +21,9 @@ const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Remote {
-    /// `host:port`.
-    pub(super) authority: String,
+    pub(super) base: Base,
+    /// Present for an `https://` URL.
+    pub(super) tls: Option<Connector>,
     pub(super) authorization: Option<HeaderValue>,
 }
 
@@ -39,6 +41,7 @@ impl Remote {
             _ if args.token_file.is_some() => {
                 bail!("--token-file needs --url: the control socket takes no token")
             }
+            _ if args.ca_file.is_some() => bail!("--ca-file needs --url with https://"),
             _ => return Ok(None),
         };
         let token = match (&args.token_file, environment.text("CONVOKE_TOKEN")) {
@@ -48,8 +51,17 @@ impl Remote {
                 .transpose()
                 .context("CONVOKE_TOKEN")?,
         };
+        let base = Base::parse(url.trim()).context(source)?;
+        ensure!(
+            base.is_https || args.ca_file.is_none(),
+            "--ca-file needs a URL with https://: this one would send the token in clear text"
+        );
+        let ca_file = args.ca_file.clone().or(environment.path("CONVOKE_CA_FILE"));
+        let connector = || Connector::new(&base.host, ca_file.as_deref());
+        let tls = base.is_https.then(connector).transpose();
         Ok(Some(Self {
-            authority: authority(url.trim()).context(source)?,
+            tls: tls.context("cannot set up HTTPS")?,
+            base,
             authorization: token.as_ref().map(Token::header),
         }))
     }
@@ -57,7 +69,7 @@ impl Remote {
     /// Connects to the first address of the host that accepts.
     pub(super) async fn connect(&self) -> io::Result<TcpStream> {
         let mut attempts = Vec::new();
-        for (address, position) in lookup_host(&self.authority).await?.zip(0..) {
+        for (address, position) in lookup_host(self.base.authority()).await?.zip(0..) {
             attempts.push(Box::pin(async move {
                 tokio::time::sleep(ATTEMPT_DELAY * position).await;
                 TcpStream::connect(address).await
@@ -70,30 +82,64 @@ impl Remote {
     }
 }
 
-/// Errors do not quote the URL, which may contain a password.
-fn authority(url: &str) -> anyhow::Result<String> {
-    const EXPECTED: &str = "expected HOST, HOST:PORT or http://HOST:PORT, without user or path";
-    if let Ok(ip) = url.parse::<Ipv6Addr>() {
-        return Ok(format!("[{ip}]:{HTTP_PORT_BASE}"));
+/// Where a node's API is.
+#[derive(Clone, Debug)]
+pub(super) struct Base {
+    is_https: bool,
+    host: String,
+    port: u16,
+    /// The sub-path of a reverse proxy, without a final slash.
+    pub(super) path: String,
+}
+
+impl Base {
+    /// Errors do not quote the URL, which may contain a password.
+    fn parse(url: &str) -> anyhow::Result<Self> {
+        const EXPECTED: &str =
+            "expected HOST, HOST:PORT or http[s]://HOST[:PORT][/PATH], without user or query";
+        if let Ok(ip) = url.parse::<Ipv6Addr>() {
+            return Self::parse(&format!("[{ip}]"));
+        }
+        let uri: Uri = url.trim_end_matches('/').parse().ok().context(EXPECTED)?;
+        let (is_https, default_port) = match uri.scheme_str() {
+            None => (false, HTTP_PORT_BASE),
+            Some("http") => (false, 80),
+            Some("https") => (true, 443),
+            Some(_) => bail!("only http:// and https:// are supported"),
+        };
+        let authority = uri.authority().context(EXPECTED)?;
+        let (host, path) = (authority.host(), uri.path().trim_end_matches('/'));
+        ensure!(
+            !host.is_empty() && !authority.as_str().contains('@') && !url.contains(['?', '#']),
+            EXPECTED
+        );
+        ensure!(
+            !path.ends_with("/v1"),
+            "the URL must end before /v1, which every command adds"
+        );
+        let port = match authority.port_u16() {
+            None if authority == host => default_port,
+            Some(port @ 1..) => port,
+            _ => bail!(EXPECTED),
+        };
+        Ok(Self {
+            is_https,
+            host: host.into(),
+            port,
+            path: path.into(),
+        })
     }
-    let uri: Uri = url.trim_end_matches('/').parse().ok().context(EXPECTED)?;
-    let default_port = match uri.scheme_str() {
-        None => HTTP_PORT_BASE,
-        Some("http") => 80,
-        Some(_) => bail!("only http:// is supported: use an SSH tunnel to encrypt the connection"),
-    };
-    let authority = uri.authority().context(EXPECTED)?;
-    let host = authority.host();
-    ensure!(
-        !host.is_empty() && uri.path_and_query().is_none_or(|path| path == "/"),
-        EXPECTED
-    );
-    let port = match authority.port_u16() {
-        None if authority == host => default_port,
-        Some(port @ 1..) if !url.contains('@') => port,
-        _ => bail!(EXPECTED),
-    };
-    Ok(format!("{host}:{port}"))
+
+    pub(super) fn authority(&self) -> String {
+        format!("{}:{}", self.host, self.port)
+    }
+}
+
+impl fmt::Display for Base {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let scheme = if self.is_https { "https" } else { "http" };
+        write!(f, "{scheme}://{}{}", self.authority(), self.path)
+    }
 }
 
 #[cfg(test)]
@@ -101,15 +147,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_scheme_and_port_are_optional() {
+    fn the_scheme_port_and_path_are_optional() {
         for (url, expected) in [
-            ("node1", "node1:18083"),
-            ("10.0.0.7:9", "10.0.0.7:9"),
-            ("::1", "[::1]:18083"),
-            ("http://[::1]:9/", "[::1]:9"),
-            ("http://proxy", "proxy:80"),
+            ("node1", "http://node1:18083"),
+            ("10.0.0.7:9", "http://10.0.0.7:9"),
+            ("::1", "http://[::1]:18083"),
+            ("http://[::1]:9/", "http://[::1]:9"),
+            ("http://proxy", "http://proxy:80"),
+            ("https://proxy/a/b/", "https://proxy:443/a/b"),
         ] {
-            assert_eq!(authority(url).unwrap(), expected);
+            assert_eq!(Base::parse(url).unwrap().to_string(), expected);
         }
     }
 
@@ -120,12 +167,14 @@ mod tests {
             ":9",
             "h:0",
             "h:99999",
-            "https://h",
+            "ftp://h",
             "http://h/v1",
+            "http://h/?a",
+            "http://h/#a",
             "a@h",
             "u:p@h:9",
         ] {
-            assert!(authority(url).is_err(), "{url}");
+            assert!(Base::parse(url).is_err(), "{url}");
         }
     }
 }

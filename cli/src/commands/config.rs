@@ -83,6 +83,7 @@ fn check(effective: &Effective, default_secret: Option<&Path>) -> Result<(), Exi
         }
     }
     problems.extend(check_certificates(effective));
+    problems.extend(check_https(effective));
     match problems.is_empty() {
         true => Ok(()),
         false => Err(ConfigError { problems }.into()),
@@ -117,6 +118,24 @@ fn check_certificates(effective: &Effective) -> Option<Problem> {
         warn(&problem);
     }
     is_certain.then_some(problem)
+}
+
+/// Only warns of a file that cannot be read: the node may start on another host or as another user.
+fn check_https(effective: &Effective) -> Option<Problem> {
+    let http = &effective.settings.http;
+    if http.listen == Some(config::http::Listen::Off) {
+        return None;
+    }
+    let problem = |key, message| Problem::of_key(effective.origin(key), key, message);
+    match crate::api::tls::Tls::load(http) {
+        Ok(tls) => warn(&problem("http.cert", tls?.warning()?)),
+        Err(error) if error.is_unreadable => {
+            let message = format!("{}; a node does not start without it", error.message);
+            warn(&problem(error.key, message));
+        }
+        Err(error) => return Some(problem(error.key, error.message)),
+    }
+    None
 }
 
 fn warn(warning: &Problem) {

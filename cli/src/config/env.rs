@@ -15,9 +15,10 @@ const PREFIX: &str = "CONVOKE_";
 pub(super) const CONFIG: &str = "CONVOKE_CONFIG";
 /// Variables of the commands that connect to a node, and those that event handlers inherit. They are
 /// not configuration keys.
-const CLIENT: [&str; 6] = [
+const CLIENT: [&str; 7] = [
     "CONVOKE_URL",
     "CONVOKE_TOKEN",
+    "CONVOKE_CA_FILE",
     "CONVOKE_EVENT",
     "CONVOKE_EVENT_NAME",
     "CONVOKE_EVENT_NODE",

@@ -11,6 +11,8 @@ use super::value::{Parse, Raw};
 pub(crate) struct Http {
     pub(crate) listen: Option<Listen>,
     pub(crate) advertise: Option<Advertise>,
+    pub(crate) cert: Option<PathBuf>,
+    pub(crate) key: Option<PathBuf>,
     pub(crate) token_file: Option<PathBuf>,
     pub(crate) read_token_file: Option<PathBuf>,
     pub(crate) allowed_hosts: Vec<HostName>,
@@ -22,6 +24,10 @@ pub(super) fn keys() -> Vec<Key> {
             .example("\"127.0.0.1:18083\""),
         key("http.advertise", |s| &mut s.http.advertise, "Address listed for this node in /v1/targets. Set it when scrapers cannot reach the bind address (containers, NAT).")
             .example("\"203.0.113.7:18083\""),
+        key("http.cert", |s| &mut s.http.cert, "PEM file with the server certificate, followed by any intermediates. With http.key, the TCP listener serves only HTTPS. Both files are reloaded when they change.")
+            .example("\"/etc/convoke/http.pem\""),
+        key("http.key", |s| &mut s.http.key, "PEM file with the unencrypted private key of http.cert.")
+            .example("\"/etc/convoke/http.key\""),
         key("http.token_file", |s| &mut s.http.token_file, "Existing file with the bearer token that allows every request. Default: http.token in the data directory, generated on the first start.")
             .example("\"/etc/convoke/http.token\""),
         key("http.read_token_file", |s| &mut s.http.read_token_file, "Existing file with the read-only bearer token. Use the same token on all nodes to scrape them with one job. Default: http.read-token in the data directory, generated on the first start.")
@@ -29,6 +35,18 @@ pub(super) fn keys() -> Vec<Key> {
         key("http.allowed_hosts", |s| &mut s.http.allowed_hosts, "Additional names to trust in the Host and Origin headers, such as that of a reverse proxy.")
             .example("[\"convoke.example.org\"]"),
     ]
+}
+
+impl Http {
+    /// The key that is set without its counterpart, and the message.
+    pub(super) fn missing_file(&self) -> Option<(&'static str, String)> {
+        let (set, unset) = match (&self.cert, &self.key) {
+            (Some(_), None) => ("http.cert", "http.key"),
+            (None, Some(_)) => ("http.key", "http.cert"),
+            _ => return None,
+        };
+        Some((set, format!("HTTPS needs both files: set {unset} too")))
+    }
 }
 
 /// The value of `http.listen`.

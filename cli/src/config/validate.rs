@@ -54,6 +54,7 @@ pub(super) fn problems(effective: &Effective) -> Vec<Problem> {
         .security
         .missing_files()
         .into_iter()
+        .chain(effective.settings.http.missing_file())
         .chain(contradictions(&effective.settings))
         .chain(seeds(effective))
         .collect();

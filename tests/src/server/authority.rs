@@ -1,6 +1,7 @@
 //! Certificates for the servers of a test.
 
 use std::net::IpAddr;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use rcgen::{
@@ -82,6 +83,8 @@ impl Authority {
         };
         write(&issued.certificate, &certificate.pem());
         write(&issued.key, &key.serialize_pem());
+        let private = std::fs::Permissions::from_mode(0o600);
+        std::fs::set_permissions(&issued.key, private).expect("the file is ours");
         issued
     }
 }

@@ -5,10 +5,12 @@ mod dnsmasq;
 pub mod epmd;
 mod etcd;
 mod kubernetes;
+mod nginx;
 mod relay;
 
 pub use authority::{Authority, Issued};
 pub use dnsmasq::Dnsmasq;
 pub use etcd::{Etcd, EtcdTls};
 pub use kubernetes::{Kubernetes, Pod};
+pub use nginx::Nginx;
 pub use relay::Relay;

@@ -89,5 +89,7 @@ pub(super) fn respond<T: Serialize>(
         frame.json_data(data)
     });
     let keep_alive = KeepAlive::new().interval(KEEP_ALIVE);
-    Sse::new(frames).keep_alive(keep_alive).into_response()
+    // Otherwise nginx holds events back until its buffer is full.
+    let unbuffered = [("x-accel-buffering", "no")];
+    (unbuffered, Sse::new(frames).keep_alive(keep_alive)).into_response()
 }

@@ -11,6 +11,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::api::access::Caller;
+use crate::api::directory::Listener;
 use crate::api::service::Service;
 
 /// Get this node's metrics
@@ -18,7 +19,7 @@ use crate::api::service::Service;
     (status = 200, description = "The Prometheus text format", body = String, content_type = "text/plain"),
 ))]
 pub(in crate::api) async fn metrics(State(service): State<Service>) -> impl IntoResponse {
-    let text = crate::metrics::render(&service.node, &service.discovery);
+    let text = crate::metrics::render(&service.node, &service.discovery, service.tls.as_deref());
     ([(header::CONTENT_TYPE, crate::metrics::CONTENT_TYPE)], text)
 }
 
@@ -41,13 +42,13 @@ pub(in crate::api) async fn targets(
     let view = service.node.view();
     let addresses = service.directory.addresses(&service.node, &view).await;
     let group = |member: &MemberView| {
-        let address = addresses.get(&member.name)?;
+        let Listener { address, is_https } = *addresses.get(&member.name)?;
         // Another host's loopback address would make the caller scrape the wrong node.
         let usable =
             !address.ip().is_loopback() || (caller.is_local && is_on_this_host(&view, member));
         (usable && member.state != MemberState::Left).then(|| TargetGroup {
             targets: vec![address.to_string()],
-            labels: labels(&view, member),
+            labels: labels(&view, member, is_https),
         })
     };
     Json(view.members().filter_map(group).collect())
@@ -58,7 +59,7 @@ fn is_on_this_host(view: &View, member: &MemberView) -> bool {
     ip.is_loopback() || local.is_some_and(|local| local.address.ip() == ip)
 }
 
-fn labels(view: &View, member: &MemberView) -> BTreeMap<String, String> {
+fn labels(view: &View, member: &MemberView, is_https: bool) -> BTreeMap<String, String> {
     let label = |key: &str, value: &str| {
         let key = key.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
         (format!("__meta_convoke_{key}"), value.to_owned())
@@ -71,5 +72,7 @@ fn labels(view: &View, member: &MemberView) -> BTreeMap<String, String> {
     ]);
     let tags = member.tags().iter();
     labels.extend(tags.map(|(key, value)| label(&format!("tag_{key}"), value)));
+    // Without the label, the job's own scheme applies, as behind a TLS proxy.
+    labels.extend(is_https.then(|| ("__scheme__".into(), "https".into())));
     labels
 }

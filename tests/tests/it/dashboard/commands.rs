@@ -1,5 +1,6 @@
 //! Tokens and operator commands, from a browser on another host.
 
+use convoke_tests::server::{Authority, Nginx};
 use convoke_tests::{Network, Node};
 
 use super::browser::{Browser, tile};
@@ -57,4 +58,25 @@ fn commands_need_the_operator_token_and_confirmation() {
 fn submit(page: &mut Browser, field: &str, text: &str) {
     page.fill(field, text);
     page.press("Enter");
+}
+
+#[test]
+fn the_page_works_behind_nginx_under_a_sub_path_and_over_tls() {
+    let (network, authority) = (Network::new(2), Authority::new());
+    let issued = authority.issue("node", Some(Network::address(1).into()));
+    let launch = network.launch(1).with_https(&issued);
+    let node = launch.env("CONVOKE_HTTP_LISTEN", "0.0.0.0:8443").start();
+    let peer = network.launch(2).start();
+    let (listen, upstream) = ((Network::address(1), 8080).into(), "https://127.0.0.1:8443");
+    let nginx = Nginx::start(Some(network.host(1)), listen, None, upstream);
+    let page = &mut Browser::open(network.host(2), &nginx.url);
+
+    page.click_button("Enter token…");
+    submit(page, "#dialog-token", &node.http_token());
+    page.sees("#counts", "alive 1");
+    page.click_button("Join…");
+    submit(page, "#dialog-node", &peer.name);
+    page.lacks("#dialog");
+    page.sees("#counts", "alive 2");
+    page.sees("#events", "joined");
 }

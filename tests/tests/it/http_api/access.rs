@@ -92,8 +92,18 @@ fn only_trusted_hosts_and_origins_are_accepted() {
         ("null", 403),
     ] {
         let leave = Request::post("/v1/cluster/leave", "").token(&node.http_token());
-        api.expect(status, &leave.header("Origin", origin));
+        let leave = leave.header("Origin", origin);
+        api.expect(status, &leave);
+        api.expect(409, &leave.header("X-Convoke-Dashboard", "1"));
     }
+    // Another origin can add that header only if this request succeeds.
+    let mut preflight = Request::get("/v1/cluster/leave")
+        .header("Origin", "http://other.example")
+        .header("Access-Control-Request-Headers", "x-convoke-dashboard");
+    preflight.method = "OPTIONS";
+    let refusal = preflight.send(api.address);
+    assert_eq!(refusal.status, 403);
+    assert_eq!(refusal.header("access-control-allow-origin"), None);
 }
 
 #[test]

@@ -46,8 +46,14 @@ fn contradictory_options_are_usage_errors() {
         ("--node a stop --url 127.0.0.1:1", "only one"),
         ("members --token-file token", "needs --url"),
         (
-            "health --wait 50s --url https://127.0.0.1:1",
-            "only http://",
+            "health --wait 50s --url ftp://127.0.0.1:1",
+            "only http:// and https://",
+        ),
+        ("members --ca-file ca.pem", "needs --url"),
+        ("members --url 127.0.0.1:1 --ca-file ca.pem", "clear text"),
+        (
+            "health --wait 50s --url https://127.0.0.1:1 --ca-file missing",
+            "no such file",
         ),
         (
             "members --url 127.0.0.1:1 --token-file missing",

@@ -12,7 +12,7 @@ use super::contract::Api;
 use super::{DEADLINE, wait_for};
 
 const BODY_BYTES_MAX: usize = 65_536;
-const CONNECTIONS_MAX: usize = 256;
+pub(super) const CONNECTIONS_MAX: usize = 256;
 const STREAMS_MAX: usize = 32;
 
 #[test]
@@ -42,6 +42,26 @@ fn oversize_requests_are_refused_with_the_limit() {
             exchange(api.address, &format!("{head}{rest}")).0.status,
             status
         );
+    }
+}
+
+#[test]
+fn the_request_line_and_headers_may_take_32_kib_and_100_fields() {
+    let node = Fleet::new().start(1);
+    let status = |head: &str| exchange(node.http_address(), head).0.status;
+    for (bytes, expected) in [(32_768, 200), (32_769, 431), (40_000, 431), (60_000, 431)] {
+        for template in [
+            "GET /v1/node HTTP/1.0\r\nHost: localhost\r\nX-Filler: *\r\n\r\n",
+            "GET /v1/node?* HTTP/1.0\r\nHost: localhost\r\n\r\n",
+        ] {
+            let head = template.replace('*', &"x".repeat(bytes + 1 - template.len()));
+            assert_eq!(status(&head), expected, "{bytes} bytes in {template}");
+        }
+    }
+    for (fields, expected) in [(100, 200), (101, 431)] {
+        let filler = "X-Filler: x\r\n".repeat(fields - 1);
+        let head = format!("GET /v1/node HTTP/1.0\r\nHost: localhost\r\n{filler}\r\n");
+        assert_eq!(status(&head), expected, "{fields} fields");
     }
 }
 
@@ -105,7 +125,7 @@ fn idle_clients_lock_out_neither_the_operator_nor_the_probes() {
     wait_for(&200, || events.open(api.address).0.status);
 }
 
-fn is_open(mut stream: &TcpStream) -> bool {
+pub(super) fn is_open(mut stream: &TcpStream) -> bool {
     stream.set_nonblocking(true).expect("a valid socket");
     stream
         .read_to_end(&mut Vec::new())

@@ -3,9 +3,11 @@
 mod access;
 mod commands;
 mod contract;
+mod https;
 mod limits;
 mod listening;
 mod listings;
+mod proxy;
 mod remote;
 mod routes;
 mod services;

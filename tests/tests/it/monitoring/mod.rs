@@ -6,7 +6,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use convoke_tests::{Cut, Network, curl, run};
+use convoke_tests::server::Authority;
+use convoke_tests::{Cut, Network, Node, curl, run};
 use serde_json::Value;
 
 use self::prometheus::Prometheus;
@@ -26,7 +27,7 @@ fn prometheus_discovers_a_cluster_fills_the_dashboard_and_alerts_on_a_partition(
             .env("CONVOKE_HTTP_READ_TOKEN_FILE", token.display().to_string())
     });
     let host = network.host(3);
-    let prometheus = Prometheus::start(host, directory.path());
+    let prometheus = Prometheus::start(host, directory.path(), &supplied("prometheus.yml"));
     let url = format!("http://{}:18083/metrics", Network::address(1));
     let page = curl(host, &[&url, "--oauth2-bearer", TOKEN]).unwrap();
     expect_valid_and_documented(&page);
@@ -55,6 +56,48 @@ fn prometheus_discovers_a_cluster_fills_the_dashboard_and_alerts_on_a_partition(
     prometheus.wait_for("convoke_partition_unreachable_members == 2");
     network.mend();
     prometheus.wait_for(no_alert);
+}
+
+#[test]
+fn prometheus_scrapes_each_member_with_its_own_scheme() {
+    let (network, directory) = (Network::new(3), tempfile::tempdir().unwrap());
+    let (token, authority) = (
+        directory.path().join("convoke-read.token"),
+        Authority::new(),
+    );
+    fs::write(&token, TOKEN).unwrap();
+    let ca = directory.path().join("convoke-ca.pem");
+    fs::copy(authority.certificate(), &ca).unwrap();
+    let nodes = [1, 2, 3].map(|n| {
+        let launch = network
+            .launch(n)
+            .env("CONVOKE_HTTP_LISTEN", "0.0.0.0:18083")
+            .env("CONVOKE_HTTP_READ_TOKEN_FILE", token.display().to_string());
+        let issued = authority.issue(&n.to_string(), Some(Network::address(n).into()));
+        match n {
+            3 => launch.start(),
+            _ => launch.with_https(&issued).start(),
+        }
+    });
+    nodes[1..]
+        .iter()
+        .for_each(|it| drop(it.join(&nodes[0].name)));
+    Node::wait_until_one(&nodes.each_ref());
+    // The edits that the file's comment asks for.
+    let config = supplied("prometheus.yml")
+        .replace("# tls_config", "tls_config")
+        .replace("url: http://", "url: https://");
+    let prometheus = Prometheus::start(network.host(3), directory.path(), &config);
+    prometheus.wait_for("count(up == 1) == 3 and count(convoke_https_reload_failing) == 2");
+    let url = format!("https://{}:18083/metrics", Network::address(1));
+    let args = [
+        &url,
+        "--oauth2-bearer",
+        TOKEN,
+        "--cacert",
+        ca.to_str().unwrap(),
+    ];
+    expect_valid_and_documented(&curl(network.host(3), &args).unwrap());
 }
 
 #[test]

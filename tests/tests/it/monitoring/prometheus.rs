@@ -20,9 +20,9 @@ pub(super) struct Prometheus {
 }
 
 impl Prometheus {
-    /// `directory` must hold the token file. Only the addresses and intervals are changed.
-    pub(super) fn start(host: &Host, directory: &Path) -> Self {
-        let config = supplied("prometheus.yml")
+    /// `directory` must hold the token file. Only the addresses and intervals of `config` are changed.
+    pub(super) fn start(host: &Host, directory: &Path, config: &str) -> Self {
+        let config = config
             .replace("10.0.0.1", &Network::address(1).to_string())
             .replace("10.0.0.2", &Network::address(2).to_string())
             .replace("15s", "2s");

@@ -1,0 +1,150 @@
+//! The client's side of HTTPS: whom it trusts, and why a handshake failed.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::{Context as _, anyhow, ensure};
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{WebPkiServerVerifier, verify_server_name};
+use rustls::crypto::ring::default_provider;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+
+use crate::{escape, pem};
+
+/// Makes TLS connections to one host.
+#[derive(Clone, Debug)]
+pub(super) struct Connector {
+    config: Arc<ClientConfig>,
+    name: ServerName<'static>,
+}
+
+impl Connector {
+    /// Trusts only the certificates in `ca_file`, or without one those of the system. Blocks.
+    pub(super) fn new(host: &str, ca_file: Option<&Path>) -> anyhow::Result<Self> {
+        let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
+        let name = name.context("the URL's host cannot be the name in a certificate")?;
+        let mut roots = RootCertStore::empty();
+        let trusted = match ca_file {
+            Some(path) => pem::certificates(path)?,
+            None => rustls_native_certs::load_native_certs().certs,
+        };
+        let (usable, unusable) = roots.add_parsable_certificates(trusted.iter().cloned());
+        if let Some(path) = ca_file {
+            ensure!(
+                unusable == 0,
+                "{} has an invalid certificate",
+                path.display()
+            );
+        }
+        ensure!(
+            usable > 0,
+            "this system has no CA certificates: name the node's CA with --ca-file"
+        );
+        let provider = Arc::new(default_provider());
+        let chains = WebPkiServerVerifier::builder_with_provider(roots.into(), provider.clone());
+        let chains = chains.build()?;
+        let config = ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(Verifier { chains, trusted }))
+            .with_no_client_auth();
+        let config = Arc::new(config);
+        Ok(Self { config, name })
+    }
+
+    pub(super) async fn connect(&self, socket: TcpStream) -> anyhow::Result<TlsStream<TcpStream>> {
+        let connector = TlsConnector::from(self.config.clone());
+        let connected = connector.connect(self.name.clone(), socket).await;
+        connected.map_err(|error| explain(&error))
+    }
+}
+
+fn explain(error: &io::Error) -> anyhow::Error {
+    match error.get_ref().and_then(|cause| cause.downcast_ref()) {
+        Some(cause) if is_untrusted(cause) => {
+            anyhow!(
+                "no trusted CA issued its certificate: name the CA with --ca-file or CONVOKE_CA_FILE"
+            )
+        }
+        Some(Error::InvalidMessage(_)) => {
+            anyhow!("it does not speak TLS: use http://, or set http.cert and http.key on the node")
+        }
+        // This may quote names in the certificate.
+        _ => anyhow!("{}", escape::line(&error.to_string())),
+    }
+}
+
+fn is_untrusted(error: &Error) -> bool {
+    use CertificateError::{BadSignature, UnknownIssuer};
+    matches!(
+        error,
+        Error::InvalidCertificate(UnknownIssuer | BadSignature)
+    ) || is_ca(error)
+}
+
+/// Whether a certificate is within its validity period, which is checked first, but marked as a CA.
+fn is_ca(error: &Error) -> bool {
+    matches!(error, Error::InvalidCertificate(CertificateError::Other(other))
+        if matches!(other.0.downcast_ref(), Some(webpki::Error::CaUsedAsEndEntity)))
+}
+
+/// The usual verification, except that a server may present a trusted certificate itself:
+/// `openssl req -x509` marks a self-signed certificate as a CA.
+#[derive(Debug)]
+struct Verifier {
+    chains: Arc<WebPkiServerVerifier>,
+    trusted: Vec<CertificateDer<'static>>,
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        let is_trusted = || self.trusted.iter().any(|it| it[..] == leaf[..]);
+        match self
+            .chains
+            .verify_server_cert(leaf, intermediates, name, ocsp, now)
+        {
+            Err(error) if is_ca(&error) && is_trusted() => {
+                verify_server_name(&ParsedCertificate::try_from(leaf)?, name)?;
+                Ok(ServerCertVerified::assertion())
+            }
+            verdict => verdict,
+        }
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.chains.verify_tls12_signature(message, leaf, signature)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.chains.verify_tls13_signature(message, leaf, signature)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.chains.supported_verify_schemes()
+    }
+}

@@ -1,0 +1,86 @@
+//! A reverse proxy (Debian's package nginx-light) with its default proxy settings.
+
+use std::net::SocketAddr;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use tempfile::TempDir;
+
+use super::Issued;
+use crate::host::Host;
+use crate::wait::eventually;
+
+const PATIENCE: Duration = Duration::from_secs(20);
+
+/// A real nginx that serves one upstream server under `/convoke/`. Dropping it kills it.
+#[derive(Debug)]
+pub struct Nginx {
+    /// The URL of the sub-path, without a final slash.
+    pub url: String,
+    child: Child,
+    folder: TempDir,
+}
+
+impl Nginx {
+    /// Starts one on `host`, or here, and waits until it listens. With `tls` it serves HTTPS.
+    pub fn start(
+        host: Option<&Host>,
+        listen: SocketAddr,
+        tls: Option<&Issued>,
+        upstream: &str,
+    ) -> Self {
+        let folder = tempfile::tempdir().expect("the temporary folder is writable");
+        let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"];
+        let temporary = temporary
+            .map(|kind| format!("{kind}_temp_path {kind};"))
+            .concat();
+        let ssl = tls.map_or_else(String::new, |Issued { certificate, key }| {
+            format!(" ssl; ssl_certificate {certificate:?}; ssl_certificate_key {key:?}")
+        });
+        let config = format!(
+            "daemon off; master_process off; user root root; pid pid; events {{}}
+            http {{
+                access_log off; {temporary}
+                server {{
+                    listen {listen}{ssl};
+                    location / {{ return 404; }}
+                    location /convoke/ {{
+                        proxy_pass {upstream}/;
+                        proxy_set_header X-Forwarded-For $remote_addr;
+                    }}
+                }}
+            }}"
+        );
+        std::fs::write(folder.path().join("nginx.conf"), config).expect("a writable folder");
+        let mut command = Command::new("nginx");
+        command.env("PATH", std::env::var_os("PATH").unwrap_or_default());
+        command
+            .args(["-e", "log", "-c", "nginx.conf", "-p"])
+            .arg(folder.path());
+        if let Some(host) = host {
+            command = host.wrap(&command);
+        }
+        let child = command.stdin(Stdio::null()).spawn();
+        let scheme = if tls.is_some() { "https" } else { "http" };
+        let nginx = Self {
+            url: format!("{scheme}://{listen}/convoke"),
+            child: child.expect("nginx is installed (package nginx-light)"),
+            folder,
+        };
+        // It writes this file after it has bound its port.
+        let file = |name| nginx.folder.path().join(name);
+        eventually("nginx listens", PATIENCE, || {
+            let log = || std::fs::read_to_string(file("log")).unwrap_or_default();
+            file("pid").exists().then_some(()).ok_or_else(log)
+        });
+        nginx
+    }
+}
+
+impl Drop for Nginx {
+    fn drop(&mut self) {
+        // It may have ended already.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
