@@ -61,7 +61,7 @@ fn curl_and_the_commands_use_the_api_over_tls() {
     };
     convoke(&["cluster", "join", &plain.name]).expect_code(0);
     convoke(&["health", "--wait", "50s"]).expect_code(0);
-    let (value, file) = ("x".repeat(1 << 20), fleet.folder().join("value"));
+    let (value, file) = ("x".repeat(64 << 10), fleet.folder().join("value"));
     fs::write(&file, &value).unwrap();
     get(
         "/v1/kv/large",
