@@ -58,7 +58,7 @@ pub(crate) struct Rotation {
     pub(crate) fingerprint: Option<String>,
     /// Whether secrets of an interrupted rotation were retired too.
     pub(crate) resumed: bool,
-    /// Members that a forced rotation locked out.
+    /// Members that are locked out: reaped ones, and those that a forced rotation left out.
     pub(crate) skipped: Vec<RotationObstacle>,
     /// Why further members, whose names are not known, may be locked out.
     #[serde(default)]

@@ -50,6 +50,10 @@ struct Rotation<'a, F> {
     force: bool,
     report: F,
     skipped: BTreeMap<NodeName, Obstacle>,
+    /// The members that have taken part so far.
+    surveyed: BTreeSet<NodeName>,
+    /// As of the last survey. They are named, but do not stop the rotation.
+    reaped: Vec<Obstacle>,
     /// Whether a member could not be asked for reaped members.
     has_old_members: bool,
     /// Whether a record of absent members was full.
@@ -62,8 +66,8 @@ impl Node {
     /// member needs [`Secrets::File`](crate::security::Secrets::File), in a writable
     /// directory. `report` is called as members complete each stage.
     ///
-    /// A member that is not running stops the rotation, even after autoclean, until it returns or is
-    /// [removed](Node::force_leave).
+    /// A failed or left member stops the rotation. One that autoclean has reaped is locked out, and
+    /// named in [`Rotated::skipped`] until it returns or is [removed](Node::force_leave).
     ///
     /// With `force`, members that are down, unreachable, too old or unable to store the secret are
     /// left out, and so locked out. It also waives the quorum check. A member that drops out during
@@ -97,6 +101,8 @@ impl Node {
             force,
             report,
             skipped: BTreeMap::new(),
+            surveyed: BTreeSet::new(),
+            reaped: Vec::new(),
             has_old_members: false,
             has_overflow: false,
         };
@@ -188,6 +194,9 @@ impl<F: FnMut(Progress)> Rotation<'_, F> {
             .await?;
         let mut warnings = Vec::from_iter(self.has_overflow.then(overflow_warning));
         warnings.extend(self.has_old_members.then(|| OLD_MEMBERS_WARNING.to_owned()));
+        for reaped in self.reaped {
+            self.skipped.entry(reaped.node.clone()).or_insert(reaped);
+        }
         Ok(Rotated {
             fingerprint: new,
             members: survey.len(),
@@ -266,7 +275,7 @@ impl<F: FnMut(Progress)> Rotation<'_, F> {
         for _ in 0..SURVEYS_MAX {
             let survey;
             (survey, differing) = self.survey_once(stage).await?;
-            if differing.is_empty() || !needs_agreement(stage) {
+            if differing.is_empty() || !matches!(stage, Stage::Check | Stage::Install) {
                 return Ok(survey);
             }
             sleep(SURVEY_DELAY).await;
@@ -317,19 +326,16 @@ impl<F: FnMut(Progress)> Rotation<'_, F> {
         }
         let learn = |reply| Command::LearnAbsent(view.cluster_id(), theirs, reply);
         let absent = node.command(learn).await.ok_or_else(stopped)?;
-        // While the lists differ, a member that this node does not list may be running.
-        let is_repeated = needs_agreement(stage) && !differing.is_empty();
-        if !is_repeated || (!self.force && !obstacles.is_empty()) {
-            obstacles.extend(unlisted_absent(view, &absent));
-        }
-        self.skip(stage, obstacles)?;
         self.has_overflow |= absent.overflow.is_some();
-        if self.has_overflow && !self.force && stage == Stage::Check {
-            return Err(RotationError::Refused(format!(
-                "{}. Use --force to continue",
-                overflow_warning()
-            )));
-        }
+        // One that was reaped during the rotation has dropped out of it.
+        let (dropped_out, reaped): (Vec<_>, Vec<_>) = unlisted_absent(view, &absent)
+            .into_iter()
+            .partition(|it| self.surveyed.contains(&it.node));
+        self.reaped = reaped;
+        obstacles.extend(dropped_out);
+        self.skip(stage, obstacles)?;
+        self.surveyed
+            .extend(survey.iter().map(|(member, _)| member.name.clone()));
         Ok((survey, differing))
     }
 
@@ -358,11 +364,6 @@ impl<F: FnMut(Progress)> Rotation<'_, F> {
     }
 }
 
-/// Whether the secret has yet to be sent.
-fn needs_agreement(stage: Stage) -> bool {
-    matches!(stage, Stage::Check | Stage::Install)
-}
-
 /// Failed and left members, and voters that this node has not met.
 fn listed_absent(view: &View) -> Vec<Obstacle> {
     let stopped = view.members().filter(|it| !it.state.is_running());
@@ -375,7 +376,7 @@ fn unlisted_absent(view: &View, absent: &Absentees) -> Vec<Obstacle> {
     let unmet: BTreeSet<_> = unmet_voters(view).collect();
     let names = absent.iter().map(|it| &it.name);
     let names = names.filter(|name| view.member(name).is_none() && !unmet.contains(name));
-    let reason = "is no longer listed but may come back: start it, or remove it with `convoke cluster force-leave`";
+    let reason = "was reaped but may come back: copy the secret file to it, or remove it with `convoke cluster force-leave`";
     let reaped = |name| Obstacle {
         reaped: true,
         ..obstacle(name, reason)

@@ -56,7 +56,8 @@ pub struct Rotated {
     pub members: usize,
     /// Whether members still held secrets of an interrupted rotation, which are now retired too.
     pub resumed: bool,
-    /// Members that a forced rotation left out. They are locked out until they get the new secret.
+    /// Reaped members, and those that a forced rotation left out. They are locked out until they get
+    /// the new secret.
     pub skipped: Vec<Obstacle>,
     /// Reasons why further members, whose names are not known, may be locked out.
     pub warnings: Vec<String>,

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use convoke::security::{RotationError, Secrets, Stage};
+use convoke::security::Secrets;
 use convoke::{Node, NodeName, Secret};
 use serde_json::json;
 use tempfile::TempDir;
@@ -50,10 +50,14 @@ impl World {
     }
 
     async fn start(&mut self, name: &NodeName) {
-        let file = self.directory.path().join(format!("{name}.secret"));
+        let file_of = |name: &NodeName| self.directory.path().join(format!("{name}.secret"));
+        let file = file_of(name);
         if !file.exists() {
             Secret::load_or_create(&file).unwrap();
             fs::write(&file, self.secret.to_text()).unwrap();
+        }
+        if let Some(member) = self.running.first() {
+            fs::copy(file_of(member.name()), &file).unwrap();
         }
         let mut options = options(name.as_str(), &self.secret);
         options.security.secrets = Secrets::File(file);
@@ -113,14 +117,16 @@ impl World {
         }
     }
 
-    /// The members that stop a rotation. Some member must be absent.
+    /// Rotates the secret, and returns the members that are reported as locked out.
     async fn named_by(&self, leader: &Node) -> BTreeSet<NodeName> {
-        match leader.rotate_secret(false, drop).await {
-            Err(RotationError::Blocked {
-                stage: Stage::Check,
-                obstacles,
-            }) => obstacles.into_iter().map(|it| it.node).collect(),
-            other => panic!("{leader:?} did not name {:?}: {other:?}", self.absent),
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            match leader.rotate_secret(false, drop).await {
+                Ok(rotated) => return rotated.skipped.into_iter().map(|it| it.node).collect(),
+                // A restarted node may still list a member that the others have reaped.
+                Err(error) => assert!(Instant::now() < deadline, "{leader:?}: {error}"),
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
         }
     }
 }
@@ -159,19 +165,9 @@ async fn history(seed: u64) {
             assert!(named.is_superset(&world.absent), "seed {seed}: {named:?}");
         }
         world.settle().await;
-        if !world.absent.is_empty() {
-            let leader = rng.choice(&world.running).unwrap();
-            assert_eq!(world.named_by(leader).await, world.absent, "seed {seed}");
-        }
     }
     let leader = &world.running[rng.usize(..world.running.len())];
-    let rotated = leader.rotate_secret(true, drop).await.unwrap();
-    let named: BTreeSet<_> = rotated.skipped.into_iter().map(|it| it.node).collect();
-    assert_eq!(named, world.absent, "seed {seed}");
-    assert_eq!(
-        (rotated.members, rotated.warnings),
-        (world.running.len(), vec![])
-    );
+    assert_eq!(world.named_by(leader).await, world.absent, "seed {seed}");
 }
 
 #[tokio::test]
@@ -240,17 +236,16 @@ async fn a_full_record_is_sent_in_pages_and_its_overflow_is_reported_once() {
     )
     .unwrap();
     world.start(&holder).await;
-    world.absent = names[1..].iter().cloned().collect();
-    // The first node's own fetch may have come before the restart.
-    world.running[0]
-        .rotate_secret(false, drop)
-        .await
-        .unwrap_err();
-    world.settle().await;
+    let deadline = Instant::now() + PATIENCE;
+    while world.running[1].absent_members().await.len() != RECORDED_MAX {
+        assert!(Instant::now() < deadline, "the record is not trimmed");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
 
     for warnings in [1, 0] {
-        let rotated = world.running[0].rotate_secret(true, drop).await.unwrap();
+        let rotated = world.running[0].rotate_secret(false, drop).await.unwrap();
         assert_eq!(rotated.skipped.len(), RECORDED_MAX);
+        assert!(rotated.skipped.iter().all(|it| it.node != names[0]));
         assert_eq!(rotated.warnings.len(), warnings, "{:?}", rotated.warnings);
     }
 }

@@ -68,6 +68,9 @@ async fn lead(service: Service, force: bool) {
         Ok(rotated) => {
             let (fingerprint, skipped) = (&rotated.fingerprint, rotated.skipped.len());
             info!(%fingerprint, members = rotated.members, skipped, "rotated the secret");
+            for obstacle in &rotated.skipped {
+                warn!("locked out by the rotation: {obstacle}");
+            }
             rotated.warnings.iter().for_each(|text| warn!("{text}"));
         }
         Err(error) => warn!("{error}"),

@@ -109,13 +109,17 @@ fn a_failed_member_blocks_the_rotation_and_force_locks_it_out() {
     Node::wait_until_one_within(&nodes.each_ref(), DEADLINE);
 }
 
-/// The members that stop a rotation, each with whether it was reaped. Waits for quorum.
-fn blockers(leader: &Node) -> Value {
-    leader.convoke(&["health", "--wait", "50s"]).expect_code(0);
-    let run = leader.convoke(&["secret", "rotate", "--json"]);
-    let rotation: Value = run.expect_code(1).stdout.parse().expect("JSON");
-    let blocked = rotation["blocked"].as_array().expect("a list").iter();
-    blocked
+/// Rotates the secret as soon as that is possible. Returns who is locked out, and whether reaped.
+fn locked_out(leader: &Node) -> Value {
+    let rotation: Value = eventually("the rotation succeeds", DEADLINE, || {
+        let run = leader.convoke(&["secret", "rotate", "--json"]);
+        match run.code {
+            Some(0) => Ok(run.stdout.parse().expect("JSON")),
+            _ => Err(run.stderr),
+        }
+    });
+    let skipped = rotation["skipped"].as_array().expect("a list").iter();
+    skipped
         .map(|it| json!([it["name"], it["reaped"]]))
         .collect()
 }
@@ -144,8 +148,11 @@ fn reaped_members_are_named_across_restarts_until_they_are_removed() {
     wait_until_reaped(&nodes[..3], &stopped);
     wait_until_reaped(&nodes[..3], &killed);
     Node::wait_until_voters(&nodes[..3]);
-    let both = json!([[stopped, true], [killed, true]]);
-    assert_eq!(blockers(&nodes[0]), both);
+    let rotated = nodes[0].convoke(&["secret", "rotate"]);
+    for name in [&stopped, &killed] {
+        let line = format!("Locked out: {name} was reaped");
+        assert!(rotated.expect_code(0).stdout.contains(&line), "{rotated:?}");
+    }
 
     nodes[..3].iter_mut().for_each(Node::kill);
     std::fs::remove_dir_all(nodes[2].data_dir()).unwrap();
@@ -155,31 +162,32 @@ fn reaped_members_are_named_across_restarts_until_they_are_removed() {
         .expect_code(0);
     nodes[2].join(&nodes[0].name);
     Node::wait_until_one(&[&nodes[0], &nodes[1], &nodes[2]]);
-    assert_eq!(blockers(&nodes[2]), both);
-    assert!(files.iter().all(|file| read(file) == old));
+    assert_eq!(
+        locked_out(&nodes[2]),
+        json!([[stopped, true], [killed, true]])
+    );
 
     // A removal holds on every member, and against the node's return.
     nodes[2]
         .convoke(&["cluster", "force-leave", &killed])
         .expect_code(0);
     eventually("the removal has spread", DEADLINE, || {
-        let found = blockers(&nodes[1]);
+        let found = locked_out(&nodes[1]);
         (found == json!([[stopped, true]]))
             .then_some(())
             .ok_or(found.to_string())
     });
+    replace(&files[4], read(&files[0]));
     nodes[4].restart();
     nodes[4].wait_for_log(&["removed from its cluster"]);
 
-    let forced = nodes[1].convoke(&["secret", "rotate", "--force"]);
-    let report = &forced.expect_code(0).stdout;
-    assert!(report.contains(&format!("Locked out: {stopped}")) && !report.contains(&killed));
+    assert_eq!(read(&files[3]), old);
     nodes[3].restart();
     nodes[3].wait_for_log(&["refused", "secret"]);
     assert!(nodes[3].ready().is_err());
     replace(&files[3], read(&files[0]));
     Node::wait_until_one_within(&Vec::from_iter(&nodes[..4]), DEADLINE);
-    nodes[0].convoke(&["secret", "rotate"]).expect_code(0);
+    assert_eq!(locked_out(&nodes[0]), json!([]));
 }
 
 #[test]
