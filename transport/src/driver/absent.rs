@@ -29,11 +29,12 @@ impl AbsentRecord {
         writer: Option<AbsentWriter>,
     ) -> Self {
         let cluster = engine.membership().cluster;
+        let reaped = stored.of(cluster);
         Self {
             shared,
             cluster,
-            reaped: stored.of(cluster),
-            has_changed: false,
+            has_changed: reaped.iter().count() > RECORDED_MAX,
+            reaped,
             writer,
         }
     }
