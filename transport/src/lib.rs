@@ -71,6 +71,7 @@
 //! None is enabled by default. `dns`, `etcd`, `k8s` and `mcast` each add a strategy to
 //! [`discovery`], and `epmd` adds a client and server for the Erlang port mapper.
 
+mod absent;
 mod address;
 pub mod ca;
 mod command;

@@ -2,6 +2,7 @@
 //!
 //! Reads use published snapshots and never wait. Changes are queued for the protocol task.
 
+mod absent;
 mod bind;
 mod check;
 mod credentials;
@@ -238,8 +239,8 @@ impl Node {
         Ok(())
     }
 
-    /// Removes a member from the cluster, whether it is running or not. It stays out until it joins
-    /// explicitly again.
+    /// Removes a member from the cluster, whether it is running, stopped or reaped. It stays out
+    /// until it joins explicitly again.
     ///
     /// Returns when the removal is being gossiped and has been written to this node's disk; see
     /// [`Node::flush`] for disk failures. If no other member is running, they learn of the removal

@@ -10,6 +10,8 @@ use convoke::security::{ConcernKind, CredentialError};
 use convoke::{Options, StoreError};
 use rustix::fs::{Access, access};
 
+use crate::api::tls::{FileError, Tls};
+use crate::config::http::Listen;
 use crate::config::{Discovery, Effective, Origin, Problem};
 use crate::paths::Places;
 use crate::{agent, api, discovery};
@@ -39,6 +41,23 @@ pub(super) fn run(effective: &Effective) -> Findings {
     let http = api::check::check(&settings.http, &settings.node.name);
     let http = http.map(|()| None).map_err(|error| format!("{error:#}"));
     findings.outcome(http, tokens.into_iter().flatten().all(|it| is_readable(it)));
+
+    if settings.http.listen != Some(Listen::Off) {
+        match Tls::load(&settings.http) {
+            Ok(tls) => {
+                let warning = tls.and_then(|tls| tls.warning());
+                findings.warn_of_key(effective, "http.cert", warning);
+            }
+            Err(error) if error.is_unreadable => {
+                let message = format!("{}; a node does not start without it", error.message);
+                findings.warn_of_key(effective, error.key, Some(message));
+            }
+            Err(FileError { key, message, .. }) => {
+                let problem = Problem::of_key(effective.origin(key), key, message);
+                findings.errors.push(problem);
+            }
+        }
+    }
 
     let etcd = &settings.cluster.etcd;
     let files = discovery::etcd_tls(etcd).filter(|_| settings.cluster.discovery == Discovery::Etcd);
@@ -82,6 +101,11 @@ impl Findings {
             Ok(warnings) => warnings.into_iter().for_each(|it| self.add(it, false)),
             Err(error) => self.add(error.to_string(), is_certain),
         }
+    }
+
+    fn warn_of_key(&mut self, effective: &Effective, key: &'static str, message: Option<String>) {
+        let problem = |message| Problem::of_key(effective.origin(key), key, message);
+        self.warnings.extend(message.map(problem));
     }
 
     fn add(&mut self, message: String, is_error: bool) {
