@@ -76,6 +76,23 @@ impl Distribution {
         }
     }
 
+    /// The same with timeouts as the longest samples. A percentile that falls on one is null.
+    pub(super) fn percentiles_with(&self, timeouts: u64) -> Percentiles {
+        let (finished, samples) = (self.len() as f64, self.len() + timeouts);
+        let at = |share: f64| {
+            let rank = (share * samples as f64).ceil();
+            // Half a sample below the rank, so that rounding cannot select the next one.
+            let time = (rank <= finished).then(|| self.quantile((rank - 0.5) / finished));
+            time.flatten().map(millis)
+        };
+        Percentiles {
+            p50: at(0.5),
+            p99: at(0.99),
+            max: at(1.0),
+            samples,
+        }
+    }
+
     /// Durations in ascending order, each with the share of the samples that do not exceed it.
     pub(super) fn cumulative(&self) -> impl Iterator<Item = (Duration, f64)> {
         let all = self.samples.len() as f64;
@@ -138,6 +155,19 @@ mod tests {
             samples: 1000,
         };
         assert_eq!(percentiles, expected);
+    }
+
+    #[test]
+    fn timeouts_rank_after_all_samples() {
+        let three = of([1000, 2000, 3000]);
+        assert_eq!(three.percentiles_with(0), three.percentiles());
+        let with = |timeouts| {
+            let all = three.percentiles_with(timeouts);
+            (all.p50, all.max, all.samples)
+        };
+        assert_eq!(with(2), (Some(3.0), None, 5));
+        assert_eq!(with(4), (None, None, 7));
+        assert_eq!(of([]).percentiles_with(0), Percentiles::default());
     }
 
     #[test]

@@ -30,6 +30,7 @@ pub(super) struct Figures {
     /// within the scenario's limit. They are in no distribution.
     pub(super) missed: u64,
     pub(super) false_failed_events: u64,
+    false_failed_events_at_healthy: u64,
     pub(super) false_failed_members: u64,
     pub(super) suspicions: u64,
     pub(super) refutations: u64,
@@ -48,6 +49,7 @@ pub(super) struct Figures {
     /// Their seeds, the first [`SEEDS_MAX`].
     failed_seeds: Vec<u64>,
     unconverged: u64,
+    healed_then_diverged: u64,
     trace: Option<u64>,
 }
 
@@ -90,6 +92,7 @@ impl Figures {
         self.healed.extend(&run.healed);
         self.missed += run.missed;
         self.false_failed_events += run.false_failed_events;
+        self.false_failed_events_at_healthy += run.false_failed_at_well;
         self.false_failed_members += run.false_failed_members;
         self.suspicions += run.suspicions;
         self.refutations += run.refutations;
@@ -119,6 +122,7 @@ impl Figures {
         }
         self.faulty += 1;
         self.unconverged += u64::from(!run.converged);
+        self.healed_then_diverged += u64::from(!run.converged && !run.healed.is_empty());
         if self.failed_seeds.len() < SEEDS_MAX {
             self.failed_seeds.push(run.seed);
         }
@@ -228,7 +232,12 @@ struct Outcome {
     never_known: u64,
     never_failed: u64,
     never_healed: u64,
+    including_timeouts: IncludingTimeouts,
+    /// Runs that healed, but had not converged at their end.
+    healed_then_diverged: u64,
     false_failed_events: u64,
+    /// Those of the events that healthy nodes raised.
+    false_failed_events_at_healthy: u64,
     false_failed_members: u64,
     suspicions: u64,
     refutations: u64,
@@ -238,6 +247,14 @@ struct Outcome {
     bytes_per_node_per_s: f64,
     bytes_of_busiest_node: u64,
     converged: bool,
+}
+
+/// The distributions that can time out, with each timeout as a sample.
+#[derive(Clone, Debug, Serialize)]
+struct IncludingTimeouts {
+    known_by_all_ms: Percentiles,
+    failed_everywhere_ms: Percentiles,
+    healed_ms: Percentiles,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -287,7 +304,14 @@ impl Outcome {
             never_known: never.known,
             never_failed: never.failed,
             never_healed: never.healed,
+            including_timeouts: IncludingTimeouts {
+                known_by_all_ms: figures.known_by_all.percentiles_with(never.known),
+                failed_everywhere_ms: figures.failed_everywhere.percentiles_with(never.failed),
+                healed_ms: figures.healed.percentiles_with(never.healed),
+            },
+            healed_then_diverged: figures.healed_then_diverged,
             false_failed_events: figures.false_failed_events,
+            false_failed_events_at_healthy: figures.false_failed_events_at_healthy,
             false_failed_members: figures.false_failed_members,
             suspicions: figures.suspicions,
             refutations: figures.refutations,
@@ -412,6 +436,8 @@ pub(super) mod tests {
         let result = &json["result"];
         assert_eq!(result["never_healed"], 2);
         assert_eq!(result["healed_ms"]["samples"], 1);
+        assert_eq!(result["including_timeouts"]["healed_ms"]["samples"], 3);
+        assert_eq!(result["healed_then_diverged"], 0);
         assert_eq!(
             (&result["never_known"], &result["never_failed"]),
             (&0.into(), &0.into())
