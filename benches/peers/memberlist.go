@@ -1,14 +1,13 @@
-// Nodes of HashiCorp's memberlist with its LAN defaults, for the convergence bench.
+// Runs nodes of HashiCorp's memberlist with its LAN defaults, for the convergence benchmark.
 //
-// Orders come on standard input, one a line, and are answered with "ok" or "failed", the order and
-// its node:
+// It reads one command per line, and answers with "ok" or "failed", the command and its node:
 //
-//	start NUMBER ADDRESS    a node of its own at this address
-//	join NUMBER ADDRESS     it joins the one at this address
-//	leave NUMBER            it says goodbye
-//	abort NUMBER            it ends without a word
+//	start NUMBER ADDRESS    start a node at this address
+//	join NUMBER ADDRESS     join the node at this address
+//	leave NUMBER            leave gracefully
+//	abort NUMBER            stop without a leave message
 //
-// What nodes tell is a line each: "saw NANOSECONDS OBSERVER SUBJECT up|failed", the time since 1970.
+// Each event is a line "saw UNIX_NANOSECONDS OBSERVER MEMBER up|failed".
 package main
 
 import (
@@ -26,8 +25,7 @@ import (
 )
 
 const (
-	port = 7946
-	// A goodbye is over as soon as it was told.
+	port     = 7946
 	leaveMax = 30 * time.Second
 )
 
@@ -39,7 +37,7 @@ func say(format string, values ...interface{}) {
 	fmt.Printf(format+"\n", values...)
 }
 
-// events hands on what a node tells.
+// events prints a node's events.
 type events struct{ observer string }
 
 func (e events) saw(node *memberlist.Node, sight string) {
@@ -49,12 +47,12 @@ func (e events) saw(node *memberlist.Node, sight string) {
 
 func (e events) NotifyJoin(node *memberlist.Node) { e.saw(node, "up") }
 
-// It makes no difference here between who left and who died.
+// A leave is not distinguished from a failure.
 func (e events) NotifyLeave(node *memberlist.Node) { e.saw(node, "failed") }
 
 func (e events) NotifyUpdate(*memberlist.Node) {}
 
-// bound connects from its node's own address: from the host's, a cut between nodes would not part it.
+// bound connects from its node's own address: otherwise a partition would not affect TCP.
 type bound struct {
 	*memberlist.NetTransport
 	from net.IP

@@ -6,7 +6,7 @@ use std::time::Duration;
 use chitchat::{ChitchatConfig, ChitchatId, FailureDetectorConfig, ProtocolVersion};
 
 /// The settings of node `number`.
-pub fn new(number: usize, address: SocketAddr, seed_nodes: Vec<String>) -> ChitchatConfig {
+pub(crate) fn new(number: usize, address: SocketAddr, seed_nodes: Vec<String>) -> ChitchatConfig {
     ChitchatConfig {
         chitchat_id: ChitchatId::new(format!("n{number}"), 0, address),
         cluster_id: "convergence".to_owned(),

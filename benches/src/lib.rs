@@ -1,18 +1,22 @@
-//! What the benches share: clusters of plausible members, an engine in a [`crowd`] of them, two in
-//! a [`comparison`], a [`pair`] of endpoints; the [`instructions`] of the hot paths; the [`proof`]; and [`convergence`], of
-//! real nodes, the [`fleet`] benchmark of one process per node, and the [`capacity`] of one agent.
+//! Convoke's benchmarks.
+//!
+//! [`convergence`], [`fleet`], [`capacity`], [`http`] and [`services`] measure real nodes on one
+//! shared harness. [`proof`] measures simulated clusters. [`crowd`], [`comparison`] and [`pair`] are
+//! the fixtures of the hot paths, whose [`instructions`] are also counted.
 
-pub mod agent;
 pub mod capacity;
 #[cfg(feature = "chitchat")]
-pub mod chitchat_config;
+mod chitchat_config;
 pub mod comparison;
 pub mod convergence;
 pub mod crowd;
 pub mod fleet;
+mod harness;
+pub mod http;
 pub mod instructions;
 pub mod pair;
 pub mod proof;
+pub mod services;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -20,7 +24,7 @@ use std::sync::Arc;
 
 use convoke_core::{Admission, Incarnation, Instance, Life, NodeName, Profile};
 
-/// The life that a member of a running cluster has.
+/// The version of a member in a running cluster.
 pub fn life() -> Life {
     Life {
         admission: Admission(3),
@@ -28,7 +32,7 @@ pub fn life() -> Life {
     }
 }
 
-/// Member `n` of a large fleet, as it describes itself.
+/// The profile of member `n` of a large cluster.
 pub fn profile(n: u32) -> Arc<Profile> {
     let [_, a, b, c] = n.to_be_bytes();
     let name: NodeName = format!("convoke{}@10.{a}.{b}.{c}", n % 1000)

@@ -12,8 +12,6 @@ use convoke_core::{
     Profile, Start, Target, codec,
 };
 
-use crate::convergence::ground::Ground;
-
 /// The gossip port of every member.
 pub(super) const PORT: u16 = 4371;
 /// The length of a slot of `Ping::taken`, in the unit of `Ack::turn`, and the first one to offer.
@@ -174,7 +172,7 @@ pub(super) fn name_at(ip: Ipv4Addr) -> NodeName {
 
 /// The address of a member. The agent has the one before the seed's.
 pub(super) fn address(number: u32) -> Ipv4Addr {
-    Ground::address(number as usize + 1)
+    crate::harness::address(number as usize + 1)
 }
 
 fn profile(number: u32) -> Arc<Profile> {

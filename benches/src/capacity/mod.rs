@@ -7,15 +7,15 @@ mod cluster;
 mod peers;
 mod steps;
 
-use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::ensure;
 use clap::Parser;
 
-use crate::fleet::subject::Subject;
-use crate::fleet::{report, watchdog};
+use crate::harness::agent::{Kind, Launcher};
+use crate::harness::namespace;
+use crate::harness::report::{self, Run};
 
 /// Measure one agent among many synthetic members
 #[derive(Debug, Parser)]
@@ -31,11 +31,6 @@ struct Args {
     /// Seconds after which the watchdog ends a run
     #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     deadline: u64,
-    /// Run one size, in the directory that follows
-    #[arg(long, hide = true, requires = "folder")]
-    inside: Option<u32>,
-    #[arg(long, hide = true)]
-    folder: Option<PathBuf>,
 }
 
 /// The program. Prints a Markdown table.
@@ -44,35 +39,23 @@ struct Args {
 /// If the agent cannot be started or a run does not finish.
 pub fn main() -> anyhow::Result<()> {
     let args = Args::parse();
-    if let (Some(members), Some(folder)) = (args.inside, &args.folder) {
-        watchdog::enter()?;
-        return steps::run(
-            &args.program,
-            folder,
-            members,
-            Duration::from_secs(args.seconds),
-        );
-    }
-    Subject::Convoke.check(&args.program)?;
+    namespace::serve(|members, namespace| {
+        let launcher = Launcher {
+            fleet: true,
+            ..Launcher::new(Kind::Convoke, &args.program, namespace.folder().into())?
+        };
+        steps::run(&launcher, members, Duration::from_secs(args.seconds))
+    });
+    Kind::Convoke.find(&args.program)?;
     let mut runs = Vec::new();
     for members in &args.members {
-        let folder = tempfile::Builder::new().prefix("capacity").tempdir()?;
-        let size = format!("--inside={members}");
-        let inside = [
-            size.as_ref(),
-            "--folder".as_ref(),
-            folder.path().as_os_str(),
-        ];
-        let limit = Duration::from_secs(args.deadline);
-        runs.push(watchdog::supervise(
-            format!("{members} members"),
-            &inside,
-            limit,
-        )?);
+        let mut run = Run::new(format!("{members} members"));
+        namespace::supervise(&mut run, members, Duration::from_secs(args.deadline))?;
+        runs.push(run);
     }
-    write!(io::stdout(), "{}", report::table(&runs))?;
+    report::print(&runs);
     ensure!(
-        runs.iter().all(|run| run.finished),
+        runs.iter().all(|run| run.failures == 0),
         "a run did not finish: see above, or raise --deadline"
     );
     Ok(())

@@ -1,23 +1,18 @@
 //! What is done to the agent, and the figures that each step yields.
 
-use std::fs::{self, File};
-use std::io::{Read as _, Write as _};
-use std::os::unix::net::UnixStream;
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::fs;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 use convoke::Secret;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 
 use super::cluster::{self, Cluster, PORT};
 use super::peers::Peers;
-use crate::convergence::ground::Ground;
-use crate::fleet::cost::Cost;
-use crate::fleet::subject::{CONFIG, Subject};
-use crate::fleet::watchdog::report;
+use crate::harness::agent::Launcher;
+use crate::harness::meter::{Cost, Meter, Scope};
+use crate::harness::namespace::report;
 
 const POLL: Duration = Duration::from_millis(10);
 /// Time for the log and the state file to catch up with the join. It counts towards its CPU time.
@@ -29,97 +24,82 @@ const CHURN_ONE_IN: u32 = 100;
 const SCRAPES: u32 = 100;
 
 /// Waits have no time limit: the watchdog ends the run.
-pub(super) fn run(
-    program: &Path,
-    folder: &Path,
-    members: u32,
-    duration: Duration,
-) -> anyhow::Result<()> {
+pub(super) fn run(launcher: &Launcher, members: u32, duration: Duration) -> anyhow::Result<()> {
     let cluster = Cluster::new(members);
-    fs::write(folder.join(CONFIG), "# Defaults\n")?;
-    let home = folder.join("agent");
-    let mut agent = start(program, &home)?;
-    let alone = private_memory(&agent)?;
+    let seed = format!("{}:{PORT}", cluster::address(0));
+    let (mut agent, mut log) = launcher.start(0, Some(&seed))?;
+    // `RssAnon` excludes the executable.
+    let process = Scope::Processes(vec![agent.pid()]);
+    let alone = process.memory("RssAnon")?;
 
     let runtime = tokio::runtime::Runtime::new()?;
     let _entered = runtime.enter();
-    let (peers, endpoint) = Peers::serve(cluster, Secret::load(&folder.join("secret"))?)?;
-    let mut joined = Duration::ZERO;
-    let join = Cost::of(|| {
-        wait_until_in_sync(&peers);
-        joined = peers.since_first_contact();
-        sleep(SETTLE_TIME);
-        Ok(())
-    })?;
-    report("Join: time", "s", joined.as_secs_f64())?;
-    report_cost("Join", &join)?;
-    let memory = private_memory(&agent)? - alone;
-    report("Memory per member", "B", memory / f64::from(members))?;
+    let secret = Secret::load(&launcher.folder.join("secret"))?;
+    let (peers, endpoint) = Peers::serve(cluster, secret)?;
+    let meter = Meter::start(Scope::Others)?;
+    wait_until_in_sync(&peers);
+    let joined = peers.since_first_contact();
+    sleep(SETTLE_TIME);
+    report("Join: time", "s", joined.as_secs_f64());
+    meter.read()?.report_total("Join", 1);
+    let memory = process.memory("RssAnon")? - alone;
+    report("Memory per member", "B", memory / f64::from(members));
 
-    report_rate("Idle", || sleep(duration))?;
-    let repair = Cost::of(|| {
-        (0..members / MISSED_ONE_IN).for_each(|_| peers.replace_silently());
-        wait_until_in_sync(&peers);
-        Ok(())
-    })?;
-    report_cost("Anti-entropy", &repair)?;
-    report_rate("Churn", || churn(&peers, members, duration))?;
+    Cost::of_waiting(duration)?.report_rate("Idle", 1);
+    let meter = Meter::start(Scope::Others)?;
+    (0..members / MISSED_ONE_IN).for_each(|_| peers.replace_silently());
+    wait_until_in_sync(&peers);
+    meter.read()?.report_total("Anti-entropy", 1);
+    let meter = Meter::start(Scope::Others)?;
+    churn(&peers, members, duration);
+    meter.read()?.report_rate("Churn", 1);
     wait_until_in_sync(&peers);
 
-    let listing = Cost::of(|| list_members(program, &home, members))?;
-    report("`convoke members`: CPU", "ms", listing.cpu * 1e3)?;
-    let scrapes = Cost::of(|| (0..SCRAPES).try_for_each(|_| scrape(&home)))?;
+    let listing = Cost::of(|| {
+        let lines = launcher.ask(0, &["members"])?.lines().count();
+        ensure!(
+            lines > members as usize,
+            "`convoke members` printed {lines} lines"
+        );
+        Ok(())
+    })?;
+    report("`convoke members`: CPU", "ms", listing.cpu * 1e3);
+    let scrape = |_| {
+        let text = runtime.block_on(agent.send("GET", "/metrics", ""))?;
+        ensure!(
+            text.contains("convoke_members"),
+            "/metrics answered:\n{text}"
+        );
+        Ok(())
+    };
+    let scrapes = Cost::of(|| (0..SCRAPES).try_for_each(scrape))?;
     report(
         "`/metrics`: CPU",
         "ms",
         scrapes.cpu * 1e3 / f64::from(SCRAPES),
-    )?;
+    );
 
-    let log = fs::read_to_string(home.with_extension("log"))?;
     ensure!(
-        !log.contains("partition detected"),
+        !log.any(|line| line.contains("partition detected")),
         "the agent lost contact with the synthetic members, so the figures are invalid"
     );
     let stop = Cost::of(|| {
-        kill_process(Pid::from_child(&agent), Signal::INT)?;
+        agent.signal(Signal::INT)?;
         ensure!(agent.wait()?.success(), "the agent did not exit cleanly");
         Ok(())
     })?;
-    report("Saving the state and exiting: CPU", "ms", stop.cpu * 1e3)?;
-    let stored = fs::metadata(home.join("state.json"))?.len();
-    report("State file", "MB", stored as f64 / 1e6)?;
+    report("Saving the state and exiting: CPU", "ms", stop.cpu * 1e3);
+    let stored = fs::metadata(agent.home.join("state.json"))?.len();
+    report("State file", "MB", stored as f64 / 1e6);
     endpoint.close(0_u8.into(), b"");
-    let load = Cost::of(|| {
-        agent = start(program, &home)?;
-        Ok(())
-    })?;
-    report("Starting and loading the state: CPU", "ms", load.cpu * 1e3)
-}
-
-fn start(program: &Path, home: &Path) -> anyhow::Result<Child> {
-    fs::create_dir_all(home)?;
-    let path = home.with_extension("log");
-    let output = File::create(&path)?;
-    let mut child = Subject::Convoke
-        .command(
-            program,
-            home,
-            Ground::address(0),
-            &format!("{}:{PORT}", cluster::address(0)),
-        )
-        .stdin(Stdio::null())
-        .stdout(output.try_clone()?)
-        .stderr(output)
-        .spawn()
-        .context("cannot start the agent")?;
-    loop {
-        let log = fs::read_to_string(&path)?;
-        if log.lines().any(|line| Subject::Convoke.is_started(line)) {
-            return Ok(child);
-        }
-        ensure!(child.try_wait()?.is_none(), "the agent exited:\n{log}");
-        sleep(POLL);
-    }
+    let meter = Meter::start(Scope::Others)?;
+    let _restarted = launcher.start(0, Some(&seed))?;
+    report(
+        "Starting and loading the state: CPU",
+        "ms",
+        meter.read()?.cpu * 1e3,
+    );
+    Ok(())
 }
 
 fn wait_until_in_sync(peers: &Peers) {
@@ -137,56 +117,4 @@ fn churn(peers: &Peers, members: u32, duration: Duration) {
         peers.replace();
         sleep((gap * replaced).saturating_sub(began.elapsed()));
     }
-}
-
-fn list_members(program: &Path, home: &Path, members: u32) -> anyhow::Result<()> {
-    let mut command = Command::new(program);
-    command
-        .env_clear()
-        .envs([("HOME", home), ("XDG_RUNTIME_DIR", home)]);
-    let output = command.arg("members").stderr(Stdio::inherit()).output()?;
-    let lines = output.stdout.iter().filter(|&&byte| byte == b'\n').count();
-    ensure!(
-        lines > members as usize,
-        "`convoke members` printed {lines} lines"
-    );
-    Ok(())
-}
-
-fn scrape(home: &Path) -> anyhow::Result<()> {
-    let mut stream = UnixStream::connect(home.join("control.sock"))?;
-    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n")?;
-    let mut text = String::new();
-    stream.read_to_string(&mut text)?;
-    ensure!(
-        text.contains("convoke_members"),
-        "/metrics answered:\n{text}"
-    );
-    Ok(())
-}
-
-/// `RssAnon` in bytes, which excludes the executable.
-fn private_memory(agent: &Child) -> anyhow::Result<f64> {
-    let status = fs::read_to_string(format!("/proc/{}/status", agent.id()))?;
-    let field = status
-        .lines()
-        .find_map(|line| line.strip_prefix("RssAnon:"));
-    let kib = field.and_then(|field| field.split_whitespace().next());
-    Ok(kib
-        .context("the kernel reports no RssAnon")?
-        .parse::<f64>()?
-        * 1024.0)
-}
-
-fn report_cost(name: &str, cost: &Cost) -> anyhow::Result<()> {
-    report(&format!("{name}: CPU"), "ms", cost.cpu * 1e3)?;
-    report(&format!("{name}: traffic"), "KB", cost.bytes / 1e3)
-}
-
-fn report_rate(name: &str, work: impl FnOnce()) -> anyhow::Result<()> {
-    let cost = Cost::of(|| {
-        work();
-        Ok(())
-    })?;
-    cost.report_rate(name, 1)
 }

@@ -1,136 +1,67 @@
-//! The nodes of one round, and what is done to them.
-
-use std::time::{Duration, Instant};
+//! Starts the nodes of one round and joins them.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
+use anyhow::{Context as _, ensure};
 use tokio::sync::Semaphore;
-use tokio::task::JoinSet;
+use tokio::time::sleep;
 
-use super::error::Error;
-use super::outcome::Assignment;
 use super::subject::Subject;
+use super::task::Task;
 use super::views::{Views, until};
+use crate::harness::namespace::note;
 
-/// Before a join that failed is begun anew.
-const REPEAT_AFTER: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Running nodes, numbered from 0.
 pub(super) struct Cluster<S: Subject> {
-    nodes: Vec<S::Node>,
-    views: Arc<Views>,
-}
-
-/// How the nodes became one cluster.
-#[derive(Debug)]
-pub(super) struct Joined {
-    /// When they were told to.
-    pub(super) since: Instant,
-    /// Whether every ordered pair got up in time.
-    pub(super) whole: bool,
-    /// How many joins failed, and were begun anew.
-    pub(super) repeated: usize,
+    /// Node 0 is the seed.
+    pub(super) nodes: Vec<S::Node>,
+    pub(super) views: Arc<Views>,
 }
 
 impl<S: Subject> Cluster<S> {
-    /// Starts so many nodes, each a cluster of its own.
-    ///
-    /// # Errors
-    /// When one of them does not start.
-    pub(super) async fn start(subject: &S, count: usize) -> Result<Self, Error> {
-        let views = Views::new(count);
-        let mut nodes = Vec::with_capacity(count);
+    /// Starts the nodes, without joining them.
+    pub(super) async fn start(subject: &S, count: usize) -> anyhow::Result<Self> {
+        let (views, mut nodes) = (Views::new(count), Vec::new());
         for number in 0..count {
             let node = subject.start(views.watcher(number)).await;
-            nodes.push(node.map_err(|cause| Error::Start { number, cause })?);
+            nodes.push(node.with_context(|| format!("cannot start node {number}"))?);
         }
         Ok(Self { nodes, views })
     }
 
-    /// Has all join the first one, so many at once as is assigned, and waits until every ordered pair
-    /// is up.
-    pub(super) async fn join(&self, assignment: &Assignment) -> Joined {
-        let limit = assignment.times.join;
-        let since = Instant::now();
-        let turns = Arc::new(Semaphore::new(assignment.at_once));
-        let (seed, others) = self.nodes.split_first().expect("a cluster has two nodes");
-        let mut joining = JoinSet::new();
-        let repeated = Arc::new(AtomicUsize::new(0));
-        for node in others {
-            let (node, seed, repeated) = (node.clone(), seed.clone(), repeated.clone());
-            let turns = turns.clone();
-            joining.spawn(async move {
-                let _turn = turns.acquire().await;
-                join_until_in::<S>(node, seed, limit, repeated).await;
-            });
+    /// Joins all nodes to the seed, and waits for convergence or the timeout.
+    pub(super) async fn join(&self, task: &Task) {
+        let slots = Arc::new(Semaphore::new(task.at_once));
+        for node in &self.nodes[1..] {
+            let (node, seed, slots) = (node.clone(), self.nodes[0].clone(), slots.clone());
+            let join = async move {
+                let _slot = slots.acquire().await;
+                while S::join(node.clone(), seed.clone()).await.is_err() {
+                    note("a join failed and was retried");
+                    sleep(RETRY_INTERVAL).await;
+                }
+            };
+            tokio::spawn(tokio::time::timeout(task.times.join, join));
         }
-        let whole = until(limit, || self.views.is_whole()).await;
-        // Whoever is not back yet is not waited for: the views say what counts.
-        joining.detach_all();
-        Joined {
-            since,
-            whole,
-            repeated: repeated.load(Ordering::Relaxed),
-        }
+        until(task.times.join, || self.views.is_converged()).await;
     }
 
-    /// A cluster that has joined and settled, be it whole or not.
-    ///
-    /// # Errors
-    /// When a node does not start.
-    pub(super) async fn gathered(subject: &S, assignment: &Assignment) -> Result<Self, Error> {
-        let cluster = Self::start(subject, assignment.nodes).await?;
-        cluster.join(assignment).await;
-        tokio::time::sleep(assignment.times.settle).await;
-        // One that fell apart meanwhile may mend that.
-        until(assignment.times.settle, || cluster.views.is_whole()).await;
-        cluster.views.forget_failures();
-        Ok(cluster)
+    /// Joins the nodes and lets them settle. Failures during that time are not counted.
+    pub(super) async fn settle(&self, task: &Task) {
+        self.join(task).await;
+        sleep(task.times.settle).await;
+        until(task.times.settle, || self.views.is_converged()).await;
+        self.views.take_failures();
     }
 
-    /// Whether every ordered pair is up now.
-    ///
-    /// # Errors
-    /// Where one is not.
-    pub(super) fn whole(&self) -> Result<(), Error> {
-        match self.views.is_whole() {
-            true => Ok(()),
-            false => Err(Error::NotWhole(self.views.share())),
-        }
-    }
-
-    /// The node of this number.
-    pub(super) fn node(&self, number: usize) -> &S::Node {
-        &self.nodes[number]
-    }
-
-    /// The numbers of all nodes.
-    pub(super) fn all(&self) -> Vec<usize> {
-        (0..self.nodes.len()).collect()
-    }
-
-    /// How many connections they hold open, all together, each end counted.
-    pub(super) fn connections(&self) -> Option<u64> {
-        self.nodes.iter().map(S::connections).sum()
-    }
-
-    /// What they see.
-    pub(super) fn views(&self) -> &Views {
-        &self.views
-    }
-}
-
-/// Has a node join another one, again where that fails, as whoever runs a fleet does.
-async fn join_until_in<S: Subject>(
-    node: S::Node,
-    seed: S::Node,
-    limit: Duration,
-    repeated: Arc<AtomicUsize>,
-) {
-    let deadline = Instant::now() + limit;
-    while S::join(node.clone(), seed.clone()).await.is_err() && Instant::now() < deadline {
-        repeated.fetch_add(1, Ordering::Relaxed);
-        tokio::time::sleep(REPEAT_AFTER).await;
+    pub(super) fn check_converged(&self) -> anyhow::Result<()> {
+        let percent = (self.views.share_up() * 1000.0).floor() / 10.0;
+        ensure!(
+            self.views.is_converged(),
+            "not converged: {percent}% of the pairs are up"
+        );
+        Ok(())
     }
 }

@@ -1,7 +1,6 @@
-//! Convoke's own nodes, with its defaults.
+//! Convoke nodes with default settings, in the benchmark's process.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 
 use convoke::{
     Event, JoinError, MemberState, Node, NodeName, Options, Peer, Received, Secret, Subscription,
@@ -9,22 +8,21 @@ use convoke::{
 };
 use convoke_core::output::JoinError as Refused;
 
-use super::ground::Ground;
 use super::subject::Subject;
-use super::views::{Sight, Watcher};
+use super::views::Watcher;
+use crate::harness::{self, log::Status};
 
-/// The ports of every node: each has an address of its own.
+/// Each node has its own address, so all use the same ports.
 const GOSSIP_PORT: u16 = 4370;
 const RPC_PORT: u16 = 5370;
 
-/// Nodes of one secret.
 #[derive(Debug)]
 pub(super) struct Convoke {
     secret: Secret,
 }
 
-impl Default for Convoke {
-    fn default() -> Self {
+impl Convoke {
+    pub(super) fn new() -> Self {
         let secret = Secret::generate();
         Self { secret }
     }
@@ -33,31 +31,30 @@ impl Default for Convoke {
 impl Subject for Convoke {
     type Node = Node;
 
-    async fn start(&self, watcher: Watcher) -> Result<Node, String> {
-        let address = IpAddr::V4(Ground::address(watcher.observer()));
+    async fn start(&self, watcher: Watcher) -> anyhow::Result<Node> {
+        let address = IpAddr::V4(harness::address(watcher.observer()));
         let name = name(watcher.observer(), address);
         let options = Options {
             listen: Some(SocketAddr::new(address, GOSSIP_PORT)),
             rpc_listen: Some(SocketAddr::new(address, RPC_PORT)),
             ..Options::new(name, self.secret.clone())
         };
-        let node = Node::start(options).await;
-        let node = node.map_err(|error| error.to_string())?;
+        let node = Node::start(options).await?;
         tokio::spawn(watch(node.clone(), node.subscribe(), watcher));
         Ok(node)
     }
 
-    async fn join(node: Node, seed: Node) -> Result<(), String> {
+    async fn join(node: Node, seed: Node) -> anyhow::Result<()> {
         let joined = node.join(&Peer::Address(seed.gossip_address())).await;
         match joined {
-            // It is in, and goes on learning who else is.
+            // The node is a member, and goes on learning of the others.
             Err(JoinError::Cluster(Refused::AlreadyInCluster | Refused::Incomplete(_))) => Ok(()),
-            joined => joined.map_err(|error| error.to_string()),
+            joined => Ok(joined?),
         }
     }
 
-    async fn leave(node: Node) -> Result<(), String> {
-        node.leave().await.map_err(|error| error.to_string())
+    async fn leave(node: Node) -> anyhow::Result<()> {
+        Ok(node.leave().await?)
     }
 
     fn connections(node: &Node) -> Option<u64> {
@@ -79,40 +76,40 @@ fn number(name: &NodeName) -> Option<usize> {
     name.local_part().strip_prefix('n')?.parse().ok()
 }
 
-/// Hands on what the node says, until it has ended.
+/// Records the node's events until it stops.
 async fn watch(node: Node, mut subscription: Subscription, watcher: Watcher) {
     while let Some(received) = subscription.next().await {
         match received {
-            Received::Notice(notice) => hand_on(&notice.event, &watcher),
-            Received::Missed(_) => look(&node.view(), &watcher),
+            Received::Notice(notice) => record_event(&notice.event, &watcher),
+            Received::Missed(_) => record_view(&node.view(), &watcher),
         }
     }
 }
 
-fn hand_on(event: &Event, watcher: &Watcher) {
-    let (name, sight) = match event {
-        Event::MemberJoined(profile) => (&profile.name, Sight::Up),
-        Event::MemberFailed { member, .. } => (&member.name, Sight::Failed),
+fn record_event(event: &Event, watcher: &Watcher) {
+    let (name, status) = match event {
+        Event::MemberJoined(profile) => (&profile.name, Status::Up),
+        Event::MemberFailed { member, .. } => (&member.name, Status::Failed),
         Event::MemberLeft(member)
         | Event::MemberRemoved(member)
-        | Event::MemberForgotten(member) => (&member.name, Sight::Gone),
+        | Event::MemberForgotten(member) => (&member.name, Status::Gone),
         _ => return,
     };
     if let Some(number) = number(name) {
-        watcher.saw(number, sight);
+        watcher.saw(number, status);
     }
 }
 
-/// All that it holds now, where events were missed.
-fn look(view: &Arc<View>, watcher: &Watcher) {
+/// Catches up after missed events.
+fn record_view(view: &View, watcher: &Watcher) {
     for member in view.members() {
-        let sight = match member.state {
-            MemberState::Alive | MemberState::Suspect => Sight::Up,
-            MemberState::Failed => Sight::Failed,
-            MemberState::Left => Sight::Gone,
+        let status = match member.state {
+            MemberState::Alive | MemberState::Suspect => Status::Up,
+            MemberState::Failed => Status::Failed,
+            MemberState::Left => Status::Gone,
         };
         if let Some(number) = number(&member.name) {
-            watcher.saw(number, sight);
+            watcher.saw(number, status);
         }
     }
 }

@@ -1,214 +1,223 @@
-//! One round of each figure, on nodes in this process.
+//! One round of each figure.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tokio::time::sleep;
 
 use super::cluster::Cluster;
-use super::error::Error;
-use super::figure::{Figure, Quantity};
-use super::ground::Ground;
-use super::meter::{Used, held};
-use super::outcome::{Assignment, Outcome};
+use super::figure::{self, Figure, Quantity};
 use super::subject::Subject;
-use super::views::{Sight, until};
+use super::task::Task;
+use super::views::until;
+use crate::harness::address;
+use crate::harness::log::Status;
+use crate::harness::meter::Meter;
+use crate::harness::namespace::{self, Namespace, note, submit};
+use crate::harness::record::{Record, Samples};
 
-/// What one round needs.
-pub(super) struct Round<'a, S> {
-    /// What is measured.
-    pub(super) subject: &'a S,
-    /// Where.
-    pub(super) ground: &'a Ground,
-    /// What is done.
-    pub(super) assignment: &'a Assignment,
+/// Carries out the task, and reports its records.
+pub(super) fn measure<S: Subject>(
+    subject: &S,
+    task: &Task,
+    namespace: &Namespace,
+) -> anyhow::Result<()> {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    if task.one_thread {
+        builder.worker_threads(1);
+    }
+    let runtime = builder.enable_all().build()?;
+    let result = runtime.block_on(async {
+        let memory_before = subject.scope().memory("VmRSS")?;
+        let round = Round {
+            cluster: Cluster::start(subject, task.nodes).await?,
+            all: Vec::from_iter(0..task.nodes),
+            subject,
+            task,
+            namespace,
+            memory_before,
+        };
+        match task.figure {
+            Figure::Join => round.join().await,
+            Figure::Idle => round.idle().await,
+            Figure::Leave | Figure::Crash | Figure::Kill => round.remove(1).await,
+            Figure::Crash10 => round.remove(task.nodes.div_ceil(10)).await,
+            Figure::Loss5 => round.loss(5).await,
+            Figure::Loss20 => round.loss(20).await,
+            Figure::Partition => round.partition().await,
+        }
+    });
+    // The nodes end with the process.
+    runtime.shutdown_background();
+    result
 }
 
-fn is_up(sight: Sight) -> bool {
-    sight == Sight::Up
-}
-
-fn is_down(sight: Sight) -> bool {
-    sight != Sight::Up
-}
-
-fn is_failed(sight: Sight) -> bool {
-    sight == Sight::Failed
+struct Round<'a, S: Subject> {
+    subject: &'a S,
+    task: &'a Task,
+    namespace: &'a Namespace,
+    cluster: Cluster<S>,
+    all: Vec<usize>,
+    /// Resident bytes before the first node started.
+    memory_before: f64,
 }
 
 impl<S: Subject> Round<'_, S> {
-    /// Measures.
-    ///
-    /// # Errors
-    /// When there is nothing to measure: the nodes do not become one cluster, or what it takes is
-    /// missing.
-    pub(super) async fn measure(&self) -> Result<Outcome, Error> {
-        match self.assignment.figure {
-            Figure::Join => self.join().await,
-            Figure::Idle => self.idle().await,
-            Figure::Leave => self.leave().await,
-            Figure::Crash => self.crash(1).await,
-            Figure::Crash10 => self.crash(self.assignment.nodes.div_ceil(10)).await,
-            Figure::Kill => self.kill().await,
-            Figure::Loss5 => self.loss(5).await,
-            Figure::Loss20 => self.loss(20).await,
-            Figure::Partition => self.partition().await,
+    async fn join(&self) -> anyhow::Result<()> {
+        let (meter, since) = (Meter::start(self.subject.scope())?, Instant::now());
+        self.cluster.join(self.task).await;
+        let (cost, nodes) = (meter.read()?, self.task.nodes as f64);
+        if let Err(error) = self.cluster.check_converged() {
+            note(error.to_string());
         }
+        let times = self.cluster.views.times(&self.all, &self.all, since, is_up);
+        report_last(figure::ALL_KNOW, &times, self.task.times.join);
+        report_pairs(times);
+        report(figure::JOIN_CPU, cost.cpu * 1e3 / nodes);
+        report(figure::JOIN_TRAFFIC, cost.bytes / 1e3 / nodes);
+        self.report_false_failures();
+        Ok(())
     }
 
-    /// A cluster that is whole.
-    async fn settled(&self) -> Result<Cluster<S>, Error> {
-        let cluster = Cluster::gathered(self.subject, self.assignment).await?;
-        cluster.whole().map(|()| cluster)
-    }
-
-    async fn join(&self) -> Result<Outcome, Error> {
-        let cluster = Cluster::start(self.subject, self.assignment.nodes).await?;
-        let used = Used::now(S::WHOSE)?;
-        let joined = cluster.join(self.assignment).await;
-        let used = used.since_then()?;
-        let (all, mut outcome) = (cluster.all(), Outcome::default());
-        outcome.pairs = cluster.views().samples(&all, &all, joined.since, is_up);
-        if joined.repeated > 0 {
-            let words = format!("{} joins failed, and were begun anew", joined.repeated);
-            outcome.notes.push(words);
+    /// Reports the cost even of a cluster that has not converged, but fails the round then.
+    async fn idle(&self) -> anyhow::Result<()> {
+        self.cluster.settle(self.task).await;
+        let converged = self.cluster.check_converged();
+        let meter = Meter::start(self.subject.scope())?;
+        sleep(self.task.times.idle).await;
+        let (cost, nodes) = (meter.read()?, self.task.nodes as f64);
+        report(figure::CPU, cost.cpu * 1e6 / cost.seconds / nodes);
+        report(figure::TRAFFIC, cost.bytes / cost.seconds / nodes);
+        report(figure::PACKETS, cost.packets / cost.seconds / nodes);
+        self.report_memory()?;
+        let connections = self.cluster.nodes.iter().map(S::connections);
+        if let Some(connections) = connections.sum::<Option<u64>>() {
+            report(figure::CONNECTIONS, connections as f64 / nodes);
         }
-        let whole = joined.whole.then(|| outcome.pairs.last()).flatten();
-        outcome.took(Quantity::Whole, whole, self.assignment.times.join);
-        let nodes = self.assignment.nodes as f64;
-        outcome.is(Quantity::CpuSpent, used.cpu.as_secs_f64() * 1e3 / nodes);
-        outcome.is(Quantity::BytesSpent, used.bytes as f64 / 1e3 / nodes);
-        Self::count_failures(&cluster, &mut outcome);
-        Ok(outcome)
+        converged.and(self.cluster.check_converged())?;
+        self.report_false_failures();
+        Ok(())
     }
 
-    async fn idle(&self) -> Result<Outcome, Error> {
-        let before = held(S::WHOSE)?;
-        let cluster = Cluster::gathered(self.subject, self.assignment).await?;
-        let whole = cluster.whole();
-        let used = Used::now(S::WHOSE)?;
-        sleep(self.assignment.times.idle).await;
-        let used = used.since_then()?;
-        let held = held(S::WHOSE)?.saturating_sub(before);
-        let nodes = self.assignment.nodes as f64;
-        let node_seconds = nodes * used.lasted.as_secs_f64();
-        let mut outcome = Outcome::default();
-        outcome.is(Quantity::Cpu, used.cpu.as_secs_f64() * 1e6 / node_seconds);
-        outcome.is(Quantity::Bytes, used.bytes as f64 / node_seconds);
-        outcome.is(Quantity::Packets, used.packets as f64 / node_seconds);
-        outcome.is(Quantity::Memory, held as f64 / 1e6 / nodes);
-        if let Some(connections) = cluster.connections() {
-            outcome.is(Quantity::Connections, connections as f64 / nodes);
+    /// Some nodes leave, crash or are killed.
+    async fn remove(&self, count: usize) -> anyhow::Result<()> {
+        self.settle().await?;
+        let (figure, (victims, others)) = (self.task.figure, self.select(count));
+        if figure == Figure::Kill {
+            self.report_memory()?;
         }
-        match whole.and_then(|()| cluster.whole()) {
-            Ok(()) => Self::count_failures(&cluster, &mut outcome),
-            // What it costs is worth knowing all the same.
-            Err(error) => outcome.notes.push(error.to_string()),
+        let since = Instant::now();
+        if matches!(figure, Figure::Crash | Figure::Crash10) {
+            // Peers get no ICMP error and no connection close.
+            let set = set(&victims);
+            let rules = format!("ip saddr {set} drop\nip daddr {set} drop");
+            self.namespace.filter(&rules)?;
         }
-        Ok(outcome)
+        for node in victims.iter().map(|&number| &self.cluster.nodes[number]) {
+            match figure {
+                Figure::Leave => drop(tokio::spawn(S::leave(node.clone()))),
+                _ => S::abort(node),
+            }
+        }
+        let views = &self.cluster.views;
+        until(figure.timeout(), || views.are_down(&others, &victims)).await;
+        let times = views.times(&others, &victims, since, |status| !is_up(status));
+        report(figure::FIRST_KNOWS, times.quantile(0.0));
+        report_last(figure::ALL_KNOW, &times, figure.timeout());
+        report_pairs(times);
+        Ok(())
     }
 
-    async fn leave(&self) -> Result<Outcome, Error> {
-        let cluster = self.settled().await?;
-        let (gone, stay) = self.draw(&cluster, 1);
+    async fn loss(&self, percent: u8) -> anyhow::Result<()> {
+        self.settle().await?;
+        let rule = format!("numgen random mod 100 < {percent} drop");
+        self.namespace.filter(&rule)?;
+        sleep(self.task.times.loss).await;
+        self.report_false_failures();
+        self.recover().await.map(drop)
+    }
+
+    async fn partition(&self) -> anyhow::Result<()> {
+        self.settle().await?;
+        let (left, right) = self.select(self.task.nodes / 2);
+        let across = |since, wanted: fn(Status) -> bool| {
+            let mut times = self.cluster.views.times(&left, &right, since, wanted);
+            times.merge(&self.cluster.views.times(&right, &left, since, wanted));
+            times
+        };
+        let (a, b, since) = (set(&left), set(&right), Instant::now());
+        let rules = format!("ip saddr {a} ip daddr {b} drop\nip saddr {b} ip daddr {a} drop");
+        self.namespace.filter(&rules)?;
+        sleep(self.task.times.partition).await;
+        let failed = across(since, |status| status == Status::Failed);
+        report_last(figure::ALL_KNOW, &failed, self.task.times.partition);
+        report_pairs(across(self.recover().await?, is_up));
+        Ok(())
+    }
+
+    async fn settle(&self) -> anyhow::Result<()> {
+        self.cluster.settle(self.task).await;
+        self.cluster.check_converged()
+    }
+
+    /// Restores the network and waits for convergence. Returns when it was restored.
+    async fn recover(&self) -> anyhow::Result<Instant> {
+        let (views, timeout) = (&self.cluster.views, self.task.figure.timeout());
         let since = Instant::now();
-        tokio::spawn(S::leave(cluster.node(gone[0]).clone()));
-        Ok(self.known(&cluster, &stay, &gone, since, is_down).await)
-    }
-
-    async fn crash(&self, victims: usize) -> Result<Outcome, Error> {
-        let cluster = self.settled().await?;
-        let (dead, alive) = self.draw(&cluster, victims);
-        let since = Instant::now();
-        self.ground.silence(&dead)?;
-        dead.iter()
-            .for_each(|number| S::abort(cluster.node(*number)));
-        Ok(self.known(&cluster, &alive, &dead, since, is_down).await)
-    }
-
-    /// Nothing is done to the network: the dead one's port refuses.
-    async fn kill(&self) -> Result<Outcome, Error> {
-        let cluster = self.settled().await?;
-        let held = held(S::WHOSE)?;
-        let (dead, alive) = self.draw(&cluster, 1);
-        let since = Instant::now();
-        S::abort(cluster.node(dead[0]));
-        let mut outcome = self.known(&cluster, &alive, &dead, since, is_down).await;
-        let nodes = self.assignment.nodes as f64;
-        outcome.is(Quantity::Memory, held as f64 / 1e6 / nodes);
-        Ok(outcome)
-    }
-
-    /// Waits until the observers see the subjects so.
-    async fn known(
-        &self,
-        cluster: &Cluster<S>,
-        observers: &[usize],
-        subjects: &[usize],
-        since: Instant,
-        is: fn(Sight) -> bool,
-    ) -> Outcome {
-        let (views, limit) = (cluster.views(), self.assignment.figure.limit());
-        until(limit, || views.all(observers, subjects, is)).await;
-        let pairs = views.samples(observers, subjects, since, is);
-        let mut outcome = Outcome::default();
-        outcome.took(Quantity::First, pairs.first(), limit);
-        outcome.took(Quantity::All, pairs.last(), limit);
-        outcome.pairs = pairs;
-        outcome
-    }
-
-    async fn loss(&self, percent: u8) -> Result<Outcome, Error> {
-        let cluster = self.settled().await?;
-        self.ground.lose_percent(percent)?;
-        sleep(self.assignment.times.loss).await;
-        let mut outcome = Outcome::default();
-        Self::count_failures(&cluster, &mut outcome);
-        self.heal(&cluster, &mut outcome).await?;
-        Ok(outcome)
-    }
-
-    async fn partition(&self) -> Result<Outcome, Error> {
-        let cluster = self.settled().await?;
-        let (left, right) = self.draw(&cluster, self.assignment.nodes / 2);
-        let (views, lasts) = (cluster.views(), self.assignment.times.partition);
-        let since = Instant::now();
-        self.ground.cut(&left, &right)?;
-        sleep(lasts).await;
-        let mut cut = views.samples(&left, &right, since, is_failed);
-        cut.merge(&views.samples(&right, &left, since, is_failed));
-        let mut outcome = Outcome::default();
-        outcome.took(Quantity::Cut, cut.last(), lasts);
-        let healing = self.heal(&cluster, &mut outcome).await?;
-        outcome.pairs = views.samples(&left, &right, healing, is_up);
-        outcome
-            .pairs
-            .merge(&views.samples(&right, &left, healing, is_up));
-        Ok(outcome)
-    }
-
-    /// Mends the network, and waits until all are one cluster. Returns when it was mended.
-    async fn heal(&self, cluster: &Cluster<S>, outcome: &mut Outcome) -> Result<Instant, Error> {
-        let (views, limit) = (cluster.views(), self.assignment.figure.limit());
-        let since = Instant::now();
-        self.ground.mend()?;
-        let whole = until(limit, || views.is_whole()).await;
-        let all = cluster.all();
-        let last = views.samples(&all, &all, since, is_up).last();
-        outcome.took(Quantity::Healed, last.filter(|_| whole), limit);
+        self.namespace.filter("")?;
+        until(timeout, || views.is_converged()).await;
+        let times = views.times(&self.all, &self.all, since, is_up);
+        report_last(figure::RECOVERED, &times, timeout);
         Ok(since)
     }
 
-    fn count_failures(cluster: &Cluster<S>, outcome: &mut Outcome) {
-        let (failures, nodes) = cluster.views().failures();
-        outcome.is(Quantity::FalseFailures, failures as f64);
-        outcome.is(Quantity::WronglyFailed, nodes as f64);
+    /// Splits the nodes into `count` that the seed selects, and the others.
+    fn select(&self, count: usize) -> (Vec<usize>, Vec<usize>) {
+        let mut selected = self.all.clone();
+        fastrand::Rng::with_seed(self.task.seed).shuffle(&mut selected);
+        let others = selected.split_off(count);
+        (selected, others)
     }
 
-    /// So many nodes by the seed, and the others.
-    fn draw(&self, cluster: &Cluster<S>, count: usize) -> (Vec<usize>, Vec<usize>) {
-        let mut drawn = cluster.all();
-        fastrand::Rng::with_seed(self.assignment.seed).shuffle(&mut drawn);
-        let others = drawn.split_off(count);
-        (drawn, others)
+    fn report_memory(&self) -> anyhow::Result<()> {
+        let growth = self.subject.scope().memory("VmRSS")? - self.memory_before;
+        report(figure::MEMORY, growth / 1e6 / self.task.nodes as f64);
+        Ok(())
     }
+
+    fn report_false_failures(&self) {
+        let (events, members) = self.cluster.views.take_failures();
+        report(figure::FALSE_FAILURES, events.into());
+        report(figure::FALSELY_FAILED, members as f64);
+    }
+}
+
+fn is_up(status: Status) -> bool {
+    status == Status::Up
+}
+
+/// The addresses of these nodes, as an nftables set.
+fn set(nodes: &[usize]) -> String {
+    let addresses = Vec::from_iter(nodes.iter().map(|&node| address(node).to_string()));
+    format!("{{{}}}", addresses.join(","))
+}
+
+fn report((name, unit): Quantity, value: f64) {
+    namespace::report(name, unit, value);
+}
+
+fn report_last(quantity: Quantity, times: &Samples, timeout: Duration) {
+    let last = times.quantile(1.0);
+    if last.is_infinite() {
+        note(format!("\"{}\" timed out after {timeout:?}", quantity.0));
+    }
+    report(quantity, last);
+}
+
+fn report_pairs(samples: Samples) {
+    let (name, unit) = figure::PAIRS;
+    submit(Record {
+        samples,
+        distribution: true,
+        ..Record::new(name, unit, [])
+    });
 }

@@ -1,199 +1,193 @@
-//! The convergence bench: real nodes over real networks, and how long they take to know.
+//! Measures how long real nodes take to learn of a change, and what they cost.
 //!
-//! A `Figure` is something that is done to a fresh cluster. Each round of it runs
-//! in a process and a network namespace of its own (`child`, `ground`): what one leaves behind
-//! harms no other, and memory is counted from nothing. In there a `Round` starts
-//! nodes of a `Subject`, which tell whom they see by their own events
-//! (`views`), and an `Outcome` comes back. All outcomes are a
-//! `Report`, told as text, JSON and HTML. With the feature `peers` other engines are
-//! subjects too, and stand beside Convoke with ratios.
-//!
-//! How it is counted:
-//!
-//! - A time is that of the last (or first) event at a node, not of a look at it.
-//! - Join: all listen, then all join one at once, until every ordered pair is up.
-//! - At rest: 15 s after that, over 25 s; beside an engine that exchanges all it knows now and then, all 30 s
-//!   after it, over whole intervals of that. CPU is the process's, user and system, less that of the thread
-//!   that watches its memory; bytes and packets are the loopback interface's, IP headers included; memory is VmRSS less that
-//!   before the first node. Nodes that share a process and join at once have one thread, whatever the engine.
-//! - Silence: nftables drops what goes to or comes from the victims (no ICMP, no close), then they end.
-//! - Loss and cuts: nftables drops packets where they arrive. False failures are what nodes say while
-//!   it lasts.
+//! Each round applies one `Figure` to a new cluster of one `Engine`, in its own process and network
+//! namespace, so that memory is counted from zero. Times are those of the nodes' own events.
+//! `benches/README.md` describes the method.
 
-mod aim;
 mod arguments;
 mod bare_quic;
-mod child;
 mod cluster;
 mod convoke;
-mod engine;
-pub(crate) mod error;
 mod figure;
-pub(crate) mod ground;
-mod html;
 mod measure;
-pub(crate) mod meter;
-mod outcome;
-mod panics;
 #[cfg(feature = "peers")]
 mod peers;
-#[cfg(not(feature = "peers"))]
-#[path = "no_peers.rs"]
-mod peers;
-mod plot;
-mod process;
 mod processes;
-mod report;
-mod samples;
 mod subject;
-mod table;
+mod targets;
+mod task;
 mod views;
-mod words;
-
-pub use process::Process;
 
 use std::fs::{self, File};
-use std::io::{self, Write as _};
-use std::path::{self, Path, PathBuf};
+use std::path::{Path, absolute};
 use std::process::ExitCode;
-use std::thread::available_parallelism;
+use std::thread;
+use std::time::Duration;
 
+use anyhow::{Context as _, ensure};
 use clap::Parser as _;
 
+use crate::harness::agent::Kind;
+use crate::harness::meter::{self, Scope};
+use crate::harness::namespace::{self, Namespace};
+use crate::harness::report::{self, Run};
+use crate::harness::{exit_code, program, progress};
 use arguments::Arguments;
-use error::Error;
-use outcome::Assignment;
-use peers::Prepared;
-use report::Report;
+use measure::measure;
+use processes::Processes;
+use subject::Engine;
+use task::Task;
 
-/// The program: reads its arguments, measures, reports.
+/// The most memory that the processes of a round may hold, in GiB.
+const MEMORY_MAX: f64 = 8.0;
+const MEMORY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The program. Prints a Markdown table for each figure.
 pub fn main() -> ExitCode {
-    let arguments = Arguments::parse();
-    let done = match &arguments.assignment {
-        Some(assignment) => child::measure(assignment),
-        None => run(&arguments),
+    let args = Arguments::parse();
+    namespace::serve(|task, namespace| round(&task, namespace));
+    exit_code(run(&args))
+}
+
+fn run(args: &Arguments) -> anyhow::Result<()> {
+    args.skipped().iter().for_each(progress);
+    let mut tasks = args.tasks();
+    check_files(args)?;
+    prepare(args, &mut tasks)?;
+    #[cfg(feature = "peers")]
+    let _built = peers::prepare(&mut tasks)?;
+    let mut runs: Vec<Run> = Vec::new();
+    for task in &tasks {
+        let (section, title) = (task.figure.title(), task.title(task.engine));
+        let round = task.seed.wrapping_sub(args.seed) + 1;
+        progress(format!("{section}: {title}, round {round}"));
+        let known = (runs.iter()).position(|run| run.section == section && run.title == title);
+        let index = known.unwrap_or_else(|| {
+            runs.push(task.new_run());
+            runs.len() - 1
+        });
+        namespace::supervise(&mut runs[index], task, task.limit())?;
+        if args.aims {
+            targets::apply(task, &mut runs[index]);
+        }
+        // An interrupted benchmark keeps its results. The last write reports any error.
+        let _ = write_files(args, &runs);
+    }
+    progress(introduction(args));
+    report::print(&runs);
+    ensure!(has_results(&runs), "nothing was measured");
+    write_files(args, &runs)?;
+    for path in args.json.iter().chain(&args.html) {
+        // Cargo runs a benchmark in its package's directory.
+        progress(format!("written: {}", absolute(path)?.display()));
+    }
+    let missed: usize = runs.iter().map(Run::missed).sum();
+    ensure!(missed == 0, "targets missed: {missed}");
+    Ok(())
+}
+
+/// Checks what the tasks need before the first one starts, and gives them their programs.
+fn prepare(args: &Arguments, tasks: &mut [Task]) -> anyhow::Result<()> {
+    let mut convoke = None;
+    for task in tasks {
+        ensure!(
+            cfg!(feature = "peers") || !task.engine.needs_peers(),
+            "{} is not in this build: add --features peers",
+            task.engine
+        );
+        let Some(kind) = task.agents() else { continue };
+        if kind == Kind::Convoke && convoke.is_none() {
+            convoke = Some(program::convoke(args.program.as_deref(), args.bench)?);
+        }
+        task.program = kind.find(convoke.as_deref().unwrap_or(Path::new("")))?;
+    }
+    program::in_path("nft", "nftables").map(drop)
+}
+
+/// Runs in the supervised process.
+fn round(task: &Task, namespace: &Namespace) -> anyhow::Result<()> {
+    thread::spawn(limit_memory);
+    // Loads nftables before any time is measured.
+    namespace.filter("")?;
+    if let Some(kind) = task.agents() {
+        return measure(&Processes::new(kind, task, namespace)?, task, namespace);
+    }
+    match task.engine {
+        Engine::Convoke => measure(&convoke::Convoke::new(), task, namespace),
+        Engine::BareQuic => measure(&bare_quic::BareQuic::new(task.nodes), task, namespace),
+        #[cfg(feature = "peers")]
+        _ => peers::round(task, namespace),
+        #[cfg(not(feature = "peers"))]
+        engine => unreachable!("{engine} was refused before the first round"),
+    }
+}
+
+fn limit_memory() {
+    loop {
+        let held = [Scope::Own, Scope::Others].map(|it| it.memory("VmRSS").unwrap_or_default());
+        if held[0] + held[1] > MEMORY_MAX * f64::from(1 << 30) {
+            namespace::note(format!("ended for using more than {MEMORY_MAX} GB"));
+            std::process::exit(1);
+        }
+        // Among 16 idle nodes, this thread would be 5% of the CPU time.
+        meter::exclude_this_thread();
+        thread::sleep(MEMORY_INTERVAL);
+    }
+}
+
+fn introduction(args: &Arguments) -> String {
+    let caveat = match (cfg!(debug_assertions), args.quick) {
+        (true, _) => " This is a debug build, so the figures are not representative.",
+        (false, true) => " With --quick, the figures are not representative.",
+        (false, false) => "",
     };
-    match done {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            say(&error.to_string());
-            ExitCode::FAILURE
-        }
-    }
+    format!(
+        "Convoke {}, {} cores, seed {}. Cells give the median of the rounds (and their range) \
+         [and the ratio to Convoke].{caveat}",
+        env!("CARGO_PKG_VERSION"),
+        thread::available_parallelism().map_or(1, usize::from),
+        args.seed
+    )
 }
 
-fn run(arguments: &Arguments) -> Result<(), Error> {
-    let experiments = arguments.experiments();
-    for words in arguments.left_out() {
-        say(&words);
-    }
-    if experiments.is_empty() {
-        return Err(Error::Nothing);
-    }
-    // Before the work, not after it.
-    check_files(arguments)?;
-    let prepared = Prepared::new(&arguments.subjects())?;
-    if experiments.iter().any(Assignment::runs_convoke) {
-        if arguments.bench && arguments.program.is_none() {
-            child::build_program()?;
-        }
-        child::program(arguments.program.as_deref())?;
-    }
-    ground::find_tools()?;
-    let mut report = Report {
-        version: env!("CARGO_PKG_VERSION"),
-        optimized: !cfg!(debug_assertions),
-        quick: arguments.quick,
-        cores: available_parallelism().map_or(1, usize::from),
-        seed: arguments.seed,
-        aims: Vec::new(),
-        entries: Vec::new(),
-    };
-    for mut assignment in experiments {
-        let made = prepared.program(assignment.engine);
-        assignment.program = assignment.program.or(made);
-        let (name, words) = (assignment.engine.name(), assignment.figure.words());
-        let round = assignment.seed.wrapping_sub(arguments.seed) + 1;
-        say(&format!(
-            "{words}, {name} N={}, round {round}",
-            assignment.nodes
-        ));
-        let outcome = match child::run(&assignment) {
-            // No round would fare better.
-            Err(error @ (Error::NoNamespace(_) | Error::Missing { .. })) => return Err(error),
-            outcome => outcome.map_err(|error| error.to_string()),
-        };
-        report.add(&assignment, outcome);
-        if arguments.aims {
-            report.aims = aim::judge(&report.entries);
-        }
-        // What is measured so far is there, whatever becomes of the rest.
-        if let Err(error) = tell(arguments, &report) {
-            say(&error.to_string());
-        }
-    }
-    let _ = write!(io::stdout(), "{}", table::text(&report));
-    if report.is_empty() {
-        return Err(Error::Nothing);
-    }
-    tell(arguments, &report)?;
-    for path in arguments.json.iter().chain(&arguments.html) {
-        // Cargo runs a bench in its package's folder, which is not where it was called.
-        say(&format!("written: {}", absolute(path).display()));
-    }
-    aim::check(&report.aims)
+fn has_results(runs: &[Run]) -> bool {
+    let mut records = runs.iter().flat_map(|run| &run.records);
+    records.any(|record| record.samples.count() > 0)
 }
 
-fn absolute(path: &Path) -> PathBuf {
-    path::absolute(path).unwrap_or_else(|_| path.to_owned())
-}
-
-/// Whether reports can be written. What an earlier run wrote stays until there is something new.
-fn check_files(arguments: &Arguments) -> Result<(), Error> {
-    if let (Some(json), Some(html)) = (&arguments.json, &arguments.html)
-        && absolute(json) == absolute(html)
-    {
-        return Err(Error::OneFile);
+/// Checks that the reports can be written, without changing or leaving a file.
+fn check_files(args: &Arguments) -> anyhow::Result<()> {
+    if let (Some(json), Some(html)) = (&args.json, &args.html) {
+        ensure!(
+            absolute(json)? != absolute(html)?,
+            "--json and --html name the same file"
+        );
     }
-    for path in arguments.json.iter().chain(&arguments.html) {
+    for path in args.json.iter().chain(&args.html) {
         let is_new = path.symlink_metadata().is_err();
         let file = File::options().create(true).append(true).open(path);
-        file.map_err(|cause| match cause.kind() {
-            io::ErrorKind::NotFound => Error::NoFolder(path.display().to_string()),
-            _ => failed(path, cause),
-        })?;
+        file.with_context(|| format!("cannot write {}", path.display()))?;
         if is_new {
-            fs::remove_file(path).map_err(|cause| failed(path, cause))?;
+            fs::remove_file(path)?;
         }
     }
     Ok(())
 }
 
-/// Writes what there is. What an earlier run wrote is worth more than nothing.
-fn tell(arguments: &Arguments, report: &Report) -> Result<(), Error> {
-    if report.is_empty() {
+/// Keeps earlier reports until there is a result.
+fn write_files(args: &Arguments, runs: &[Run]) -> anyhow::Result<()> {
+    if !has_results(runs) {
         return Ok(());
     }
-    if let Some(path) = &arguments.json {
-        let text = serde_json::to_string_pretty(report).expect("a report is plain");
-        write(path, &text)?;
+    let write = |path: &Path, text: String| {
+        fs::write(path, text).with_context(|| format!("cannot write {}", path.display()))
+    };
+    if let Some(path) = &args.json {
+        let json = serde_json::json!({ "about": introduction(args), "runs": report::json(runs) });
+        write(path, format!("{json}\n"))?;
     }
-    if let Some(path) = &arguments.html {
-        write(path, &html::page(report)?)?;
+    if let Some(path) = &args.html {
+        write(path, report::html(&introduction(args), runs)?)?;
     }
     Ok(())
-}
-
-fn write(path: &Path, text: &str) -> Result<(), Error> {
-    fs::write(path, text).map_err(|cause| failed(path, cause))
-}
-
-fn failed(path: &Path, cause: io::Error) -> Error {
-    let path = path.display().to_string();
-    Error::File { path, cause }
-}
-
-/// Tells whoever watches. Where stderr is closed, nobody does.
-fn say(line: &str) {
-    let _ = writeln!(io::stderr(), "{line}");
 }

@@ -1,42 +1,30 @@
-//! Who sees whom, and since when: what the engines themselves tell, by their events.
+//! The status of every node in the view of every other, and when it last changed.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use super::samples::Samples;
+use crate::harness::log::Status;
+use crate::harness::record::{NEVER, Samples};
 
-/// How often it is looked whether something has come about. The times themselves are those of the
-/// events.
-const LOOK_INTERVAL: Duration = Duration::from_millis(10);
+/// How often conditions are checked. Measured times come from events, and do not depend on it.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// What a node says of another one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Sight {
-    /// It takes part.
-    Up,
-    /// It is dead.
-    Failed,
-    /// It takes no part, and is not dead: it left, or was never met.
-    Gone,
-}
-
-/// The sights of all nodes of all nodes.
 #[derive(Debug)]
 pub(super) struct Views {
-    rows: Vec<Mutex<Row>>,
-    /// Ordered pairs that are up.
+    rows: Vec<Mutex<Vec<Entry>>>,
+    /// The number of ordered pairs that are up.
     up: AtomicUsize,
 }
 
-#[derive(Debug)]
-struct Row {
-    seen: Vec<(Sight, Instant)>,
-    /// How often each was found dead.
-    failures: Vec<usize>,
+#[derive(Clone, Copy, Debug)]
+struct Entry {
+    status: Status,
+    since: Instant,
+    failures: u32,
 }
 
-/// Where one node's sights are written.
+/// Records the events of one node.
 #[derive(Clone, Debug)]
 pub(super) struct Watcher {
     views: Arc<Views>,
@@ -44,193 +32,156 @@ pub(super) struct Watcher {
 }
 
 impl Views {
-    /// Of so many nodes, none of whom has met another one.
     pub(super) fn new(nodes: usize) -> Arc<Self> {
-        let row = || {
-            Mutex::new(Row {
-                seen: vec![(Sight::Gone, Instant::now()); nodes],
-                failures: vec![0; nodes],
-            })
+        let unknown = Entry {
+            status: Status::Gone,
+            since: Instant::now(),
+            failures: 0,
         };
         Arc::new(Self {
-            rows: (0..nodes).map(|_| row()).collect(),
+            rows: Vec::from_iter((0..nodes).map(|_| Mutex::new(vec![unknown; nodes]))),
             up: AtomicUsize::new(0),
         })
     }
 
-    /// Where `observer` is to write what it sees.
     pub(super) fn watcher(self: &Arc<Self>, observer: usize) -> Watcher {
-        Watcher {
-            views: self.clone(),
-            observer,
-        }
-    }
-
-    /// Whether every ordered pair is up.
-    pub(super) fn is_whole(&self) -> bool {
-        let nodes = self.rows.len();
-        self.up.load(Ordering::Acquire) == nodes * (nodes - 1)
+        let views = self.clone();
+        Watcher { views, observer }
     }
 
     /// The share of all ordered pairs that are up.
-    pub(super) fn share(&self) -> f64 {
+    pub(super) fn share_up(&self) -> f64 {
         let nodes = self.rows.len();
         self.up.load(Ordering::Acquire) as f64 / (nodes * (nodes - 1)) as f64
     }
 
-    /// How long after `since` each of the observers last changed its mind about each of the
-    /// subjects, where that is now a sight of this kind; itself excepted.
-    pub(super) fn samples(
-        &self,
-        observers: &[usize],
-        subjects: &[usize],
-        since: Instant,
-        is: fn(Sight) -> bool,
-    ) -> Samples {
-        let mut samples = Samples::default();
-        for &observer in observers {
-            let row = self.row(observer);
-            for &subject in subjects.iter().filter(|subject| **subject != observer) {
-                match row.seen[subject] {
-                    (sight, at) if is(sight) => samples.add(at.saturating_duration_since(since)),
-                    _ => samples.add_never(),
-                }
-            }
-        }
-        samples
+    pub(super) fn is_converged(&self) -> bool {
+        self.share_up() == 1.0
     }
 
-    /// Whether each of the observers sees each of the subjects so.
-    pub(super) fn all(
+    /// For each observer and each other node in `members`, the milliseconds from `since` until the
+    /// node got the wanted status. Four significant digits bound the number of distinct samples.
+    pub(super) fn times(
         &self,
         observers: &[usize],
-        subjects: &[usize],
-        is: fn(Sight) -> bool,
-    ) -> bool {
+        members: &[usize],
+        since: Instant,
+        wanted: fn(Status) -> bool,
+    ) -> Samples {
+        let times = observers.iter().flat_map(|&observer| {
+            let row = self.row(observer).clone();
+            let others = members.iter().filter(move |member| **member != observer);
+            others.map(move |&member| {
+                let micros = row[member].since.duration_since(since).as_micros();
+                let step = 10_u128.pow(micros.max(1).ilog10().saturating_sub(3));
+                match wanted(row[member].status) {
+                    true => (micros.div_ceil(step) * step) as f64 / 1e3,
+                    false => NEVER,
+                }
+            })
+        });
+        times.collect()
+    }
+
+    /// Whether no observer lists any of the members as up.
+    pub(super) fn are_down(&self, observers: &[usize], members: &[usize]) -> bool {
         observers.iter().all(|&observer| {
             let row = self.row(observer);
-            let mut others = subjects.iter().filter(|subject| **subject != observer);
-            others.all(|&subject| is(row.seen[subject].0))
+            members.iter().all(|&it| row[it].status != Status::Up)
         })
     }
 
-    /// Forgets how often nodes were found dead.
-    pub(super) fn forget_failures(&self) {
+    /// The number of failure events since the last call, and of the members that they were about.
+    pub(super) fn take_failures(&self) -> (u32, usize) {
+        let mut totals = vec![0; self.rows.len()];
         for observer in 0..self.rows.len() {
-            self.row(observer).failures.fill(0);
+            for (total, entry) in totals.iter_mut().zip(self.row(observer).iter_mut()) {
+                *total += std::mem::take(&mut entry.failures);
+            }
         }
+        let members = totals.iter().filter(|total| **total > 0).count();
+        (totals.iter().sum(), members)
     }
 
-    /// How often a node found another one dead since that was last forgotten, and how many were.
-    pub(super) fn failures(&self) -> (usize, usize) {
-        let mut of = vec![0; self.rows.len()];
-        for observer in 0..self.rows.len() {
-            let row = self.row(observer);
-            of.iter_mut()
-                .zip(&row.failures)
-                .for_each(|(all, own)| *all += own);
-        }
-        (of.iter().sum(), of.iter().filter(|n| **n > 0).count())
-    }
-
-    fn row(&self, observer: usize) -> MutexGuard<'_, Row> {
-        self.rows[observer]
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+    fn row(&self, observer: usize) -> MutexGuard<'_, Vec<Entry>> {
+        let row = self.rows[observer].lock();
+        row.unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Watcher {
-    /// The node sees `subject` so from now on. Itself and strangers are ignored.
-    pub(super) fn saw(&self, subject: usize, sight: Sight) {
-        self.saw_at(subject, sight, Instant::now());
-    }
-
-    /// The node has seen `subject` so since then.
-    pub(super) fn saw_at(&self, subject: usize, sight: Sight, at: Instant) {
-        let mut row = self.views.row(self.observer);
-        if subject == self.observer || subject >= row.seen.len() {
-            return;
-        }
-        if sight == Sight::Failed {
-            row.failures[subject] += 1;
-        }
-        let before = row.seen[subject].0;
-        if before == sight {
-            return;
-        }
-        row.seen[subject] = (sight, at);
-        drop(row);
-        if sight == Sight::Up {
-            self.views.up.fetch_add(1, Ordering::AcqRel);
-        } else if before == Sight::Up {
-            self.views.up.fetch_sub(1, Ordering::AcqRel);
-        }
-    }
-
-    /// The number of the node whose sights these are.
+    /// The number of the node.
     pub(super) fn observer(&self) -> usize {
         self.observer
     }
+
+    /// Records a member's new status. The node itself and unknown numbers are ignored.
+    pub(super) fn saw(&self, member: usize, status: Status) {
+        self.saw_at(member, status, Instant::now());
+    }
+
+    pub(super) fn saw_at(&self, member: usize, status: Status, at: Instant) {
+        let mut row = self.views.row(self.observer);
+        let Some(entry) = row.get_mut(member).filter(|_| member != self.observer) else {
+            return;
+        };
+        entry.failures += u32::from(status == Status::Failed);
+        match (entry.status, status) {
+            (before, _) if before == status => return,
+            (_, Status::Up) => self.views.up.fetch_add(1, Ordering::AcqRel),
+            (Status::Up, _) => self.views.up.fetch_sub(1, Ordering::AcqRel),
+            _ => 0,
+        };
+        (entry.status, entry.since) = (status, at);
+    }
 }
 
-/// Waits until it is so, for `limit` at the most.
-pub(super) async fn until(limit: Duration, is_so: impl Fn() -> bool) -> bool {
-    let deadline = Instant::now() + limit;
-    while !is_so() {
-        if Instant::now() >= deadline {
-            return false;
-        }
-        tokio::time::sleep(LOOK_INTERVAL).await;
+/// Waits until the condition holds or the timeout passes.
+pub(super) async fn until(timeout: Duration, condition: impl Fn() -> bool) {
+    let deadline = Instant::now() + timeout;
+    while !condition() && Instant::now() < deadline {
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
-    true
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn is_up(sight: Sight) -> bool {
-        sight == Sight::Up
-    }
-
     #[test]
-    fn it_is_whole_when_every_ordered_pair_is_up() {
+    fn a_cluster_has_converged_when_every_ordered_pair_is_up() {
         let views = Views::new(3);
         for observer in 0..3 {
-            for subject in 0..3 {
-                // Of itself a node says nothing: all is said before the last turn.
-                assert_eq!(views.is_whole(), (observer, subject) == (2, 2));
-                views.watcher(observer).saw(subject, Sight::Up);
-                views.watcher(observer).saw(subject, Sight::Up);
+            for member in 0..3 {
+                assert_eq!(views.is_converged(), (observer, member) == (2, 2));
+                views.watcher(observer).saw(member, Status::Up);
+                views.watcher(observer).saw(member, Status::Up);
             }
         }
-        assert!(views.is_whole() && views.all(&[0, 1, 2], &[0, 1, 2], is_up));
-        views.watcher(1).saw(2, Sight::Failed);
-        assert_eq!(views.share(), 5.0 / 6.0);
-        views.watcher(1).saw(2, Sight::Gone);
-        assert!(!views.is_whole() && !views.all(&[1], &[2], is_up));
-        assert!(views.all(&[0, 2], &[0, 1, 2], is_up));
+        views.watcher(1).saw(2, Status::Failed);
+        views.watcher(1).saw(2, Status::Gone);
+        assert_eq!(views.share_up(), 5.0 / 6.0);
+        assert!(views.are_down(&[1], &[2]) && !views.are_down(&[0, 1], &[2]));
     }
 
     #[test]
-    fn each_pair_is_a_sample_and_oneself_is_none() {
+    fn each_pair_of_different_nodes_is_a_sample() {
         let (began, views) = (Instant::now(), Views::new(3));
-        views.watcher(0).saw(1, Sight::Up);
-        let samples = views.samples(&[0, 1, 2], &[0, 1, 2], began, is_up);
-        assert_eq!((samples.count(), samples.never()), (6, 5));
+        let at = began + Duration::from_micros(123_456);
+        views.watcher(0).saw_at(1, Status::Up, at);
+        let times = views.times(&[0, 1, 2], &[0, 1, 2], began, |it| it == Status::Up);
+        assert_eq!(Vec::from_iter(times.cumulative()), [(123.5, 1)]);
+        assert_eq!(times.count(), 6);
     }
 
     #[test]
-    fn failures_are_counted_by_event_and_by_node() {
+    fn failures_are_counted_by_event_and_by_member() {
         let views = Views::new(3);
-        for observer in [0, 1] {
-            views.watcher(observer).saw(2, Sight::Failed);
+        views.watcher(1).saw(2, Status::Failed);
+        for status in [Status::Failed, Status::Up, Status::Failed] {
+            views.watcher(0).saw(2, status);
         }
-        views.watcher(0).saw(2, Sight::Up);
-        views.watcher(0).saw(2, Sight::Failed);
-        assert_eq!(views.failures(), (3, 1));
-        views.forget_failures();
-        assert_eq!(views.failures(), (0, 0));
+        assert_eq!(views.take_failures(), (3, 1));
+        assert_eq!(views.take_failures(), (0, 0));
     }
 }

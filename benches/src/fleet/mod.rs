@@ -5,25 +5,21 @@
 //! are reported as they are measured, so a run that is cut short keeps its earlier ones.
 
 mod agents;
-pub(crate) mod cost;
 mod phases;
-pub(crate) mod report;
-pub(crate) mod subject;
-mod views;
-pub(crate) mod watchdog;
 
 use std::fs;
-use std::io::{self, Write as _};
+use std::mem::ManuallyDrop;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use clap::{Parser, ValueEnum as _};
+use clap::Parser;
 
+use crate::harness::agent::{Kind, Launcher};
+use crate::harness::report::{self, Run};
+use crate::harness::{namespace, plot};
 use agents::Agents;
 use phases::Phase;
-use report::Run;
-use subject::Subject;
 
 /// Measure fleets of separate agent processes
 #[derive(Debug, Parser)]
@@ -35,7 +31,7 @@ struct Args {
     nodes: Vec<u16>,
     /// Agents to measure
     #[arg(long, value_delimiter = ',', default_value = "convoke,serf")]
-    subjects: Vec<Subject>,
+    subjects: Vec<Kind>,
     /// Phases after the boot, which always run in the default order
     #[arg(
         long,
@@ -58,9 +54,6 @@ struct Args {
     /// Write a plot of the results
     #[arg(long, value_name = "FILE")]
     svg: Option<PathBuf>,
-    /// Run one fleet: SUBJECT NODES DIR
-    #[arg(long, hide = true, num_args = 3)]
-    inside: Vec<String>,
 }
 
 /// The program. Prints a Markdown table.
@@ -69,58 +62,50 @@ struct Args {
 /// If a fleet cannot be started or does not finish all phases.
 pub fn main() -> anyhow::Result<()> {
     let args = Args::parse();
-    if let [subject, nodes, folder] = &args.inside[..] {
-        let subject = Subject::from_str(subject, false).map_err(anyhow::Error::msg)?;
-        return inside(&args, subject, nodes.parse()?, folder.into());
-    }
-    for subject in &args.subjects {
-        subject.check(&args.program)?;
+    namespace::serve(
+        |(kind, nodes, keep): (Kind, usize, Option<PathBuf>), namespace| {
+            let folder = keep.unwrap_or_else(|| namespace.folder().to_owned());
+            let launcher = Launcher {
+                fleet: true,
+                ..Launcher::new(kind, &args.program, folder)?
+            };
+            let (pace, duration) = (
+                Duration::from_millis(args.pace),
+                Duration::from_secs(args.seconds),
+            );
+            // The kernel ends all agents at once with this process. One by one, they would start a storm.
+            let mut agents = ManuallyDrop::new(Agents::new(launcher));
+            phases::run(&mut agents, nodes, pace, &args.phases, duration)
+        },
+    );
+    for kind in &args.subjects {
+        kind.find(&args.program)?;
     }
     if let Some(keep) = &args.keep {
         fs::create_dir(keep).with_context(|| format!("cannot create {}", keep.display()))?;
     }
     let mut runs = Vec::new();
     for &nodes in &args.nodes {
-        for &subject in &args.subjects {
-            runs.push(supervise(&args, subject, nodes)?);
+        for &kind in &args.subjects {
+            let name = format!("{kind:?}").to_lowercase();
+            let keep = args
+                .keep
+                .as_ref()
+                .map(|keep| keep.join(format!("{name}-{nodes}")));
+            let task = (kind, nodes, keep.map(std::path::absolute).transpose()?);
+            let mut run = Run::new(format!("{name}, {nodes}"));
+            namespace::supervise(&mut run, task, Duration::from_secs(args.deadline))?;
+            runs.push(run);
         }
     }
-    write!(io::stdout(), "{}", report::table(&runs))?;
+    report::print(&runs);
     if let Some(path) = &args.svg {
-        report::plot(&runs, path).with_context(|| format!("cannot write {}", path.display()))?;
+        let written = fs::write(path, plot::bars(&runs)?);
+        written.with_context(|| format!("cannot write {}", path.display()))?;
     }
     ensure!(
-        runs.iter().all(|run| run.finished),
+        runs.iter().all(|run| run.failures == 0),
         "a fleet did not finish: see above, or raise --deadline"
     );
     Ok(())
-}
-
-/// Runs one fleet in a child process, and acts as its watchdog.
-fn supervise(args: &Args, subject: Subject, nodes: u16) -> anyhow::Result<Run> {
-    let temporary = tempfile::Builder::new().prefix("fleet").tempdir()?;
-    let parent = args.keep.as_deref().unwrap_or(temporary.path());
-    let folder = std::path::absolute(parent.join(format!("{subject}-{nodes}")))?;
-    fs::create_dir(&folder)?;
-    let (title, size) = (format!("{subject}, {nodes}"), nodes.to_string());
-    let name = subject.to_string();
-    let inside = [
-        "--inside".as_ref(),
-        name.as_ref(),
-        size.as_ref(),
-        folder.as_os_str(),
-    ];
-    watchdog::supervise(title, &inside, Duration::from_secs(args.deadline))
-}
-
-fn inside(args: &Args, subject: Subject, nodes: usize, folder: PathBuf) -> anyhow::Result<()> {
-    watchdog::enter()?;
-    let mut agents = Agents::new(subject, args.program.clone(), folder)?;
-    phases::run(
-        &mut agents,
-        nodes,
-        Duration::from_millis(args.pace),
-        &args.phases,
-        Duration::from_secs(args.seconds),
-    )
 }

@@ -7,9 +7,8 @@ use clap::ValueEnum;
 use rustix::process::Signal;
 
 use super::agents::Agents;
-use super::cost::Cost;
-use super::watchdog::report;
-use crate::convergence::meter::{Whose, held};
+use crate::harness::meter::{Cost, Scope};
+use crate::harness::namespace::report;
 
 /// Agents that are killed one after another; the median time is reported.
 const KILLS: usize = 5;
@@ -58,49 +57,49 @@ pub(super) fn run(
         agents.converge();
         Ok(())
     })?;
-    report_false_failures("Rolling boot", agents)?;
-    let tail = wait(duration.min(SETTLE_TIME))?;
+    report_false_failures("Rolling boot", agents);
+    let tail = Cost::of_waiting(duration.min(SETTLE_TIME))?;
     report(
         "Rolling boot: CPU while settling",
         "ms",
         tail.cpu * 1e3 / nodes as f64,
-    )?;
+    );
     for phase in Phase::value_variants()
         .iter()
         .filter(|it| phases.contains(it))
     {
         match phase {
             Phase::Idle => {
-                wait(duration)?.report_rate("Idle", nodes)?;
-                let megabytes = held(Whose::Others)? as f64 / 1e6;
-                report("Idle: resident memory", "MB", megabytes / nodes as f64)?;
+                Cost::of_waiting(duration)?.report_rate("Idle", nodes);
+                let megabytes = Scope::Others.memory("VmRSS")? / 1e6;
+                report("Idle: resident memory", "MB", megabytes / nodes as f64);
             }
             Phase::Kill => detect("`kill -9`", agents, Signal::KILL, KILLS)?,
             Phase::Freeze => detect("Frozen process", agents, Signal::STOP, 1)?,
             Phase::Restart => total("Rolling restart", agents, restart)?,
-            Phase::Churn => Cost::of(|| churn(agents, duration))?.report_rate("Churn", nodes)?,
+            Phase::Churn => Cost::of(|| churn(agents, duration))?.report_rate("Churn", nodes),
             Phase::Starve => {
-                report_false_failures("After the boot", agents)?;
+                report_false_failures("After the boot", agents);
                 starve(agents, duration)?;
-                report_false_failures("CPU starvation", agents)?;
+                report_false_failures("CPU starvation", agents);
             }
         }
     }
-    match phases.contains(&Phase::Starve) {
-        true => Ok(()),
-        false => report_false_failures("After the boot", agents),
+    if !phases.contains(&Phase::Starve) {
+        report_false_failures("After the boot", agents);
     }
+    Ok(())
 }
 
-fn report_false_failures(name: &str, agents: &mut Agents) -> anyhow::Result<()> {
+fn report_false_failures(name: &str, agents: &mut Agents) {
     agents.converge();
     let count = agents.take_false_failures() as f64;
-    report(&format!("{name}: false failure events"), "", count)
+    report(format!("{name}: false failure events"), "", count);
 }
 
 /// Recovery ends with the first window that begins with exact views and has idle traffic.
 fn starve(agents: &mut Agents, duration: Duration) -> anyhow::Result<()> {
-    let traffic = || wait(TRAFFIC_WINDOW).map(|cost| cost.bytes / cost.seconds);
+    let traffic = || Cost::of_waiting(TRAFFIC_WINDOW).map(|cost| cost.bytes / cost.seconds);
     // Lets the traffic of the previous phase end.
     sleep(duration.min(SETTLE_TIME));
     let idle = traffic()?;
@@ -117,11 +116,12 @@ fn starve(agents: &mut Agents, duration: Duration) -> anyhow::Result<()> {
         agents.converge();
         let recovered = end.elapsed();
         if traffic()? <= idle * IDLE_MARGIN {
-            return report(
+            report(
                 "CPU starvation: back to idle after",
                 "s",
                 recovered.as_secs_f64(),
             );
+            return Ok(());
         }
     }
 }
@@ -133,10 +133,10 @@ fn detect(name: &str, agents: &mut Agents, signal: Signal, count: usize) -> anyh
     for &number in &victims {
         agents.read_logs();
         let began = Instant::now();
-        let mut child = agents.stop(number, signal)?;
+        let victim = agents.stop(number, signal)?;
         agents.wait_until_gone(number);
         times.push(began.elapsed());
-        child.kill().and_then(|()| child.wait())?;
+        drop(victim);
         // Each kill falls on a random point of the probe schedule.
         sleep(Duration::from_millis(fastrand::u64(1000..2000)));
     }
@@ -146,15 +146,16 @@ fn detect(name: &str, agents: &mut Agents, signal: Signal, count: usize) -> anyh
     agents.converge();
     times.sort_unstable();
     let median = times[times.len() / 2].as_secs_f64();
-    report(&format!("{name}: known to all"), "s", median)
+    report(format!("{name}: known to all"), "s", median);
+    Ok(())
 }
 
 fn restart(agents: &mut Agents) -> anyhow::Result<()> {
     let numbers = agents.numbers();
     for wave in numbers[1..].chunks(numbers.len().div_ceil(WAVES)) {
         let stopping = wave.iter().map(|&number| agents.stop(number, Signal::INT));
-        for mut child in stopping.collect::<Result<Vec<_>, _>>()? {
-            child.wait()?;
+        for mut agent in stopping.collect::<Result<Vec<_>, _>>()? {
+            agent.wait()?;
         }
         wave.iter().try_for_each(|&number| agents.start(number))?;
         agents.converge();
@@ -172,7 +173,7 @@ fn churn(agents: &mut Agents, duration: Duration) -> anyhow::Result<()> {
     }
     leaving
         .iter_mut()
-        .try_for_each(|child| child.wait().map(drop))?;
+        .try_for_each(|agent| agent.wait().map(drop))?;
     Ok(())
 }
 
@@ -183,16 +184,7 @@ fn total(
     work: impl FnOnce(&mut Agents) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     let cost = Cost::of(|| work(agents))?;
-    let nodes = agents.numbers().len() as f64;
-    report(&format!("{name}: time"), "s", cost.seconds)?;
-    report(&format!("{name}: CPU"), "ms", cost.cpu * 1e3 / nodes)?;
-    report(&format!("{name}: traffic"), "KB", cost.bytes / 1e3 / nodes)
-}
-
-/// The cost of doing nothing for this long.
-fn wait(duration: Duration) -> anyhow::Result<Cost> {
-    Cost::of(|| {
-        sleep(duration);
-        Ok(())
-    })
+    report(format!("{name}: time"), "s", cost.seconds);
+    cost.report_total(name, agents.numbers().len());
+    Ok(())
 }

@@ -1,25 +1,81 @@
-//! The proof: what Convoke promises about time, load and false alarms, measured beside memberlist
-//! and SWIM, as one table.
+//! Makes the table of simulated clusters in `benches/README.md`, and checks its targets.
 //!
-//! A [`Plan`] says which clusters are simulated, how often, and which line of the table reads what
-//! of them; [`run`] runs it over all cores; [`markdown`] makes the table, [`missed`] says
-//! which lines miss their target, and [`replace`] puts the table into a text. The same plan gives the same table on every machine.
+//! Each cell comes from one `convoke simulate --json` command, so the table is the same on every
+//! machine.
 
-mod crew;
-mod figures;
-mod markers;
-mod plan;
 mod reading;
 mod rows;
-mod scale;
+mod simulate;
 mod table;
-mod target;
-mod times;
-mod words;
 
-pub use crew::run;
-pub use figures::Figures;
-pub use markers::{BEGIN, END, MarkerError, replace};
-pub use plan::{Plan, Request};
-pub use rows::ROWS;
-pub use table::{markdown, missed};
+use std::io::{self, Write as _};
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::{env, fs};
+
+use anyhow::{Context as _, ensure};
+use clap::Parser;
+
+use crate::harness::{exit_code, program};
+
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/README.md");
+
+/// Simulates Convoke, memberlist and SWIM, and prints a Markdown table. Takes more than an hour on
+/// two cores, and 13 GB of memory. Exits with 1 if a target is missed or an invariant is violated.
+#[derive(Debug, Parser)]
+#[command(name = "proof")]
+struct Arguments {
+    /// Use smaller clusters and fewer seeds, which takes a few minutes
+    #[arg(long)]
+    quick: bool,
+    /// Only this group of rows (repeatable)
+    #[arg(long = "row", value_name = "N", value_parser = clap::value_parser!(u8).range(1..=rows::GROUPS.len() as i64))]
+    rows: Vec<u8>,
+    /// Number of seeds for every row [default: each row's own]
+    #[arg(long, value_name = "K", value_parser = clap::value_parser!(u64).range(1..=10_000))]
+    seeds: Option<u64>,
+    /// Put the table into benches/README.md, between its markers
+    #[arg(long, conflicts_with_all = ["quick", "rows"])]
+    write: bool,
+    /// The `convoke` program [default: the one beside this program, which `cargo run` builds]
+    #[arg(long, value_name = "FILE")]
+    program: Option<PathBuf>,
+}
+
+/// The program.
+pub fn main() -> ExitCode {
+    exit_code(run(&Arguments::parse()))
+}
+
+fn run(args: &Arguments) -> anyhow::Result<()> {
+    if args.write {
+        page_with("")?;
+    }
+    let program = program::convoke(args.program.as_deref(), env::var_os("CARGO").is_some())?;
+    let rows = rows::plan(&args.rows, args.quick, args.seeds);
+    let outcomes = simulate::all(&program, &rows);
+
+    let mut flags = Vec::from_iter(args.quick.then(|| "--quick".to_owned()));
+    flags.extend(args.rows.iter().map(|row| format!("--row {row}")));
+    flags.extend(args.seeds.map(|seeds| format!("--seeds {seeds}")));
+    flags.extend((!args.quick && args.rows.is_empty()).then(|| "--write".to_owned()));
+    let table = table::markdown(&flags.join(" "), &rows, &outcomes);
+    // The page is written even if stdout is closed.
+    let _ = write!(io::stdout(), "{table}");
+    let mut commands = rows.iter().flat_map(|row| row.case.commands());
+    ensure!(
+        commands.all(|command| outcomes.contains_key(&command)),
+        "a simulation failed, see above; nothing was written"
+    );
+    if args.write {
+        fs::write(PAGE, page_with(&table)?).with_context(|| format!("cannot write {PAGE}"))?;
+    }
+    let missed = Vec::from_iter(table::missed(&rows, &outcomes));
+    ensure!(missed.is_empty(), "targets missed:\n{}", missed.join("\n"));
+    Ok(())
+}
+
+fn page_with(table: &str) -> anyhow::Result<String> {
+    let page = fs::read_to_string(PAGE).with_context(|| format!("cannot read {PAGE}"))?;
+    table::insert(&page, table).context(PAGE)
+}

@@ -1,83 +1,121 @@
-//! What a line of the table reads of the figures.
+//! The figure that a row shows, as numbers and as text.
 
-use super::figures::Figures;
-use super::times::Times;
-use super::words::{bytes, count, mean};
+use super::simulate::{Outcome, Percentiles};
+use crate::harness::record::NEVER;
 
-/// From figures to the text of a cell.
-pub(super) type Reading = fn(&Figures) -> String;
-
-pub(super) fn known(figures: &Figures) -> String {
-    figures.known_by_all.median_and_max()
+/// Times are in milliseconds, and are the median and the maximum unless the name says otherwise.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Reading {
+    Known,
+    KnownP99,
+    Failed,
+    FailedMax,
+    Healed,
+    Messages,
+    MessageRate,
+    ByteRate,
+    BusiestBytes,
+    /// The mean per run.
+    Suspicions,
+    /// Events, and members affected.
+    FalseFailures,
+    /// Events, events at healthy nodes, and members affected.
+    FalseFailuresByObserver,
 }
 
-pub(super) fn known_p99(figures: &Figures) -> String {
-    figures.known_by_all.p99()
-}
-
-pub(super) fn failed(figures: &Figures) -> String {
-    figures.failed_everywhere.median_and_max()
-}
-
-pub(super) fn failed_last(figures: &Figures) -> String {
-    figures.failed_everywhere.greatest()
-}
-
-/// The time until all was well; and in how many runs it was not so in the end.
-pub(super) fn healed(figures: &Figures) -> String {
-    let times: &Times = &figures.healed;
-    let mut text = times.median_and_max();
-    if figures.healed_in_vain > 0 {
-        let vain = count(figures.healed_in_vain);
-        text += &format!(", then wrong again ({vain} of {})", count(figures.runs));
+impl Reading {
+    /// The numbers that the row's limits apply to.
+    pub(super) fn values(self, of: &Outcome, seeds: u64) -> Vec<f64> {
+        let times = self.times(of).0;
+        let [p50, p99, max] = [times.p50, times.p99, times.max].map(|it| it.unwrap_or(NEVER));
+        let (events, members) = (
+            of.false_failed_events as f64,
+            of.false_failed_members as f64,
+        );
+        match self {
+            Self::Known | Self::Failed | Self::Healed if p50 == NEVER => vec![NEVER],
+            Self::Known | Self::Failed | Self::Healed => vec![p50, max],
+            Self::KnownP99 => vec![p99],
+            Self::FailedMax => vec![max],
+            Self::Messages => vec![of.messages_per_node],
+            Self::MessageRate => vec![of.messages_per_node_per_s],
+            Self::ByteRate => vec![of.bytes_per_node_per_s],
+            Self::BusiestBytes => vec![of.bytes_of_busiest_node],
+            Self::Suspicions => vec![of.suspicions as f64 / seeds as f64],
+            Self::FalseFailures | Self::FalseFailuresByObserver if events == 0.0 => vec![0.0],
+            Self::FalseFailures => vec![events, members],
+            Self::FalseFailuresByObserver => {
+                vec![events, of.false_failed_events_at_healthy as f64, members]
+            }
+        }
     }
-    text
-}
 
-pub(super) fn messages(figures: &Figures) -> String {
-    mean(figures.messages_per_node())
-}
+    pub(super) fn cell(self, of: &Outcome, seeds: u64) -> String {
+        let (times, never) = self.times(of);
+        let values = self.values(of, seeds).into_iter().map(|value| match value {
+            NEVER => format!("never ({} of {})", count(never), count(times.samples)),
+            value => self.amount(value),
+        });
+        let text = Vec::from_iter(values).join(" / ");
+        match (self, of.healed_then_diverged) {
+            (Self::Healed, runs @ 1..) => format!("{text}, then diverged ({runs} of {seeds})"),
+            _ => text,
+        }
+    }
 
-pub(super) fn messages_per_s(figures: &Figures) -> String {
-    mean(figures.messages_per_node_per_s())
-}
+    /// A limit, without the trailing zeros of a measurement.
+    pub(super) fn limit(self, value: f64) -> String {
+        let amount = self.amount(value);
+        let (number, unit) = amount.split_at(amount.find(' ').unwrap_or(amount.len()));
+        match number.contains('.') {
+            true => {
+                number
+                    .trim_end_matches('0')
+                    .trim_end_matches('.')
+                    .to_owned()
+                    + unit
+            }
+            false => amount,
+        }
+    }
 
-pub(super) fn bytes_per_s(figures: &Figures) -> String {
-    format!("{}/s", bytes(figures.bytes_per_node_per_s()))
-}
+    fn amount(self, value: f64) -> String {
+        match self {
+            Self::Messages | Self::MessageRate | Self::Suspicions => format!("{value:.2}"),
+            Self::FalseFailures | Self::FalseFailuresByObserver => count(value as u64),
+            Self::ByteRate => bytes(value) + "/s",
+            Self::BusiestBytes => bytes(value),
+            _ if value > 0.0 && value < 99.95 => format!("{value:.1} ms"),
+            _ if value < 999.5 => format!("{value:.0} ms"),
+            _ => format!("{:.2} s", value / 1e3),
+        }
+    }
 
-/// What the node that sent most sent.
-pub(super) fn busiest(figures: &Figures) -> String {
-    bytes(figures.bytes_of_busiest as f64)
-}
-
-/// The mean over the runs.
-pub(super) fn suspicions(figures: &Figures) -> String {
-    mean(figures.suspicions as f64 / figures.runs as f64)
-}
-
-/// Verdicts, and about how many members.
-pub(super) fn false_failures(figures: &Figures) -> String {
-    match figures.false_failed_events {
-        0 => "0".to_owned(),
-        events => format!(
-            "{} / {}",
-            count(events),
-            count(figures.false_failed_members)
-        ),
+    /// The distribution that a time comes from, and its number of timeouts.
+    fn times(self, of: &Outcome) -> (&Percentiles, u64) {
+        let times = &of.including_timeouts;
+        match self {
+            Self::Failed | Self::FailedMax => (&times.failed_everywhere_ms, of.never_failed),
+            Self::Healed => (&times.healed_ms, of.never_healed),
+            _ => (&times.known_by_all_ms, of.never_known),
+        }
     }
 }
 
-/// As Lifeguard's table has them, with the number of the members last.
-pub(super) fn false_failures_at_well(figures: &Figures) -> String {
-    match figures.false_failed_events {
-        0 => "0".to_owned(),
-        events => format!(
-            "{} / {} / {}",
-            count(events),
-            count(figures.false_failed_at_well),
-            count(figures.false_failed_members)
-        ),
+fn bytes(value: f64) -> String {
+    match value {
+        ..999.5 => format!("{value:.0} B"),
+        999.5..99_950.0 => format!("{:.2} KB", value / 1e3),
+        99_950.0..999_500.0 => format!("{:.0} KB", value / 1e3),
+        _ => format!("{:.2} MB", value / 1e6),
+    }
+}
+
+/// With thousands separators.
+pub(super) fn count(number: u64) -> String {
+    match number {
+        ..1000 => number.to_string(),
+        _ => format!("{},{:03}", count(number / 1000), number % 1000),
     }
 }
 
@@ -86,29 +124,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_false_failure_is_a_plain_zero() {
-        let mut figures = Figures::default();
-        assert_eq!(false_failures(&figures), "0");
-        assert_eq!(false_failures_at_well(&figures), "0");
-        figures.false_failed_events = 339_002;
-        figures.false_failed_at_well = 1326;
-        figures.false_failed_members = 128;
-        assert_eq!(false_failures(&figures), "339,002 / 128");
-        assert_eq!(false_failures_at_well(&figures), "339,002 / 1,326 / 128");
+    fn timeouts_and_divergence_are_shown() {
+        let mut of = Outcome {
+            never_healed: 2,
+            ..Outcome::default()
+        };
+        of.including_timeouts.healed_ms.samples = 5;
+        assert_eq!(Reading::Healed.cell(&of, 5), "never (2 of 5)");
+        (of.including_timeouts.healed_ms.p50, of.healed_then_diverged) = (Some(999.6), 1);
+        let expected = "1.00 s / never (2 of 5), then diverged (1 of 5)";
+        assert_eq!(Reading::Healed.cell(&of, 5), expected);
     }
 
     #[test]
-    fn a_heal_that_did_not_last_is_told() {
-        let mut figures = Figures {
-            runs: 5,
-            ..Figures::default()
-        };
-        figures
-            .healed
-            .extend(&[std::time::Duration::from_millis(400)]);
-        assert_eq!(healed(&figures), "400 ms / 400 ms");
-        figures.healed_in_vain = 1;
-        let expected = "400 ms / 400 ms, then wrong again (1 of 5)";
-        assert_eq!(healed(&figures), expected);
+    fn numbers_have_units_and_separators() {
+        assert_eq!(
+            [0, 999, 1000, 339_002].map(count),
+            ["0", "999", "1,000", "339,002"]
+        );
+        let times = [0.0, 12.54, 99.96, 4530.1].map(|it| Reading::Known.amount(it));
+        assert_eq!(times, ["0 ms", "12.5 ms", "100 ms", "4.53 s"]);
+        let limits = [20.0, 300.0, 10_000.0, 12_300.0].map(|it| Reading::Known.limit(it));
+        assert_eq!(limits, ["20 ms", "300 ms", "10 s", "12.3 s"]);
+        assert_eq!(Reading::ByteRate.limit(4000.0), "4 KB/s");
     }
 }

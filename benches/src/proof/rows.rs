@@ -1,409 +1,320 @@
-//! The criteria, each with its lines.
+//! The rows of the table: what each simulates and shows, and its targets.
 
-use std::ops::RangeInclusive;
-use std::time::Duration;
+use super::reading::Reading::{self, *};
+use crate::harness::record::Limit::{self, AtMost, Below};
 
-use convoke_core::Config;
-use convoke_core::config::Tuning;
-use convoke_core::sim::report::{Anomaly, Cut, Params, Scenario};
+/// The title of a group of rows, and the function that adds them.
+type Group = (&'static str, fn(&mut Plan));
 
-use super::plan::{Case, Cells, Plan};
-use super::reading::{self, Reading};
-use super::scale::{Grid, Scale, Size};
-
-/// The numbers of the criteria.
-pub const ROWS: RangeInclusive<i64> = 1..=9;
-
-/// Fast detection, as an operator asks for it.
-const FAST: Duration = Duration::from_millis(2500);
-/// How a slow member stands still (Lifeguard §5).
-const ANOMALIES: [(&str, Anomaly); 2] =
-    [("I/O block", Anomaly::IoBlock), ("freeze", Anomaly::Freeze)];
-/// Loss under which an ordinary network still works.
-const LITTLE_LOSS: f64 = 0.05;
-
-type Fill = fn(&mut Plan, &Scale);
-
-/// Titles of the criteria, and what fills them.
-const CRITERIA: [(u8, &str, Fill); 9] = [
-    (1, "Graceful leave", leave),
-    (2, "Silent crash", crash),
-    (3, "Mass failure", mass_crash),
-    (4, "Slow members (Lifeguard's experiments)", anomalies),
-    (5, "Packet loss", loss),
-    (6, "Partition recovery", partition),
-    (7, "Concurrent joins and restarts", storm),
-    (8, "Idle load", steady),
-    (
-        9,
-        "Across four regions, round trips of up to 290 ms",
-        regions,
-    ),
+pub(super) const GROUPS: [Group; 9] = [
+    ("Graceful leave", leave),
+    ("Silent crash", crash),
+    ("Mass failure", mass_crash),
+    ("Slow members (Lifeguard's experiments)", slow_members),
+    ("Packet loss", loss),
+    ("Partition recovery", partitions),
+    ("Concurrent joins and restarts", storms),
+    ("Idle load", idle),
+    ("Across four regions, round trips of up to 290 ms", regions),
 ];
 
-/// What a criterion is about.
-pub(super) fn title(row: u8) -> &'static str {
-    let found = CRITERIA.iter().find(|(number, ..)| *number == row);
-    found.map_or("", |(_, title, _)| title)
+/// Nodes and seeds in the full table, then with `--quick`.
+type Scale = [(usize, u64); 2];
+
+const SMALL: Scale = [(128, 40), (32, 10)];
+const MEDIUM: Scale = [(1000, 40), (128, 10)];
+const LARGE: Scale = [(10_000, 2), (1000, 1)];
+const LOSSY: Scale = [(256, 1), (48, 1)];
+
+const DETECTION: &[Limit] = &[AtMost(5000.0), Below(7000.0)];
+const ZERO: &[Limit] = &[AtMost(0.0)];
+const ANOMALIES: [(&str, &str); 2] = [("I/O block", "io-block"), ("freeze", "freeze")];
+
+#[derive(Debug)]
+pub(super) struct Row {
+    /// Starts at 1.
+    pub(super) group: usize,
+    pub(super) what: String,
+    pub(super) case: Case,
+    pub(super) reading: Reading,
+    /// For Convoke: one limit for all of the reading's values, or one for each.
+    pub(super) limits: Vec<Limit>,
 }
 
-/// Adds all criteria that are asked for.
-pub(super) fn fill(plan: &mut Plan, scale: &Scale) {
-    for (number, _, fill) in CRITERIA {
-        if plan.request.rows.is_empty() || plan.request.rows.contains(&number) {
-            fill(plan, scale);
-        }
-    }
+/// What is simulated.
+#[derive(Clone, Debug)]
+pub(super) struct Case {
+    scenario: String,
+    pub(super) size: Size,
+    /// Whether memberlist and SWIM are simulated too.
+    compared: bool,
 }
 
-fn leave(plan: &mut Plan, scale: &Scale) {
-    let targets = ["≤ 15 ms", "≤ 20 ms", "≤ 30 ms"];
-    let cells = scale.fleets.map(|size| {
-        let case = Case::new("leave", Scenario::Leave, size);
-        (size, plan.side_by_side(&case))
-    });
-    let what = "known by all";
-    for ((size, cells), target) in cells.into_iter().zip(targets) {
-        plan.line(1, what, size, cells, reading::known, target);
-    }
-    for (size, target) in [(scale.lossy, "≤ 40 ms"), (scale.fleets[1], "≤ 300 ms")] {
-        let lossy = Case {
-            loss: LITTLE_LOSS,
-            ..Case::new("leave, 5 % loss", Scenario::Leave, size)
-        };
-        let what = "known by all at 5 % loss, 99th percentile";
-        let lossy = plan.side_by_side(&lossy);
-        plan.line(1, what, size, lossy, reading::known_p99, target);
-    }
-    for (size, cells) in cells {
-        let what = "messages per node";
-        plan.line(1, what, size, cells, reading::messages, "≤ 5");
-    }
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Size {
+    pub(super) nodes: usize,
+    pub(super) seeds: u64,
 }
 
-fn crash(plan: &mut Plan, scale: &Scale) {
-    let crash = |size| Case::new("crash", Scenario::Crash, size);
-    let cells = scale
-        .fleets
-        .map(|size| (size, plan.side_by_side(&crash(size))));
-    let alone = (scale.fatal, plan.convoke_alone(&crash(scale.fatal)));
-    for (size, cells) in cells.into_iter().chain([alone]) {
-        let what = "detected by all";
-        plan.line(2, what, size, cells, reading::failed, "≤ 5 s / < 7 s");
-    }
-    fast_detection(plan, scale);
+pub(super) struct Plan {
+    quick: bool,
+    seeds: Option<u64>,
+    group: usize,
+    rows: Vec<Row>,
 }
 
-/// The same with `detect_within`, and what that costs.
-fn fast_detection(plan: &mut Plan, scale: &Scale) {
-    let fast = |case: Case| Case {
-        what: format!("{}, detect_within = 2.5 s", case.what),
-        config: fast(),
-        ..case
+/// The rows of these groups, or of all if there is none. `seeds` replaces every row's own count.
+pub(super) fn plan(groups: &[u8], quick: bool, seeds: Option<u64>) -> Vec<Row> {
+    let mut plan = Plan {
+        quick,
+        seeds,
+        group: 0,
+        rows: Vec::new(),
     };
-    for size in scale.fleets {
-        let cells = plan.convoke_alone(&fast(Case::new("crash", Scenario::Crash, size)));
-        let what = "with `detect_within = 2.5s`: detected by all";
-        plan.line(2, what, size, cells, reading::failed, "< 2.5 s");
-    }
-    let size = scale.fleets[0];
-    let cells = plan.convoke_alone(&fast(Case::new("steady", Scenario::Steady, size)));
-    let what = "at 2.5 s: idle traffic per node";
-    plan.line(2, what, size, cells, reading::bytes_per_s, "–");
-    for (name, anomaly) in ANOMALIES {
-        let cells = plan.convoke_alone(&fast(slow(scale, name, anomaly)));
-        let what = format!("at 2.5 s: healthy members declared failed, {name} as in 4");
-        let reading = reading::false_failures_at_well;
-        plan.line(2, what, scale.slow, cells, reading, "–");
-    }
-    let size = scale.losing;
-    let losing = losing(scale, 5);
-    let fast = plan.convoke_alone(&fast(losing.clone()));
-    let what = "at 2.5 s: total suspicions at 5 % loss";
-    plan.line(2, what, size, fast, reading::suspicions, "–");
-    let what = "at 2.5 s: false failures at 5 % loss";
-    plan.line(2, what, size, fast, reading::false_failures, "–");
-    let usual = plan.side_by_side(&losing);
-    let what = "default settings: total suspicions at 5 % loss";
-    plan.line(2, what, size, usual, reading::suspicions, "–");
-}
-
-fn fast() -> Config {
-    let tuning = Tuning {
-        detect_within: Some(FAST),
-        ..Tuning::default()
-    };
-    let tuned = Config::lan().tuned(tuning);
-    tuned.expect("2.5 s is more than the least that is possible on a LAN: a test asks for it")
-}
-
-fn mass_crash(plan: &mut Plan, scale: &Scale) {
-    let targets = [
-        (10, 10, "< 10 s", "< 4 KB/s"),
-        (30, 14, "< 14 s", "< 6 KB/s"),
-        (50, 16, "< 16 s", "< 6 KB/s"),
-    ];
-    let cells = targets.map(|(percent, secs, ..)| {
-        let params = Params {
-            share: Some(f64::from(percent) / 100.0),
-            duration: Some(Duration::from_secs(secs)),
-            ..Params::default()
-        };
-        let what = format!("crash of {percent} %");
-        let case = Case::new(what, Scenario::MassCrash, scale.dying);
-        plan.side_by_side(&case.with(params))
-    });
-    for (cells, (percent, _, target, _)) in cells.into_iter().zip(targets) {
-        let what = format!("{percent} % crash: last failure detected by all, max");
-        plan.line(3, what, scale.dying, cells, reading::failed_last, target);
-    }
-    for (cells, (percent, secs, _, target)) in cells.into_iter().zip(targets) {
-        let what = format!("{percent} % crash: traffic per node over {secs} s");
-        plan.line(3, what, scale.dying, cells, reading::bytes_per_s, target);
-    }
-}
-
-fn anomalies(plan: &mut Plan, scale: &Scale) {
-    let cells =
-        ANOMALIES.map(|(name, anomaly)| (name, plan.side_by_side(&slow(scale, name, anomaly))));
-    for (name, cells) in cells {
-        let what = format!(
-            "{name}: healthy members declared failed (events / events at healthy nodes / members affected)"
-        );
-        let reading = reading::false_failures_at_well;
-        plan.line(4, what, scale.slow, cells, reading, "0");
-    }
-    for (name, cells) in cells {
-        let what = format!("{name}: 32 s pauses detected by all");
-        let target = "≤ 5 s / < 7 s";
-        plan.line(4, what, scale.slow, cells, reading::failed, target);
-    }
-}
-
-/// All cells of the grid for one kind of anomaly.
-fn slow(scale: &Scale, name: &str, anomaly: Anomaly) -> Case {
-    Case {
-        params: grid(&scale.grid, anomaly),
-        ..Case::new(name, Scenario::Anomalies, scale.slow)
-    }
-}
-
-fn grid(grid: &Grid, anomaly: Anomaly) -> Vec<Params> {
-    let mut cells = Vec::new();
-    for &anomalous in grid.anomalous {
-        for &stop in grid.stops_ms {
-            for &run in grid.runs_ms {
-                cells.push(Params {
-                    anomalous: Some(anomalous),
-                    stop: Some(Duration::from_millis(stop)),
-                    run: Some(Duration::from_millis(run)),
-                    anomaly: Some(anomaly),
-                    ..Params::default()
-                });
-            }
+    for (group, (_, add_rows)) in (1..).zip(GROUPS) {
+        if groups.is_empty() || groups.contains(&group) {
+            plan.group = group.into();
+            add_rows(&mut plan);
         }
     }
-    cells
+    plan.rows
 }
 
-fn loss(plan: &mut Plan, scale: &Scale) {
-    for percent in [5, 10, 20, 30] {
-        let minutes = scale.loss.as_secs() / 60;
-        let what = format!("{percent} % loss for {minutes} minutes: false failures");
-        let cells = plan.side_by_side(&losing(scale, percent));
-        let reading = reading::false_failures;
-        plan.line(5, what, scale.losing, cells, reading, "0");
+impl Case {
+    /// The arguments of `convoke simulate` for each column.
+    pub(super) fn commands(&self) -> Vec<String> {
+        let Size { nodes, seeds } = self.size;
+        let common = format!("{} --nodes {nodes} --seeds {seeds}", self.scenario);
+        let protocols = ["", " --protocol lifeguard", " --protocol swim"].into_iter();
+        let protocols = protocols.take(if self.compared { 3 } else { 1 });
+        protocols.map(|flag| common.clone() + flag).collect()
     }
-    let bad = [
-        ("1 % of the nodes lose 80 % of packets", Cut::Lossy),
-        (
-            "1 % of the nodes receive nothing in alternate 20 s periods",
-            Cut::OneWay,
-        ),
-    ];
-    for (name, cut) in bad {
-        let case = Case::new(name, Scenario::Asymmetric, scale.unsteady);
-        let cells = plan.side_by_side(&case.with(Params {
-            cut: Some(cut),
-            ..Params::default()
-        }));
-        let what = format!("{name}: false failures of other nodes");
-        let reading = reading::false_failures;
-        plan.line(5, what, scale.unsteady, cells, reading, "0");
+
+    fn compared_if(self, compared: bool) -> Self {
+        Self { compared, ..self }
+    }
+
+    /// Convoke alone, tuned for fast detection.
+    fn fast(mut self) -> Self {
+        self.scenario += " --set detect_within=2500ms";
+        self.compared_if(false)
     }
 }
 
-fn losing(scale: &Scale, percent: u32) -> Case {
-    let what = format!("{percent} % loss");
-    let case = Case::new(what, Scenario::Loss, scale.losing).with(Params {
-        duration: Some(scale.loss),
-        ..Params::default()
-    });
-    Case {
-        loss: f64::from(percent) / 100.0,
-        ..case
+impl Plan {
+    fn pick<T: Copy>(&self, full_and_quick: [T; 2]) -> T {
+        full_and_quick[usize::from(self.quick)]
     }
-}
 
-fn partition(plan: &mut Plan, scale: &Scale) {
-    let minute = Duration::from_secs(60);
-    let size = scale.cut;
-    for (name, split, cut) in cuts(size) {
-        let cells = heal(plan, &format!("{name}, 60 s"), size, &split, cut, minute);
-        if cut == Cut::Pairs {
-            let what = format!("{name}, 60 s: false failures");
-            plan.line(6, what, size, cells, reading::false_failures, "0");
+    fn case(&self, scenario: impl Into<String>, scale: Scale) -> Case {
+        let (nodes, seeds) = self.pick(scale);
+        let seeds = self.seeds.unwrap_or(seeds);
+        Case {
+            scenario: scenario.into(),
+            size: Size { nodes, seeds },
+            compared: true,
         }
     }
-    let minutes = format!("{} minutes", scale.long_cut.as_secs() / 60);
-    let long = scale.cut_long.map(|size| (size, scale.long_cut, &*minutes));
-    for (size, time, length) in [(scale.cut_large, minute, "60 s")].into_iter().chain(long) {
-        for (name, split, cut) in cuts(size) {
-            let by_chance = [SINGLE_NODES, ONE_WAY].contains(&name) && time == scale.long_cut;
-            let size = match by_chance && size.nodes == scale.cut_by_chance.nodes {
-                true => scale.cut_by_chance,
-                false => size,
-            };
-            let name = format!("{name}, {length}");
-            if (&split[..], cut) == (&[1, 1], Cut::Both) {
-                heal(plan, &name, size, &split, cut, time);
-            } else {
-                heal_alone(plan, &name, size, &split, cut, time);
-            }
-        }
-    }
-}
 
-const SINGLE_NODES: &str = "two single nodes and the rest";
-const ONE_WAY: &str = "halves, one way";
-
-/// How a network falls apart.
-fn cuts(size: Size) -> [(&'static str, Vec<u32>, Cut); 7] {
-    let rest = u32::try_from(size.nodes - 2).expect("a cluster of some hundred");
-    [
-        ("halves", vec![1, 1], Cut::Both),
-        ("90 % and 10 %", vec![9, 1], Cut::Both),
-        ("a half and two quarters", vec![2, 1, 1], Cut::Both),
-        (SINGLE_NODES, vec![rest, 1, 1], Cut::Both),
-        ("thirds", vec![1, 1, 1], Cut::Both),
-        (ONE_WAY, vec![1, 1], Cut::OneWay),
-        ("single pairs of nodes", vec![1, 1], Cut::Pairs),
-    ]
-}
-
-fn heal(plan: &mut Plan, name: &str, size: Size, split: &[u32], cut: Cut, time: Duration) -> Cells {
-    let cells = plan.side_by_side(&healing(name, size, split, cut, time));
-    healed(plan, name, size, cells);
-    cells
-}
-
-/// Without the others, which take minutes of one core for each.
-fn heal_alone(plan: &mut Plan, name: &str, size: Size, split: &[u32], cut: Cut, time: Duration) {
-    let cells = plan.convoke_alone(&healing(name, size, split, cut, time));
-    healed(plan, name, size, cells);
-}
-
-fn healing(name: &str, size: Size, split: &[u32], cut: Cut, time: Duration) -> Case {
-    Case::new(name, Scenario::Partition, size).with(Params {
-        duration: Some(time),
-        split: Some(split.to_vec()),
-        cut: Some(cut),
-        ..Params::default()
-    })
-}
-
-fn healed(plan: &mut Plan, name: &str, size: Size, cells: Cells) {
-    let what = format!("{name}: time to merge");
-    plan.line(6, what, size, cells, reading::healed, "≤ 1 s / ≤ 5 s");
-}
-
-fn storm(plan: &mut Plan, scale: &Scale) {
-    storms(plan, scale.storm, Plan::side_by_side);
-    storms(plan, scale.storm_alone, Plan::convoke_alone);
-}
-
-fn storms(plan: &mut Plan, size: Size, simulate: impl Fn(&mut Plan, &Case) -> Cells) {
-    let costs = [
-        ("with CPU costs", None, "< 2 s"),
-        ("without CPU costs", Some(false), "< 1 s"),
-    ];
-    let cells = costs.map(|(name, cpu, target)| {
-        let what = format!("all join one node, {name}");
-        let case = Case::new(&what, Scenario::JoinStorm, size).with(Params {
-            cpu,
-            ..Params::default()
+    fn row(&mut self, what: impl Into<String>, case: Case, reading: Reading, limits: &[Limit]) {
+        let (group, what, limits) = (self.group, what.into(), limits.to_vec());
+        self.rows.push(Row {
+            group,
+            what,
+            case,
+            reading,
+            limits,
         });
-        let cells = simulate(plan, &case);
-        let what = format!("{what}: convergence");
-        plan.line(7, what, size, cells, reading::known, target);
-        cells
-    });
-    let what = "all join one node: sent by the busiest node, max";
-    plan.line(7, what, size, cells[0], reading::busiest, "≤ 8 MB");
-    let cells = simulate(plan, &Case::new("all restart", Scenario::RestartAll, size));
-    let what = "all restart within a second: convergence after the first stop";
-    plan.line(7, what, size, cells, reading::healed, "≤ 3 s");
-}
-
-fn steady(plan: &mut Plan, scale: &Scale) {
-    let cells = scale.fleets.map(|size| {
-        let case = Case::new("steady", Scenario::Steady, size);
-        (size, plan.side_by_side(&case))
-    });
-    for (size, cells) in cells {
-        let what = "traffic per node, with headers";
-        plan.line(8, what, size, cells, reading::bytes_per_s, "≤ 260 B/s");
     }
-    for (size, cells) in cells {
-        let what = "messages per node per second";
-        plan.line(8, what, size, cells, reading::messages_per_s, "≤ 2.1");
+
+    /// Without further parameters, the scenario runs Lifeguard's whole grid.
+    fn anomalies(&self, anomaly: &str) -> Case {
+        let grid = self.pick(["", " --set anomalous=8 --set stop=32768ms"]);
+        let scenario = format!("anomalies --set anomaly={anomaly}{grid}");
+        self.case(scenario, [(128, 1), (48, 1)])
+    }
+
+    /// Returns the row's title too.
+    fn loss(&self, percent: u32) -> (String, Case) {
+        let minutes = self.pick([10, 2]);
+        let what = format!("{percent} % loss for {minutes} minutes: false failures");
+        let scenario = format!("loss --loss {percent}% --set duration={minutes}m");
+        (what, self.case(scenario, LOSSY))
     }
 }
 
-fn regions(plan: &mut Plan, scale: &Scale) {
-    let size = scale.regions;
-    let lines: [(&str, Scenario, Reading, &str); 3] = [
-        ("leave: known by all", Scenario::Leave, reading::known, "–"),
-        (
-            "crash: detected by all",
-            Scenario::Crash,
-            reading::failed,
-            "≤ 12.3 s / < 17 s",
-        ),
-        (
-            "idle traffic per node, with headers",
-            Scenario::Steady,
-            reading::bytes_per_s,
-            "≤ 260 B/s",
-        ),
+fn leave(plan: &mut Plan) {
+    for (scale, limit) in [(SMALL, 15.0), (MEDIUM, 20.0), (LARGE, 30.0)] {
+        plan.row(
+            "known by all",
+            plan.case("leave", scale),
+            Known,
+            &[AtMost(limit)],
+        );
+    }
+    for (scale, limit) in [([(128, 200), (32, 40)], 40.0), (MEDIUM, 300.0)] {
+        let what = "known by all at 5 % loss, 99th percentile";
+        let case = plan.case("leave --loss 5%", scale);
+        plan.row(what, case, KnownP99, &[AtMost(limit)]);
+    }
+    for scale in [SMALL, MEDIUM, LARGE] {
+        let case = plan.case("leave", scale);
+        plan.row("messages per node", case, Messages, &[AtMost(5.0)]);
+    }
+}
+
+fn crash(plan: &mut Plan) {
+    for scale in [SMALL, MEDIUM, LARGE, [(10_000, 40), (1000, 2)]] {
+        let case = plan
+            .case("crash", scale)
+            .compared_if(scale[0] != (10_000, 40));
+        plan.row("detected by all", case, Failed, DETECTION);
+    }
+    for scale in [SMALL, MEDIUM, LARGE] {
+        let what = "with `detect_within = 2.5s`: detected by all";
+        let case = plan.case("crash", scale).fast();
+        plan.row(what, case, Failed, &[Below(2500.0)]);
+    }
+    let case = plan.case("steady", SMALL).fast();
+    plan.row("at 2.5 s: idle traffic per node", case, ByteRate, &[]);
+    for (name, anomaly) in ANOMALIES {
+        let what = format!("at 2.5 s: healthy members declared failed, {name} as in 4");
+        let case = plan.anomalies(anomaly).fast();
+        plan.row(what, case, FalseFailuresByObserver, &[]);
+    }
+    let (_, case) = plan.loss(5);
+    let what = "at 2.5 s: total suspicions at 5 % loss";
+    plan.row(what, case.clone().fast(), Suspicions, &[]);
+    let what = "at 2.5 s: false failures at 5 % loss";
+    plan.row(what, case.clone().fast(), FalseFailures, &[]);
+    let what = "default settings: total suspicions at 5 % loss";
+    plan.row(what, case, Suspicions, &[]);
+}
+
+fn mass_crash(plan: &mut Plan) {
+    let cases = [(10, 10, 4000.0), (30, 14, 6000.0), (50, 16, 6000.0)].map(|limits| {
+        let (percent, seconds, _) = limits;
+        let scenario = format!("mass-crash --set share={percent}% --set duration={seconds}s");
+        (limits, plan.case(scenario, [(1000, 3), (200, 2)]))
+    });
+    for ((percent, seconds, _), case) in cases.clone() {
+        let what = format!("{percent} % crash: last failure detected by all, max");
+        plan.row(what, case, FailedMax, &[Below(f64::from(seconds) * 1e3)]);
+    }
+    for ((percent, seconds, bytes), case) in cases {
+        let what = format!("{percent} % crash: traffic per node over {seconds} s");
+        plan.row(what, case, ByteRate, &[Below(bytes)]);
+    }
+}
+
+fn slow_members(plan: &mut Plan) {
+    for (name, anomaly) in ANOMALIES {
+        let columns = "events / events at healthy nodes / members affected";
+        let what = format!("{name}: healthy members declared failed ({columns})");
+        plan.row(what, plan.anomalies(anomaly), FalseFailuresByObserver, ZERO);
+    }
+    for (name, anomaly) in ANOMALIES {
+        let what = format!("{name}: 32 s pauses detected by all");
+        plan.row(what, plan.anomalies(anomaly), Failed, DETECTION);
+    }
+}
+
+fn loss(plan: &mut Plan) {
+    for percent in [5, 10, 20, 30] {
+        let (what, case) = plan.loss(percent);
+        plan.row(what, case, FalseFailures, ZERO);
+    }
+    for (fault, cut) in [
+        ("lose 80 % of packets", "lossy"),
+        ("receive nothing in alternate 20 s periods", "one-way"),
+    ] {
+        let what = format!("1 % of the nodes {fault}: false failures of other nodes");
+        let case = plan.case(format!("asymmetric --set cut={cut}"), [(256, 3), (100, 1)]);
+        plan.row(what, case, FalseFailures, ZERO);
+    }
+}
+
+fn partitions(plan: &mut Plan) {
+    let minutes = plan.pick([30, 5]);
+    let long = (format!("{minutes} minutes"), minutes);
+    let short = ("60 s".to_owned(), 1);
+    // The number of seeds for cuts whose sides find each other again by chance, in the full table.
+    let series = [
+        (&short, [(256, 5), (48, 2)], 5),
+        (&short, [(1000, 5), (100, 1)], 5),
+        (&long, [(256, 1), (48, 1)], 1),
+        (&long, [(1000, 1), (100, 1)], 9),
     ];
-    for (what, scenario, reading, target) in lines {
-        let case = Case::new(what, scenario, size).across_regions();
-        let cells = plan.side_by_side(&case);
-        plan.line(9, what, size, cells, reading, target);
+    for (index, ((length, minutes), scale, seeds)) in series.into_iter().enumerate() {
+        let singles = format!("split={}:1:1", plan.pick(scale).0 - 2);
+        let by_chance = [(scale[0].0, seeds), scale[1]];
+        for (name, cut, scale) in [
+            ("halves", "split=1:1", scale),
+            ("90 % and 10 %", "split=9:1", scale),
+            ("a half and two quarters", "split=2:1:1", scale),
+            ("two single nodes and the rest", singles.as_str(), by_chance),
+            ("thirds", "split=1:1:1", scale),
+            ("halves, one way", "cut=one-way", by_chance),
+            ("single pairs of nodes", "cut=pairs", scale),
+        ] {
+            let scenario = format!("partition --set {cut} --set duration={minutes}m");
+            // The other protocols take minutes for each large or long partition.
+            let case = plan
+                .case(scenario, scale)
+                .compared_if(index == 0 || name == "halves");
+            let what = format!("{name}, {length}: time to merge");
+            plan.row(
+                what,
+                case.clone(),
+                Healed,
+                &[AtMost(1000.0), AtMost(5000.0)],
+            );
+            if index == 0 && cut == "cut=pairs" {
+                let what = format!("{name}, {length}: false failures");
+                plan.row(what, case, FalseFailures, ZERO);
+            }
+        }
     }
-    let case = losing(scale, 2).across_regions();
-    let cells = plan.side_by_side(&case);
-    let minutes = scale.loss.as_secs() / 60;
-    let what = format!("2 % loss for {minutes} minutes: false failures");
-    let reading = reading::false_failures;
-    plan.line(9, what, scale.losing, cells, reading, "0");
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_criteria_are_numbered_in_order_and_titled() {
-        let numbers: Vec<i64> = CRITERIA.iter().map(|(n, ..)| i64::from(*n)).collect();
-        assert_eq!(numbers, ROWS.collect::<Vec<_>>());
-        assert!(CRITERIA.iter().all(|(row, ..)| !title(*row).is_empty()));
+fn storms(plan: &mut Plan) {
+    for (scale, compared) in [
+        ([(1000, 2), (200, 2)], true),
+        ([(1000, 16), (200, 4)], false),
+    ] {
+        let [join, free, restart] = ["join-storm", "join-storm --set cpu=off", "restart-all"]
+            .map(|scenario| plan.case(scenario, scale).compared_if(compared));
+        let what = "all join one node, with CPU costs: convergence";
+        plan.row(what, join.clone(), Known, &[Below(2000.0)]);
+        let what = "all join one node, without CPU costs: convergence";
+        plan.row(what, free, Known, &[Below(1000.0)]);
+        let what = "all join one node: sent by the busiest node, max";
+        plan.row(what, join, BusiestBytes, &[AtMost(8e6)]);
+        let what = "all restart within a second: convergence after the first stop";
+        plan.row(what, restart, Healed, &[AtMost(3000.0)]);
     }
+}
 
-    #[test]
-    fn fast_detection_is_possible() {
-        let within = fast().detect_within();
-        assert!(within <= FAST && within > FAST.mul_f64(0.9), "{within:?}");
+fn idle(plan: &mut Plan) {
+    for (what, reading, limit) in [
+        ("traffic per node, with headers", ByteRate, 260.0),
+        ("messages per node per second", MessageRate, 2.1),
+    ] {
+        for scale in [SMALL, MEDIUM, LARGE] {
+            plan.row(what, plan.case("steady", scale), reading, &[AtMost(limit)]);
+        }
     }
+}
+
+fn regions(plan: &mut Plan) {
+    let [leave, crash, steady] = ["leave", "crash", "steady"]
+        .map(|scenario| plan.case(format!("{scenario} --net wan"), [(128, 20), (32, 10)]));
+    plan.row("leave: known by all", leave, Known, &[]);
+    let limits = [AtMost(12_300.0), Below(17_000.0)];
+    plan.row("crash: detected by all", crash, Failed, &limits);
+    let what = "idle traffic per node, with headers";
+    plan.row(what, steady, ByteRate, &[AtMost(260.0)]);
+    let (what, mut case) = plan.loss(2);
+    case.scenario += " --net wan";
+    plan.row(what, case, FalseFailures, ZERO);
 }

@@ -1,4 +1,4 @@
-//! The convergence bench in small, so that it measures when somebody needs it.
+//! Small runs of the convergence benchmark.
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -6,6 +6,15 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+
+pub(crate) const PAIRS: &str = "Time per pair of nodes";
+
+/// The outputs of one quick round, in which nothing failed.
+pub(crate) struct Measured {
+    pub(crate) runs: Vec<Value>,
+    pub(crate) text: String,
+    pub(crate) page: String,
+}
 
 fn bench(folder: &Path, arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_convergence"))
@@ -15,121 +24,84 @@ fn bench(folder: &Path, arguments: &[&str]) -> Output {
         .expect("it was built with this test")
 }
 
+pub(crate) fn measure(arguments: &str) -> Measured {
+    let folder = tempfile::tempdir().expect("a directory");
+    let line = format!("{arguments} --quick --rounds 1 --json r.json --html r.html");
+    let output = bench(folder.path(), &Vec::from_iter(line.split(' ')));
+    assert!(output.status.success(), "{output:?}");
+    let read = |file| std::fs::read_to_string(folder.path().join(file)).expect("a report");
+    let report: Value = serde_json::from_str(&read("r.json")).expect("JSON");
+    let runs = report["runs"].as_array().expect("a list").clone();
+    assert!(runs.iter().all(|run| run["failures"] == 0), "{report:#}");
+    let (text, page) = (
+        String::from_utf8_lossy(&output.stdout).into(),
+        read("r.html"),
+    );
+    Measured { runs, text, page }
+}
+
+pub(crate) fn value(run: &Value, name: &str, statistic: &str) -> f64 {
+    let mut records = run["records"].as_array().into_iter().flatten();
+    let value = records
+        .find(|record| record["name"] == name)
+        .and_then(|it| it[statistic].as_f64());
+    value.unwrap_or_else(|| panic!("no {statistic} of {name} in {run:#}"))
+}
+
+/// Asserts that exactly this many pairs of nodes were measured, and that none timed out.
+pub(crate) fn assert_pairs(run: &Value, pairs: u32) {
+    assert_eq!(value(run, PAIRS, "count"), f64::from(pairs), "{run:#}");
+    assert!(value(run, PAIRS, "max") > 0.0, "{run:#}");
+}
+
 #[test]
 fn joins_rests_and_leaves_of_four_nodes_are_measured() {
-    let folder = tempfile::tempdir().unwrap();
-    let arguments = [
-        "--nodes",
-        "4",
-        "--figures",
-        "join,idle,leave",
-        "--quick",
-        "--rounds",
-        "1",
-    ];
-    let files = ["--json", "report.json", "--html", "report.html"];
-    let output = bench(folder.path(), &[&arguments[..], &files[..]].concat());
-    assert!(output.status.success(), "{output:?}");
-    let read = |file| std::fs::read_to_string(folder.path().join(file)).unwrap();
-    let report: Value = serde_json::from_str(&read("report.json")).unwrap();
-    let entries = report["entries"].as_array().unwrap();
-    let figures: Vec<&str> = entries
-        .iter()
-        .filter_map(|e| e["figure"].as_str())
-        .collect();
-    assert_eq!(figures, ["join", "idle", "leave"]);
-    for entry in entries {
-        assert!(entry["rounds"][0]["Ok"].is_object(), "{entry:#}");
-    }
-    // Every ordered pair; and everybody who stays, of the one that left.
-    for (entry, pairs) in [(0, 12), (2, 3)] {
-        let measured = &entries[entry]["pairs"];
+    let Measured { runs, text, page } = measure("--nodes 4 --figures join,idle,leave");
+    let sections = Vec::from_iter(runs.iter().map(|run| &run["section"]));
+    assert_eq!(sections, ["Concurrent join", "Idle", "Graceful leave"]);
+    assert_pairs(&runs[0], 12);
+    assert_pairs(&runs[2], 3);
+    let idle = runs[1]["records"].as_array().unwrap();
+    assert_eq!(idle.len(), 7);
+    for record in idle {
+        let is_failure = record["name"].as_str().unwrap().contains(" fail");
         assert_eq!(
-            (&measured["samples"], &measured["never"]),
-            (&pairs.into(), &0.into())
+            record["median"].as_f64().unwrap() == 0.0,
+            is_failure,
+            "{record:#}"
         );
-        assert!(measured["max"].as_f64().unwrap() > 0.0, "{measured:#}");
     }
-    for quantity in entries[1]["summary"].as_array().unwrap() {
-        let (name, value) = (
-            &quantity["quantity"],
-            quantity["median"]["is"].as_f64().unwrap(),
-        );
-        let none = name == "false-failures" || name == "wrongly-failed";
-        assert_eq!(value == 0.0, none, "{quantity:#}");
-    }
-    let text = String::from_utf8(output.stdout).unwrap();
     assert!(
-        text.contains("12 pairs: p50 ") && text.contains("B/node/s "),
+        text.contains("nodes | p50 ") && text.contains(" B/s |"),
         "{text}"
     );
-    let page = read("report.html");
     assert_eq!(page.matches("<svg ").count(), 2, "{page}");
 }
 
 #[test]
 fn what_quic_alone_takes_is_measured() {
-    let folder = tempfile::tempdir().unwrap();
-    let line = "--nodes 9 --figures idle,leave,crash --subjects bare-quic --quick --rounds 1 --json r.json";
-    let output = bench(folder.path(), &line.split(' ').collect::<Vec<_>>());
-    assert!(output.status.success(), "{output:?}");
-    let text = std::fs::read_to_string(folder.path().join("r.json")).unwrap();
-    let report: Value = serde_json::from_str(&text).unwrap();
-    // It finds nobody dead.
-    let [idle, leave] = report["entries"].as_array().unwrap().as_slice() else {
-        panic!("{report:#}");
+    let runs = measure("--nodes 9 --figures idle,leave,crash --subjects bare-quic").runs;
+    // It has no failure detector, so the crash is skipped.
+    let [idle, leave] = &runs[..] else {
+        panic!("{runs:#?}")
     };
-    let read = |entry: &Value, name| {
-        let mut all = entry["summary"].as_array().unwrap().iter();
-        let found = all.find(|summary| summary["quantity"] == name).unwrap();
-        found["median"]["is"].as_f64().unwrap()
-    };
-    // Each dials four others, and is dialed by four.
-    assert_eq!(read(idle, "connections"), 8.0);
-    assert!(read(idle, "packets") > 0.0);
-    assert_eq!(idle["rounds"][0]["Ok"]["notes"], Value::Array(Vec::new()));
-    // A goodbye is passed on, for the leaver tells three of eight.
-    assert!(read(leave, "first") < read(leave, "all"));
+    let median = |run, name| value(run, name, "median");
+    // Each node dials four others, and is dialed by four.
+    assert_eq!(median(idle, "Connections per node"), 8.0);
+    assert!(median(idle, "Packets per node") > 0.0);
+    // The leaver tells three of eight, so the message is forwarded.
+    assert!(median(leave, "First node knows") < median(leave, "All nodes know"));
 }
 
 #[test]
 fn processes_are_nodes_too() {
-    if std::env::var_os("TESTS_BINARY_BUILT").is_none() {
-        let mut cargo = Command::new(env!("CARGO"));
-        cargo.args([
-            "build",
-            "--quiet",
-            "--locked",
-            "--workspace",
-            "--bins",
-            "--examples",
-        ]);
-        // Build scripts track these variables: passing them on would rebuild dependencies.
-        for (name, _) in std::env::vars() {
-            if name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") {
-                cargo.env_remove(name);
-            }
-        }
-        if !cfg!(debug_assertions) {
-            cargo.arg("--release");
-        }
-        assert!(cargo.status().expect("cargo runs this test").success());
+    crate::build_convoke();
+    let figures = "--figures join,leave,kill --subjects convoke-processes";
+    let runs = measure(&format!("--nodes 3 --processes 3 {figures}")).runs;
+    assert_eq!(runs.len(), 3);
+    for (run, pairs) in runs.iter().zip([6, 2, 2]) {
+        assert_pairs(run, pairs);
     }
-    let folder = tempfile::tempdir().unwrap();
-    let line = "--nodes 3 --processes 3 --figures join,leave,kill --subjects convoke-processes --quick --rounds 1 \
-                --json r.json";
-    let output = bench(folder.path(), &line.split_whitespace().collect::<Vec<_>>());
-    assert!(output.status.success(), "{output:?}");
-    let text = std::fs::read_to_string(folder.path().join("r.json")).unwrap();
-    let report: Value = serde_json::from_str(&text).unwrap();
-    let entries = report["entries"].as_array().unwrap().iter();
-    let known = entries.map(|entry| (&entry["pairs"]["samples"], &entry["pairs"]["never"]));
-    let known: Vec<_> = known
-        .map(|pairs| (pairs.0.as_u64(), pairs.1.as_u64()))
-        .collect();
-    // Every ordered pair; and both who stay.
-    let all = [6, 2, 2].map(|pairs| (Some(pairs), Some(0)));
-    assert_eq!(known, all, "{report:#}");
 }
 
 #[cfg(not(feature = "peers"))]
@@ -137,13 +109,10 @@ fn processes_are_nodes_too() {
 fn a_peer_that_is_not_in_the_build_is_said_to_need_its_feature() {
     let folder = tempfile::tempdir().unwrap();
     let output = bench(folder.path(), &["--subjects", "convoke,foca"]);
-    let complaint = String::from_utf8_lossy(&output.stderr);
+    let errors = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{output:?}");
-    assert!(
-        complaint.contains("foca is not in this build"),
-        "{complaint}"
-    );
-    assert!(complaint.contains("--features peers"), "{complaint}");
+    assert!(errors.contains("foca is not in this build"), "{errors}");
+    assert!(errors.contains("--features peers"), "{errors}");
 }
 
 #[test]
@@ -179,13 +148,13 @@ fn who_is_killed_leaves_nothing_behind() {
 fn reports_have_a_file_each_in_a_folder_that_is_there() {
     let folder = tempfile::tempdir().unwrap();
     for (files, words) in [
-        (["--json", "a", "--html", "a"], "name two"),
-        (["--json", "a", "--html", "./a"], "name two"),
-        (["--json", "a", "--html", "no/a"], "no such folder"),
+        (["--json", "a", "--html", "a"], "the same file"),
+        (["--json", "a", "--html", "./a"], "the same file"),
+        (["--json", "a", "--html", "no/a"], "cannot write no/a"),
     ] {
         let output = bench(folder.path(), &files);
-        let complaint = String::from_utf8_lossy(&output.stderr);
-        assert!(complaint.contains(words), "{complaint}");
+        let errors = String::from_utf8_lossy(&output.stderr);
+        assert!(errors.contains(words), "{errors}");
         let left = std::fs::read_dir(folder.path()).unwrap().count();
         assert_eq!(left, 0, "nothing was measured");
     }
@@ -198,7 +167,7 @@ fn without_the_program_to_kill_nothing_is_begun() {
         folder.path(),
         &["--figures", "kill", "--program", "no/such"],
     );
-    let complaint = String::from_utf8_lossy(&output.stderr);
+    let errors = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{output:?}");
-    assert_eq!(complaint.trim(), "--program no/such: there is no such file");
+    assert_eq!(errors.trim(), "--program no/such: there is no such file");
 }

@@ -7,18 +7,16 @@ use std::sync::{Arc, OnceLock};
 use chitchat::transport::UdpTransport;
 use chitchat::{ChitchatHandle, ChitchatId, spawn_chitchat};
 
-use super::super::ground::Ground;
 use super::super::subject::Subject;
-use super::super::views::{Sight, Watcher};
+use super::super::views::Watcher;
+use crate::harness::{self, log::Status};
 
 const PORT: u16 = 7946;
 
-/// chitchat.
 #[derive(Debug)]
 pub(super) struct Chitchat;
 
-/// A node. It is told its seed where it starts, and so starts where it joins; the seed starts when
-/// the first joins it.
+/// chitchat takes its seed at the start, so every node but the seed starts when it joins.
 #[derive(Clone)]
 pub(super) struct Node {
     watcher: Watcher,
@@ -28,25 +26,24 @@ pub(super) struct Node {
 impl Subject for Chitchat {
     type Node = Node;
 
-    async fn start(&self, watcher: Watcher) -> Result<Node, String> {
+    async fn start(&self, watcher: Watcher) -> anyhow::Result<Node> {
         let node = Node {
             watcher,
             running: Arc::default(),
         };
-        // The one that the others join.
         if node.watcher.observer() == 0 {
             node.run(Vec::new()).await?;
         }
         Ok(node)
     }
 
-    async fn join(node: Node, seed: Node) -> Result<(), String> {
+    async fn join(node: Node, seed: Node) -> anyhow::Result<()> {
         let seed = address(seed.watcher.observer());
         node.run(vec![seed.to_string()]).await
     }
 
-    async fn leave(_: Node) -> Result<(), String> {
-        Err("chitchat has no graceful leave".to_owned())
+    async fn leave(_: Node) -> anyhow::Result<()> {
+        anyhow::bail!("chitchat has no graceful leave")
     }
 
     fn abort(node: &Node) {
@@ -57,35 +54,34 @@ impl Subject for Chitchat {
 }
 
 impl Node {
-    async fn run(&self, seed_nodes: Vec<String>) -> Result<(), String> {
+    async fn run(&self, seed_nodes: Vec<String>) -> anyhow::Result<()> {
         let number = self.watcher.observer();
         let config = crate::chitchat_config::new(number, address(number), seed_nodes);
-        let handle = spawn_chitchat(config, Vec::new(), &UdpTransport).await;
-        let handle = handle.map_err(|error| error.to_string())?;
+        let handle = spawn_chitchat(config, Vec::new(), &UdpTransport).await?;
         tokio::spawn(watch(handle.chitchat(), self.watcher.clone()));
         self.running
             .set(handle)
-            .map_err(|_| "the node runs already".to_owned())
+            .map_err(|_| anyhow::anyhow!("the node is already running"))
     }
 }
 
 fn address(number: usize) -> SocketAddr {
-    (Ground::address(number), PORT).into()
+    (harness::address(number), PORT).into()
 }
 
-/// Hands on who is live and who is no more, each time when that changes.
+/// Records each change to the set of live nodes.
 async fn watch(chitchat: Arc<tokio::sync::Mutex<chitchat::Chitchat>>, watcher: Watcher) {
     let mut live = chitchat.lock().await.live_nodes_watcher();
-    // The node ends with its task, not with this one.
+    // This task must not keep the node alive.
     drop(chitchat);
     let mut before = BTreeSet::new();
     loop {
         let ids = live.borrow_and_update().keys().filter_map(number).collect();
         for up in BTreeSet::difference(&ids, &before) {
-            watcher.saw(*up, Sight::Up);
+            watcher.saw(*up, Status::Up);
         }
         for down in before.difference(&ids) {
-            watcher.saw(*down, Sight::Failed);
+            watcher.saw(*down, Status::Failed);
         }
         before = ids;
         if live.changed().await.is_err() {

@@ -1,5 +1,4 @@
-//! foca over bare UDP. It is a state machine: the socket, the timers and the identity are ours, as
-//! they would be its users'.
+//! foca over plain UDP. It is a state machine, so the benchmark supplies sockets, timers and identity.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -16,41 +15,39 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::super::ground::Ground;
 use super::super::subject::Subject;
-use super::super::views::{Sight, Watcher};
+use super::super::views::Watcher;
+use crate::harness::{self, log::Status};
 
 const PORT: u16 = 7946;
-/// Room for packets that have not been read yet, as Convoke's sockets have.
+/// The same as Convoke's receive buffer.
 const SOCKET_BUFFER_BYTES: usize = 4 << 20;
-/// Orders that wait for a node: it is given two in its life.
-const ORDERS_MAX: usize = 4;
-/// After this an answer to who joins was lost.
-const ANSWER_MAX: Duration = Duration::from_secs(1);
+/// A node gets only a join and a leave.
+const COMMANDS_MAX: usize = 4;
+const JOIN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// foca with `Config::new_lan` of so many nodes.
+/// foca with `Config::new_lan` for this many nodes.
 #[derive(Debug)]
 pub(super) struct Foca {
     nodes: NonZeroU32,
 }
 
-/// A running node.
 #[derive(Clone, Debug)]
 pub(super) struct Node {
     identity: Address,
-    orders: mpsc::Sender<Order>,
-    /// Whether it has seen any other.
+    commands: mpsc::Sender<Command>,
+    /// Whether it knows any other member.
     met: watch::Receiver<bool>,
     task: AbortHandle,
 }
 
 #[derive(Debug)]
-enum Order {
+enum Command {
     Join(Address),
     Leave,
 }
 
-/// A node as the others know it. Who is found dead comes back with the next life.
+/// The identity of a node. One that is declared failed rejoins with the next `life`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Address {
     address: SocketAddr,
@@ -78,7 +75,6 @@ impl Identity for Address {
 }
 
 impl Foca {
-    /// For clusters of so many nodes.
     pub(super) fn new(nodes: usize) -> Self {
         let nodes = u32::try_from(nodes).ok().and_then(NonZeroU32::new);
         Self {
@@ -90,18 +86,17 @@ impl Foca {
 impl Subject for Foca {
     type Node = Node;
 
-    async fn start(&self, watcher: Watcher) -> Result<Node, String> {
+    async fn start(&self, watcher: Watcher) -> anyhow::Result<Node> {
         let number = watcher.observer();
         let identity = Address {
-            address: (Ground::address(number), PORT).into(),
+            address: (harness::address(number), PORT).into(),
             life: 0,
         };
-        let socket = UdpSocket::bind(identity.address).await;
-        let socket = socket.map_err(|error| error.to_string())?;
-        // Where the system refuses, it has less room.
+        let socket = UdpSocket::bind(identity.address).await?;
+        // If the system refuses, the buffer stays smaller.
         let _ = SockRef::from(&socket).set_recv_buffer_size(SOCKET_BUFFER_BYTES);
         let config = Config::new_lan(self.nodes);
-        let (orders, given) = mpsc::channel(ORDERS_MAX);
+        let (commands, given) = mpsc::channel(COMMANDS_MAX);
         let (meets, met) = watch::channel(false);
         let run = Run {
             socket,
@@ -115,24 +110,24 @@ impl Subject for Foca {
         let task = tokio::spawn(run.until_aborted(given)).abort_handle();
         Ok(Node {
             identity,
-            orders,
+            commands,
             met,
             task,
         })
     }
 
-    async fn join(node: Node, seed: Node) -> Result<(), String> {
-        node.order(Order::Join(seed.identity)).await?;
-        // It announces itself by one packet, which may be lost.
+    async fn join(node: Node, seed: Node) -> anyhow::Result<()> {
+        node.command(Command::Join(seed.identity)).await?;
+        // The announcement is one packet, which may be lost.
         let mut met = node.met;
-        match timeout(ANSWER_MAX, met.wait_for(|met| *met)).await {
+        match timeout(JOIN_TIMEOUT, met.wait_for(|met| *met)).await {
             Ok(Ok(_)) => Ok(()),
-            _ => Err("no answer".to_owned()),
+            _ => anyhow::bail!("no answer"),
         }
     }
 
-    async fn leave(node: Node) -> Result<(), String> {
-        node.order(Order::Leave).await
+    async fn leave(node: Node) -> anyhow::Result<()> {
+        node.command(Command::Leave).await
     }
 
     fn abort(node: &Node) {
@@ -141,14 +136,13 @@ impl Subject for Foca {
 }
 
 impl Node {
-    async fn order(&self, order: Order) -> Result<(), String> {
-        let sent = self.orders.send(order).await;
-        sent.map_err(|_| "the node has ended".to_owned())
+    async fn command(&self, command: Command) -> anyhow::Result<()> {
+        let sent = self.commands.send(command).await;
+        sent.map_err(|_| anyhow::anyhow!("the node has stopped"))
     }
 }
 
-/// A node, its socket and its timers. There are as many timers as the engine sets: a few for each
-/// member.
+/// The event loop of a node. The engine sets a few timers per member.
 struct Run {
     socket: UdpSocket,
     buffer: Vec<u8>,
@@ -160,10 +154,10 @@ struct Run {
 }
 
 impl Run {
-    async fn until_aborted(mut self, mut orders: mpsc::Receiver<Order>) {
+    async fn until_aborted(mut self, mut commands: mpsc::Receiver<Command>) {
         loop {
             let next = self.timers.peek().map(|Reverse((at, _))| *at);
-            // What the engine refuses is a peer's fault or too late, and of no further consequence.
+            // An error means a bad or late packet, which needs no action.
             let _ = tokio::select! {
                 received = self.socket.recv_from(&mut self.buffer) => match received {
                     Ok((bytes, _)) => self.engine.handle_data(&self.buffer[..bytes], &mut self.runtime),
@@ -172,9 +166,9 @@ impl Run {
                 () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {
                     self.on_timer()
                 }
-                order = orders.recv() => match order {
-                    Some(Order::Join(seed)) => self.engine.announce(seed, &mut self.runtime),
-                    Some(Order::Leave) => self.engine.leave_cluster(&mut self.runtime),
+                command = commands.recv() => match command {
+                    Some(Command::Join(seed)) => self.engine.announce(seed, &mut self.runtime),
+                    Some(Command::Leave) => self.engine.leave_cluster(&mut self.runtime),
                     None => return,
                 },
             };
@@ -189,34 +183,34 @@ impl Run {
         }
     }
 
-    /// Does what the engine wants done.
+    /// Carries out the engine's output.
     async fn act(&mut self) {
         while let Some((to, packet)) = self.runtime.to_send() {
-            // What is lost is lost: it is UDP.
+            // A failed send is a lost packet.
             let _ = self.socket.send_to(&packet, to.address).await;
         }
         let now = Instant::now();
         while let Some((after, timer)) = self.runtime.to_schedule() {
             self.timers.push(Reverse((now + after, timer)));
         }
-        while let Some(told) = self.runtime.to_notify() {
-            match told {
+        while let Some(notification) = self.runtime.to_notify() {
+            match notification {
                 OwnedNotification::MemberUp(who) => {
                     self.meets.send_replace(true);
-                    self.saw(&who, Sight::Up);
+                    self.saw(&who, Status::Up);
                 }
-                // foca makes no difference between who left and who died.
-                OwnedNotification::MemberDown(who) => self.saw(&who, Sight::Failed),
+                // foca does not distinguish a leave from a failure.
+                OwnedNotification::MemberDown(who) => self.saw(&who, Status::Failed),
                 _ => {}
             }
         }
     }
 
-    fn saw(&self, who: &Address, sight: Sight) {
-        if let SocketAddr::V4(address) = who.address {
-            // The addresses of nodes follow each other.
-            let number = address.ip().to_bits() - Ground::address(0).to_bits();
-            self.watcher.saw(number as usize, sight);
+    fn saw(&self, who: &Address, status: Status) {
+        if let SocketAddr::V4(address) = who.address
+            && let Some(number) = harness::number(*address.ip())
+        {
+            self.watcher.saw(number, status);
         }
     }
 }

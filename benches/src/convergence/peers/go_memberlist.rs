@@ -1,232 +1,160 @@
-//! HashiCorp's own memberlist with `DefaultLANConfig`: all nodes in a process of the small Go program
-//! in `benches/peers`, which takes orders and tells what its nodes tell.
+//! HashiCorp's memberlist with `DefaultLANConfig`. All nodes run in the Go program in `benches/peers`.
 
 use std::collections::HashMap;
 use std::fs;
 use std::io::{BufRead, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-use tempfile::TempDir;
+use anyhow::{Context as _, ensure};
 use tokio::sync::oneshot;
 
-use super::super::child::folder;
-use super::super::error::Error;
-use super::super::ground::Ground;
-use super::super::meter::Whose;
 use super::super::subject::Subject;
-use super::super::views::{Sight, Watcher};
+use super::super::task::Task;
+use super::super::views::Watcher;
+use crate::harness::log::Status;
+use crate::harness::meter::Scope;
+use crate::harness::{address, program};
 
 const SOURCE: &str = include_str!("../../../peers/memberlist.go");
-/// Where Debian's packages put Go's sources.
-const PACKAGES: &str = "/usr/share/gocode";
 
-/// The program, built.
-#[derive(Debug)]
-pub(super) struct Built {
-    folder: TempDir,
+/// Builds the program offline, from the sources in Debian's packages.
+pub(super) fn build(folder: &Path) -> anyhow::Result<PathBuf> {
+    fs::write(folder.join("memberlist.go"), SOURCE)?;
+    let output = Command::new(program::in_path("go", "golang-go")?)
+        .envs([("GO111MODULE", "off"), ("GOPATH", "/usr/share/gocode")])
+        .env_remove("GOFLAGS")
+        .args(["build", "-o", "memberlist", "memberlist.go"])
+        .current_dir(folder)
+        .output()?;
+    ensure!(
+        output.status.success(),
+        "go build failed; install golang-github-hashicorp-memberlist-dev:\n{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    Ok(folder.join("memberlist"))
 }
 
-impl Built {
-    /// Builds it of what Debian's packages brought, without a network.
-    ///
-    /// # Errors
-    /// Where one of them is missing, or it does not compile.
-    pub(super) fn new() -> Result<Self, Error> {
-        let built = Self { folder: folder()? };
-        let source = built.folder.path().join("memberlist.go");
-        fs::write(&source, SOURCE).map_err(|cause| Error::File {
-            path: source.display().to_string(),
-            cause,
-        })?;
-        let go = Command::new("go")
-            .env("GO111MODULE", "off")
-            .env("GOPATH", PACKAGES)
-            .env_remove("GOFLAGS")
-            .args(["build", "-o", "memberlist", "memberlist.go"])
-            .current_dir(built.folder.path())
-            .output();
-        let output = go.map_err(|cause| Error::Missing {
-            program: "go",
-            cause,
-            package: "golang-go and golang-github-hashicorp-memberlist-dev",
-        })?;
-        if output.status.success() {
-            return Ok(built);
-        }
-        let words = String::from_utf8_lossy(&output.stderr);
-        let complaint = format!(
-            "{} (install golang-github-hashicorp-memberlist-dev)",
-            words.trim()
-        );
-        Err(Error::Fails {
-            program: "go build",
-            complaint,
-        })
-    }
-
-    /// Where it is.
-    pub(super) fn program(&self) -> PathBuf {
-        self.folder.path().join("memberlist")
-    }
-}
-
-/// The process of all nodes. It ends with its guard, or with the round.
-#[derive(Debug)]
+/// The Go process, which ends with the round's namespace.
 pub(super) struct GoMemberlist {
     child: Child,
     shared: Arc<Shared>,
 }
 
-#[derive(Debug)]
 struct Shared {
-    orders: Mutex<ChildStdin>,
-    /// Who writes down what a node says, by the node's number.
+    input: Mutex<ChildStdin>,
     watchers: Mutex<HashMap<usize, Watcher>>,
-    /// Who waits for the answer to an order, by the order and the node's number.
-    waiting: Mutex<HashMap<String, oneshot::Sender<Result<(), String>>>>,
+    /// Receivers of an answer's line, by `COMMAND NUMBER`.
+    pending: Mutex<HashMap<String, oneshot::Sender<String>>>,
 }
 
-/// A node of the process.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(super) struct Node {
     number: usize,
     shared: Arc<Shared>,
 }
 
 impl GoMemberlist {
-    /// Starts the process, without a node.
-    ///
-    /// # Errors
-    /// When it does not start.
-    pub(super) fn new(program: &Path, one_thread: bool) -> Result<Self, Error> {
-        let mut child = Command::new(program)
-            .envs(one_thread.then_some(("GOMAXPROCS", "1")))
+    pub(super) fn start_process(task: &Task) -> anyhow::Result<Self> {
+        let mut child = Command::new(&task.program)
+            .envs(task.one_thread.then_some(("GOMAXPROCS", "1")))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            .spawn()
-            .map_err(|cause| Error::File {
-                path: program.display().to_string(),
-                cause,
-            })?;
+            .spawn()?;
         let shared = Arc::new(Shared {
-            orders: Mutex::new(child.stdin.take().expect("it is piped")),
+            input: Mutex::new(child.stdin.take().expect("it is piped")),
             watchers: Mutex::default(),
-            waiting: Mutex::default(),
+            pending: Mutex::default(),
         });
-        let (said, hearer) = (child.stdout.take().expect("it is piped"), shared.clone());
-        thread::spawn(move || hearer.hear(said));
+        let (output, reader) = (child.stdout.take().expect("it is piped"), shared.clone());
+        thread::spawn(move || reader.read(output));
         Ok(Self { child, shared })
-    }
-}
-
-impl Drop for GoMemberlist {
-    fn drop(&mut self) {
-        // It may have ended by itself.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 
 impl Subject for GoMemberlist {
     type Node = Node;
 
-    const WHOSE: Whose = Whose::Others;
-
-    async fn start(&self, watcher: Watcher) -> Result<Node, String> {
+    async fn start(&self, watcher: Watcher) -> anyhow::Result<Node> {
         let (number, shared) = (watcher.observer(), self.shared.clone());
         locked(&shared.watchers).insert(number, watcher);
         let node = Node { number, shared };
-        node.order("start", &Ground::address(number).to_string())
-            .await?;
+        node.call("start", &address(number).to_string()).await?;
         Ok(node)
     }
 
-    async fn join(node: Node, seed: Node) -> Result<(), String> {
-        node.order("join", &Ground::address(seed.number).to_string())
-            .await
+    async fn join(node: Node, seed: Node) -> anyhow::Result<()> {
+        node.call("join", &address(seed.number).to_string()).await
     }
 
-    async fn leave(node: Node) -> Result<(), String> {
-        node.order("leave", "").await
+    async fn leave(node: Node) -> anyhow::Result<()> {
+        node.call("leave", "").await
     }
 
     fn abort(node: &Node) {
-        // What comes of it is its own business.
-        let _ = node.write("abort", "");
+        // Fails only if the process has already exited.
+        let _ = node.send("abort", "");
+    }
+
+    fn scope(&self) -> Scope {
+        Scope::Processes(vec![self.child.id()])
     }
 }
 
 impl Node {
-    /// Has the node obey.
-    async fn order(&self, order: &str, argument: &str) -> Result<(), String> {
-        let (done, answer) = oneshot::channel();
-        locked(&self.shared.waiting).insert(format!("{order} {}", self.number), done);
-        self.write(order, argument)?;
-        answer
-            .await
-            .unwrap_or_else(|_| Err("the process has ended".to_owned()))
+    async fn call(&self, command: &str, argument: &str) -> anyhow::Result<()> {
+        let (sender, answer) = oneshot::channel();
+        locked(&self.shared.pending).insert(format!("{command} {}", self.number), sender);
+        self.send(command, argument)?;
+        let answer = answer.await.context("the Go process has exited")?;
+        ensure!(answer.starts_with("ok "), "{answer}");
+        Ok(())
     }
 
-    fn write(&self, order: &str, argument: &str) -> Result<(), String> {
-        let line = format!("{order} {} {argument}\n", self.number);
-        let written = locked(&self.shared.orders).write_all(line.as_bytes());
-        written.map_err(|error| error.to_string())
+    fn send(&self, command: &str, argument: &str) -> std::io::Result<()> {
+        let line = format!("{command} {} {argument}\n", self.number);
+        locked(&self.shared.input).write_all(line.as_bytes())
     }
 }
 
 impl Shared {
-    /// Takes all that the process says, until it ends.
-    fn hear(&self, said: ChildStdout) {
-        for line in BufReader::new(said).lines().map_while(Result::ok) {
-            match line.split_once(' ') {
-                Some(("saw", words)) => drop(self.saw(words)),
-                Some(("ok", order)) => self.answer(order, Ok(())),
-                Some(("failed", words)) => {
-                    let mut words = words.splitn(3, ' ');
-                    let order = [words.next(), words.next()].map(Option::unwrap_or_default);
-                    let why = words.next().unwrap_or_default().to_owned();
-                    self.answer(&order.join(" "), Err(why));
+    fn read(&self, output: ChildStdout) {
+        for line in BufReader::new(output).lines().map_while(Result::ok) {
+            match Vec::from_iter(line.split(' '))[..] {
+                ["saw", nanos, observer, member, status] => {
+                    self.record(nanos, observer, member, status);
+                }
+                [_, command, number, ..] => {
+                    let sender = locked(&self.pending).remove(&format!("{command} {number}"));
+                    // The caller may have stopped waiting.
+                    let _ = sender.map(|sender| sender.send(line.clone()));
                 }
                 _ => {}
             }
         }
-        locked(&self.waiting).clear();
+        locked(&self.pending).clear();
     }
 
-    fn answer(&self, order: &str, answer: Result<(), String>) {
-        if let Some(waits) = locked(&self.waiting).remove(order) {
-            // Whoever does not wait any longer needs none.
-            let _ = waits.send(answer);
-        }
-    }
-
-    /// Writes a sight down: `NANOSECONDS OBSERVER SUBJECT up|failed`.
-    fn saw(&self, words: &str) -> Option<()> {
-        let mut words = words.split(' ');
-        let at = moment(words.next()?.parse().ok()?);
-        let (observer, subject) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
-        let sight = match words.next()? {
-            "up" => Sight::Up,
-            _ => Sight::Failed,
+    /// Uses the event's own time, which the pipe does not delay.
+    fn record(&self, nanos: &str, observer: &str, member: &str, status: &str) -> Option<()> {
+        let at = SystemTime::UNIX_EPOCH + Duration::from_nanos(nanos.parse().ok()?);
+        let at = Instant::now().checked_sub(at.elapsed().unwrap_or_default())?;
+        let status = if status == "up" {
+            Status::Up
+        } else {
+            Status::Failed
         };
-        let watchers = locked(&self.watchers);
-        watchers.get(&observer)?.saw_at(subject, sight, at);
+        let (observer, member) = (observer.parse().ok()?, member.parse().ok()?);
+        locked(&self.watchers)
+            .get(&observer)?
+            .saw_at(member, status, at);
         Some(())
     }
 }
 
-/// The moment that was so many nanoseconds after 1970.
-fn moment(nanoseconds: u64) -> Instant {
-    let at = SystemTime::UNIX_EPOCH + Duration::from_nanos(nanoseconds);
-    let now = Instant::now();
-    let ago = SystemTime::now().duration_since(at).unwrap_or_default();
-    now.checked_sub(ago).unwrap_or(now)
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

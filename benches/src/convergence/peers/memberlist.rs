@@ -1,11 +1,11 @@
-//! HashiCorp's protocol in Rust (the crate `memberlist`) with `Options::lan`, over QUIC by quinn, and
-//! over TCP and UDP.
+//! The `memberlist` crate with `Options::lan`, over QUIC or over TCP and UDP.
 
-use std::future::Future;
+use std::fmt::Display;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::anyhow;
 use memberlist::delegate::{CompositeDelegate, EventDelegate, VoidDelegate};
 use memberlist::net::NetTransportOptions;
 use memberlist::proto::{MaybeResolvedAddress, NodeState, State};
@@ -15,20 +15,19 @@ use memberlist::tokio::{TokioQuicMemberlist, TokioSocketAddrResolver, TokioTcpMe
 use memberlist::transport::Transport;
 use memberlist::{Memberlist, Options};
 
-use super::super::ground::Ground;
 use super::super::subject::Subject;
-use super::super::views::{Sight, Watcher};
+use super::super::views::Watcher;
 use super::quic;
+use crate::harness::{self, log::Status};
 
 const PORT: u16 = 7946;
-/// What a goodbye may take. It is over as soon as it was told to somebody.
-const LEAVE_MAX: Duration = Duration::from_secs(30);
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(30);
 
 type Name = Arc<str>;
 type Void = VoidDelegate<Name, SocketAddr>;
 type Watching = CompositeDelegate<Name, SocketAddr, Void, Void, Events>;
 
-/// Nodes over QUIC, all with one certificate that everybody trusts.
+/// Nodes over QUIC, which share one certificate.
 #[derive(Debug)]
 pub(super) struct OverQuic {
     credentials: quic::Credentials,
@@ -39,7 +38,6 @@ pub(super) struct OverQuic {
 pub(super) struct OverTcp;
 
 impl OverQuic {
-    /// With a fresh certificate.
     pub(super) fn new() -> Self {
         let credentials = quic::Credentials::new();
         Self { credentials }
@@ -49,7 +47,7 @@ impl OverQuic {
 impl Subject for OverQuic {
     type Node = TokioQuicMemberlist<Name, TokioSocketAddrResolver, Watching>;
 
-    async fn start(&self, watcher: Watcher) -> Result<Self::Node, String> {
+    async fn start(&self, watcher: Watcher) -> anyhow::Result<Self::Node> {
         let (name, address) = contact(&watcher);
         let quinn = QuinnOptions::new(
             quic::SERVER_NAME,
@@ -67,11 +65,11 @@ impl Subject for OverQuic {
         .await
     }
 
-    async fn join(node: Self::Node, seed: Self::Node) -> Result<(), String> {
+    async fn join(node: Self::Node, seed: Self::Node) -> anyhow::Result<()> {
         join(&node, &seed).await
     }
 
-    async fn leave(node: Self::Node) -> Result<(), String> {
+    async fn leave(node: Self::Node) -> anyhow::Result<()> {
         leave(&node).await
     }
 
@@ -83,7 +81,7 @@ impl Subject for OverQuic {
 impl Subject for OverTcp {
     type Node = TokioTcpMemberlist<Name, TokioSocketAddrResolver, Watching>;
 
-    async fn start(&self, watcher: Watcher) -> Result<Self::Node, String> {
+    async fn start(&self, watcher: Watcher) -> anyhow::Result<Self::Node> {
         let (name, address) = contact(&watcher);
         let mut options = NetTransportOptions::new(name);
         options.add_bind_address(address);
@@ -95,11 +93,11 @@ impl Subject for OverTcp {
         .await
     }
 
-    async fn join(node: Self::Node, seed: Self::Node) -> Result<(), String> {
+    async fn join(node: Self::Node, seed: Self::Node) -> anyhow::Result<()> {
         join(&node, &seed).await
     }
 
-    async fn leave(node: Self::Node) -> Result<(), String> {
+    async fn leave(node: Self::Node) -> anyhow::Result<()> {
         leave(&node).await
     }
 
@@ -112,7 +110,7 @@ fn contact(watcher: &Watcher) -> (Name, SocketAddr) {
     let number = watcher.observer();
     (
         format!("n{number}").into(),
-        (Ground::address(number), PORT).into(),
+        (harness::address(number), PORT).into(),
     )
 }
 
@@ -120,51 +118,51 @@ fn watching(watcher: Watcher) -> Watching {
     CompositeDelegate::new().with_event_delegate(Events(watcher))
 }
 
-async fn started<N, E: ToString>(node: impl Future<Output = Result<N, E>>) -> Result<N, String> {
-    node.await.map_err(|error| error.to_string())
+async fn started<N, E: Display>(node: impl Future<Output = Result<N, E>>) -> anyhow::Result<N> {
+    node.await.map_err(|error| anyhow!("{error}"))
 }
 
 async fn join<T>(
     node: &Memberlist<T, Watching>,
     seed: &Memberlist<T, Watching>,
-) -> Result<(), String>
+) -> anyhow::Result<()>
 where
     T: Transport<Id = Name, ResolvedAddress = SocketAddr>,
 {
     let seed = MaybeResolvedAddress::resolved(*seed.advertise_address());
     let joined = node.join(seed).await;
-    joined.map(drop).map_err(|error| error.to_string())
+    joined.map(drop).map_err(|error| anyhow!("{error}"))
 }
 
-async fn leave<T>(node: &Memberlist<T, Watching>) -> Result<(), String>
+async fn leave<T>(node: &Memberlist<T, Watching>) -> anyhow::Result<()>
 where
     T: Transport<Id = Name, ResolvedAddress = SocketAddr>,
 {
-    let left = node.leave(LEAVE_MAX).await;
-    left.map(drop).map_err(|error| error.to_string())
+    let left = node.leave(LEAVE_TIMEOUT).await;
+    left.map(drop).map_err(|error| anyhow!("{error}"))
 }
 
 fn abort<T>(node: Memberlist<T, Watching>)
 where
     T: Transport<Id = Name, ResolvedAddress = SocketAddr>,
 {
-    // Nobody hears it any more; how it ends is its own business.
+    // The node is already isolated, so the result does not matter.
     tokio::spawn(async move {
         let _ = node.shutdown().await;
     });
 }
 
-/// Hands on what a node says.
+/// Records a node's events.
 #[derive(Debug)]
 pub(super) struct Events(Watcher);
 
-type Told = Arc<NodeState<Name, SocketAddr>>;
+type Member = Arc<NodeState<Name, SocketAddr>>;
 
 impl Events {
-    fn saw(&self, node: &Told, sight: Sight) {
+    fn saw(&self, node: &Member, status: Status) {
         let number = node.id().strip_prefix('n').and_then(|id| id.parse().ok());
         if let Some(number) = number {
-            self.0.saw(number, sight);
+            self.0.saw(number, status);
         }
     }
 }
@@ -173,14 +171,14 @@ impl EventDelegate for Events {
     type Id = Name;
     type Address = SocketAddr;
 
-    async fn notify_join(&self, node: Told) {
-        self.saw(&node, Sight::Up);
+    async fn notify_join(&self, node: Member) {
+        self.saw(&node, Status::Up);
     }
 
-    async fn notify_leave(&self, node: Told) {
+    async fn notify_leave(&self, node: Member) {
         let left = node.state() == State::Left;
-        self.saw(&node, if left { Sight::Gone } else { Sight::Failed });
+        self.saw(&node, if left { Status::Gone } else { Status::Failed });
     }
 
-    async fn notify_update(&self, _: Told) {}
+    async fn notify_update(&self, _: Member) {}
 }

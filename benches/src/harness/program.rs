@@ -1,0 +1,59 @@
+//! Finds the programs that benchmarks run.
+
+use std::env;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context as _, ensure};
+
+/// The profile whose output is beside this executable.
+const PROFILE: &str = if cfg!(debug_assertions) {
+    "dev"
+} else {
+    "bench"
+};
+
+/// Searches `PATH`, and the directories that Debian adds to it only for root.
+pub(crate) fn in_path(name: &str, package: &str) -> anyhow::Result<PathBuf> {
+    let mut folders = env::var_os("PATH").unwrap_or_default();
+    folders.push(":/usr/sbin:/sbin");
+    let mut files = env::split_paths(&folders).map(|folder| folder.join(name));
+    let found = files.find(|file| file.is_file());
+    found.with_context(|| format!("cannot find {name}: install {package}"))
+}
+
+/// The `convoke` of `--program`, or else the one beside this executable, after an optional build.
+pub(crate) fn convoke(given: Option<&Path>, build: bool) -> anyhow::Result<PathBuf> {
+    if let Some(path) = given {
+        let name = path.display();
+        ensure!(path.is_file(), "--program {name}: there is no such file");
+        return Ok(std::path::absolute(path)?);
+    }
+    let arguments = format!("build --profile {PROFILE} --locked -p convoke-cli");
+    if build {
+        let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+        cargo.current_dir(env!("CARGO_MANIFEST_DIR"));
+        // Build scripts track these variables: passing them on would rebuild dependencies.
+        for (name, _) in env::vars_os() {
+            let text = name.to_string_lossy();
+            if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+                cargo.env_remove(name);
+            }
+        }
+        let status = cargo.args(arguments.split(' ')).status();
+        let status = status.context("cannot run cargo")?;
+        ensure!(status.success(), "`cargo {arguments}` failed");
+    }
+    let mut path = env::current_exe()?;
+    path.pop();
+    if path.ends_with("deps") {
+        path.pop();
+    }
+    path.push("convoke");
+    let name = path.display();
+    ensure!(
+        path.is_file(),
+        "{name} does not exist: run `cargo {arguments}`, or pass --program"
+    );
+    Ok(path)
+}

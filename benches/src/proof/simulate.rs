@@ -1,0 +1,101 @@
+//! Runs `convoke simulate --json`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::process::Command;
+use std::thread;
+
+use anyhow::{Context as _, ensure};
+use serde::Deserialize;
+
+use super::rows::Row;
+use crate::harness::progress;
+
+/// Clusters of this size take one core and most of the memory, so they run beside the smaller ones.
+const LARGE: usize = 5000;
+
+/// The result of each command, by its arguments. A command that failed has none.
+pub(super) type Outcomes = BTreeMap<String, Outcome>;
+
+#[derive(Deserialize)]
+struct Report {
+    result: Outcome,
+    violations: Vec<serde_json::Value>,
+}
+
+/// The `result` object of the JSON.
+#[derive(Debug, Default, Deserialize)]
+pub(super) struct Outcome {
+    pub(super) including_timeouts: Times,
+    pub(super) never_known: u64,
+    pub(super) never_failed: u64,
+    pub(super) never_healed: u64,
+    pub(super) healed_then_diverged: u64,
+    pub(super) false_failed_events: u64,
+    pub(super) false_failed_events_at_healthy: u64,
+    pub(super) false_failed_members: u64,
+    pub(super) suspicions: u64,
+    pub(super) messages_per_node: f64,
+    pub(super) messages_per_node_per_s: f64,
+    pub(super) bytes_per_node_per_s: f64,
+    pub(super) bytes_of_busiest_node: f64,
+    pub(super) converged: bool,
+}
+
+#[derive(Debug, Default, Deserialize)]
+pub(super) struct Times {
+    pub(super) known_by_all_ms: Percentiles,
+    pub(super) failed_everywhere_ms: Percentiles,
+    pub(super) healed_ms: Percentiles,
+}
+
+/// `None` is a timeout.
+#[derive(Debug, Default, Deserialize)]
+pub(super) struct Percentiles {
+    pub(super) p50: Option<f64>,
+    pub(super) p99: Option<f64>,
+    pub(super) max: Option<f64>,
+    pub(super) samples: u64,
+}
+
+/// Runs each distinct command of the rows once, and prints the errors of those that fail.
+pub(super) fn all(program: &Path, rows: &[Row]) -> Outcomes {
+    let run = |large: bool| {
+        let rows = rows
+            .iter()
+            .filter(|row| (row.case.size.nodes >= LARGE) == large);
+        let commands = BTreeSet::from_iter(rows.flat_map(|row| row.case.commands()));
+        let (total, mut outcomes) = (commands.len(), Outcomes::new());
+        for (number, arguments) in (1..).zip(commands) {
+            progress(format!("{number}/{total}: convoke simulate {arguments}"));
+            match simulate(program, &arguments) {
+                Ok(outcome) => drop(outcomes.insert(arguments, outcome)),
+                Err(error) => progress(format!("convoke simulate {arguments}: {error:#}")),
+            }
+        }
+        outcomes
+    };
+    thread::scope(|scope| {
+        let large = scope.spawn(|| run(true));
+        let mut outcomes = run(false);
+        outcomes.extend(large.join().expect("running commands does not panic"));
+        outcomes
+    })
+}
+
+fn simulate(program: &Path, arguments: &str) -> anyhow::Result<Outcome> {
+    let mut command = Command::new(program);
+    command
+        .args(["simulate", "--json"])
+        .args(arguments.split(' '));
+    let output = command.env_clear().output()?;
+    let errors = String::from_utf8_lossy(&output.stderr);
+    // A run that does not converge exits with 1, but has a result.
+    let report: Report = serde_json::from_slice(&output.stdout)
+        .with_context(|| format!("no usable result ({}) {}", output.status, errors.trim()))?;
+    ensure!(
+        report.violations.is_empty(),
+        "an invariant was violated: {errors}"
+    );
+    Ok(report.result)
+}
