@@ -13,7 +13,8 @@ use tempfile::TempDir;
 use crate::fleet::Launch;
 use crate::program::run;
 
-/// The file `CONDITION` holds the delay of a flush in milliseconds, or -1 for an I/O error.
+/// The file `CONDITION` holds the delay of a flush in milliseconds, or -1 for an I/O error. The
+/// path of each flushed file is appended to `FLUSHED`.
 const SHIM: &str = r#"
 #define _GNU_SOURCE
 #include <errno.h>
@@ -30,8 +31,19 @@ static long delay_ms(void) {
     return ms;
 }
 
+static void record(int fd) {
+    char link[32], path[4096];
+    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    int length = readlink(link, path, sizeof path);
+    FILE *file = fopen(FLUSHED, "ae");
+    if (!file) return;
+    if (length > 0) fprintf(file, "%.*s\n", length, path);
+    fclose(file);
+}
+
 static int flush(long call, int fd) {
     long ms;
+    record(fd);
     for (long waited = 0; waited < (ms = delay_ms()); waited += 20) usleep(20000);
     if (ms >= 0) return syscall(call, fd);
     errno = EIO;
@@ -63,6 +75,7 @@ impl Disk {
         let mut cc = Command::new("cc");
         cc.current_dir(disk.folder.path())
             .arg(format!("-DCONDITION={:?}", disk.file("condition")))
+            .arg(format!("-DFLUSHED={:?}", disk.file("flushed")))
             .args(["-shared", "-fPIC", "shim.c", "-o", "shim.so"]);
         run(&mut cc).expect_code(0);
         disk
@@ -86,6 +99,12 @@ impl Disk {
     /// Lets flushes complete normally, including those that are waiting.
     pub fn heal(&self) {
         self.set("0");
+    }
+
+    /// The files and directories that were flushed, in order.
+    pub fn flushed(&self) -> Vec<PathBuf> {
+        let paths = std::fs::read_to_string(self.file("flushed")).unwrap_or_default();
+        paths.lines().map(PathBuf::from).collect()
     }
 
     fn set(&self, condition: &str) {

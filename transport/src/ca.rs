@@ -8,9 +8,8 @@
 //! All functions block.
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -101,11 +100,7 @@ impl Authority {
         let mut params = parameters(&key);
         set_validity(&mut params, lifetime, u64::MAX)?;
         let certificate = params.self_signed(&key).map_err(generating)?;
-        let made = DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(directory);
-        made.map_err(accessing(directory))?;
+        crate::directory::create(directory, 0o700).map_err(accessing(directory))?;
         let lock = lock(directory)?;
         let files = ["ca.key", "ca.pem", "crl.pem"].map(|name| directory.join(name));
         if let Some(existing) = files.iter().find(|file| file.exists()) {
@@ -183,7 +178,7 @@ impl Authority {
             .map_err(generating)?
             .pem();
         let issued = self.directory.join("issued");
-        fs::create_dir_all(&issued).map_err(accessing(&issued))?;
+        crate::directory::create(&issued, 0o777).map_err(accessing(&issued))?;
         write(
             &issued.join(format!("{serial:032x}.pem")),
             &certificate,

@@ -43,6 +43,7 @@ mod command;
 mod compatibility;
 mod crash_hints;
 pub mod diagnose;
+mod directory;
 pub mod discovery;
 mod driver;
 pub mod error;

@@ -13,6 +13,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
     (
         "transport",
         &[
+            &["directory"],
             &[
                 "runtime",
                 "network",

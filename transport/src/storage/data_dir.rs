@@ -1,10 +1,11 @@
 //! Claims a data directory: makes it private and locks it, without changing another program's files.
 
-use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
+use std::fs::{self, File, OpenOptions, Permissions, TryLockError};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
+use crate::directory;
 use crate::error::{StoreError, failed};
 
 const LOCK: &str = "lock";
@@ -27,11 +28,9 @@ pub(crate) fn make_private(
     has_state: impl FnOnce() -> Result<bool, StoreError>,
 ) -> Result<(), StoreError> {
     let failed = || failed("create the data directory", dir);
-    DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(dir)
-        .map_err(failed())?;
+    if !has_lock(dir) {
+        directory::create(dir, 0o700).map_err(failed())?;
+    }
     let mode = fs::metadata(dir).map_err(failed())?.permissions().mode();
     if mode & 0o077 == 0 {
         return Ok(());

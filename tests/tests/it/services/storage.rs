@@ -139,3 +139,22 @@ fn keys_that_outlive_their_state_file_are_backed_up() {
     output(&node, &["kv", "import", &backup.display().to_string()]);
     assert_eq!(json(&node, &["kv", "list", "--json"])[0]["value"], "value");
 }
+
+#[test]
+fn the_parents_of_a_new_data_directory_are_synced_before_its_files() {
+    let (fleet, disk) = (Fleet::new(), Disk::new());
+    let root = fleet.folder().canonicalize().unwrap().join("volume");
+    fs::create_dir(&root).unwrap();
+    let dir = root.join("new/data");
+    let _node = fleet
+        .launch(1)
+        .on_disk(&disk)
+        .env("CONVOKE_NODE_DATA_DIR", dir.to_str().unwrap())
+        .start();
+    let mut flushed = disk.flushed();
+    flushed.retain(|path| path.starts_with(&root));
+    assert_eq!(
+        flushed[..3],
+        [root.join("new"), root, dir.join("state.json.new")]
+    );
+}
