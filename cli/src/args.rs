@@ -17,7 +17,7 @@ use crate::api::filter::NamePattern;
 use crate::config::{Flag, Parse as _, Tag, cli_duration, cli_name};
 use crate::target::Target;
 pub(crate) use demo::DemoArgs;
-pub(crate) use hints::suggest_group;
+pub(crate) use hints::{print_usage_error, suggest_group};
 pub(crate) use operate::{HealthArgs, RemoteArgs, StopArgs};
 pub(crate) use security::{CaArgs, CaCommand, RotateArgs};
 pub(crate) use services::{

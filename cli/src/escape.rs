@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
+use convoke::excerpt;
+
 /// Escapes control characters, as `\n` or `\u{1b}`, so that the text stays on one line.
 pub(crate) fn line(text: &str) -> Cow<'_, str> {
     if !text.contains(is_control) {
@@ -21,6 +23,16 @@ pub(crate) fn line(text: &str) -> Cow<'_, str> {
 /// Like [`line()`], but keeps the line feeds of a message that has several lines.
 pub(crate) fn lines(text: &str) -> String {
     text.split('\n').map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// Makes an error or a warning one line of bounded length, whatever input it quotes.
+pub(crate) fn message(text: &str) -> String {
+    excerpt::message(&line(text))
+}
+
+/// Applies [`message`] to each line of a report.
+pub(crate) fn messages(text: &str) -> String {
+    text.split('\n').map(message).collect::<Vec<_>>().join("\n")
 }
 
 /// Escapes the control characters that JSON allows in strings. The value stays the same.

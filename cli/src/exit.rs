@@ -6,7 +6,7 @@ use std::io;
 use std::process::ExitCode;
 
 use crate::config::ConfigError;
-use crate::logging;
+use crate::{escape, logging};
 
 /// The exit codes. They are a contract with scripts and service managers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,8 +83,16 @@ pub(crate) fn report(result: anyhow::Result<()>) -> ExitCode {
         true => "cannot write to stdout: ",
         false => "",
     };
-    logging::print_error(&format!("convoke: {of_stdout}{error:#}\n"));
+    logging::print_error(&format!("convoke: {of_stdout}{}\n", describe(&error)));
     ExitCode::from(code(&error) as u8)
+}
+
+/// The chain of causes. Only the last may be a report of several lines: the others name files and
+/// arguments, whose line breaks are escaped.
+pub(crate) fn describe(error: &anyhow::Error) -> String {
+    let contexts = error.chain().take(error.chain().count() - 1);
+    let contexts = contexts.map(|context| escape::message(&context.to_string()) + ": ");
+    contexts.collect::<String>() + &error.root_cause().to_string()
 }
 
 fn code(error: &anyhow::Error) -> Code {

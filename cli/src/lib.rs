@@ -50,9 +50,9 @@ pub fn run() -> ExitCode {
         Err(help) if !help.use_stderr() => exit::report(help.print().map_err(Into::into)),
         Err(error) => {
             let error = args::suggest_group(error);
-            // Where its stream is closed, there is nobody left to tell.
-            let _ = error.print();
-            ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(1))
+            let code = u8::try_from(error.exit_code()).unwrap_or(1);
+            args::print_usage_error(error);
+            ExitCode::from(code)
         }
     }
 }

@@ -48,6 +48,8 @@ pub mod discovery;
 mod driver;
 pub mod error;
 pub mod events;
+#[doc(hidden)]
+pub mod excerpt;
 pub mod faults;
 #[doc(hidden)]
 pub mod file_watch;

@@ -7,6 +7,8 @@ use axum::response::{IntoResponse, Response};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::escape;
+
 pub(super) const CONTENT_TYPE: &str = "application/problem+json";
 
 /// Why a call was not carried out.
@@ -30,7 +32,7 @@ impl Problem {
             kind: format!("urn:convoke:problem:{slug}"),
             title: slug.replace('-', " "),
             status: status.as_u16(),
-            detail: detail.into(),
+            detail: escape::message(&detail.into()),
         }
     }
 

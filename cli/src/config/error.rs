@@ -2,8 +2,9 @@
 
 use std::fmt;
 
+use convoke::excerpt;
+
 use super::origin::Origin;
-use super::value::shorten;
 use crate::escape;
 
 /// How many problems are reported before checking stops.
@@ -24,7 +25,7 @@ impl Problem {
     pub(crate) fn of_key(origin: Origin, key: &str, message: String) -> Self {
         Self {
             origin,
-            key: Some(escape::line(&shorten(key)).into()),
+            key: Some(excerpt::value(key).into()),
             message,
         }
     }
@@ -32,12 +33,13 @@ impl Problem {
 
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match (&self.origin, &self.key) {
-            (Origin::Default, Some(key)) => write!(f, "{key}: {}", self.message),
-            (Origin::Default, None) => f.write_str(&self.message),
-            (origin, Some(key)) => write!(f, "{origin}: {key}: {}", self.message),
-            (origin, None) => write!(f, "{origin}: {}", self.message),
-        }
+        let line = match (&self.origin, &self.key) {
+            (Origin::Default, Some(key)) => format!("{key}: {}", self.message),
+            (Origin::Default, None) => self.message.clone(),
+            (origin, Some(key)) => format!("{origin}: {key}: {}", self.message),
+            (origin, None) => format!("{origin}: {}", self.message),
+        };
+        f.write_str(&escape::message(&line))
     }
 }
 

@@ -56,7 +56,7 @@ pub(crate) fn print(text: &str) -> io::Result<()> {
 
 /// Writes to stderr, after the queued log lines if logging has started.
 pub(crate) fn print_error(text: &str) {
-    let text = escape::lines(text);
+    let text = escape::messages(text);
     match STDERR.get() {
         Some(queue) => queue.push(text.as_bytes()),
         // A failure of stderr cannot be reported anywhere.

@@ -13,7 +13,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
     (
         "transport",
         &[
-            &["directory"],
+            &["directory", "excerpt"],
             &[
                 "runtime",
                 "network",

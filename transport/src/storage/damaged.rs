@@ -8,6 +8,7 @@ use std::path::Path;
 
 use super::whole_file;
 use crate::error::{StoreError, failed};
+use crate::excerpt;
 
 /// Renames a file that holds `bytes`, which needs no free space. Returns the start of a warning.
 pub(super) fn set_aside(
@@ -22,7 +23,7 @@ pub(super) fn set_aside(
     tracing::warn!("renamed the damaged file {} to {aside}", path.display());
     let state = match bytes {
         [] => "empty".to_owned(),
-        _ => format!("damaged ({cause})"),
+        _ => format!("damaged ({})", excerpt::message(cause)),
     };
     let path = path.display();
     Ok(format!("{path} was {state} and was renamed to {aside}"))
