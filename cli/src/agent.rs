@@ -133,7 +133,10 @@ impl Agent {
         });
         let (node, log, journal, handlers) = subscribed.await??;
         let discovery = Arc::new(Discovery::start(&node, settings));
-        let details = Arc::new(details(&node, &data_dir, &discovery, epmd.as_deref()));
+        let details = Arc::new(Details {
+            kv_total_bytes_max: Some(settings.services.kv_bytes_max),
+            ..details(&node, &data_dir, &discovery, epmd.as_deref())
+        });
         let service = Service::new(node.clone(), log, discovery.clone(), epmd.clone(), details);
         let api = match Api::start(service, &settings.http, &places) {
             Ok(api) => api,
@@ -325,6 +328,7 @@ pub(crate) fn details(
         discovery: discovery.state(),
         epmd: epmd.and_then(Epmd::state),
         warnings: node.warnings().to_vec(),
+        kv_total_bytes_max: None,
     }
 }
 

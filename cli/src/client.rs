@@ -1,7 +1,7 @@
 //! Calls the HTTP API of a running node: a local one on its control socket, or a remote one on TCP.
 
 mod channel;
-mod elements;
+pub(crate) mod elements;
 mod local;
 mod remote;
 mod url;

@@ -119,6 +119,9 @@ pub(crate) struct Details {
     /// Its registration; null where it is not in epmd mode.
     pub(crate) epmd: Option<EpmdState>,
     pub(crate) warnings: Vec<String>,
+    /// The setting `kv.total_bytes_max`. Absent before release 0.1.2.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) kv_total_bytes_max: Option<usize>,
 }
 
 /// The local node's registration at the `epmd` of its host.

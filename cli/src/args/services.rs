@@ -138,7 +138,7 @@ pub(crate) enum KvCommand {
     },
     /// Write the cluster-wide keys of a join's backup, or of `kv list --json`
     Import {
-        /// The JSON file, such as kv-backup-1.json in the data directory
+        /// The JSON file, such as kv-backup-1.json in the data directory, or - for standard input
         file: PathBuf,
     },
 }

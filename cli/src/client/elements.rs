@@ -8,7 +8,7 @@ use serde::Deserializer as _;
 use serde::de::{DeserializeOwned, Error as _, SeqAccess, Visitor};
 
 /// Passes each element to `each`, and stops at its first error. The outer error is the parser's.
-pub(super) fn for_each<T: DeserializeOwned, E>(
+pub(crate) fn for_each<T: DeserializeOwned, E>(
     json: impl Read,
     mut each: impl FnMut(T) -> Result<(), E>,
 ) -> serde_json::Result<Result<(), E>> {

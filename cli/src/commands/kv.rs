@@ -1,7 +1,7 @@
 //! `convoke kv`: the replicated key-value state.
 
 use std::fs::File;
-use std::io::{BufReader, Read as _, Write};
+use std::io::{self, Write};
 use std::path::Path;
 
 use anyhow::{Context as _, bail};
@@ -12,15 +12,15 @@ use serde::de::DeserializeOwned;
 
 use super::monitor::{Events, Interrupt};
 use super::{Wanted, payload, print_json};
+use crate::api::model::Details;
 use crate::api::services::{Accepted, KvConflict, KvEntry, KvEvent};
 use crate::args::KvCommand;
 use crate::client::{Client, Url};
 use crate::escape;
+use crate::key_backup::{Backup, STATE_BYTES_MAX};
 
 /// Characters of a value that a list shows.
 const PREVIEW_CHARS_MAX: usize = 120;
-/// Twice the largest state that can be configured.
-const IMPORT_BYTES_MAX: u64 = 512 << 20;
 
 pub(super) async fn run(
     command: KvCommand,
@@ -151,26 +151,18 @@ async fn watch(client: &Client, url: &Url, json: bool, out: &mut dyn Write) -> a
 }
 
 async fn import(client: &Client, path: &Path, out: &mut dyn Write) -> anyhow::Result<()> {
-    let shown = path.display();
-    let file = File::open(path).with_context(|| format!("cannot open {shown}"))?;
-    let entries: Vec<KvEntry> = serde_json::from_reader(BufReader::new(
-        file.take(IMPORT_BYTES_MAX),
-    ))
-    .with_context(|| format!("{shown} is not a backup or the output of `kv list --json`"))?;
-    let mut writes = Vec::new();
-    for entry in entries.iter().filter(|entry| entry.owner.is_none()) {
-        let value = entry.value().filter(|_| !entry.key.is_empty());
-        let invalid = || {
-            format!(
-                "{shown}: the entry {:?} needs a key and a valid value",
-                entry.key
-            )
-        };
-        writes.push((&entry.key, value.with_context(invalid)?));
-    }
-    let (total, skipped) = (writes.len(), entries.len() - writes.len());
-    for (done, (key, value)) in writes.into_iter().enumerate() {
-        let written = write(client, key, false, Some(value)).await;
+    let node: Details = client.get("/v1/node").await?;
+    let limit = node.kv_total_bytes_max.unwrap_or(STATE_BYTES_MAX);
+    let backup = if path.as_os_str() == "-" {
+        Backup::read(io::stdin().lock(), limit).context("cannot import standard input")?
+    } else {
+        let shown = path.display();
+        let file = File::open(path).with_context(|| format!("cannot open {shown}"))?;
+        Backup::read(file, limit).with_context(|| format!("cannot import {shown}"))?
+    };
+    let (total, skipped) = (backup.writes.len(), backup.owned);
+    for (done, (key, value)) in backup.writes.into_iter().enumerate() {
+        let written = write(client, &key, false, Some(value)).await;
         written.with_context(|| format!("stopped at {key:?}, after {done} of {total} keys"))?;
     }
     Ok(writeln!(

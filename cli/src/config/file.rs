@@ -12,6 +12,7 @@ use super::path::expand_home;
 use super::syntax::{self, Entry, SyntaxError};
 use super::value::Raw;
 use super::{Assignment, unknown_key, unknown_table};
+use crate::encoding;
 
 /// The largest file that is read, in bytes.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -159,26 +160,17 @@ fn read(path: &Path) -> io::Result<Vec<u8>> {
 
 /// Decodes UTF-8, or UTF-16 with a byte order mark, and normalizes line endings.
 pub(super) fn decode(bytes: &[u8]) -> Result<String, String> {
-    let utf16 = |unit: fn([u8; 2]) -> u16| {
-        let units: Vec<_> = bytes
-            .chunks_exact(2)
-            .map(|pair| unit([pair[0], pair[1]]))
-            .collect();
-        let text = String::from_utf16(&units).ok();
-        text.filter(|_| 2 * units.len() == bytes.len())
-            .ok_or("the file is not UTF-8 or valid UTF-16: save it as UTF-8")
-    };
-    let text = match bytes {
-        [0xff, 0xfe, ..] => utf16(u16::from_le_bytes)?,
-        [0xfe, 0xff, ..] => utf16(u16::from_be_bytes)?,
-        _ => String::from_utf8(bytes.to_vec()).map_err(|error| {
-            let valid = &bytes[..error.utf8_error().valid_up_to()];
-            let line = valid.split(|byte| *byte == b'\n').count();
-            format!("line {line} is not UTF-8: save the file as UTF-8")
-        })?,
-    };
+    let mut utf8 = Vec::new();
+    let converted = encoding::to_utf8(bytes).and_then(|mut text| text.read_to_end(&mut utf8));
+    converted.map_err(|error| error.to_string())?;
+    let text = str::from_utf8(&utf8).map_err(|error| {
+        let line = utf8[..error.valid_up_to()]
+            .split(|byte| *byte == b'\n')
+            .count();
+        format!("line {line} is not UTF-8: save the file as UTF-8")
+    })?;
     if text.contains('\0') {
-        return Err("the file has NUL bytes, so it is not UTF-8 text: save it as UTF-8".into());
+        return Err(encoding::HAS_NUL.into());
     }
     let text = text.trim_start_matches('\u{feff}');
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))

@@ -1,5 +1,6 @@
 //! Configuration, secrets and node addresses in the forms that people and tools write.
 
+mod backups;
 mod environment;
 mod escaping;
 mod files;

@@ -1,0 +1,111 @@
+//! Reads the files that `kv import` takes: a join's backup, or the output of `kv list --json`.
+//!
+//! The whole file is checked before a key is written. It is parsed as a stream, and reading stops at
+//! the first limit that it exceeds, so memory is bounded by what the node could store.
+
+use std::cell::Cell;
+use std::io::{self, Read};
+
+use anyhow::{Context as _, anyhow, ensure};
+use convoke::excerpt;
+use convoke::services::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+
+use crate::api::services::KvEntry;
+use crate::client::elements;
+use crate::encoding;
+
+/// The largest state that can be configured.
+pub(crate) const STATE_BYTES_MAX: usize = 256 << 20;
+/// Of the file as UTF-8.
+const FILE_BYTES_MAX: usize = 2 * STATE_BYTES_MAX;
+/// The largest value with every byte escaped, and room for the other fields.
+const ENTRY_BYTES_MAX: usize = 8 * VALUE_BYTES_MAX;
+/// What an entry counts for besides its key and value.
+const OVERHEAD_BYTES: usize = 128;
+
+/// The content of a file.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Backup {
+    /// The cluster-wide keys and their values, in the order of the file.
+    pub(crate) writes: Vec<(String, Vec<u8>)>,
+    /// The number of node-owned keys.
+    pub(crate) owned: usize,
+    bytes: usize,
+}
+
+impl Backup {
+    /// # Errors
+    /// If the input is malformed, or its keys would take more than `state_bytes_max`.
+    pub(crate) fn read(input: impl Read, state_bytes_max: usize) -> anyhow::Result<Self> {
+        let (mut backup, entry_bytes) = (Self::default(), Cell::new(0));
+        let json = Limited {
+            input: encoding::to_utf8(input)?,
+            file_bytes: 0,
+            entry_bytes: &entry_bytes,
+        };
+        let parsed = elements::for_each(json, |entry| {
+            entry_bytes.set(0);
+            let number = backup.writes.len() + backup.owned + 1;
+            (backup.add(entry)).with_context(|| format!("entry {number}"))?;
+            ensure!(
+                backup.bytes <= state_bytes_max,
+                "the file is too large: its first {number} entries exceed the limit of {state_bytes_max} bytes (kv.total_bytes_max)"
+            );
+            Ok(())
+        });
+        parsed.map_err(|error| match error.is_io() {
+            true => anyhow!(error),
+            false => anyhow!(error).context("it is not a backup or the output of `kv list --json`"),
+        })??;
+        Ok(backup)
+    }
+
+    fn add(&mut self, entry: KvEntry) -> anyhow::Result<()> {
+        if entry.owner.is_some() {
+            self.owned += 1;
+            return Ok(());
+        }
+        let key = &entry.key;
+        ensure!(
+            (1..=KEY_BYTES_MAX).contains(&key.len()) && !key.contains(char::is_control),
+            "invalid key {:?}: use 1 to {KEY_BYTES_MAX} bytes of text without control characters",
+            excerpt::value(key)
+        );
+        let value = entry.value().with_context(|| {
+            format!("the key {key:?} needs text in `value`, or base64 in `value_base64`")
+        })?;
+        ensure!(
+            value.len() <= VALUE_BYTES_MAX,
+            "the value of {key:?} is too large: {} bytes, and the limit is {VALUE_BYTES_MAX}",
+            value.len()
+        );
+        self.bytes += key.len() + value.len() + OVERHEAD_BYTES;
+        self.writes.push((entry.key, value));
+        Ok(())
+    }
+}
+
+/// Fails when the file or the current entry is too long. The parser would buffer a string of any length.
+struct Limited<'a, R> {
+    input: R,
+    file_bytes: usize,
+    entry_bytes: &'a Cell<usize>,
+}
+
+impl<R: Read> Read for Limited<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.input.read(buffer)?;
+        self.file_bytes += count;
+        self.entry_bytes.update(|bytes| bytes + count);
+        for (what, bytes, limit) in [
+            ("the file", self.file_bytes, FILE_BYTES_MAX),
+            ("an entry", self.entry_bytes.get(), ENTRY_BYTES_MAX),
+        ] {
+            if bytes > limit {
+                let message = format!("{what} is too large: the limit is {limit} bytes of JSON");
+                return Err(io::Error::other(message));
+            }
+        }
+        Ok(count)
+    }
+}

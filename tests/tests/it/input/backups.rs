@@ -1,0 +1,137 @@
+//! `convoke kv import`.
+
+use std::io::Write as _;
+use std::process::Stdio;
+
+use convoke_tests::{Fleet, Node, Run, eventually};
+use serde_json::json;
+
+use super::{WAIT, write};
+
+fn import(fleet: &Fleet, node: &Node, content: impl AsRef<[u8]>) -> Run {
+    write(fleet, "keys.json", content);
+    let file = fleet.folder().join("keys.json");
+    node.convoke(&["kv", "import", file.to_str().unwrap()])
+}
+
+/// Pipes `start`, then `repeated` until the command exits. Returns its exit code and stderr, and
+/// the number of bytes that it took.
+fn import_stream(fleet: &Fleet, start: &str, repeated: &str) -> (Option<i32>, String, usize) {
+    let mut command = fleet.command(&["kv", "import", "-"]);
+    command.stdin(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.stdout(Stdio::null()).spawn().unwrap();
+    let (mut stdin, start) = (child.stdin.take().unwrap(), start.to_owned());
+    let chunk = repeated.repeat(4096);
+    let writer = std::thread::spawn(move || {
+        stdin.write_all(start.as_bytes()).unwrap();
+        let mut written = 0;
+        while !chunk.is_empty() && written < 64 << 20 && stdin.write_all(chunk.as_bytes()).is_ok() {
+            written += chunk.len();
+        }
+        written
+    });
+    eventually("the import ends", WAIT, || {
+        child.try_wait().unwrap().ok_or("it is running".to_owned())
+    });
+    let output = child.wait_with_output().unwrap();
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    (output.status.code(), stderr, writer.join().unwrap())
+}
+
+#[test]
+fn every_encoding_of_a_configuration_file_is_accepted() {
+    let fleet = Fleet::new();
+    let node = fleet.start(1);
+    let encodings: [fn(&str) -> Vec<u8>; 4] = [
+        |text| text.replace('\u{feff}', "").into(),
+        |text| text.into(),
+        |text| text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        |text| text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+    ];
+    for (index, encode) in encodings.into_iter().enumerate() {
+        let value = format!("{index} Zürich 🚀").repeat(2000);
+        let text = format!(
+            "\u{feff}[{{\"key\": \"config/mode\", \"owner\": null,\r\n\"value\": \"{value}\"}}]\r\n"
+        );
+        let imported = import(&fleet, &node, encode(&text));
+        assert!(imported.expect_code(0).stdout.starts_with("Imported 1 "));
+        assert!(node.convoke(&["kv", "get", "config/mode"]).stdout == value);
+    }
+    let piped = import_stream(&fleet, "\u{feff}[{\"key\": \"a\", \"value\": \"b\"}]", "");
+    assert_eq!(piped, (Some(0), String::new(), 0));
+    assert_eq!(node.convoke(&["kv", "get", "a"]).stdout, "b");
+}
+
+#[test]
+fn a_bad_file_is_refused_briefly_and_writes_nothing() {
+    let fleet = Fleet::new();
+    let launch = fleet.launch(1).args(&["--set", "kv.total_bytes_max=2000"]);
+    let node = launch.start();
+    let after_good = |entry| json!([{ "key": "good", "value": "1" }, entry]).to_string();
+    let (word, words) = ("k".repeat(5_000_000), "k\x1b\n ".repeat(300_000));
+    for (text, reason) in [
+        (
+            after_good(json!({ "key": word, "value": "1" })),
+            "entry 2: invalid key",
+        ),
+        (
+            after_good(json!({ "key": "a\x1b", "value": "1" })),
+            r#"invalid key "a\u{1b}""#,
+        ),
+        (
+            after_good(json!({ "key": "a", "value_base64": "?" })),
+            "base64",
+        ),
+        (
+            after_good(json!({ "key": "a", "value": word })),
+            "limit is 1048576",
+        ),
+        (
+            after_good(json!({ "key": "a", "value": word[..2000] })),
+            "limit of 2000 bytes",
+        ),
+        (
+            after_good(json!({ "key": "a", "owner": words })),
+            "at line 1 column",
+        ),
+        (after_good(json!(word)), "expected struct KvEntry at line 1"),
+        (
+            after_good(json!(words)),
+            "expected struct KvEntry at line 1",
+        ),
+        (
+            after_good(json!({ "key": "a", "value": "1" })) + "]",
+            "trailing",
+        ),
+        ("[\0]\0".into(), "save it as UTF-8"),
+        (String::new(), "not a backup"),
+    ] {
+        let refused = import(&fleet, &node, text);
+        assert!(refused.stderr.len() < 2000, "{reason}");
+        refused
+            .expect_code(1)
+            .expect_complaint(&["keys.json", reason]);
+        assert!(!refused.stderr.trim_end().contains(char::is_control));
+    }
+    for broken in [&b"\xff\xfe[\0]"[..], b"\xff\xfe[\0\x00\xd8]\0"] {
+        let refused = import(&fleet, &node, broken);
+        refused.expect_code(1).expect_complaint(&["valid UTF-16"]);
+    }
+    assert_eq!(node.convoke(&["kv", "list"]).expect_code(0).stdout, "");
+}
+
+#[test]
+fn reading_stops_at_the_first_limit() {
+    let fleet = Fleet::new();
+    let node = fleet.start(1);
+    for (start, repeated, reason) in [
+        ("[", r#"{"key":"a","value":""},"#, "limit of 16777216 bytes"),
+        (r#"[{"key":""#, "k", "an entry is too large"),
+        ("", " ", "an entry is too large"),
+    ] {
+        let (code, stderr, taken) = import_stream(&fleet, start, repeated);
+        assert!(code == Some(1) && stderr.contains(reason), "{stderr}");
+        assert!(taken < 10 << 20, "{taken} bytes were read");
+    }
+    assert_eq!(node.convoke(&["kv", "list"]).expect_code(0).stdout, "");
+}
