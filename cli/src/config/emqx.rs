@@ -1,6 +1,12 @@
-//! How the keys of EMQX 4 and 5 correspond to Convoke's.
+//! How the keys and values of EMQX 4 and 5 correspond to Convoke's.
+
+use std::time::Duration;
 
 use super::key::{self, Key};
+use super::value::Raw;
+
+/// The key whose value is never printed.
+pub(super) const COOKIE: &str = "node.cookie";
 
 /// The key with the same meaning, if there is one.
 pub(super) fn equivalent(path: &str) -> Option<&'static Key> {
@@ -12,15 +18,15 @@ pub(super) fn equivalent(path: &str) -> Option<&'static Key> {
     }
 }
 
-/// Whether a key is in EMQX's `node` or `cluster` section.
+/// Whether a key is EMQX's `node` or `cluster` section, or is in one of them.
 pub(super) fn is_clustering(path: &str) -> bool {
-    path.starts_with("node.") || path.starts_with("cluster.")
+    matches!(path.split('.').next(), Some("node" | "cluster"))
 }
 
 /// What replaces a key that has no direct equivalent.
 pub(super) fn advice(path: &str) -> Option<&'static str> {
     Some(match path {
-        "node.cookie" => {
+        COOKIE => {
             "nodes share a secret file instead: create it with `convoke secret generate` and set security.secret_file"
         }
         "node.data_dir" => "Convoke needs a data directory of its own",
@@ -34,4 +40,83 @@ pub(super) fn advice(path: &str) -> Option<&'static str> {
         }
         _ => return None,
     })
+}
+
+/// Whether the text has a HOCON substitution, an environment variable or a template field.
+pub(super) fn is_placeholder(text: &str) -> bool {
+    text.contains("${") || text.contains("{{")
+}
+
+/// The value that words stand for, unless the whitespace between them leaves it in doubt: EMQX 4
+/// keeps it, EMQX 5 drops it, and often a quote, comma or `=` is missing.
+pub(super) fn join(words: &[String]) -> Option<String> {
+    let text = words.concat();
+    let is_clear = words.len() <= 1
+        || is_placeholder(&text)
+        || words.iter().all(|word| duration(word).is_some());
+    is_clear.then_some(text)
+}
+
+/// Reads `24H`, `1.5d` or `1w2d`, rounded to milliseconds. `M` is a minute and `f` a fortnight.
+pub(super) fn duration(text: &str) -> Option<Duration> {
+    let is_number = |c: char| c.is_ascii_digit() || c == '.';
+    let (mut rest, mut millis) = (text, 0.0);
+    while !rest.is_empty() {
+        let (number, after) = rest.split_at(rest.find(|c| !is_number(c))?);
+        let unit;
+        (unit, rest) = after.split_at(after.find(is_number).unwrap_or(after.len()));
+        let unit_millis = match unit.to_ascii_lowercase().as_str() {
+            "ms" => 1,
+            "s" => 1000,
+            "m" => 60_000,
+            "h" => 3_600_000,
+            "d" => 86_400_000,
+            "w" => 7 * 86_400_000,
+            "f" => 14 * 86_400_000,
+            _ => return None,
+        };
+        millis += number.parse::<f64>().ok()? * f64::from(unit_millis);
+    }
+    // The cast saturates, at a value that is beyond every key's range.
+    (!text.is_empty()).then(|| Duration::from_millis(millis.round() as u64))
+}
+
+/// Why a value has no certain meaning. It stops an import only if its setting would be converted.
+#[derive(Clone, Copy)]
+pub(super) enum Unclear {
+    SeveralWords,
+    Quotes,
+    TripleQuotes,
+}
+
+impl Unclear {
+    /// The reason, if a parser gave one in place of this value or of one of its entries.
+    pub(super) fn of(raw: &Raw) -> Option<Self> {
+        match raw {
+            Raw::List(items) => items.iter().find_map(Self::of),
+            _ => [Self::SeveralWords, Self::Quotes, Self::TripleQuotes]
+                .into_iter()
+                .find(|unclear| Raw::from(*unclear) == *raw),
+        }
+    }
+
+    pub(super) fn message(self) -> &'static str {
+        match self {
+            Self::SeveralWords => {
+                "the value has several parts: write it as one quoted string, or add the missing `=` or comma"
+            }
+            Self::Quotes => {
+                "the value has a missing closing quote or text outside its quotes: write it as one quoted string"
+            }
+            Self::TripleQuotes => {
+                "releases of EMQX differ on backslashes and quotes in triple quotes: write an ordinary quoted string"
+            }
+        }
+    }
+}
+
+impl From<Unclear> for Raw {
+    fn from(unclear: Unclear) -> Self {
+        Self::Other(unclear.message())
+    }
 }

@@ -76,6 +76,10 @@ impl Document {
         }
     }
 
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
     /// The entries of the file in the given syntax.
     pub(super) fn parse(
         &self,

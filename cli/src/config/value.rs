@@ -7,6 +7,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use convoke::excerpt;
 use convoke_core::NodeName;
 use jiff::SignedDuration;
 
@@ -44,19 +45,13 @@ impl Raw {
     /// What was found, for an error.
     pub(crate) fn describe(&self) -> String {
         match self {
-            Self::Text(text) | Self::Word(text) => format!("{:?}", shorten(text)),
+            Self::Text(text) | Self::Word(text) => format!("{:?}", excerpt::value(text)),
             Self::Integer(number) => number.to_string(),
             Self::Boolean(value) => value.to_string(),
             Self::List(_) => "a list".into(),
             Self::Other(what) => (*what).into(),
         }
     }
-}
-
-/// Limits text that is repeated in a message.
-pub(crate) fn shorten(text: &str) -> String {
-    const QUOTED_CHARS_MAX: usize = 80;
-    text.chars().take(QUOTED_CHARS_MAX).collect()
 }
 
 /// Why an accepted value may not mean what its author intended.

@@ -4,12 +4,17 @@ mod source;
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 
-use self::source::{Setting, Source};
+use convoke::excerpt;
+
+use self::source::{Open, Setting, Source, is_within};
 use super::error::{ConfigError, Problem};
 use super::file::Document;
-use super::value::{parse_duration, shorten};
+use super::syntax::hocon::NULL;
+use super::value::{parse_duration, show_duration, unquote};
 use super::{Origin, Parse, Raw, Settings, emqx, key, unused};
+use crate::escape;
 
 /// How many sections outside `node` and `cluster` the report names.
 const SECTIONS_MAX: usize = 100;
@@ -27,10 +32,15 @@ pub(crate) struct Imported {
 /// # Errors
 /// When the file cannot be read or parsed, or has no node or cluster settings.
 pub(crate) fn import(file: &Path) -> Result<Imported, ConfigError> {
-    let source = Source::read(file)?;
+    let open: Open = |file| file.is_file().then(|| Document::open(file));
+    convert(&Document::open(file)?, open)
+}
+
+pub(super) fn convert(document: &Document, open: Open) -> Result<Imported, ConfigError> {
+    let source = Source::read(document, open)?;
     if source.settings.is_empty() {
         let message = "found no node or cluster settings: specify EMQX's emqx.conf or cluster.conf";
-        let mut error = ConfigError::of(Origin::file(file), message.into());
+        let mut error = ConfigError::of(Origin::file(document.path()), message.into());
         error.problems.extend(source.missing_includes);
         return Err(error);
     }
@@ -38,9 +48,16 @@ pub(crate) fn import(file: &Path) -> Result<Imported, ConfigError> {
         skipped: source.missing_includes,
         ..Conversion::default()
     };
-    for setting in &source.settings {
-        if let Err(reason) = conversion.set(setting) {
+    for (index, setting) in source.settings.iter().enumerate() {
+        let mut later = source.settings[index + 1..].iter();
+        if let Some(Setting { origin, .. }) = later.find(|later| overrides(later, setting)) {
+            let reason = format!("overridden at {origin}");
             conversion.skip(setting.origin.clone(), &setting.path, reason);
+        } else if setting.raw != NULL
+            && let Err(reason) = conversion.set(setting)
+        {
+            conversion.skip(setting.origin.clone(), &setting.path, reason);
+            conversion.unknown.push(target(setting).to_owned());
         }
     }
     conversion.add_emqx_defaults();
@@ -67,11 +84,20 @@ struct Conversion {
     /// Each converted key with its value as TOML.
     values: BTreeMap<&'static str, (String, Origin)>,
     skipped: Vec<Problem>,
+    /// The keys and tables that are set, to values that could not be converted.
+    unknown: Vec<String>,
 }
 
 impl Conversion {
-    fn set(&mut self, Setting { path, raw, origin }: &Setting) -> Result<(), String> {
-        let key = emqx::equivalent(path).ok_or(emqx::advice(path).unwrap_or("no equivalent"))?;
+    fn set(&mut self, setting: &Setting) -> Result<(), String> {
+        let Setting {
+            path, raw, origin, ..
+        } = setting;
+        let key = setting.key.ok_or(match emqx::advice(path) {
+            Some(advice) => advice,
+            None if has_placeholder(raw) => "the value has a placeholder, which is not evaluated",
+            None => "no equivalent",
+        })?;
         if has_placeholder(raw) {
             return Err(format!(
                 "the value has a placeholder: set {} yourself",
@@ -79,8 +105,9 @@ impl Conversion {
             ));
         }
         let raw = translate(key.path, raw);
-        super::assign(key, &raw, &mut self.settings)?;
-        let field = (key.field)(&mut self.settings);
+        let mut settings = self.settings.clone();
+        super::assign(key, &raw, &mut settings)?;
+        let field = (key.field)(&mut settings);
         if let Some(super::Caveat::Ambiguous(message)) = field.caveat(&raw) {
             return Err(message);
         }
@@ -88,9 +115,8 @@ impl Conversion {
             "cluster.etcd.password" => String::parse(&raw)?.print(),
             _ => field.show().unwrap_or_default(),
         };
-        if let Some((_, earlier)) = self.values.insert(key.path, (value, origin.clone())) {
-            self.skip(earlier, path, format!("overridden at {origin}"));
-        }
+        self.values.insert(key.path, (value, origin.clone()));
+        self.settings = settings;
         Ok(())
     }
 
@@ -106,7 +132,10 @@ impl Conversion {
             ("cluster.k8s.service_name", "emqx"),
             ("cluster.k8s.app_name", &app),
         ] {
-            if unused::reason(path, &self.settings).is_none() {
+            let is_unknown = |path| self.unknown.iter().any(|table| is_within(path, table));
+            let is_implied =
+                !is_unknown(path) && (path != "cluster.k8s.app_name" || !is_unknown("node.name"));
+            if is_implied && unused::reason(path, &self.settings).is_none() {
                 let default = (value.to_owned().print(), Origin::Default);
                 self.values.entry(path).or_insert(default);
             }
@@ -147,37 +176,51 @@ impl Conversion {
     }
 }
 
-/// Rewrites the values that EMQX spells differently.
-fn translate(path: &str, raw: &Raw) -> Raw {
-    let is_zero = |text| text == "0" || parse_duration(text).is_some_and(|span| span.is_zero());
-    match (path, raw.text()) {
-        ("cluster.autoclean", Some(text)) if is_zero(text) || text == "infinity" => {
-            Raw::Word("never".into())
-        }
-        ("cluster.discovery", Some("singleton")) => Raw::Word("manual".into()),
-        // Erlang atoms may be in single quotes.
-        (_, Some(text)) => Raw::Word(super::value::unquote(text).into()),
-        _ => match raw {
-            Raw::List(items) => Raw::List(items.iter().map(|item| translate(path, item)).collect()),
-            other => other.clone(),
-        },
-    }
+/// The setting's key, under Convoke's name if it has one.
+fn target(setting: &Setting) -> &str {
+    setting.key.map_or(&setting.path, |key| key.path)
 }
 
-/// A HOCON substitution, an environment variable or a template field.
+/// A later value replaces the same key, every key below it, and a single value above it.
+fn overrides(later: &Setting, earlier: &Setting) -> bool {
+    is_within(&earlier.path, &later.path)
+        || (earlier.key.is_some() && is_within(target(later), target(earlier)))
+}
+
+/// Rewrites the values that EMQX spells differently.
+fn translate(path: &str, raw: &Raw) -> Raw {
+    let text = match raw {
+        Raw::List(items) => {
+            return Raw::List(items.iter().map(|item| translate(path, item)).collect());
+        }
+        // Erlang atoms may be in single quotes.
+        Raw::Word(word) => unquote(word),
+        Raw::Text(text) => text,
+        other => return other.clone(),
+    };
+    let duration = emqx::duration(text);
+    let is_zero = text == "0" || duration.or(parse_duration(text)) == Some(Duration::ZERO);
+    Raw::Word(match (path, text, duration) {
+        ("cluster.autoclean", ..) if is_zero || text == "infinity" => "never".into(),
+        ("cluster.autoclean" | "cluster.etcd.node_ttl", _, Some(duration)) => {
+            show_duration(duration)
+        }
+        ("cluster.discovery", "singleton", _) => "manual".into(),
+        _ => text.into(),
+    })
+}
+
 fn has_placeholder(raw: &Raw) -> bool {
     match raw {
         Raw::List(items) => items.iter().any(has_placeholder),
-        _ => raw
-            .text()
-            .is_some_and(|text| text.contains("${") || text.contains("{{")),
+        _ => raw.text().is_some_and(emqx::is_placeholder),
     }
 }
 
 fn summarize(sections: &BTreeMap<String, usize>) -> Option<String> {
     let named = sections.iter().take(SECTIONS_MAX);
     let mut names: Vec<_> = named
-        .map(|(name, count)| format!("{} ({count})", shorten(name)))
+        .map(|(name, count)| format!("{} ({count})", escape::line(&excerpt::value(name))))
         .collect();
     if sections.len() > SECTIONS_MAX {
         names.push(format!("and {} more", sections.len() - SECTIONS_MAX));

@@ -3,10 +3,13 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use crate::config::emqx::{self, COOKIE, Unclear};
 use crate::config::error::{ConfigError, Problem};
 use crate::config::file::Document;
+use crate::config::key::Key;
 use crate::config::syntax::{self, Entry, INCLUDE};
-use crate::config::{Origin, Raw, emqx};
+use crate::config::value::unquote;
+use crate::config::{Origin, Raw};
 
 /// Also ends an include cycle.
 const FILES_MAX: usize = 32;
@@ -16,9 +19,14 @@ const SETTINGS_MAX: usize = 1000;
 /// A `node` or `cluster` setting.
 pub(super) struct Setting {
     pub(super) path: String,
+    /// Its equivalent.
+    pub(super) key: Option<&'static Key>,
     pub(super) raw: Raw,
     pub(super) origin: Origin,
 }
+
+/// Opens an included file, or returns `None` if it does not exist.
+pub(in crate::config) type Open = fn(&Path) -> Option<Result<Document, ConfigError>>;
 
 #[derive(Default)]
 pub(super) struct Source {
@@ -31,63 +39,123 @@ pub(super) struct Source {
 }
 
 impl Source {
-    pub(super) fn read(file: &Path) -> Result<Self, ConfigError> {
+    pub(super) fn read(document: &Document, open: Open) -> Result<Self, ConfigError> {
         let mut source = Self::default();
-        source.add_file(file, "")?;
+        source.add_file(document, "", open)?;
         Ok(source)
     }
 
-    fn add_file(&mut self, file: &Path, prefix: &str) -> Result<(), ConfigError> {
+    fn add_file(
+        &mut self,
+        document: &Document,
+        prefix: &str,
+        open: Open,
+    ) -> Result<(), ConfigError> {
         self.files += 1;
-        let document = Document::open(file)?;
         for Entry {
-            path, raw, key_at, ..
+            path,
+            raw,
+            key_at,
+            value_at,
         } in document.parse(syntax::parse_emqx)?
         {
-            let path = format!("{prefix}{path}");
-            let included_at = path.strip_suffix(INCLUDE);
-            let included_at = included_at.filter(|at| at.is_empty() || at.ends_with('.'));
+            let mut path = format!("{prefix}{path}");
             if path != INCLUDE && !emqx::is_clustering(&path) {
                 let section = path.split('.').next().unwrap_or_default();
                 *self.other_sections.entry(section.to_owned()).or_default() += 1;
                 continue;
+            }
+            if is_within(&path, COOKIE) {
+                path.truncate(COOKIE.len());
             }
             let origin = document.origin(key_at);
             if self.settings.len() + self.missing_includes.len() >= SETTINGS_MAX {
                 let message = format!("more than {SETTINGS_MAX} node and cluster settings");
                 return Err(ConfigError::of(origin, message));
             }
+            let key = emqx::equivalent(&path);
+            let included_at = path.strip_suffix(INCLUDE);
+            let included_at = included_at.filter(|at| at.is_empty() || at.ends_with('.'));
+            if (included_at.is_some() || key.is_some())
+                && let Some(reason) = doubt(&raw)
+            {
+                let problem = Problem::of_key(document.origin(value_at), &path, reason.into());
+                let problems = vec![problem];
+                return Err(ConfigError { problems });
+            }
             match included_at.zip(raw.text()) {
-                Some((prefix, name)) => {
-                    self.include(&file.with_file_name(file_name(name)), prefix, origin)?;
+                Some((prefix, argument)) => {
+                    let file = document.path().with_file_name(file_name(argument));
+                    let is_required = argument.starts_with("required(");
+                    self.include(&file, is_required, prefix, origin, open)?;
                 }
-                None => self.settings.push(Setting { path, raw, origin }),
+                None => self.settings.push(Setting {
+                    path,
+                    key,
+                    raw,
+                    origin,
+                }),
             }
         }
         Ok(())
     }
 
-    fn include(&mut self, file: &Path, prefix: &str, origin: Origin) -> Result<(), ConfigError> {
+    fn include(
+        &mut self,
+        file: &Path,
+        is_required: bool,
+        prefix: &str,
+        origin: Origin,
+        open: Open,
+    ) -> Result<(), ConfigError> {
         if self.files >= FILES_MAX {
             let message = format!("more than {FILES_MAX} files: does a file include itself?");
             return Err(ConfigError::of(origin, message));
         }
-        if file.is_file() {
-            return self.add_file(file, prefix);
+        if let Some(document) = open(file) {
+            return self.add_file(&document?, prefix, open);
         }
         let message = format!("{} was not found", file.display());
+        if is_required {
+            let message = format!("the required file {message}");
+            return Err(ConfigError::of(origin, message));
+        }
         self.missing_includes
             .push(Problem::of_key(origin, INCLUDE, message));
         Ok(())
     }
 }
 
+/// Whether `path` is `table`, or a key in it.
+pub(super) fn is_within(path: &str, table: &str) -> bool {
+    let rest = path.strip_prefix(table);
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+}
+
+/// Why a value must be neither converted nor printed.
+fn doubt(raw: &Raw) -> Option<&'static str> {
+    let cookie = "the value seems to include the cookie setting: check its quotes and brackets";
+    let unclear = Unclear::of(raw).map(Unclear::message);
+    unclear.or_else(|| has_cookie(raw, false).then_some(cookie))
+}
+
+/// Whether a misplaced quote or bracket has put the cookie's key among other words.
+fn has_cookie(raw: &Raw, in_list: bool) -> bool {
+    if let Raw::List(items) = raw {
+        return items.iter().any(|item| has_cookie(item, true));
+    }
+    let text = raw.text().unwrap_or_default();
+    let mut words = text.split(|c: char| c.is_whitespace() || ",;{}=:\"'".contains(c));
+    words.any(|word| (word == "cookie" || word == COOKIE) && (in_list || word != text))
+}
+
 /// Unwraps `required(...)` and `file(...)`.
 fn file_name(argument: &str) -> &str {
-    ["required(", "file("].iter().fold(argument, |text, open| {
+    let unwrapped = ["required(", "file("].iter().fold(argument, |text, open| {
         let inner = text
             .strip_prefix(open)
             .and_then(|rest| rest.strip_suffix(')'));
         inner.unwrap_or(text)
-    })
+    });
+    unquote(unwrapped)
 }

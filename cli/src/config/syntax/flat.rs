@@ -3,20 +3,27 @@
 use super::{Entry, INCLUDE, SyntaxError, is_key_char, lookalike, toml, without_comment};
 use crate::config::value::Raw;
 
+/// Reads a value, given its key, its text and its offset.
+type ReadValue = fn(&str, &str, usize) -> Result<Raw, SyntaxError>;
+
 pub(super) fn parse(text: &str) -> Result<Vec<Entry>, SyntaxError> {
+    parse_with(text, |_, text, at| value(text, at))
+}
+
+pub(super) fn parse_with(text: &str, value: ReadValue) -> Result<Vec<Entry>, SyntaxError> {
     let mut entries = Vec::new();
     let mut end = 0;
     for line in text.split_inclusive('\n') {
         end += line.len();
         let line = line.trim_start();
         if !line.is_empty() && !line.starts_with('#') {
-            entries.push(entry(line.trim_end(), end - line.len())?);
+            entries.push(entry(line.trim_end(), end - line.len(), value)?);
         }
     }
     Ok(entries)
 }
 
-fn entry(line: &str, key_at: usize) -> Result<Entry, SyntaxError> {
+fn entry(line: &str, key_at: usize, value: ReadValue) -> Result<Entry, SyntaxError> {
     let (path, rest) = line.split_at(line.find(|c| !is_key_char(c)).unwrap_or(line.len()));
     let text = match rest.trim_start().strip_prefix('=') {
         Some(text) if !path.is_empty() => text.trim_start(),
@@ -26,7 +33,7 @@ fn entry(line: &str, key_at: usize) -> Result<Entry, SyntaxError> {
     let value_at = key_at + line.len() - text.len();
     Ok(Entry {
         path: path.to_owned(),
-        raw: value(text, value_at)?,
+        raw: value(path, text, value_at)?,
         key_at,
         value_at,
     })

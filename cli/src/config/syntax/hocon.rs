@@ -1,23 +1,30 @@
-//! HOCON as EMQX 5 files use it, flattened to dotted keys.
+//! HOCON as EMQX 5 reads it, flattened to dotted keys.
 //!
-//! Unlike a general HOCON library, this keeps the position of every key, accepts `@` and `:` in
-//! unquoted values, and leaves `${...}` and `include` to the caller.
+//! EMQX's grammar differs from that of HOCON libraries: a line break separates nothing, and a value
+//! ends where the next key begins. A key is a word or string before `=`, `:` or `{`.
+//!
+//! This parser also accepts paths, addresses and URLs without quotes, and one list entry per line.
+//! It keeps the position of every key, and leaves `${...}` and `include` to the caller.
 
-use super::{Entry, INCLUDE, SyntaxError, lookalike};
+mod scanner;
+
+use self::scanner::{Piece, Scanner};
+use super::{Entry, INCLUDE, SyntaxError};
+use crate::config::emqx::{self, Unclear};
 use crate::config::value::Raw;
 
+/// The value that unsets a key.
+pub(in crate::config) const NULL: Raw = Raw::Other("null");
 const DEPTH_MAX: usize = 32;
 const PATH_BYTES_MAX: usize = 512;
-const TRIPLE_QUOTE: &str = "\"\"\"";
 
 pub(super) fn parse(text: &str) -> Result<Vec<Entry>, SyntaxError> {
     let mut parser = Parser {
-        text,
-        at: 0,
+        input: Scanner::new(text),
         entries: Vec::new(),
     };
-    parser.skip_blanks();
-    if parser.eat("{") {
+    parser.input.skip_blanks();
+    if parser.input.eat("{") {
         parser.fields("", 1)?;
     }
     parser.fields("", 0)?;
@@ -25,183 +32,163 @@ pub(super) fn parse(text: &str) -> Result<Vec<Entry>, SyntaxError> {
 }
 
 struct Parser<'a> {
-    text: &'a str,
-    at: usize,
+    input: Scanner<'a>,
     entries: Vec<Entry>,
 }
 
-impl<'a> Parser<'a> {
+impl Parser<'_> {
     /// Reads up to the closing brace, or at depth 0 to the end of the file.
     fn fields(&mut self, prefix: &str, depth: usize) -> Result<(), SyntaxError> {
         loop {
-            self.skip_blanks();
-            match (depth, self.rest().is_empty()) {
+            self.input.skip_blanks();
+            match (depth, self.input.is_at_end()) {
                 (0, true) => return Ok(()),
-                (_, true) => return Err(self.error("missing `}`")),
-                (1.., _) if self.eat("}") => return Ok(()),
-                _ if self.eat(",") => {}
+                (_, true) => return Err(self.input.error("missing `}`")),
+                (1.., _) if self.input.eat("}") => return Ok(()),
+                _ if self.input.eat(",") => {}
                 _ => self.field(prefix, depth)?,
             }
         }
     }
 
     fn field(&mut self, prefix: &str, depth: usize) -> Result<(), SyntaxError> {
-        let key_at = self.at;
-        let key = self.key()?;
+        let key_at = self.input.at();
+        let key = self.input.key()?;
         let path = format!("{prefix}{key}");
         if path.len() > PATH_BYTES_MAX {
-            return Err(self.error(format!("the key is longer than {PATH_BYTES_MAX} bytes")));
+            let message = format!("the key is longer than {PATH_BYTES_MAX} bytes");
+            return Err(SyntaxError::new(key_at, message));
         }
-        let no_value = self.error("expected `=`, `:` or `{` after the key");
-        self.skip_blanks();
-        let appends = self.eat("+=");
-        let assigns = appends || self.eat("=") || self.eat(":");
-        if !assigns && key != INCLUDE && !self.rest().starts_with(['{', '[']) {
-            return Err(no_value);
+        let after_key = self.input.clone();
+        self.input.skip_blanks();
+        let appends = self.input.eat("+=");
+        let assigns = appends || self.input.eat("=") || self.input.eat(":");
+        let is_include = key == INCLUDE && !self.input.is_at_object();
+        if !assigns && !is_include && !self.input.is_at_object() && !self.input.is_at("[") {
+            return Err(after_key.error("expected `=`, `:` or `{` after the key"));
         }
-        self.skip_to_value();
-        let value_at = self.at;
-        if let Some(raw) = self.value(&path, depth)? {
-            self.entries.push(Entry {
-                path,
-                raw: if appends { Raw::Other("`+=`") } else { raw },
-                key_at,
-                value_at,
-            });
+        if !is_include && self.input.is_without_value() {
+            return Err(self.input.error("expected a value"));
         }
+        self.input.skip_blanks();
+        let value_at = self.input.at();
+        let entry = |raw| Entry {
+            path: path.clone(),
+            raw: if appends { Raw::Other("`+=`") } else { raw },
+            key_at,
+            value_at,
+        };
+        if is_include {
+            let file = self.input.included_file()?;
+            self.entries.push(entry(Raw::Word(file)));
+            return Ok(());
+        }
+        self.values(&path, depth, entry)
+    }
+
+    /// Reads a field's value, and the objects, lists and substitutions that are merged with it.
+    fn values(
+        &mut self,
+        path: &str,
+        depth: usize,
+        entry: impl Fn(Raw) -> Entry,
+    ) -> Result<(), SyntaxError> {
+        let mut value = None;
+        loop {
+            if self.input.is_at_object() {
+                self.entries.extend(value.take().map(&entry));
+                self.object(path, depth)?;
+            } else {
+                let next = self.list_or_scalar(depth, false)?;
+                value = Some(concatenate(value, next));
+            }
+            self.input.skip_blanks();
+            if !self.input.is_at_object() && !self.input.is_at("[") && !self.input.is_at("${") {
+                self.entries.extend(value.map(entry));
+                return Ok(());
+            }
+        }
+    }
+
+    fn object(&mut self, path: &str, depth: usize) -> Result<(), SyntaxError> {
+        self.open("{", depth)?;
+        self.fields(&format!("{path}."), depth + 1)
+    }
+
+    fn list_or_scalar(&mut self, depth: usize, in_list: bool) -> Result<Raw, SyntaxError> {
+        if !self.input.is_at("[") {
+            return self.scalar(in_list);
+        }
+        self.open("[", depth)?;
+        let mut items = Vec::new();
+        loop {
+            self.input.skip_blanks();
+            if self.input.eat("]") {
+                return Ok(Raw::List(items));
+            } else if self.input.is_at_end() || self.input.is_at("}") || self.input.is_at_field() {
+                return Err(self.input.error("missing `]`"));
+            } else if self.input.is_at_object() {
+                // Its fields are not settings of the enclosing object.
+                let count = self.entries.len();
+                self.object("", depth + 1)?;
+                self.entries.truncate(count);
+                items.push(Raw::Other("an object"));
+            } else if !self.input.eat(",") {
+                items.push(self.list_or_scalar(depth + 1, true)?);
+            }
+        }
+    }
+
+    fn open(&mut self, bracket: &str, depth: usize) -> Result<(), SyntaxError> {
+        if depth >= DEPTH_MAX {
+            let message = format!("nested more than {DEPTH_MAX} levels deep");
+            return Err(self.input.error(message));
+        }
+        self.input.eat(bracket);
         Ok(())
     }
 
-    fn key(&mut self) -> Result<String, SyntaxError> {
-        let mut key = String::new();
+    /// Reads words and strings up to the next key or punctuation.
+    fn scalar(&mut self, in_list: bool) -> Result<Raw, SyntaxError> {
+        let (mut words, mut word) = (Vec::new(), String::new());
+        let (mut is_quoted, mut is_unclear) = (false, false);
         loop {
-            match self.rest().chars().next() {
-                Some('"') => key += &self.quoted()?,
-                Some(c) if !c.is_whitespace() && !"=:{}[],#+".contains(c) => {
-                    key.push(c);
-                    self.at += c.len_utf8();
-                }
-                _ if key.is_empty() => return Err(self.error("expected a key")),
-                _ => return Ok(key),
+            let piece = self.input.piece()?;
+            is_quoted |= !matches!(piece, Piece::Bare(_));
+            is_unclear |= matches!(piece, Piece::Unclear(_));
+            word += piece.text();
+            let gap = self.input.skip_blanks();
+            let is_number = !is_quoted && !gap.is_empty() && word.parse::<i64>().is_ok();
+            let is_last = (in_list && (is_number || gap.contains('\n')))
+                || !self.input.is_at_piece()
+                || self.input.is_at_key();
+            if is_last || !gap.is_empty() {
+                words.push(std::mem::take(&mut word));
+            }
+            if is_last {
+                break;
             }
         }
+        Ok(match emqx::join(&words) {
+            _ if is_unclear => Unclear::TripleQuotes.into(),
+            None => Unclear::SeveralWords.into(),
+            Some(text) if is_quoted => Raw::Text(text),
+            Some(text) if text == "null" => NULL,
+            Some(text) => Raw::Word(text),
+        })
     }
+}
 
-    /// Returns `None` for an object, whose fields become entries of their own.
-    fn value(&mut self, path: &str, depth: usize) -> Result<Option<Raw>, SyntaxError> {
-        if depth >= DEPTH_MAX {
-            return Err(self.error(format!("nested more than {DEPTH_MAX} levels deep")));
+fn concatenate(first: Option<Raw>, second: Raw) -> Raw {
+    match (first, second) {
+        (None, second) => second,
+        (Some(Raw::List(mut first)), Raw::List(second)) => {
+            first.extend(second);
+            Raw::List(first)
         }
-        if !self.rest().starts_with("{{") && self.eat("{") {
-            return self.fields(&format!("{path}."), depth + 1).map(|()| None);
+        (Some(Raw::Word(text)), _) | (_, Raw::Word(text)) if emqx::is_placeholder(&text) => {
+            Raw::Word(text)
         }
-        if !self.eat("[") {
-            return self.scalar(depth).map(|text| Some(Raw::Word(text)));
-        }
-        let mut items = Vec::new();
-        loop {
-            self.skip_blanks();
-            if self.eat("]") {
-                return Ok(Some(Raw::List(items)));
-            }
-            if self.rest().is_empty() || self.rest().starts_with('}') {
-                return Err(self.error("missing `]`"));
-            }
-            if !self.eat(",") {
-                items.extend(self.value(path, depth + 1)?);
-            }
-        }
-    }
-
-    /// Concatenates quoted and unquoted parts. Outside braces, a comma after unquoted text belongs
-    /// to the value, as in the lists of EMQX 4.
-    fn scalar(&mut self, depth: usize) -> Result<String, SyntaxError> {
-        let mut text = String::new();
-        let mut quoted_len = 0;
-        let mut open_braces = 0_usize;
-        while let Some(c) = self.rest().chars().next() {
-            let after_quote = text.len() == quoted_len;
-            match c {
-                '"' => {
-                    text += &self.quoted()?;
-                    quoted_len = text.len();
-                    continue;
-                }
-                '\n' | '#' => break,
-                '/' if self.at_comment() && (after_quote || text.ends_with([' ', '\t'])) => break,
-                '{' => open_braces += 1,
-                '}' if open_braces > 0 => open_braces -= 1,
-                ',' | '}' | ']' if depth > 0 || after_quote => break,
-                _ => {}
-            }
-            if let Some(error) = lookalike(self.rest()[..c.len_utf8()].trim(), self.at) {
-                return Err(error);
-            }
-            text.push(c);
-            self.at += c.len_utf8();
-        }
-        let unquoted_tail = text[quoted_len..].trim_end().trim_end_matches(',');
-        text.truncate(quoted_len + unquoted_tail.len());
-        Ok(text)
-    }
-
-    fn quoted(&mut self) -> Result<String, SyntaxError> {
-        let unclosed = self.error("missing closing quote");
-        if self.eat(TRIPLE_QUOTE) {
-            let (text, after) = self.rest().split_once(TRIPLE_QUOTE).ok_or(unclosed)?;
-            self.at = self.text.len() - after.trim_start_matches('"').len();
-            return Ok(text.to_owned());
-        }
-        let rest = self.rest();
-        let mut chars = rest.char_indices().skip(1);
-        while let Some((end, c)) = chars.next() {
-            if c == '\\' {
-                chars.next();
-            } else if c == '"' {
-                self.at += end + 1;
-                // EMQX also allows line breaks and escapes that JSON does not have.
-                let verbatim = |_| rest[1..end].to_owned();
-                return Ok(serde_json::from_str(&rest[..=end]).unwrap_or_else(verbatim));
-            }
-        }
-        Err(unclosed)
-    }
-
-    /// Only a bracket or a quote starts a value on a later line: otherwise the value is empty.
-    fn skip_to_value(&mut self) {
-        let start = self.at;
-        self.skip_blanks();
-        if self.text[start..self.at].contains('\n') && !self.rest().starts_with(['{', '[', '"']) {
-            self.at = start;
-        }
-    }
-
-    /// Skips whitespace and comments.
-    fn skip_blanks(&mut self) {
-        loop {
-            self.at = self.text.len() - self.rest().trim_start().len();
-            if !self.at_comment() {
-                return;
-            }
-            self.at += self.rest().find('\n').unwrap_or(self.rest().len());
-        }
-    }
-
-    fn at_comment(&self) -> bool {
-        self.rest().starts_with('#') || self.rest().starts_with("//")
-    }
-
-    fn eat(&mut self, token: &str) -> bool {
-        let found = self.rest().starts_with(token);
-        self.at += if found { token.len() } else { 0 };
-        found
-    }
-
-    fn rest(&self) -> &'a str {
-        &self.text[self.at..]
-    }
-
-    fn error(&self, message: impl Into<String>) -> SyntaxError {
-        SyntaxError::new(self.at, message)
+        _ => Unclear::SeveralWords.into(),
     }
 }

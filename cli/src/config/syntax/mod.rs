@@ -1,5 +1,6 @@
 //! File syntaxes. Each parser yields dotted keys with raw values and their byte offsets.
 
+mod cuttlefish;
 pub(super) mod flat;
 pub(super) mod hocon;
 pub(super) mod toml;
@@ -31,6 +32,11 @@ impl SyntaxError {
         Self { at, message }
     }
 
+    /// Of two parsers that both fail, the one that got further has the more useful error.
+    fn or_later(self, other: Self) -> Self {
+        if other.at > self.at { other } else { self }
+    }
+
     /// Replaces the parser's message if the line shows a common mistake.
     fn explained(self, text: &str) -> Self {
         let before = text.get(..self.at).unwrap_or(text);
@@ -53,19 +59,14 @@ pub(super) fn parse(text: &str) -> Result<Vec<Entry>, SyntaxError> {
     toml::parse(text)
         .or_else(|error| match has_header() {
             true => Err(error),
-            false => or_flat(text, error),
+            false => flat::parse(text).map_err(|flat| error.or_later(flat)),
         })
         .map_err(|error| error.explained(text))
 }
 
 /// Parses an EMQX configuration: HOCON (version 5) or the flat form (version 4).
 pub(super) fn parse_emqx(text: &str) -> Result<Vec<Entry>, SyntaxError> {
-    hocon::parse(text).or_else(|error| or_flat(text, error))
-}
-
-/// If the flat form fails too, the parser that got further has the more useful error.
-fn or_flat(text: &str, first: SyntaxError) -> Result<Vec<Entry>, SyntaxError> {
-    flat::parse(text).map_err(|flat| if flat.at > first.at { flat } else { first })
+    hocon::parse(text).or_else(|error| cuttlefish::parse(text).map_err(|flat| error.or_later(flat)))
 }
 
 /// Finds a character that word processors and web pages substitute for an ASCII one.
@@ -95,7 +96,7 @@ fn correction(line: &str) -> Option<String> {
         let is_comment = rest.starts_with([';', '%']) || rest.starts_with("//");
         return is_comment.then(|| "comments start with #".into());
     }
-    let key = super::value::shorten(key);
+    let key = convoke::excerpt::value(key);
     let value = rest.get(1..)?.trim();
     match rest.chars().next()? {
         '{' => Some(format!(

@@ -5,13 +5,13 @@ use toml::{Table, toml};
 
 use super::{config, write};
 
-fn import(text: &str) -> Run {
+pub(super) fn import(text: &str) -> Run {
     config(&["import"], text)
 }
 
 /// The output, which must pass `config check` without a warning.
 #[track_caller]
-fn converted(imported: &Run) -> Table {
+pub(super) fn converted(imported: &Run) -> Table {
     let text = &imported.expect_code(0).stdout;
     assert_eq!(config(&["check"], text).expect_code(0).stderr, "");
     assert!(!format!("{imported:?}").contains("do-not-print"));

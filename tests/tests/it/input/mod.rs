@@ -4,6 +4,7 @@ mod backups;
 mod environment;
 mod escaping;
 mod files;
+mod hocon;
 mod import;
 mod secrets;
 mod targets;
