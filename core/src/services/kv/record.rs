@@ -43,9 +43,11 @@ impl Record {
     /// Reads what [`Record::encode`] wrote.
     ///
     /// # Errors
-    /// If the bytes are not a record.
+    /// If the bytes are not a record, or hold an entry that other members would refuse.
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
-        postcard::from_bytes(bytes).map_err(|_| Malformed)
+        let record: Self = postcard::from_bytes(bytes).map_err(|_| Malformed)?;
+        let is_valid = record.entries.iter().all(|entry| entry.is_valid());
+        is_valid.then_some(record).ok_or(Malformed)
     }
 }
 
