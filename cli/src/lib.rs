@@ -20,6 +20,8 @@ mod encoding;
 mod epmd;
 mod escape;
 mod exit;
+#[doc(hidden)]
+pub mod fuzzing;
 mod handlers;
 mod key_backup;
 mod logging;
@@ -34,9 +36,6 @@ mod target;
 use std::process::ExitCode;
 
 use clap::Parser;
-
-#[doc(hidden)]
-pub use config::fuzzing;
 
 /// Carries out the command line of this process. The exit code is that of the contract: 0 done,
 /// 1 refused or failed, 2 usage, 3 no node, 4 timed out, 75 a temporary failure at start, 78 a

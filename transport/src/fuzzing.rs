@@ -2,23 +2,47 @@
 //!
 //! Each takes any bytes, and panics if a private parser breaks its contract.
 
-use convoke_core::services::Message;
+use std::collections::BTreeMap;
+
+use convoke_core::services::Record;
 
 use crate::quic::hello::Hello;
 use crate::rpc;
 use crate::secret::Keyring;
-use crate::storage::file;
+use crate::storage::{file, kv_backup, kv_log, tags};
 
 /// Decodes `input` as every message of the RPC port, and as a hello.
 pub fn rpc(input: &[u8]) {
     rpc::fuzz(input);
-    if let Ok(message) = Message::decode(input) {
-        assert!(Message::decode(&message.encode(Vec::new())).is_ok());
-    }
     if let Ok((hello, _)) = postcard::take_from_bytes::<Hello>(input) {
         let encoded = postcard::to_stdvec(&hello).expect("a hello is plain data");
         assert_eq!(postcard::from_bytes(&encoded), Ok(hello));
     }
+}
+
+/// Decodes `input` as the request and the response of a call, and serves the request.
+pub fn calls(input: &[u8]) {
+    crate::services::fuzz_call(input);
+}
+
+/// Reads `input` as `kv.log`, and returns its intact records.
+pub fn kv_log(input: &[u8]) -> Vec<Record> {
+    kv_log::fuzz(input)
+}
+
+/// A `kv.log` of these record bodies, with valid checksums.
+pub fn kv_log_of(bodies: &[&[u8]]) -> Vec<u8> {
+    kv_log::fuzz_file(bodies)
+}
+
+/// The backup that a node writes of this state.
+pub fn kv_backup_of(state: &Record) -> String {
+    kv_backup::to_text(state)
+}
+
+/// Reads `input` as `tags.json`, and returns the node's tags unless the file is damaged.
+pub fn tags(input: &[u8]) -> Option<BTreeMap<String, String>> {
+    tags::fuzz(input)
 }
 
 /// Valid messages that release 0.1.0 does not have.

@@ -27,6 +27,7 @@ mod task;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+pub(crate) use call::fuzz as fuzz_call;
 pub use call::{CALL_BYTES_MAX, CALL_TIMEOUT_MAX, Call, CallError};
 pub use convoke_core::services::{
     Conflict, Entry, Gap, KEY_BYTES_MAX, Key, KvChange, KvUsage, Lifecycle, NAME_BYTES_MAX,

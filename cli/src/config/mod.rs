@@ -11,7 +11,7 @@ mod emqx;
 mod env;
 mod error;
 mod file;
-pub mod fuzzing;
+pub(crate) mod fuzzing;
 pub(crate) mod http;
 mod import;
 mod key;

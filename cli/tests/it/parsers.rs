@@ -87,6 +87,41 @@ fn mutated_configurations_are_valid_or_explained() {
 }
 
 #[test]
+fn mutated_services_messages_leave_a_cluster_working() {
+    check("services", fuzz::services::run);
+}
+
+#[test]
+fn mutated_votes_leave_a_node_able_to_restart() {
+    check("voting", fuzz::voting::run);
+}
+
+#[test]
+fn mutated_calls_are_refused_or_served() {
+    check("calls", convoke::fuzzing::calls);
+}
+
+#[test]
+fn mutated_key_logs_restore_a_working_node() {
+    check("kv_log", fuzz::stored::kv_log);
+}
+
+#[test]
+fn mutated_tag_files_are_refused_or_can_be_gossiped() {
+    check("tags", fuzz::stored::tags);
+}
+
+#[test]
+fn mutated_key_backups_are_refused_or_survive_a_round_trip() {
+    check("key_backups", convoke_cli::fuzzing::key_backups);
+}
+
+#[test]
+fn mutated_emqx_files_are_converted_or_refused_with_a_position() {
+    check("hocon", convoke_cli::fuzzing::hocon);
+}
+
+#[test]
 fn mutated_beacons_are_refused_or_survive_a_round_trip() {
     check("multicast", convoke_discovery::fuzz_beacon);
 }

@@ -4,5 +4,9 @@
 //! are hidden functions of the crates that own them.
 
 pub mod epmd;
+mod history;
 pub mod packets;
 pub mod seeds;
+pub mod services;
+pub mod stored;
+pub mod voting;

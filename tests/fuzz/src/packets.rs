@@ -55,19 +55,7 @@ struct Node {
 
 impl Node {
     fn new() -> Self {
-        let local = profile(LOCAL, 1);
-        let start = Start {
-            name: local.name.clone(),
-            address: local.address,
-            rpc_port: local.rpc_port,
-            instance: local.instance,
-            version: local.version.clone(),
-            tags: BTreeMap::new(),
-            cluster_name: "prod".into(),
-            membership: Membership::founding(cluster(), Incarnation(1), true),
-            contacts: Vec::new(),
-            tombstones: Vec::new(),
-        };
+        let start = start(&profile(LOCAL, 1));
         let now = Instant::ORIGIN;
         let mut engine = Engine::with_voting(Config::lan(), start, None, Bootstrap::Alone, 1, now);
         for (turn, name) in PEERS.into_iter().enumerate() {
@@ -118,11 +106,26 @@ impl Node {
     }
 }
 
+pub(super) fn start(local: &Profile) -> Start {
+    Start {
+        name: local.name.clone(),
+        address: local.address,
+        rpc_port: local.rpc_port,
+        instance: local.instance,
+        version: local.version.clone(),
+        tags: local.tags.clone(),
+        cluster_name: "prod".into(),
+        membership: Membership::founding(cluster(), local.life.incarnation, true),
+        contacts: Vec::new(),
+        tombstones: Vec::new(),
+    }
+}
+
 fn cluster() -> ClusterId {
     ClusterId::from_name("prod")
 }
 
-fn packet(rumor: Rumor) -> Packet {
+pub(super) fn packet(rumor: Rumor) -> Packet {
     Packet {
         cluster: cluster().tag(),
         fingerprint: Fingerprint(0),
@@ -138,7 +141,7 @@ fn sender(turn: usize) -> Contact {
     }
 }
 
-fn profile(name: &str, number: u8) -> Arc<Profile> {
+pub(super) fn profile(name: &str, number: u8) -> Arc<Profile> {
     Arc::new(Profile {
         name: name.parse().expect("a valid name"),
         life: Life::ZERO.above(Incarnation(number.into())),

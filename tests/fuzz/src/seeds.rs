@@ -2,23 +2,14 @@
 
 use convoke_discovery::epmd::codec::{self, Entry, Registered, Request};
 
-/// The names of the targets.
-pub const TARGETS: [&str; 6] = [
-    "packets",
-    "rpc",
-    "stored_files",
-    "configuration",
-    "multicast",
-    "epmd",
-];
-
 const SECRET: &str = "5f1afd913b9965e2f4ac1661fd9c6f4b905d2d1834013ae0d0a1b2c3d4e5f607";
+const KV_LOG: &[u8] = include_bytes!("../../tests/it/compatibility/0.1.1/stored/data/kv.log");
 /// The body of a multicast query and of a response.
 const BEACONS: &str = "\
     query 00833031323334353637383961626364656610616c70686131403139322e302e322e3100c00002099322
     response 013031323334353637383961626364656610616c70686131403139322e302e322e3100c00002099322";
 
-/// The seeds of one of the [`TARGETS`].
+/// The seeds of a target.
 pub fn of(target: &str) -> Vec<Vec<u8>> {
     match target {
         "packets" => {
@@ -36,6 +27,29 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
             include_bytes!("../../tests/it/input/emqx5.conf").to_vec(),
             b"node.name = a@10.0.0.1\ndetector.detect_within = 5s\nnode.tags.a = b".to_vec(),
             b"[security]\nmode = 'pki'\nca = 'a'\ncert = 'b'\nkey = 'c'".to_vec(),
+        ],
+        "services" => super::services::seeds(),
+        "voting" => super::voting::seeds(),
+        "calls" => {
+            let golden = include_str!("../../../transport/src/compatibility/golden.txt");
+            let calls = golden.lines().filter(|line| line.starts_with("call."));
+            calls.flat_map(recorded).collect()
+        }
+        "kv_log" => [vec![KV_LOG.to_vec()], super::stored::record_seeds()].concat(),
+        "tags" => vec![
+            include_bytes!("../../tests/it/compatibility/0.1.1/stored/data/tags.json").to_vec(),
+            br#"{"role": "web", "zone": null, "\u00e9\n": "\ud83d\ude00"}"#.to_vec(),
+            format!(r#"{{"large": "{}"}}"#, "x".repeat(488)).into_bytes(),
+        ],
+        "key_backups" => key_backups(),
+        "hocon" => vec![
+            include_bytes!("../../tests/it/input/emqx4.conf").to_vec(),
+            include_bytes!("../../tests/it/input/emqx5.conf").to_vec(),
+            br#"{node {name: 'a@h' cookie: "c"}, cluster.autoclean = 1W1.5D, a += [1 [] {b: null}]}"#
+                .to_vec(),
+            b"cluster { discovery_strategy = etcd etcd { server = [\"http://h:1\"] [\"http://i:1\"]
+              prefix = \"\"\"~\n  a\n  ~\"\"\" ${?X} } { dns = null } include required(\"a\") }"
+                .to_vec(),
         ],
         "multicast" => recorded(BEACONS),
         "epmd" => epmd(),
@@ -64,6 +78,18 @@ fn stored_files() -> Vec<Vec<u8>> {
         seeds.extend([file.to_owned(), state.to_owned()]);
     }
     seeds.into_iter().map(String::into_bytes).collect()
+}
+
+fn key_backups() -> Vec<Vec<u8>> {
+    let backup = include_str!("../../tests/it/compatibility/0.1.1/stored/data/kv-backup-1.json");
+    let marked = format!("\u{feff}{backup}");
+    let files = vec![
+        backup.into(),
+        marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        marked.into(),
+        br#"[{"key": "a\"]", "value_base64": "/wA=", "written_at": "", "x": [{}]}]"#.to_vec(),
+    ];
+    [files, super::stored::record_seeds()].concat()
 }
 
 fn epmd() -> Vec<Vec<u8>> {

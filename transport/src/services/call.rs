@@ -6,6 +6,7 @@
 mod client;
 #[cfg(test)]
 mod compatibility;
+mod fuzzing;
 mod server;
 
 use std::time::Duration;
@@ -13,6 +14,7 @@ use std::time::Duration;
 pub(super) use client::call;
 use convoke_core::services::{Payload, Rejected};
 use convoke_core::{ClusterId, NodeName};
+pub(crate) use fuzzing::fuzz;
 use serde::{Deserialize, Serialize};
 pub(crate) use server::Handlers;
 pub(super) use server::serve;

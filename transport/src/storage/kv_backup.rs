@@ -29,17 +29,22 @@ pub(super) fn write(dir: &Path, state: &Record) -> Result<(), StoreError> {
     numbers.sort_unstable();
     let name = |number: u64| format!("kv-backup-{number}.json");
     let new = name(numbers.last().map_or(1, |last| last.saturating_add(1)));
-    let lines: Vec<_> = state
-        .values()
-        .map(|entry| describe(entry).to_string())
-        .collect();
-    whole_file::replace(dir, &new, &[b"[\n", lines.join(",\n").as_bytes(), b"\n]\n"])?;
-    tracing::warn!(keys = lines.len(), backup = %dir.join(new).display(), "the key-value state was replaced by that of another cluster");
+    whole_file::replace(dir, &new, &[to_text(state).as_bytes()])?;
+    tracing::warn!(keys = state.values().count(), backup = %dir.join(new).display(), "the key-value state was replaced by that of another cluster");
     for old in numbers.iter().rev().skip(BACKUPS_MAX - 1) {
         // One that cannot be deleted is tried again after the next backup.
         let _ = fs::remove_file(dir.join(name(*old)));
     }
     Ok(())
+}
+
+pub(crate) fn to_text(state: &Record) -> String {
+    let mut text = String::from("[");
+    for (index, entry) in state.values().enumerate() {
+        text += if index == 0 { "\n" } else { ",\n" };
+        text += &describe(entry).to_string();
+    }
+    text + "\n]\n"
 }
 
 fn describe(entry: &Entry) -> Value {

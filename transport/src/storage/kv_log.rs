@@ -55,13 +55,8 @@ impl KvLog {
         let path = dir.join(FILE);
         let (mut cluster, mut records, mut warning) = (None, Vec::new(), None);
         if let Some(bytes) = whole_file::read(&path, FILE_BYTES_MAX)? {
-            let (found, mut rest) = read_header(&path, &bytes)?.unzip();
-            while let Some((record, after)) = rest.and_then(read_record) {
-                records.push(record);
-                rest = Some(after);
-            }
-            let rest = rest.unwrap_or_default();
-            cluster = found.filter(|_| !records.is_empty());
+            let rest;
+            (cluster, records, rest) = parse(&path, &bytes)?;
             if records.is_empty() {
                 let done = damaged::set_aside(dir, FILE, &bytes, "no record is intact")?;
                 warning = Some(format!(
@@ -117,12 +112,8 @@ impl KvLog {
         let frame = frame(&record.encode());
         let mut file = self.file.take();
         if record.is_complete() {
-            let (format, id) = (FORMAT.to_le_bytes(), cluster.0.to_le_bytes());
-            file = Some(whole_file::replace(
-                &self.dir,
-                FILE,
-                &[MAGIC, &format, &id, &frame],
-            )?);
+            let parts = [&header(cluster)[..], &frame];
+            file = Some(whole_file::replace(&self.dir, FILE, &parts)?);
             (self.cluster, self.room) = (Some(cluster), frame.len() + SLACK_BYTES);
         } else {
             let file = file
@@ -135,6 +126,23 @@ impl KvLog {
         (self.file, self.has_failed) = (file, false);
         Ok(())
     }
+}
+
+/// The cluster, the intact records, and the bytes after them.
+type Parsed<'a> = (Option<ClusterId>, Vec<Record>, &'a [u8]);
+
+fn parse<'a>(path: &Path, bytes: &'a [u8]) -> Result<Parsed<'a>, StoreError> {
+    let (cluster, rest) = read_header(path, bytes)?.unzip();
+    let (mut records, mut rest) = (Vec::new(), rest.unwrap_or_default());
+    while let Some((record, after)) = read_record(rest) {
+        records.push(record);
+        rest = after;
+    }
+    Ok((cluster.filter(|_| !records.is_empty()), records, rest))
+}
+
+fn header(cluster: ClusterId) -> Vec<u8> {
+    [MAGIC, &FORMAT.to_le_bytes(), &cluster.0.to_le_bytes()].concat()
 }
 
 /// The cluster and the bytes after the header, or `None` if the header is damaged.
@@ -187,6 +195,30 @@ fn is_unfinished_append(rest: &[u8]) -> bool {
 fn checksum(body: &[u8]) -> [u8; 8] {
     let sum = digest::digest(&digest::SHA256, body);
     *sum.as_ref().first_chunk().expect("SHA-256 has 32 bytes")
+}
+
+/// A log of these record bodies, with valid checksums.
+pub(crate) fn fuzz_file(bodies: &[&[u8]]) -> Vec<u8> {
+    let frames = bodies.iter().flat_map(|body| frame(body));
+    header(ClusterId(7)).into_iter().chain(frames).collect()
+}
+
+/// Returns the records of a log. Checks that they survive being written, and that an interrupted
+/// append loses only its own record.
+pub(crate) fn fuzz(input: &[u8]) -> Vec<Record> {
+    let Ok((_, records, _)) = parse(FILE.as_ref(), input) else {
+        return Vec::new();
+    };
+    let bodies: Vec<_> = records.iter().map(Record::encode).collect();
+    let file = fuzz_file(&Vec::from_iter(bodies.iter().map(Vec::as_slice)));
+    for lost in 0..=bodies.len().min(1) {
+        let parsed = parse(FILE.as_ref(), &file[..file.len() - lost]);
+        let (_, again, rest) = parsed.expect("the current format");
+        let again: Vec<_> = again.iter().map(Record::encode).collect();
+        assert_eq!(again, bodies[..bodies.len() - lost]);
+        assert!(is_unfinished_append(rest));
+    }
+    records
 }
 
 #[cfg(test)]
@@ -256,6 +288,19 @@ mod tests {
             assert!(opened.records.is_empty() && opened.warning.is_some());
             assert!(opened.log.cluster().is_none() && !path.exists());
         }
+    }
+
+    #[test]
+    fn a_record_with_a_key_that_no_node_could_write_is_damaged() {
+        let dir = tempfile::tempdir().unwrap();
+        let (dir, path) = (dir.path(), dir.path().join(FILE));
+        write_log(dir, [vec![1]].into_iter());
+        let mut body = KvLog::open(dir).unwrap().records[0].encode();
+        let key = body.windows(3).position(|it| it == b"key").unwrap();
+        body[key] = b'\n';
+        std::fs::write(&path, fuzz_file(&[&body])).unwrap();
+        let opened = KvLog::open(dir).unwrap();
+        assert!(opened.records.is_empty() && opened.warning.is_some());
     }
 
     #[test]

@@ -79,8 +79,11 @@ impl StoredTags {
         let Some(dir) = &self.dir else {
             return Ok(());
         };
-        let text = serde_json::to_vec_pretty(&self.changes).expect("tags are plain data");
-        whole_file::replace(dir, FILE, &[&text, b"\n"]).map(drop)
+        whole_file::replace(dir, FILE, &[&self.to_bytes(), b"\n"]).map(drop)
+    }
+
+    fn to_bytes(&self) -> Vec<u8> {
+        serde_json::to_vec_pretty(&self.changes).expect("tags are plain data")
     }
 }
 
@@ -92,4 +95,18 @@ pub(crate) fn apply(mut tags: Tags, changes: &Changes) -> Tags {
         };
     }
     tags
+}
+
+/// Returns the tags that a node has with this file. Checks that they survive being written.
+pub(crate) fn fuzz(input: &[u8]) -> Option<Tags> {
+    let stored = |changes| StoredTags {
+        dir: None,
+        configured: [("role".into(), "web".into()), ("zone".into(), "a".into())].into(),
+        changes,
+    };
+    let read = stored(serde_json::from_slice(input).ok()?);
+    let written = stored(Changes::new()).with(&read.changes).to_bytes();
+    let again = stored(serde_json::from_slice(&written).expect("a written file is valid"));
+    assert_eq!(again.tags(), read.tags());
+    Some(read.tags())
 }
