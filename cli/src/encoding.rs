@@ -5,12 +5,15 @@ use std::io::{self, BufRead, BufReader, Cursor, ErrorKind, Read};
 /// Bytes of UTF-8 that are converted at a time.
 const CHUNK_BYTES: usize = 8 << 10;
 
+/// Reads a UTF-16 code unit in one byte order.
+type ReadUnit = fn([u8; 2]) -> u16;
+
 /// Yields the text as UTF-8 without a byte order mark, in constant memory. Input without a UTF-16
 /// mark is passed on unchecked.
 pub(crate) fn to_utf8<'a>(mut input: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
     let mut start = Vec::new();
     input.by_ref().take(3).read_to_end(&mut start)?;
-    let (mark, unit): (_, Option<fn([u8; 2]) -> u16>) = match start[..] {
+    let (mark, unit): (_, Option<ReadUnit>) = match start[..] {
         [0xef, 0xbb, 0xbf] => (3, None),
         [0xff, 0xfe, ..] => (2, Some(u16::from_le_bytes)),
         [0xfe, 0xff, ..] => (2, Some(u16::from_be_bytes)),
@@ -35,7 +38,7 @@ const NOT_UTF_16: &str = "the file is not UTF-8 or valid UTF-16: save it as UTF-
 
 struct Utf16<R> {
     input: R,
-    unit: fn([u8; 2]) -> u16,
+    unit: ReadUnit,
     converted: Cursor<String>,
 }
 

@@ -11,7 +11,7 @@ use super::{WAIT, write};
 fn import(fleet: &Fleet, node: &Node, content: impl AsRef<[u8]>) -> Run {
     write(fleet, "keys.json", content);
     let file = fleet.folder().join("keys.json");
-    node.convoke(&["kv", "import", file.to_str().unwrap()])
+    node.convoke(&["kv", "import", file.to_str().expect("UTF-8")])
 }
 
 /// Pipes `start`, then `repeated` until the command exits. Returns its exit code and stderr, and
@@ -19,11 +19,11 @@ fn import(fleet: &Fleet, node: &Node, content: impl AsRef<[u8]>) -> Run {
 fn import_stream(fleet: &Fleet, start: &str, repeated: &str) -> (Option<i32>, String, usize) {
     let mut command = fleet.command(&["kv", "import", "-"]);
     command.stdin(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.stdout(Stdio::null()).spawn().unwrap();
-    let (mut stdin, start) = (child.stdin.take().unwrap(), start.to_owned());
+    let mut child = command.stdout(Stdio::null()).spawn().expect("it starts");
+    let (mut stdin, start) = (child.stdin.take().expect("piped"), start.to_owned());
     let chunk = repeated.repeat(4096);
     let writer = std::thread::spawn(move || {
-        stdin.write_all(start.as_bytes()).unwrap();
+        stdin.write_all(start.as_bytes()).expect("it reads");
         let mut written = 0;
         while !chunk.is_empty() && written < 64 << 20 && stdin.write_all(chunk.as_bytes()).is_ok() {
             written += chunk.len();
@@ -31,11 +31,18 @@ fn import_stream(fleet: &Fleet, start: &str, repeated: &str) -> (Option<i32>, St
         written
     });
     eventually("the import ends", WAIT, || {
-        child.try_wait().unwrap().ok_or("it is running".to_owned())
+        child
+            .try_wait()
+            .expect("our child")
+            .ok_or("it is running".to_owned())
     });
-    let output = child.wait_with_output().unwrap();
-    let stderr = String::from_utf8(output.stderr).unwrap();
-    (output.status.code(), stderr, writer.join().unwrap())
+    let output = child.wait_with_output().expect("our child");
+    let stderr = String::from_utf8(output.stderr).expect("UTF-8");
+    (
+        output.status.code(),
+        stderr,
+        writer.join().expect("no panic"),
+    )
 }
 
 #[test]
