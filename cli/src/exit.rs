@@ -87,12 +87,20 @@ pub(crate) fn report(result: anyhow::Result<()>) -> ExitCode {
     ExitCode::from(code(&error) as u8)
 }
 
-/// The chain of causes. Only the last may be a report of several lines: the others name files and
-/// arguments, whose line breaks are escaped.
+/// The chain of causes. Only a report of this program may have several lines: contexts and the
+/// errors of libraries name files and arguments, whose line breaks are escaped.
 pub(crate) fn describe(error: &anyhow::Error) -> String {
-    let contexts = error.chain().take(error.chain().count() - 1);
-    let contexts = contexts.map(|context| escape::message(&context.to_string()) + ": ");
-    contexts.collect::<String>() + &error.root_cause().to_string()
+    let (root, text) = (error.root_cause(), error.root_cause().to_string());
+    let is_report = root.is::<Exit>() || error.downcast_ref::<String>() == Some(&text);
+    let mut causes: Vec<_> = error
+        .chain()
+        .map(|cause| escape::message(&cause.to_string()))
+        .collect();
+    if is_report {
+        causes.pop();
+        causes.push(text);
+    }
+    causes.join(": ")
 }
 
 fn code(error: &anyhow::Error) -> Code {

@@ -87,7 +87,7 @@ fn commands_shorten_the_arguments_and_settings_that_they_refuse() {
             assert_ne!(refused.code, Some(0), "{:.20?}", args[0]);
             expect_brief(&refused.stderr);
         }
-        for key in ["node.tags", "handlers.run", "cluster.autoclean"] {
+        for key in ["node.tags", "cluster.static.seeds", "cluster.autoclean"] {
             let refused = config(
                 &["check"],
                 format!("{key} = [{}]", json!(format!("{input}=x"))),
