@@ -6,7 +6,7 @@ use std::io;
 use std::process::ExitCode;
 
 use crate::config::ConfigError;
-use crate::logging;
+use crate::{escape, logging};
 
 /// The exit codes. They are a contract with scripts and service managers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,8 +83,24 @@ pub(crate) fn report(result: anyhow::Result<()>) -> ExitCode {
         true => "cannot write to stdout: ",
         false => "",
     };
-    logging::print_error(&format!("convoke: {of_stdout}{error:#}\n"));
+    logging::print_error(&format!("convoke: {of_stdout}{}\n", describe(&error)));
     ExitCode::from(code(&error) as u8)
+}
+
+/// The chain of causes. Only a report of this program may have several lines: contexts and the
+/// errors of libraries name files and arguments, whose line breaks are escaped.
+pub(crate) fn describe(error: &anyhow::Error) -> String {
+    let (root, text) = (error.root_cause(), error.root_cause().to_string());
+    let is_report = root.is::<Exit>() || error.downcast_ref::<String>() == Some(&text);
+    let mut causes: Vec<_> = error
+        .chain()
+        .map(|cause| escape::message(&cause.to_string()))
+        .collect();
+    if is_report {
+        causes.pop();
+        causes.push(text);
+    }
+    causes.join(": ")
 }
 
 fn code(error: &anyhow::Error) -> Code {

@@ -16,10 +16,14 @@ mod compatibility;
 mod config;
 mod dashboard;
 mod discovery;
+mod encoding;
 mod epmd;
 mod escape;
 mod exit;
+#[doc(hidden)]
+pub mod fuzzing;
 mod handlers;
+mod key_backup;
 mod logging;
 mod metrics;
 mod orphans;
@@ -32,9 +36,6 @@ mod target;
 use std::process::ExitCode;
 
 use clap::Parser;
-
-#[doc(hidden)]
-pub use config::fuzzing;
 
 /// Carries out the command line of this process. The exit code is that of the contract: 0 done,
 /// 1 refused or failed, 2 usage, 3 no node, 4 timed out, 75 a temporary failure at start, 78 a
@@ -50,9 +51,9 @@ pub fn run() -> ExitCode {
         Err(help) if !help.use_stderr() => exit::report(help.print().map_err(Into::into)),
         Err(error) => {
             let error = args::suggest_group(error);
-            // Where its stream is closed, there is nobody left to tell.
-            let _ = error.print();
-            ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(1))
+            let code = u8::try_from(error.exit_code()).unwrap_or(1);
+            args::print_usage_error(error);
+            ExitCode::from(code)
         }
     }
 }

@@ -79,10 +79,13 @@ mod command;
 mod compatibility;
 mod crash_hints;
 pub mod diagnose;
+mod directory;
 pub mod discovery;
 mod driver;
 pub mod error;
 pub mod events;
+#[doc(hidden)]
+pub mod excerpt;
 pub mod faults;
 #[doc(hidden)]
 pub mod file_watch;

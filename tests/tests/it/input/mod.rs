@@ -1,8 +1,10 @@
 //! Configuration, secrets and node addresses in the forms that people and tools write.
 
+mod backups;
 mod environment;
 mod escaping;
 mod files;
+mod hocon;
 mod import;
 mod preflight;
 mod secrets;
