@@ -34,7 +34,9 @@ impl Connector {
         let name = name.context("the URL's host cannot be the name in a certificate")?;
         let mut roots = RootCertStore::empty();
         let trusted = match ca_file {
-            Some(path) => Pem::read(path).and_then(|pem| pem.certificates()).with_context(|| format!("cannot use {}", path.display()))?,
+            Some(path) => Pem::read(path)
+                .and_then(|pem| pem.certificates())
+                .with_context(|| format!("cannot use {}", path.display()))?,
             None => rustls_native_certs::load_native_certs().certs,
         };
         let (usable, unusable) = roots.add_parsable_certificates(trusted.iter().cloned());

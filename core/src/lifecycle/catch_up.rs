@@ -1,5 +1,5 @@
-//! Fetching the member list after admission. It is read from several members, so that a join storm
-//! does not read it all from the seed.
+//! Fetching the member list after admission. A long one is read from other members, so that a join
+//! storm does not read it all from the seed.
 
 use std::time::Duration;
 
@@ -17,6 +17,9 @@ const DELAY_MIN: Duration = Duration::from_millis(25);
 const DELAY_MAX: Duration = Duration::from_millis(500);
 /// Number of consecutive syncs with one member. Each further member costs a handshake.
 const SYNCS_PER_SOURCE: usize = 3;
+/// A list that would fill no more grants than this is first read from the seed, which needs no
+/// handshake.
+const SEED_GRANTS_MAX: usize = 2;
 /// A sync that adds this many members probably ended at a message limit.
 const LARGE_SYNC: usize = RECORDS_MAX / 4;
 /// The time allowed for the first records of a large sync. An earlier retry would fetch them twice,
@@ -158,7 +161,11 @@ impl CatchUp {
             cx.now + delay
         };
         cx.timers.set(Timer::Join, next);
-        let sources = peers.unwrap_or(&self.sources);
+        let is_small = self.goal_size <= cx.config.join_members_max * SEED_GRANTS_MAX;
+        let sources = match is_small && self.syncs == 1 {
+            true => &[],
+            false => peers.unwrap_or(&self.sources),
+        };
         let index = (self.syncs - 1) / SYNCS_PER_SOURCE % sources.len().max(1);
         (self.synced, self.added) = (cx.now, 0);
         sources.get(index).copied().unwrap_or(self.seed.id())

@@ -114,7 +114,7 @@ fn packet(sender: Sender, body: Body) -> VotePacket {
     }
 }
 
-fn packets() -> [VotePacket; 11] {
+fn packets() -> [VotePacket; 12] {
     let pending = Sender {
         confirmed: false,
         pending: true,
