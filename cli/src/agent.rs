@@ -135,6 +135,7 @@ impl Agent {
         let discovery = Arc::new(Discovery::start(&node, settings));
         let details = Arc::new(Details {
             kv_total_bytes_max: Some(settings.services.kv_bytes_max),
+            kv_value_bytes_max: Some(settings.services.value_bytes_max),
             ..details(&node, &data_dir, &discovery, epmd.as_deref())
         });
         let service = Service::new(node.clone(), log, discovery.clone(), epmd.clone(), details);
@@ -331,6 +332,7 @@ pub(crate) fn details(
         epmd: epmd.and_then(Epmd::state),
         warnings: node.warnings().to_vec(),
         kv_total_bytes_max: None,
+        kv_value_bytes_max: None,
     }
 }
 

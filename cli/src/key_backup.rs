@@ -60,6 +60,22 @@ impl Backup {
         Ok(backup)
     }
 
+    /// # Errors
+    /// If a value is longer than the node accepts.
+    pub(crate) fn check_values(&self, bytes_max: usize) -> anyhow::Result<()> {
+        match self
+            .writes
+            .iter()
+            .find(|(_, value)| value.len() > bytes_max)
+        {
+            Some((key, value)) => Err(anyhow!(
+                "the value of {key:?} is too large: {} bytes, and the limit is {bytes_max} (kv.value_bytes_max)",
+                value.len()
+            )),
+            None => Ok(()),
+        }
+    }
+
     fn add(&mut self, entry: KvEntry) -> anyhow::Result<()> {
         if entry.owner.is_some() {
             self.owned += 1;

@@ -256,7 +256,8 @@ fn skip_text(rest: &[u8], line: usize) -> Result<usize, PemError> {
         rest[..*at].last().is_some_and(is_break) || !is_comment && rest[*at..].starts_with(BEGIN)
     };
     let text = &rest[..(0..rest.len()).find(is_end).unwrap_or(rest.len())];
-    let is_binary = |byte: &u8| byte.is_ascii_control() && !byte.is_ascii_whitespace();
+    // The `copy` command of Windows ends a joined file with Ctrl-Z.
+    let is_binary = |it: &u8| it.is_ascii_control() && !it.is_ascii_whitespace() && *it != 0x1a;
     if text.iter().any(is_binary) {
         Err(PemError::Binary(line))
     } else if !is_comment && (split(text, END).is_some() || is_data(text.trim_ascii())) {
@@ -330,10 +331,11 @@ mod tests {
 
     #[test]
     fn every_pair_of_forms_gives_both_blocks() {
-        let forms: [fn(String) -> Vec<u8>; 11] = [
+        let forms: [fn(String) -> Vec<u8>; 12] = [
             String::into_bytes,
             |it| it.trim_end().into(),
             |it| format!("\u{feff}{it}").into(),
+            |it| format!("{it}\x1a").into(),
             |it| it.replace('\n', "\r\n").into(),
             |it| it.replace('\n', "\r").into(),
             |it| it.replace('\n', " ").into(),

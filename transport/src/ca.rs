@@ -217,15 +217,17 @@ impl Authority {
         self.revoke(&certificates, node.as_str())
     }
 
-    /// Revokes the certificate in a PEM file. Returns 0 if it already was revoked, and otherwise 1.
+    /// Revokes the node certificates in a PEM file. Returns how many were not revoked before.
     ///
     /// # Errors
     /// If another CA issued it, or the revocation list cannot be updated.
     pub fn revoke_file(&self, path: &Path) -> Result<usize, CaError> {
-        let chain = PemFile::read("the certificate to revoke", path)?.certificates(64)?;
-        let leaf = chain.iter().position(|der| certified_name(der).is_ok());
-        let leaf = leaf.unwrap_or(0);
-        self.revoke(&chain[leaf..=leaf], &path.display().to_string())
+        let mut all = PemFile::read("the certificate to revoke", path)?.certificates(64)?;
+        match all.iter().any(|der| certified_name(der).is_ok()) {
+            true => all.retain(|der| certified_name(der).is_ok()),
+            false => all.truncate(1),
+        }
+        self.revoke(&all, &path.display().to_string())
     }
 
     fn revoke(&self, certificates: &[CertificateDer<'_>], subject: &str) -> Result<usize, CaError> {

@@ -19,7 +19,7 @@ use super::token::{Token, TokenFile};
 use crate::config::http::{HostName, Http};
 
 /// Headers that show that a loopback connection carries a proxied request.
-const PROXY_HEADERS: [&str; 3] = ["forwarded", "x-forwarded-for", "x-real-ip"];
+pub(super) const PROXY_HEADERS: [&str; 3] = ["forwarded", "x-forwarded-for", "x-real-ip"];
 /// Sent by the dashboard. A browser lets a page add a header to a request for another origin only
 /// after a CORS preflight, which always fails here. So it proves the same origin even behind a
 /// proxy that replaces `Host`.

@@ -125,6 +125,9 @@ pub(crate) struct Details {
     /// The setting `kv.total_bytes_max`. Absent before release 0.1.2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) kv_total_bytes_max: Option<usize>,
+    /// The setting `kv.value_bytes_max`. Absent before release 0.1.2.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) kv_value_bytes_max: Option<usize>,
 }
 
 /// The local node's registration at the `epmd` of its host.

@@ -3,12 +3,15 @@
 use std::sync::Arc;
 
 use axum::Router;
-use axum::http::{HeaderValue, StatusCode, header};
-use axum::middleware::{from_fn_with_state, map_request, map_request_with_state, map_response};
+use axum::extract::Request;
+use axum::http::{HeaderValue, StatusCode, Version, header};
+use axum::middleware::{
+    Next, from_fn, from_fn_with_state, map_request, map_request_with_state, map_response,
+};
 use axum::response::Response;
 use axum::routing::{get, post};
 
-use super::access::{Policy, authorize};
+use super::access::{PROXY_HEADERS, Policy, authorize};
 use super::handlers::{
     cluster, credentials, events, kv, members, messaging, monitoring, node, probes, tags,
 };
@@ -25,7 +28,9 @@ pub(super) fn control(service: Service) -> Router {
 /// The routes of the TCP listener.
 pub(super) fn tcp(service: Service, extra: Router, policy: Policy) -> Router {
     let guard = map_request_with_state(Arc::new(policy), authorize);
-    let guarded = guarded_routes(service.clone(), extra).layer(guard);
+    let guarded = guarded_routes(service.clone(), extra)
+        .layer(guard)
+        .layer(from_fn(relative_links));
     let page = crate::dashboard::routes().method_not_allowed_fallback(wrong_method);
     open_routes(service).merge(page).merge(guarded)
 }
@@ -84,6 +89,25 @@ fn guarded_routes(service: Service, extra: Router) -> Router {
         ))
         .layer(map_request(limits::buffer_body))
         .layer(map_response(restrict_browsers))
+}
+
+/// A reverse proxy may serve the API under a sub-path, so its clients get a relative `Link`. nginx
+/// names itself in no header by default, but sends `Connection` in HTTP/1.0.
+async fn relative_links(request: Request, next: Next) -> Response {
+    let headers = request.headers();
+    let has = |name: &&str| headers.contains_key(*name);
+    let is_nginx = request.version() == Version::HTTP_10 && has(&"connection");
+    let is_proxied = is_nginx || PROXY_HEADERS.iter().any(has);
+    let mut response = next.run(request).await;
+    if let Some(link) = response.headers_mut().get_mut(header::LINK)
+        && let Some(rest) = link
+            .as_bytes()
+            .strip_prefix(b"</v1/")
+            .filter(|_| is_proxied)
+    {
+        *link = HeaderValue::from_bytes(&[b"<", rest].concat()).expect("it is part of a header");
+    }
+    response
 }
 
 /// Responses contain text from peers, which a browser must neither cache nor treat as markup.

@@ -182,6 +182,11 @@ impl Channel {
             Self::Local { .. } => ("localhost".into(), None),
             Self::Remote(remote) => (remote.base.authority(), remote.authorization.clone()),
         };
+        anyhow::ensure!(
+            self.sub_path().is_empty() || is_normalized(request.uri().path()),
+            "a proxy under a sub-path would change a key or name that starts with `/` or has `//`, \
+             `.` or `..` between slashes: send this command to the node directly"
+        );
         *request.uri_mut() = format!("{}{}", self.sub_path(), request.uri()).parse()?;
         let headers = request.headers_mut();
         headers.insert(header::HOST, host.parse()?);
@@ -252,6 +257,12 @@ fn read_timeout(request: &Request) -> Duration {
         true => CHANGE_TIMEOUT,
         false => READ_TIMEOUT,
     }
+}
+
+/// Whether a path survives a proxy that decodes it, merges slashes and resolves dot segments.
+fn is_normalized(path: &str) -> bool {
+    let path = path.replace("%2F", "/").replace("%2E", ".");
+    !path.contains("//") && !path.split('/').any(|part| matches!(part, "." | ".."))
 }
 
 pub(super) fn get(path: &str) -> anyhow::Result<Request> {

@@ -160,6 +160,8 @@ async fn import(client: &Client, path: &Path, out: &mut dyn Write) -> anyhow::Re
         let file = File::open(path).with_context(|| format!("cannot open {shown}"))?;
         Backup::read(file, limit).with_context(|| format!("cannot import {shown}"))?
     };
+    let checked = backup.check_values(node.kv_value_bytes_max.unwrap_or(usize::MAX));
+    checked.context("nothing was imported")?;
     let (total, skipped) = (backup.writes.len(), backup.owned);
     for (done, (key, value)) in backup.writes.into_iter().enumerate() {
         let written = write(client, &key, false, Some(value)).await;

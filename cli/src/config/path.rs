@@ -6,6 +6,8 @@ use super::value::{Caveat, Parse, Raw};
 
 /// Where systemd puts the files of `LoadCredential=`.
 const CREDENTIALS: &str = "CREDENTIALS_DIRECTORY";
+/// The longest path that Linux accepts.
+const BYTES_MAX: usize = 4095;
 
 impl Parse for PathBuf {
     fn expects() -> String {
@@ -14,6 +16,12 @@ impl Parse for PathBuf {
 
     fn parse(raw: &Raw) -> Result<Self, String> {
         let text = String::parse(raw)?;
+        if text.contains('\n') || text.contains("-----BEGIN") {
+            return Err("give the name of a file, not its content".into());
+        }
+        if text.len() > BYTES_MAX {
+            return Err(format!("the limit is {BYTES_MAX} bytes"));
+        }
         let directory = || std::env::var_os(CREDENTIALS).filter(|it| !it.is_empty());
         let expanded = credential(&text).and_then(|name| Some(Path::new(&directory()?).join(name)));
         Ok(expanded.unwrap_or_else(|| expand_home(Path::new(&text))))

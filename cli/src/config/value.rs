@@ -45,6 +45,8 @@ impl Raw {
     /// What was found, for an error.
     pub(crate) fn describe(&self) -> String {
         match self {
+            // It may be a private key.
+            Self::Text(text) | Self::Word(text) if text.contains("-----BEGIN") => "PEM text".into(),
             Self::Text(text) | Self::Word(text) => format!("{:?}", excerpt::value(text)),
             Self::Integer(number) => number.to_string(),
             Self::Boolean(value) => value.to_string(),

@@ -219,7 +219,8 @@ mod tests {
         for (added, now, next) in [
             (LARGE_SYNC - 1, 100, None),
             (LARGE_SYNC, 100, Some(at(200))),
-            (LARGE_SYNC, 900, Some(at(1000))),
+            (LARGE_SYNC, 900, Some(at(1800))),
+            (LARGE_SYNC, 3000, Some(at(4000))),
             (RECORDS_MAX, 100, Some(at(100))),
         ] {
             let mut node = Fixture::new(2);

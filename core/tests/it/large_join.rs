@@ -17,7 +17,7 @@ const ROUND_TRIP: Duration = Duration::from_millis(3);
 fn profile(number: u32) -> Profile {
     let ip = Ipv4Addr::from(0x0a00_0000 + number);
     Profile {
-        name: format!("node@{ip}").parse().unwrap(),
+        name: format!("node@{ip}").parse().expect("a name"),
         life: Life {
             admission: Admission(1),
             incarnation: Incarnation(1),
@@ -84,7 +84,9 @@ fn join(members: u32, byte_time: Duration) -> (Duration, usize) {
     let (mut cluster, mut joiner, me) = (cluster(members), engine(0), contact(0));
     let (mut now, mut idle, mut bytes) = (Instant::ORIGIN, Duration::ZERO, 0);
     let mut replies = VecDeque::<(Instant, Contact, Transmit)>::new();
-    joiner.join(now, Target::Node(contact(1))).unwrap();
+    joiner
+        .join(now, Target::Node(contact(1)))
+        .expect("it is idle");
     while joiner.size() <= members as usize {
         assert!(now < Instant::ORIGIN + Duration::from_secs(30), "it ends");
         let (requests, deadline) = drain(&mut joiner, now);
@@ -104,7 +106,7 @@ fn join(members: u32, byte_time: Duration) -> (Duration, usize) {
                 }
             }
         }
-        let deadline = deadline.unwrap().max(now);
+        let deadline = deadline.expect("a join has a timer").max(now);
         match replies.pop_front_if(|(at, ..)| *at <= deadline) {
             Some((at, from, reply)) => {
                 now = at;

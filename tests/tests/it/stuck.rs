@@ -39,12 +39,17 @@ fn a_node_with_blocked_output_stays_a_member_and_exits_gracefully() {
 fn dropped_lines_are_reported_in_the_status_and_in_the_log() {
     let fleet = Fleet::new();
     let (node, reader) = start_blocked(fleet.launch(1).args(&["--log-format", "json"])).unwrap();
-    // Each reload logs an error that quotes the duplicate tag.
-    let config = format!("node.tags = ['{0}=1', '{0}=2']", "k".repeat(200_000));
+    // Each reload logs an error for each unknown key.
+    let keys = (0..20).map(|n| format!("{}{n} = 1\n", "k".repeat(1000)));
+    let config: String = keys.collect();
     fs::write(fleet.folder().join("convoke.toml"), config).unwrap();
     let is_report = |line: &str| line.contains("log lines: stderr was blocked");
     eventually("the status reports dropped lines", PATIENCE, || {
-        node.reload();
+        for _ in 0..200 {
+            node.reload();
+            // Signals that arrive together count once.
+            std::thread::sleep(Duration::from_millis(3));
+        }
         let status = node.convoke(&["cluster", "status"]).stdout;
         is_report(&status).then_some(()).ok_or(status)
     });

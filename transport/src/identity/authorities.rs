@@ -25,6 +25,8 @@ pub(super) struct Authorities {
     pub(super) certificates: Vec<CertificateDer<'static>>,
     /// The fields of `certificates`.
     pub(super) roots: Vec<Certificate>,
+    /// The CAs whose revocation lists count besides those in a peer's chain.
+    pub(super) known: Vec<Certificate>,
     pub(super) crls: Vec<Crl>,
     pub(super) bindings: Vec<NameBinding>,
 }
@@ -56,6 +58,7 @@ impl Authorities {
             anchors: Vec::new(),
             certificates: Vec::new(),
             roots: Vec::new(),
+            known: Vec::new(),
             crls: Vec::new(),
             bindings: bindings.to_vec(),
         };
@@ -68,9 +71,17 @@ impl Authorities {
             };
             let anchor = webpki::anchor_from_trusted_cert(&der).map_err(invalid)?;
             let root = Certificate::parse(&der).ok_or_else(|| invalid(webpki::Error::BadDer))?;
+            // As a trust anchor, the holder of a node certificate could issue any name.
+            if root.subject != root.issuer && EndEntityCert::try_from(&der).is_ok() && !is_ca(&der)
+            {
+                continue;
+            }
             authorities.anchors.push(anchor.to_owned());
             authorities.roots.push(root);
             authorities.certificates.push(der);
+        }
+        if authorities.anchors.is_empty() {
+            return Err(ca.error("it has no CA certificate: use the certificate of the CA that issues the node certificates"));
         }
         if let Some(file) = crl {
             for block in file.blocks(Kind::Crl, CRLS_MAX)? {
@@ -154,11 +165,11 @@ impl Authorities {
             validity: periods
                 .min_by_key(|period| period.until)
                 .expect("there is a leaf"),
-            revoked: self.is_revoked(&path, authority),
+            revoked: self.is_revoked(&path),
         })
     }
 
-    fn is_revoked(&self, path: &VerifiedPath<'_>, authority: usize) -> bool {
+    fn is_revoked(&self, path: &VerifiedPath<'_>) -> bool {
         let leaf: &webpki::Cert<'_> = path.end_entity();
         let chain = || path.intermediate_certificates().chain([leaf]);
         if !chain().any(|it| self.crls.iter().any(|crl| crl.lists(it.serial()))) {
@@ -166,7 +177,7 @@ impl Authorities {
         }
         let parsed: Option<Vec<_>> = chain().map(|it| Certificate::parse(&it.der())).collect();
         let Some(chain) = parsed else { return true };
-        let issuers = [&chain[..], &self.roots[authority..=authority]].concat();
+        let issuers = [&chain[..], &self.roots, &self.known].concat();
         let is_revoked = |it| self.crls.iter().any(|crl| crl.revokes(it, &issuers));
         chain.iter().any(is_revoked)
     }

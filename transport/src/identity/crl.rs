@@ -1,6 +1,6 @@
 //! Certificate revocation lists: whom they revoke, and why one cannot take effect.
 //!
-//! A certificate is revoked if its issuer has signed a list with its serial number. Distribution
+//! A certificate is revoked if a known CA of its issuer's name has signed a list with its serial number. Distribution
 //! points, dates and key usage do not matter: they say whether a list is complete, which only a
 //! verifier that requires proof of non-revocation needs. A missing or outdated list locks nobody
 //! out, because a late CA would otherwise stop the whole cluster.
@@ -50,11 +50,12 @@ impl Crl {
         matches!(self.list.find_serial(serial), Ok(Some(_)))
     }
 
-    /// Whether the list revokes a certificate whose issuer is among `issuers`.
+    /// Whether the list revokes a certificate. Any of `issuers` with its issuer's name may have
+    /// signed the list, because a CA that has a new key lists its earlier certificates too.
     pub(super) fn revokes(&self, certificate: &Certificate, issuers: &[Certificate]) -> bool {
         self.lists(&certificate.serial)
             && certificate.issuer == self.issuer
-            && (issuers.iter()).any(|it| certificate.is_issued_by(it) && self.is_from(it))
+            && (issuers.iter()).any(|it| self.is_from(it))
     }
 
     /// The signature tells apart CAs of the same name. If its algorithm is unsupported the name

@@ -48,7 +48,7 @@ impl Pki {
         let crl_file = files.crl.as_deref();
         let crl_file = crl_file.map(|it| PemFile::read("the revocation list (security.crl)", it));
         let crl_file = crl_file.transpose()?;
-        let authorities = Arc::new(Authorities::load(&ca_file, crl_file.as_ref(), bindings)?);
+        let mut authorities = Authorities::load(&ca_file, crl_file.as_ref(), bindings)?;
         let cert_file = PemFile::read(CERT_PURPOSE, &files.cert)?;
         let mut chain = cert_file.certificates(CHAIN_MAX)?;
         let key_file = PemFile::read("the private key (security.key)", &files.key)?;
@@ -59,22 +59,25 @@ impl Pki {
         })?;
         let leaf = leaf_index(&chain, &*signer);
         chain[..=leaf].rotate_right(1);
-        let chained = chain_ignoring_time(&authorities, &chain).map_err(|error| {
-            cert_file.error(refusal::explain(&error, &chain, &authorities.roots))
-        })?;
         let own = CertifiedKey::new(chain, signer);
+        let offered = crl_file.iter().flat_map(|it| it.pem.of(Kind::Certificate));
+        let offered = offered.take(AUTHORITIES_MAX).map(|block| &block.der[..]);
+        let intermediates = own.cert[1..].iter().map(AsRef::as_ref);
+        let (issuers, accepted) = authorities.issuers(intermediates.chain(offered).collect());
+        authorities.known = issuers;
+        let chained = chain_ignoring_time(&authorities, &own.cert).map_err(|error| {
+            cert_file.error(refusal::explain(&error, &own.cert, &authorities.roots))
+        })?;
         own.keys_match().map_err(|_| {
             let cert = files.cert.display();
             key_file.error(format!("it does not belong to the certificate in {cert}"))
         })?;
 
-        let mut used = Used::new(&own.cert, &ca_file, &key_file, crl_file.as_ref());
-        let offered = crl_file.iter().flat_map(|it| it.pem.of(Kind::Certificate));
-        let offered = offered.take(AUTHORITIES_MAX).map(|block| &block.der[..]);
-        let intermediates = own.cert[1..].iter().map(AsRef::as_ref);
-        let (issuers, accepted) = authorities.issuers(intermediates.chain(offered).collect());
+        let mut used = Used::new(&own.cert, &key_file, crl_file.as_ref());
         used.0.extend(accepted);
-        let (mut concerns, revoked) = authorities.review_crls(&issuers);
+        used.0
+            .extend(authorities.certificates.iter().map(|it| &it[..]));
+        let (mut concerns, revoked) = authorities.review_crls(&authorities.known);
         let mut all = vec![&ca_file, &cert_file, &key_file];
         all.extend(&crl_file);
         for concern in all.into_iter().filter_map(|file| used.concern(file)) {
@@ -84,7 +87,7 @@ impl Pki {
             }
         }
         Ok(Self {
-            authorities,
+            authorities: Arc::new(authorities),
             own,
             private_keys,
             chained,
@@ -197,12 +200,10 @@ struct Used<'a>(HashSet<&'a [u8]>);
 impl<'a> Used<'a> {
     fn new(
         chain: &'a [CertificateDer<'_>],
-        ca: &'a PemFile<'_>,
         key: &'a PemFile<'_>,
         crl: Option<&'a PemFile<'_>>,
     ) -> Self {
-        let blocks = (ca.pem.of(Kind::Certificate))
-            .chain(key.pem.of(Kind::Key).take(1))
+        let blocks = (key.pem.of(Kind::Key).take(1))
             .chain(crl.into_iter().flat_map(|it| it.pem.of(Kind::Crl)));
         let presented = (0..chain.len()).filter(|at| *at == 0 || is_issuer(chain, *at));
         let presented = presented.map(|at| &chain[at][..]);

@@ -22,9 +22,10 @@ use crate::view::publish::Published;
 use crate::view::{MemberView, View};
 
 /// Time before the first fetch. It doubles after each one that fails.
-const DELAY_MIN: Duration = Duration::from_secs(1);
+const DELAY_MIN: Duration = Duration::from_millis(50);
 const INTERVAL: Duration = Duration::from_secs(3600);
-/// Members that start together spread their fetches over this time for each of them.
+/// Members that start together spread their fetches over this time for each of them. Replacing a
+/// node takes longer, so the first new disk has the record before the last old one is gone.
 const SPREAD_PER_MEMBER: Duration = Duration::from_millis(50);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const SOURCES: usize = 2;

@@ -376,7 +376,7 @@ fn unlisted_absent(view: &View, absent: &Absentees) -> Vec<Obstacle> {
     let unmet: BTreeSet<_> = unmet_voters(view).collect();
     let names = absent.iter().map(|it| &it.name);
     let names = names.filter(|name| view.member(name).is_none() && !unmet.contains(name));
-    let reason = "was reaped but may come back: copy the secret file to it, or remove it with `convoke cluster force-leave`";
+    let reason = "is no longer listed but may come back: copy the secret file to it, or remove it with `convoke cluster force-leave`";
     let reaped = |name| Obstacle {
         reaped: true,
         ..obstacle(name, reason)

@@ -263,3 +263,16 @@ async fn a_damaged_record_is_set_aside_and_fetched_again() {
     assert!(warnings.contains("absent.json.damaged"), "{warnings}");
     world.settle().await;
 }
+
+#[tokio::test]
+async fn the_record_survives_the_quick_replacement_of_every_disk() {
+    let mut world = World::new(4).await;
+    let reaped = world.stop(3, true).await;
+    world.reap(&reaped).await;
+    for _ in 0..3 {
+        let name = world.stop(0, true).await;
+        fs::remove_dir_all(world.data_dir(&name)).unwrap();
+        world.start(&name).await;
+    }
+    world.settle().await;
+}

@@ -34,9 +34,7 @@ pub(super) fn paginate<T>(
         items.truncate(limit);
         let pairs = uri.query().unwrap_or_default().split('&');
         let kept: Vec<_> = pairs.filter(|pair| !pair.starts_with("after")).collect();
-        // A relative reference stays within the sub-path of a reverse proxy.
-        let path = uri.path().rsplit('/').next().unwrap_or_default();
-        let cursor = cursor(&items[limit - 1]);
+        let (path, cursor) = (uri.path(), cursor(&items[limit - 1]));
         let link = format!("<{path}?{}&{cursor}>; rel=\"next\"", kept.join("&")).try_into();
         headers.insert(
             header::LINK,

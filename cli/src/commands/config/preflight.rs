@@ -87,6 +87,10 @@ impl Findings {
                 let is_unread =
                     matches!(&error, CredentialError::File { path, .. } if !is_readable(path));
                 self.add(error.to_string(), !is_unread);
+                if is_unread {
+                    let skipped = "certificates and revocation lists were not checked: run this command where all their files can be read";
+                    self.add(skipped.into(), false);
+                }
             }
         }
     }

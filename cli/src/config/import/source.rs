@@ -52,6 +52,7 @@ impl Source {
         open: Open,
     ) -> Result<(), ConfigError> {
         self.files += 1;
+        let mut was_cookie = false;
         for Entry {
             path,
             raw,
@@ -60,8 +61,17 @@ impl Source {
         } in document.parse(syntax::parse_emqx)?
         {
             let mut path = format!("{prefix}{path}");
+            let follows_cookie = std::mem::replace(&mut was_cookie, is_within(&path, COOKIE));
             if path != INCLUDE && !emqx::is_clustering(&path) {
-                let section = path.split('.').next().unwrap_or_default();
+                let section = match path.split_once('.') {
+                    Some((section, _)) => section,
+                    // A comma or a line break may have split the cookie.
+                    None if follows_cookie => {
+                        was_cookie = true;
+                        "other"
+                    }
+                    None => &path,
+                };
                 *self.other_sections.entry(section.to_owned()).or_default() += 1;
                 continue;
             }
@@ -146,7 +156,7 @@ fn has_cookie(raw: &Raw, in_list: bool) -> bool {
     }
     let text = raw.text().unwrap_or_default();
     let mut words = text.split(|c: char| c.is_whitespace() || ",;{}=:\"'".contains(c));
-    words.any(|word| (word == "cookie" || word == COOKIE) && (in_list || word != text))
+    words.any(|word| (word == "cookie" || word.ends_with(COOKIE)) && (in_list || word != text))
 }
 
 /// Unwraps `required(...)` and `file(...)`.

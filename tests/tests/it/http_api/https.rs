@@ -202,7 +202,7 @@ fn config_check_reports_what_a_start_refuses_or_warns_of() {
         path
     };
     let cut = file("cut", &read(&good.certificate)[..200]);
-    let section = |label| format!("-----BEGIN {label}-----\nAAAA\n-----END {label}-----\n");
+    let section = |label| format!("-----BEGIN {label}-----\nMAA=\n-----END {label}-----\n");
     let [bad_cert, bad_key, encrypted] = ["CERTIFICATE", "PRIVATE KEY", "ENCRYPTED PRIVATE KEY"]
         .map(|label| file(label, &section(label)));
     let (cert, key, missing) = (&*good.certificate, &*good.key, Path::new("missing"));

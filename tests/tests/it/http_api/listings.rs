@@ -50,7 +50,7 @@ fn pages_cover_every_entry_once() {
             assert_eq!(page.header("x-total-count"), Some("5"));
             assert_eq!(list(&page.json()).len(), limit.min(5 - found.len()));
             found.extend_from_slice(list(&page.json()));
-            next = page.next_page(&path);
+            next = (page.header("link")).map(|link| link.split(['<', '>']).nth(1).unwrap().into());
         }
         assert_eq!(found, list(&all));
     }

@@ -113,6 +113,13 @@ fn streams_and_commands_work_with_tls_on_both_sides() {
     convoke(&["health", "--wait", "50s"]);
     convoke(&["kv", "put", "app/mode", "active"]);
     assert_eq!(convoke(&["kv", "get", "app/mode"]).trim(), "active");
+    for key in ["/app/mode", "app//mode", "x/../app/mode"] {
+        let mut command = fleet.command(&["--url", &nginx.url, "--ca-file", text(&ca)]);
+        let refused = run(command
+            .args(["kv", "delete", key])
+            .env("CONVOKE_TOKEN", &token));
+        refused.expect_code(1).expect_complaint(&["directly"]);
+    }
     assert!(convoke(&["query", "ping"]).contains(&peer.name));
     convoke(&["stop"]);
     assert_eq!(node.wait_until_ended(DEADLINE), Some(0));

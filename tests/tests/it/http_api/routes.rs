@@ -139,7 +139,9 @@ fn members_are_filtered_and_paged() {
                 page.header("x-total-count").unwrap().parse(),
                 Ok(expected.len())
             );
-            next = page.next_page("/v1/members");
+            next = page
+                .header("link")
+                .map(|link| link.split(['<', '>']).nth(1).unwrap().into());
         }
         assert_eq!(next, None);
     }

@@ -142,3 +142,14 @@ fn reading_stops_at_the_first_limit() {
     }
     assert_eq!(node.convoke(&["kv", "list"]).expect_code(0).stdout, "");
 }
+
+#[test]
+fn a_value_above_the_limit_of_the_node_stops_the_import_before_any_write() {
+    let fleet = Fleet::new();
+    let node = fleet.start(1);
+    let keys = json!([{"key": "first", "value": "1"}, {"key": "big", "value": "x".repeat(70_000)}]);
+    import(&fleet, &node, keys.to_string())
+        .expect_code(1)
+        .expect_complaint(&["big", "kv.value_bytes_max"]);
+    node.convoke(&["kv", "get", "first"]).expect_code(1);
+}

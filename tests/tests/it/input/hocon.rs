@@ -33,6 +33,8 @@ fn fields_are_separated_by_spaces_commas_or_line_breaks() {
         "cluster { name = \"sh\"op include \"absent.conf\" autoheal = false }",
         "cluster { name = \"\"\"~\n  shop~\"\"\" autoheal = false }",
         r#"{"cluster": {"name": "shop", "autoheal": false}}"#,
+        "node.cookie = abc,do-not-print=x\ncluster.name = shop\ncluster.autoheal = off",
+        "node.cookie =\n  do-not-print=\ncluster.name = shop\ncluster.autoheal = off",
         "cluster.name = shop#comment\ncluster.autoheal = off\nnode.cookie = do-not-print==",
         "cluster.name = shop\ncluster.autoheal = off\nnode.cookie = [a \"b,do-not-print=c",
     ];
@@ -122,6 +124,10 @@ fn a_value_that_cannot_be_converted_is_listed_and_never_replaced() {
 #[test]
 fn unclear_files_are_refused_with_a_position_and_without_the_cookie() {
     for (text, complaint) in [
+        (
+            "cluster.name = shopnode.cookie=do-not-print",
+            "cluster.name",
+        ),
         (
             "cluster.name = my shop",
             "1:16: cluster.name: the value has several parts",

@@ -37,6 +37,16 @@ fn each_unusable_file_is_named_with_its_fix_and_never_quoted() {
         refused.expect_code(78).expect_complaint(&[words]);
         assert!(!refused.stderr.contains(key.lines().nth(1).unwrap()));
     }
+    let pasted = in_pki_mode(&fleet, 1, "ca").env("CONVOKE_SECURITY_KEY", &key);
+    let refused = pasted.run_to_end();
+    refused
+        .expect_code(78)
+        .expect_complaint(&["not its content"]);
+    assert!(!refused.stderr.contains(&key.lines().nth(1).unwrap()[..20]));
+    let both = [&name, "b@h"].map(|node| read(path(&format!("{node}.pem"))));
+    replace(&path("both.pem"), both.concat());
+    let revoked = convoke(&fleet, "ca revoke --dir ca --cert both.pem");
+    assert!(revoked.contains("2 certificates"), "{revoked}");
     fleet
         .convoke(&["ca", "init", "--dir", "ca"])
         .expect_code(1)

@@ -150,7 +150,7 @@ fn reaped_members_are_named_across_restarts_until_they_are_removed() {
     Node::wait_until_voters(&nodes[..3]);
     let rotated = nodes[0].convoke(&["secret", "rotate"]);
     for name in [&stopped, &killed] {
-        let line = format!("Locked out: {name} was reaped");
+        let line = format!("Locked out: {name} is no longer listed");
         assert!(rotated.expect_code(0).stdout.contains(&line), "{rotated:?}");
     }
 

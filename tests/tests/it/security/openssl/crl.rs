@@ -129,3 +129,23 @@ fn a_list_that_cannot_take_effect_is_reported_until_it_is_corrected() {
     }
     assert_eq!(metric(&member, "connections_revoked_total"), 0.0);
 }
+
+#[test]
+fn a_list_from_the_new_key_of_a_ca_applies_to_its_earlier_certificates() {
+    let script = r#"mkdir next; issue next/sibling ca/ca "$ec" basicConstraints=CA:TRUE
+        { list $peer next/sibling; cat next/sibling.pem; } > new; mv new ca/crl.pem"#;
+    expect_cut_off("sibling", script);
+}
+
+#[test]
+fn a_node_certificate_in_the_ca_file_issues_no_names() {
+    let (fleet, change) = prepare("middle");
+    let own = fleet.name(1);
+    change(
+        &fleet,
+        &format!(r#"cat {own}.pem >> ca/ca.pem; node $peer {own} "$ec""#),
+    );
+    check(&in_pki_mode(&fleet, 1, "ca")).expect_code(0);
+    let forged = without_crl(&fleet, 2).run_to_end();
+    forged.expect_code(78).expect_complaint(&["security.cert"]);
+}
