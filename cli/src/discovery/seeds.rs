@@ -176,7 +176,7 @@ impl Seeds {
         };
         let one_is_gone = |view: &View| members.iter().any(|seed| is_gone(view, seed));
         if self.node.wait_for(one_is_gone).await.is_none() {
-            pending().await
+            pending::<()>().await;
         }
     }
 
