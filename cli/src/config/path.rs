@@ -16,7 +16,7 @@ impl Parse for PathBuf {
 
     fn parse(raw: &Raw) -> Result<Self, String> {
         let text = String::parse(raw)?;
-        if text.contains('\n') || text.contains("-----BEGIN") {
+        if text.contains("-----BEGIN") {
             return Err("give the name of a file, not its content".into());
         }
         if text.len() > BYTES_MAX {

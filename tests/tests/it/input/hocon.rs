@@ -126,7 +126,7 @@ fn unclear_files_are_refused_with_a_position_and_without_the_cookie() {
     for (text, complaint) in [
         (
             "cluster.name = shopnode.cookie=do-not-print",
-            "cluster.name",
+            "1:16: cluster.name",
         ),
         (
             "cluster.name = my shop",
