@@ -21,6 +21,7 @@ pub(super) struct Agents {
     running: HashSet<usize>,
     /// Agents that were stopped at some time and that others may still rightly declare failed.
     excused: HashSet<usize>,
+    failures: u64,
     false_failures: u64,
     read_at: Instant,
 }
@@ -39,6 +40,7 @@ impl Agents {
             members: BTreeMap::new(),
             running: HashSet::new(),
             excused: HashSet::new(),
+            failures: 0,
             false_failures: 0,
             read_at: Instant::now(),
         }
@@ -47,6 +49,11 @@ impl Agents {
     /// The numbers of the running agents, in order.
     pub(super) fn numbers(&self) -> Vec<usize> {
         self.members.keys().copied().collect()
+    }
+
+    /// All failure events so far, summed over all agents.
+    pub(super) fn failures(&self) -> u64 {
+        self.failures
     }
 
     /// Failure events about agents that were running, summed over all agents, since the last call.
@@ -109,6 +116,7 @@ impl Agents {
                     Status::Failed | Status::Gone => view.remove(&other),
                 };
                 let is_false = status == Status::Failed && !self.excused.contains(&other);
+                self.failures += u64::from(status == Status::Failed);
                 self.false_failures += u64::from(is_false);
             }
         }

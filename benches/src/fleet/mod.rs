@@ -9,6 +9,7 @@ mod phases;
 
 use std::fs;
 use std::mem::ManuallyDrop;
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -45,6 +46,9 @@ struct Args {
     /// Minimum time between two starts in the boot, in milliseconds
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=60_000))]
     pace: u64,
+    /// Agents that the restart phase stops at once [default: an eighth of the fleet]
+    #[arg(long)]
+    wave: Option<NonZeroUsize>,
     /// Seconds after which the watchdog ends a fleet
     #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     deadline: u64,
@@ -75,7 +79,7 @@ pub fn main() -> anyhow::Result<()> {
             );
             // The kernel ends all agents at once with this process. One by one, they would start a storm.
             let mut agents = ManuallyDrop::new(Agents::new(launcher));
-            phases::run(&mut agents, nodes, pace, &args.phases, duration)
+            phases::run(&mut agents, nodes, pace, args.wave, &args.phases, duration)
         },
     );
     for kind in &args.subjects {

@@ -1,5 +1,6 @@
 //! What is done to a fleet, and the figures that each phase yields.
 
+use std::num::NonZeroUsize;
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
@@ -12,7 +13,7 @@ use crate::harness::namespace::report;
 
 /// Agents that are killed one after another; the median time is reported.
 const KILLS: usize = 5;
-/// A rolling restart replaces the fleet in this many waves.
+/// By default, a rolling restart replaces the fleet in this many waves.
 const WAVES: usize = 8;
 /// Time between two replacements under churn.
 const CHURN_INTERVAL: Duration = Duration::from_secs(1);
@@ -33,7 +34,7 @@ pub(super) enum Phase {
     Kill,
     /// SIGSTOP, until no agent lists the victim
     Freeze,
-    /// Every agent but the seed leaves gracefully and restarts, an eighth at a time
+    /// Every agent but the seed leaves gracefully and restarts, one wave at a time
     Restart,
     /// Every second, one agent leaves gracefully and a new one joins
     Churn,
@@ -45,6 +46,7 @@ pub(super) fn run(
     agents: &mut Agents,
     nodes: usize,
     pace: Duration,
+    wave: Option<NonZeroUsize>,
     phases: &[Phase],
     duration: Duration,
 ) -> anyhow::Result<()> {
@@ -76,7 +78,13 @@ pub(super) fn run(
             }
             Phase::Kill => detect("`kill -9`", agents, Signal::KILL, KILLS)?,
             Phase::Freeze => detect("Frozen process", agents, Signal::STOP, 1)?,
-            Phase::Restart => total("Rolling restart", agents, restart)?,
+            Phase::Restart => {
+                let wave = wave.map_or(nodes.div_ceil(WAVES), NonZeroUsize::get);
+                let before = agents.failures();
+                total("Rolling restart", agents, |agents| restart(agents, wave))?;
+                let failures = (agents.failures() - before) as f64;
+                report("Rolling restart: failure events", "", failures);
+            }
             Phase::Churn => Cost::of(|| churn(agents, duration))?.report_rate("Churn", nodes),
             Phase::Starve => {
                 report_false_failures("After the boot", agents);
@@ -150,9 +158,9 @@ fn detect(name: &str, agents: &mut Agents, signal: Signal, count: usize) -> anyh
     Ok(())
 }
 
-fn restart(agents: &mut Agents) -> anyhow::Result<()> {
+fn restart(agents: &mut Agents, wave: usize) -> anyhow::Result<()> {
     let numbers = agents.numbers();
-    for wave in numbers[1..].chunks(numbers.len().div_ceil(WAVES)) {
+    for wave in numbers[1..].chunks(wave) {
         let stopping = wave.iter().map(|&number| agents.stop(number, Signal::INT));
         for mut agent in stopping.collect::<Result<Vec<_>, _>>()? {
             agent.wait()?;
