@@ -27,7 +27,12 @@ fn main() -> Result<(), Box<dyn Error>> {
         let trace = chaos::run(&Schedule::draw(seed)).trace;
         write!(out, "chaos {seed} {trace:016x}")?;
         for rule in [Rule::Voting, Rule::MemberCount] {
-            for trial in [quorum::partitions, quorum::replacements, quorum::operations] {
+            for trial in [
+                quorum::partitions,
+                quorum::replacements,
+                quorum::operations,
+                |seed, _| quorum::elections(seed, None),
+            ] {
                 write!(out, " {:016x}", trial(seed, rule).trace)?;
             }
         }

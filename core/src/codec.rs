@@ -30,7 +30,7 @@ use crate::message::{
     Refutations, Rumor, Summaries,
 };
 use crate::name::NodeId;
-use crate::voting::VotePacket;
+use crate::voting::{Handover, VotePacket};
 
 /// The version of the wire format. Packets with any other version are rejected.
 pub const WIRE_VERSION: u8 = 1;
@@ -134,9 +134,11 @@ pub fn decode(bytes: &[u8]) -> Result<Packet, DecodeError> {
 pub fn encode_vote(packet: &VotePacket) -> Vec<u8> {
     let mut out = Vec::with_capacity(64);
     put_header(packet.cluster, Fingerprint::default(), &mut out);
-    match packet.disks.is_empty() {
-        true => put(kind::VOTE, &packet.vote, &mut out),
-        false => put(kind::VOTE, &(&packet.vote, &packet.disks), &mut out),
+    let (vote, disks) = (&packet.vote, &packet.disks);
+    match &packet.handover {
+        Some(handover) => put(kind::VOTE, &(vote, disks, handover), &mut out),
+        None if disks.is_empty() => put(kind::VOTE, vote, &mut out),
+        None => put(kind::VOTE, &(vote, disks), &mut out),
     }
     out
 }
@@ -155,11 +157,13 @@ pub fn decode_vote(bytes: &[u8]) -> Result<Option<VotePacket>, DecodeError> {
         let mut reader = Reader { rest };
         let vote = reader.take()?;
         // The reports are optional, and a vote counts whatever follows it.
-        let disks = reader.take().unwrap_or_default();
+        let disks = reader.take().ok();
+        let handover = disks.as_ref().and_then(|_| reader.take().ok());
         Ok(VotePacket {
             cluster,
             vote,
-            disks,
+            disks: disks.unwrap_or_default(),
+            handover: handover.filter(Handover::is_plausible),
         })
     });
     packet.map(Some).map_err(|fault| fault.of(kind::VOTE))

@@ -9,6 +9,7 @@ mod cluster;
 mod detection;
 mod dials;
 mod dispatch;
+mod elections;
 #[cfg(feature = "sim")]
 mod inspect;
 mod merge;

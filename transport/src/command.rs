@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use convoke_core::output::{ForceLeaveError, JoinError, LeaveError, TagsError};
-use convoke_core::voting::{Bootstrap, Removal};
+use convoke_core::voting::{Bootstrap, ElectionError, ElectionName, Removal};
 use convoke_core::{ClusterId, Departure, NodeName, Target};
 use tokio::sync::oneshot;
 
@@ -34,6 +34,12 @@ pub(crate) enum Command {
     SetAutoclean(Option<Duration>, Reply<()>),
     /// Replace the bootstrap condition.
     SetBootstrap(Bootstrap, Reply<()>),
+    /// Campaign in an election, for a lease of this length.
+    Campaign(ElectionName, Duration, Reply<Result<(), ElectionError>>),
+    /// End a campaign, and release its lease or leave it to expire.
+    EndCampaign(ElectionName, bool, Reply<()>),
+    /// Keep the leaders current for this long.
+    ObserveElections(Duration),
     /// Advertise another gossip address.
     SetAddress(SocketAddr),
     /// Announce whether this node holds keys.

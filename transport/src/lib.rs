@@ -82,6 +82,7 @@ pub mod diagnose;
 mod directory;
 pub mod discovery;
 mod driver;
+pub mod elections;
 pub mod error;
 pub mod events;
 #[doc(hidden)]

@@ -7,6 +7,7 @@ mod bind;
 mod check;
 mod credentials;
 pub(crate) mod discovery;
+mod elections;
 mod lifecycle;
 mod messaging;
 mod monitor;
@@ -31,6 +32,7 @@ use tokio::time::timeout;
 use crate::Removal;
 use crate::command::{Command, Reply};
 use crate::diagnose::{self, Diagnosis};
+use crate::elections::Loss;
 use crate::error::{
     ForceLeaveError, JoinError, LeaveError, RpcError, StartError, StoreError, TagsError,
 };
@@ -59,6 +61,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 /// | Join or leave a cluster | [`discover`](Node::discover), [`join`](Node::join), [`leave`](Node::leave), [`force_leave`](Node::force_leave) |
 /// | Read the membership | [`view`](Node::view), [`wait_for`](Node::wait_for), [`subscribe`](Node::subscribe) |
 /// | Share data | [`kv`](Node::kv), [`update_tags`](Node::update_tags), [`send_event`](Node::send_event), [`query`](Node::query), [`call`](Node::call) |
+/// | Run something on one node | [`campaign`](Node::campaign), [`leader`](Node::leader), [`observe_elections`](Node::observe_elections) |
 /// | Check the node | [`ready`](Node::ready), [`health`](Node::health), [`storage_problem`](Node::storage_problem), [`stats`](Node::stats) |
 /// | Investigate a failure | [`why`](Node::why), [`diagnose`](Node::diagnose), [`seed_failures`](Node::seed_failures) |
 /// | Stop the node | [`shutdown`](Node::shutdown), [`halt`](Node::halt), [`abort`](Node::abort) |
@@ -223,7 +226,7 @@ impl Node {
     /// [`Node::shutdown`] instead.
     ///
     /// The node keeps its copy of the cluster-wide keys, and first waits up to 3 s for a member to
-    /// have its latest writes.
+    /// have its latest writes. Before that, it ends its campaigns as [`Node::drain`] does.
     ///
     /// Dropping the future does not stop the leave.
     ///
@@ -480,9 +483,15 @@ impl Node {
         let (reply, outcome) = oneshot::channel();
         let (command, started) = (Input::Command(command(reply)), &self.0.started);
         let (shared, services) = (started.shared.clone(), started.services.clone());
+        let is_leave = matches!(command, Input::Command(Command::Leave(..)));
+        let campaigns = is_leave.then(|| started.campaigns.clone());
         started.shared.tasks.spawn(async move {
+            if let Some(campaigns) = &campaigns {
+                campaigns.recall(Loss::Leaving).await;
+            }
             services.before_change().await;
             shared.submit(command).await;
+            campaigns.inspect(|campaigns| campaigns.reopen());
         });
         answer_or_end(outcome, self.closed()).await
     }

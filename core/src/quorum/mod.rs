@@ -28,7 +28,7 @@ use crate::message::Contact;
 use crate::name::NodeId;
 use crate::output::{Downed, Event};
 use crate::partition::Reachability;
-use crate::voting::{Election, Fleet, NoQuorum, Outcome, QuorumStatus, VotePacket};
+use crate::voting::{Election, Elections, Fleet, NoQuorum, Outcome, QuorumStatus, VotePacket};
 use census::Rule;
 use downing::Downing;
 use guard::Guard;
@@ -252,6 +252,10 @@ impl Quorum {
 
     pub(crate) fn poll_vote(&mut self) -> Option<(Contact, VotePacket)> {
         self.election.as_mut()?.poll()
+    }
+
+    pub(crate) fn poll_elections(&mut self, me: NodeId) -> Option<Elections> {
+        self.election.as_mut()?.poll_elections(me)
     }
 
     /// Applies the split-brain policy if votes decide.

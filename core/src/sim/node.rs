@@ -14,7 +14,7 @@ use crate::message::Contact;
 use crate::name::{NodeId, NodeName};
 use crate::output::{Class, Event, Signal, Target};
 use crate::time::Instant;
-use crate::voting::{Bootstrap, VoteRecord};
+use crate::voting::{Bootstrap, Elections, VoteRecord};
 
 /// The default size of a socket's receive buffer, in packets. It approximates Linux, which grants
 /// up to twice 212,992 bytes and counts 768 bytes for a small packet.
@@ -77,6 +77,8 @@ pub struct Node<P: Protocol> {
 pub struct Process<P: Protocol> {
     /// The state machine.
     pub engine: P,
+    /// What it last reported about elections.
+    pub elections: Elections,
     pub(super) life: Life,
     /// At which life its member began, for those protocols that order them.
     pub(super) born: Option<Standing>,
@@ -250,6 +252,7 @@ impl<P: Protocol> Node<P> {
         let born = engine.standing_of(self.name.id());
         self.process = Some(Process {
             born,
+            elections: Elections::default(),
             engine,
             life: Life(self.lives),
             stopped: Stopped::No,

@@ -14,6 +14,7 @@ use std::time::Duration;
 use super::carriage::{Dial, Flight};
 use super::check::Checks;
 use super::connection::Connections;
+use super::elections::Term;
 use super::hint::Hint;
 use super::knock::Knock;
 use super::ledger::Ledger;
@@ -41,6 +42,8 @@ pub struct World<P: Protocol> {
     /// Whether engines that start from now on use voting. Otherwise they count members, like
     /// release 0.1.0. Default `true`.
     pub voting: bool,
+    /// Who has led an election, in the order of the grants.
+    pub terms: Vec<Term>,
     /// The network model.
     pub network: Network,
     /// The CPU model. By default, processing takes no time.
@@ -175,6 +178,7 @@ impl<P: Protocol> World<P> {
         Self {
             config,
             voting: true,
+            terms: Vec::new(),
             network: Network::new(rng.u64(..)),
             machine: Machine::default(),
             socket_packets_max: SOCKET_PACKETS_MAX,
@@ -684,6 +688,7 @@ impl<P: Protocol> World<P> {
             }
         }
         self.drain_votes(number);
+        self.note_elections(number);
         if self.checks {
             self.check(number);
         }

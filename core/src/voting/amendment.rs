@@ -46,6 +46,10 @@ impl Amendment {
         (amendment.added.len() * 2 < set.voters.len()).then_some(amendment)
     }
 
+    pub(super) fn is_chosen(&self) -> bool {
+        self.ballot.is_none()
+    }
+
     /// The full message. `None` if the sender assumed another `base`.
     pub(super) fn apply(&self, base: &VoterSet) -> Option<Body> {
         if self.added.len().max(self.dropped.len()) > VOTERS_MAX {

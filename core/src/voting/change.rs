@@ -38,7 +38,13 @@ impl Change<'_> {
             Some(set) if fleet.rank(Some(set)) > 0 => set.keep_oldest,
             _ => policy == SplitBrain::KeepOldest,
         };
-        let version = self.record.version().found(fleet.now, random).next();
+        // The fencing tokens of a node that granted leases alone depend on its founding time.
+        let version = match self.record.version() {
+            version if version.founded.is_some() && self.record.ledger().has_tokens() => {
+                version.next()
+            }
+            version => version.found(fleet.now, random).next(),
+        };
         let version = self
             .rival
             .map_or(version, |rival| version.outranking(rival));

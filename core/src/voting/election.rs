@@ -3,6 +3,7 @@
 
 mod departures;
 mod histories;
+mod leases;
 mod paxos;
 
 use std::collections::BTreeSet;
@@ -31,6 +32,7 @@ use crate::members::Roster;
 use crate::message::Contact;
 use crate::name::NodeId;
 use crate::time::Instant;
+use leases::Leases;
 
 #[derive(Debug)]
 pub(crate) struct Election {
@@ -57,6 +59,7 @@ pub(crate) struct Election {
     resigning: bool,
     /// Until when a node that was granted a join may still appear.
     joiner_due: Instant,
+    leases: Leases,
 }
 
 /// Where this node's side stands.
@@ -94,16 +97,22 @@ impl Election {
         is_new: bool,
         seed: u64,
     ) -> Self {
-        let has_voted =
-            |record: &VoteRecord| record.promised().round > 0 || record.version().epoch > 0;
+        let has_voted = |record: &VoteRecord| {
+            record.promised().round > 0
+                || record.version().epoch > 0
+                || record.ledger().has_tokens()
+        };
         let mut blank = VoteRecord::new(fleet.local.life.incarnation, Basis::Bootstrap);
         if !is_new {
             // The data directory was last written by a release without voting.
             blank.suspend(1);
         }
-        let record = stored.filter(|record| !is_new || has_voted(record));
+        let record = stored
+            .filter(|record| !is_new || has_voted(record))
+            .unwrap_or(blank);
         let mut election = Self {
-            record: record.unwrap_or(blank),
+            leases: Leases::new(fleet.now, record.ledger()),
+            record,
             bootstrap: bootstrap.normalized(),
             rng: fastrand::Rng::with_seed(seed),
             tally: Tally::default(),
@@ -127,6 +136,8 @@ impl Election {
             true => election.on_alone(fleet),
             false => election.on_basis_changed(fleet),
         }
+        election.leases.may_stand_alone =
+            is_new && suffices && election.bootstrap != Bootstrap::Alone;
         election
     }
 
@@ -225,6 +236,7 @@ impl Election {
             self.proposer.deadline(),
             self.removals.deadline(),
             self.query_at(),
+            self.leases.deadline(),
         ];
         others.into_iter().flatten().min()
     }
@@ -271,6 +283,7 @@ impl Election {
 
     fn restart(&mut self, fleet: Fleet<'_>, basis: Basis, confirmed: bool) {
         self.record = VoteRecord::new(fleet.local.life.incarnation, basis);
+        self.forget_leases();
         self.non_voting.clear();
         (self.rival, self.removals, self.leaving) = Default::default();
         (self.outcome.confirmed, self.resigning) = (confirmed, false);
@@ -385,6 +398,7 @@ impl Election {
 
     /// Periodic work; sends nothing once the neighbours agree.
     pub(crate) fn on_sweep(&mut self, fleet: Fleet<'_>, neighbours: Option<&[NodeId]>) {
+        self.store_ledger_if_changed();
         if self.disks.merge(fleet, &Default::default()) {
             self.on_disks_changed(fleet);
         }
@@ -402,11 +416,17 @@ impl Election {
 
     /// Delivers the node's messages to itself, and updates the outcome.
     pub(crate) fn settle(&mut self, fleet: Fleet<'_>) {
-        while let Some((me, packet)) = self.outbox.pop_own(fleet.me()) {
-            self.on_vote(fleet, &me, packet);
+        loop {
+            while let Some((me, packet)) = self.outbox.pop_own(fleet.me()) {
+                self.on_vote(fleet, &me, packet);
+            }
+            self.removals.expire(fleet.now);
+            self.count(fleet);
+            self.settle_leases(fleet);
+            if !self.outbox.has_own(fleet.me()) {
+                break;
+            }
         }
-        self.removals.expire(fleet.now);
-        self.count(fleet);
         self.outcome.hand_over = self.hand_over(fleet);
     }
 
@@ -478,7 +498,8 @@ impl Election {
             return;
         }
         let (Vote { sender, body }, before) = (packet.vote, self.record.version());
-        self.on_version(fleet, from, sender, &body);
+        let handover = packet.handover.as_ref();
+        self.on_version(fleet, from, sender, &body, handover);
         if let Body::Chosen(set) = &body
             && is_from_proposer
             && self.record.version() != before
@@ -499,7 +520,11 @@ impl Election {
                 self.spread.on_agreed(from.id());
             }
         }
+        if agrees && matches!(body, Body::Accepted(_)) && self.proposer.is_attempting() {
+            self.inherit_leases(fleet, handover);
+        }
         let reply = match body {
+            Body::Lease(message) => self.on_lease(fleet, from, sender, *message),
             Body::Query(nonce) => Some(Body::Status(Some(nonce))),
             Body::Fetch => self.offer(sender).map(Body::Chosen),
             Body::Status(_) => None,
@@ -557,7 +582,8 @@ impl Election {
             self.spread.announce(fleet.now);
         }
         self.outbox.drop_held();
-        self.outbox.on_record_changed();
+        let revision = self.outbox.on_record_changed();
+        self.on_grantors_changed(fleet, revision);
         self.review_soon(
             fleet,
             leaving || self.resigning || !self.removals.is_empty(),
@@ -574,7 +600,7 @@ impl Election {
             removals: &self.removals,
             rival: self.rival,
             resigning: self.resigning,
-            renewing: self.renewal != Renewal::Unneeded,
+            renewing: self.renewal != Renewal::Unneeded || self.leases.needs_vote,
         }
     }
 
@@ -607,12 +633,14 @@ impl Election {
     fn reply(&mut self, fleet: Fleet<'_>, to: &Contact, body: Body) {
         if self.non_voting.is_empty() {
             let sender = self.sender(fleet);
+            let handover = body.hands_over().then(|| self.handover(fleet));
             self.outbox.push(
                 to.clone(),
                 VotePacket {
                     cluster: fleet.cluster,
                     vote: Vote { sender, body },
                     disks: self.disks.reports().clone(),
+                    handover,
                 },
             );
         }

@@ -71,7 +71,8 @@ impl Fleet<'_> {
         member.is_some_and(|member| &*member.profile.version == "0.1.1")
     }
 
-    pub(super) fn reads_amendments(&self, id: NodeId) -> bool {
+    /// Whether a member understands the messages that version 0.1.2 added.
+    pub(super) fn is_current(&self, id: NodeId) -> bool {
         let member = self.roster.member(id);
         member.is_some_and(|member| is_current_release(&member.profile.version))
     }

@@ -111,6 +111,7 @@ fn packet(sender: Sender, body: Body) -> VotePacket {
         cluster: ClusterTag(0xa1b2_c3d4),
         vote: Vote { sender, body },
         disks: Default::default(),
+        handover: None,
     }
 }
 

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::amendment::Amendment;
 use super::disks::DiskReports;
+use super::lease::{Handover, LeaseMessage};
 use super::record::{Ballot, Proposal};
 use super::voters::{Version, VoterSet};
 use crate::message::ClusterTag;
@@ -19,6 +20,8 @@ pub struct VotePacket {
     pub(crate) vote: Vote,
     /// Follows the vote unless it is empty. Version 0.1.1 ignores it.
     pub(crate) disks: DiskReports,
+    /// Follows the reports in an acceptance and with a chosen set. Version 0.1.1 ignores it.
+    pub(crate) handover: Option<Handover>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,6 +61,24 @@ pub(super) enum Body {
     Rejected(Ballot),
     /// Only for members of 0.1.2 and later.
     Amended(Box<Amendment>),
+    /// Only for members of 0.1.2 and later.
+    Lease(Box<LeaseMessage>),
+}
+
+impl Body {
+    /// Whether the receiver needs the leases that the sender backs.
+    pub(super) fn hands_over(&self) -> bool {
+        match self {
+            Self::Amended(amendment) => amendment.is_chosen(),
+            body => matches!(body, Self::Accepted(_) | Self::Chosen(_)),
+        }
+    }
+}
+
+impl From<LeaseMessage> for Body {
+    fn from(message: LeaseMessage) -> Self {
+        Self::Lease(Box::new(message))
+    }
 }
 
 impl Vote {
@@ -88,8 +109,12 @@ impl Vote {
 impl VotePacket {
     /// How the packet must be carried.
     pub fn class(&self) -> Class {
-        match self.vote.body {
+        match &self.vote.body {
             Body::Query(_) | Body::Status(_) | Body::Fetch => Class::Datagram,
+            Body::Lease(message) => match **message {
+                LeaseMessage::Release(_) | LeaseMessage::Table(_) => Class::Reliable,
+                _ => Class::Datagram,
+            },
             _ => Class::Reliable,
         }
     }

@@ -20,7 +20,8 @@
 //! An idle cluster sends no voting messages. Sources: Jajodia and Mutchler, "Dynamic Voting";
 //! Lamport, "Paxos Made Simple".
 //!
-//! A driver opts in with [`Engine::with_voting`](crate::Engine::with_voting).
+//! A driver opts in with [`Engine::with_voting`](crate::Engine::with_voting). The same voters grant
+//! the leases of leader elections: see [`Engine::campaign`](crate::Engine::campaign).
 
 mod amendment;
 mod bootstrap;
@@ -31,6 +32,7 @@ mod election;
 mod fleet;
 #[cfg(test)]
 mod golden;
+mod lease;
 mod leaving;
 mod message;
 #[cfg(test)]
@@ -50,6 +52,11 @@ mod voters;
 pub use bootstrap::{Bootstrap, Seed};
 pub(crate) use election::{Election, Outcome};
 pub(crate) use fleet::Fleet;
+pub(crate) use lease::Handover;
+pub use lease::{
+    Candidacy, CandidacyState, ELECTIONS_MAX, ElectionError, ElectionName, ElectionNameError,
+    Elections, LEASE_DEFAULT, LEASE_MAX, LEASE_MIN, Leader, WaitReason,
+};
 pub use message::VotePacket;
 pub use record::VoteRecord;
 pub use removals::Removal;

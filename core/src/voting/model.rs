@@ -8,6 +8,8 @@
 //! 3. every quorum of a replaced set has a voter that has moved on or asks for a successor. This is
 //!    why a voter that keeps its record may restart without a vote.
 //!
+//! The module `leases` explores leader elections across a change of voters.
+//!
 //! # Faults
 //!
 //! Every request and every chosen set stays in flight, so it may arrive at any time, repeatedly,
@@ -34,6 +36,7 @@
 //! `force-leave` without quorum are absent, and liveness is checked only as reachability.
 
 mod cluster;
+mod leases;
 mod scope;
 mod search;
 mod table;

@@ -17,8 +17,14 @@ pub(super) struct Outbox {
 }
 
 impl Outbox {
-    pub(super) fn on_record_changed(&mut self) {
+    /// Returns the new revision.
+    pub(super) fn on_record_changed(&mut self) -> u64 {
         self.revision += 1;
+        self.revision
+    }
+
+    pub(super) fn is_stored(&self, revision: u64) -> bool {
+        self.stored >= revision
     }
 
     pub(super) fn unstored(&self) -> Option<u64> {
@@ -45,6 +51,10 @@ impl Outbox {
 
     pub(super) fn pop(&mut self) -> Option<(Contact, VotePacket)> {
         self.ready.pop_front()
+    }
+
+    pub(super) fn has_own(&self, me: NodeId) -> bool {
+        self.ready.iter().any(|(to, _)| to.id() == me)
     }
 
     /// Takes a message that the node addressed to itself.

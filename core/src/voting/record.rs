@@ -1,9 +1,10 @@
-//! What a node stores about voting: its voter set and its Paxos acceptor state.
+//! What a node stores about voting: its voter set, its Paxos acceptor state and its leases.
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::lease::{Lease, Ledger, Refusal};
 use super::message::Body;
 use super::voters::{Version, VoterSet};
 use crate::member::Incarnation;
@@ -20,6 +21,11 @@ pub struct VoteRecord {
     basis: Basis,
     promised: Ballot,
     accepted: Option<Proposal>,
+    #[serde(
+        default = "Ledger::unknown",
+        skip_serializing_if = "Ledger::is_unknown"
+    )]
+    ledger: Ledger,
 }
 
 /// What a node counts quorum against.
@@ -60,6 +66,7 @@ impl VoteRecord {
             basis,
             promised: Ballot::default(),
             accepted: None,
+            ledger: Ledger::new(),
         }
     }
 
@@ -81,6 +88,20 @@ impl VoteRecord {
 
     pub(super) fn promised(&self) -> Ballot {
         self.promised
+    }
+
+    pub(super) fn ledger(&self) -> &Ledger {
+        &self.ledger
+    }
+
+    pub(super) fn ledger_mut(&mut self) -> &mut Ledger {
+        &mut self.ledger
+    }
+
+    /// Drops what the node has stored about leases, to show that elections depend on it.
+    #[cfg(feature = "sim")]
+    pub(crate) fn erase_ledger(&mut self) {
+        self.ledger = Ledger::new();
     }
 
     /// A successor that may have been chosen without this node hearing of it.
@@ -130,14 +151,21 @@ impl VoteRecord {
         Some(Body::Promise(ballot, self.accepted.clone()))
     }
 
+    /// Decides on a claim or a renewal made under this record's version: see [`Ledger::consent`].
+    pub(super) fn consent(&mut self, lease: &Lease) -> Result<bool, Refusal> {
+        match self.accepted {
+            Some(_) => Err(Refusal::Replaced),
+            None => self.ledger.consent(lease, self.version().tokens()),
+        }
+    }
+
     /// Moves to a chosen set. False if it is not newer.
     pub(super) fn adopt(&mut self, set: Arc<VoterSet>) -> bool {
         let newer = set.version > self.version();
         if newer {
-            *self = Self {
-                generation: set.version.generation,
-                ..Self::new(self.since, Basis::Voters(set))
-            };
+            (self.generation, self.basis) = (set.version.generation, Basis::Voters(set));
+            (self.promised, self.accepted) = Default::default();
+            self.ledger.forget_tokens();
         }
         newer
     }

@@ -1,6 +1,7 @@
 //! The voter set, its version, and which subsets of it are quorums.
 
 use std::cmp::{Ordering, Reverse};
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -13,6 +14,9 @@ use crate::time::Instant;
 /// The largest voter set. In a cluster of up to this size every member votes; a larger one votes
 /// through a sample, so that the cost of a vote does not grow with the cluster.
 pub const VOTERS_MAX: usize = 127;
+
+/// The fencing tokens that one voter set can give for a name.
+const TOKENS_PER_SET: u64 = 1_000_000;
 
 /// A member, as it was when it was voted in.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -99,6 +103,16 @@ impl Version {
             epoch: self.epoch.saturating_add(1),
             ..self
         }
+    }
+
+    /// The fencing tokens of this voter set. They start from the founding time, so that those of a
+    /// rebuilt cluster are normally higher too, and stay below 2⁵³, which JSON numbers hold exactly.
+    pub(super) fn tokens(self) -> Range<u64> {
+        let founded = self.founded.map_or(0, |it| it.started_ms() / 1000);
+        let first = founded
+            .saturating_add(self.epoch)
+            .saturating_mul(TOKENS_PER_SET);
+        first.saturating_add(1)..first.saturating_add(TOKENS_PER_SET)
     }
 
     /// Whether both versions belong to voted histories, and to different ones.

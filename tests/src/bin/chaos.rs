@@ -124,7 +124,7 @@ fn replay(seed: u64, out: &mut impl Write) -> std::io::Result<bool> {
     Ok(false)
 }
 
-fn quorum_trials(seed: u64) -> [(&'static str, Report); 3] {
+fn quorum_trials(seed: u64) -> [(&'static str, Report); 4] {
     let run = |trial: fn(u64, Rule) -> Report| {
         std::panic::catch_unwind(|| trial(seed, Rule::Voting)).unwrap_or_else(|_| {
             let mut report = Report::default();
@@ -136,6 +136,7 @@ fn quorum_trials(seed: u64) -> [(&'static str, Report); 3] {
         ("partitions", run(quorum::partitions)),
         ("replacements", run(quorum::replacements)),
         ("operations", run(quorum::operations)),
+        ("elections", run(|seed, _| quorum::elections(seed, None))),
     ]
 }
 

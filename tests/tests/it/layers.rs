@@ -30,7 +30,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
             &["command"],
             &["quic"],
             &["crash_hints"],
-            &["rpc", "driver", "diagnose"],
+            &["rpc", "driver", "diagnose", "elections"],
             &["services"],
             &["fuzzing", "node"],
             &["discovery", "metrics"],

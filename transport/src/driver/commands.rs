@@ -50,6 +50,20 @@ impl Driver {
                 self.drain();
                 answer(reply, ());
             }
+            Command::Campaign(name, lease, reply) => {
+                let begun = self.engine.campaign(now, name, lease);
+                self.drain();
+                answer(reply, begun);
+            }
+            Command::EndCampaign(name, release, reply) => {
+                match release {
+                    true => self.engine.resign(now, &name),
+                    false => self.engine.abandon(now, &name),
+                }
+                self.drain();
+                answer(reply, ());
+            }
+            Command::ObserveElections(time) => self.engine.observe_elections(now, time),
             Command::SetAddress(address) => self.engine.set_address(now, address),
             Command::AnnounceKeys(holds_keys) => {
                 let version = announced_version(env!("CARGO_PKG_VERSION"), holds_keys);

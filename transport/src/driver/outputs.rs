@@ -56,6 +56,9 @@ impl Driver {
                 codec::encode_vote(&vote),
             );
         }
+        if let Some(elections) = self.engine.poll_elections() {
+            self.shared.elections.send_replace(elections.into());
+        }
         if has_changed {
             self.observer.watch(&self.engine.watched(now));
         }

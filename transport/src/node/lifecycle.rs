@@ -7,6 +7,7 @@ use tokio::time::timeout;
 
 use super::Node;
 use crate::command::Command;
+use crate::elections::Loss;
 use crate::error::StoreError;
 use crate::health::Health;
 use crate::quic::link::Close;
@@ -53,10 +54,14 @@ impl Node {
     /// for good, hands its keys and events to another member, and lets queries and calls finish. It
     /// stays a member, and still serves reads.
     ///
+    /// Before that it ends its campaigns, and waits as long again for each [`Leadership`](crate::elections::Leadership)
+    /// guard to be dropped. A leader can thus finish its writes.
+    ///
     /// Returns what was unfinished after
     /// [`drain_timeout`](crate::services::ServicesConfig::drain_timeout), which is also logged. Later
     /// calls return the same result. Dropping the future does not end the phase.
     pub async fn drain(&self) -> Abandoned {
+        self.0.started.campaigns.recall(Loss::Draining).await;
         self.0.started.services.drain().await
     }
 

@@ -17,6 +17,7 @@ use crate::crash_hints::Listener;
 use crate::driver::Driver;
 use crate::driver::absent::AbsentRecord;
 use crate::driver::seeds::name_seeds;
+use crate::elections::Campaigns;
 use crate::error::StartError;
 use crate::events::Subscription;
 use crate::identity::{GOSSIP_ALPN, RPC_ALPN};
@@ -60,6 +61,7 @@ pub(crate) struct Started {
     pub(crate) hints: Option<Listener>,
     pub(crate) writer: StateWriter,
     pub(crate) services: services::Handle,
+    pub(crate) campaigns: Arc<Campaigns>,
     pub(crate) tags: Mutex<StoredTags>,
     /// Whether attaching a strategy turns discovery on: it is off only because none was announced.
     pub(crate) may_enable_discovery: AtomicBool,
@@ -159,6 +161,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     unwind.0 = None;
     warnings.extend(ports.warnings);
     let started = Started {
+        campaigns: Campaigns::new(shared.clone(), options.services.drain_timeout),
         shared,
         published,
         traffic,

@@ -9,10 +9,11 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
+use convoke_core::voting::Elections;
 use convoke_core::{Instant, NodeName};
 use futures_util::future::Either;
 use tokio::sync::mpsc::error::TrySendError;
-use tokio::sync::{Notify, Semaphore, mpsc};
+use tokio::sync::{Notify, Semaphore, mpsc, watch};
 
 use crate::health::{Health, Heartbeat};
 use crate::identity::Identity;
@@ -52,6 +53,7 @@ pub(crate) struct Shared {
     pub(crate) heartbeat: Heartbeat,
     pub(crate) disk: DiskHealth,
     pub(crate) seed_failures: SeedFailures,
+    pub(crate) elections: watch::Sender<Arc<Elections>>,
     pub(crate) streams: Arc<Semaphore>,
     /// Room for hellos.
     pub(crate) hellos: Semaphore,
@@ -101,6 +103,7 @@ impl Shared {
             heartbeat: Heartbeat::default(),
             disk: DiskHealth::default(),
             seed_failures: SeedFailures::default(),
+            elections: watch::Sender::default(),
             streams: Arc::new(Semaphore::new(STREAMS_KILOBYTES_MAX)),
             hellos: Semaphore::new(HELLOS_MAX),
             swept: Notify::new(),

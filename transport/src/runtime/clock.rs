@@ -66,6 +66,45 @@ impl Clock {
     }
 }
 
+/// Detects that the host was suspended, which stops the monotonic clock.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Awake {
+    /// An upper bound of the time spent suspended so far.
+    slept: Duration,
+}
+
+impl Awake {
+    pub(crate) fn now() -> Self {
+        Self {
+            slept: time_suspended().1,
+        }
+    }
+
+    /// Whether the host has been suspended since this value was made.
+    pub(crate) fn has_slept(self) -> bool {
+        time_suspended().0 > self.slept
+    }
+}
+
+/// A lower and an upper bound of the time that the host has spent suspended.
+#[cfg(target_os = "linux")]
+fn time_suspended() -> (Duration, Duration) {
+    use rustix::time::{ClockId, clock_gettime};
+    /// Allows for the rounding of both clocks.
+    const RESOLUTION: Duration = Duration::from_millis(10);
+    let [before, boot, after] = [ClockId::Monotonic, ClockId::Boottime, ClockId::Monotonic]
+        .map(|clock| Duration::try_from(clock_gettime(clock)).unwrap_or_default());
+    (
+        boot.saturating_sub(after),
+        boot.saturating_sub(before) + RESOLUTION,
+    )
+}
+
+#[cfg(not(target_os = "linux"))]
+fn time_suspended() -> (Duration, Duration) {
+    Default::default()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use super::Election;
 use crate::message::Contact;
 use crate::voting::fleet::Fleet;
+use crate::voting::lease::Handover;
 use crate::voting::message::{Body, Sender};
 use crate::voting::voters::{Version, VoterSet};
 
@@ -22,6 +23,7 @@ impl Election {
         from: &Contact,
         sender: Sender,
         body: &Body,
+        handover: Option<&Handover>,
     ) {
         let (ours, theirs) = match body {
             Body::Chosen(set) => (self.record.version(), set.version),
@@ -39,7 +41,7 @@ impl Election {
             _ if is_rival && self.outcome.confirmed => {}
             // Founding votes that raced leave sets that know the same nodes, and may both lack quorum.
             Body::Chosen(set) if is_rival && !self.record.is_known_to(set, fleet.me()) => {}
-            Body::Chosen(set) => self.adopt(fleet, set.clone(), sender.confirmed),
+            Body::Chosen(set) => self.adopt(fleet, set.clone(), sender.confirmed, handover),
             _ if theirs.founded.is_none() => self.suspend(fleet, theirs.generation),
             _ if self.spread.may_fetch(fleet) => self.reply(fleet, from, Body::Fetch),
             _ => {}
@@ -74,14 +76,25 @@ impl Election {
         set.cloned()
     }
 
-    /// `vouched`: the node that the set came from is confirmed.
-    pub(super) fn adopt(&mut self, fleet: Fleet<'_>, set: Arc<VoterSet>, vouched: bool) {
+    /// `vouched`: the node that the set came from is confirmed. `handover`: its leases.
+    pub(super) fn adopt(
+        &mut self,
+        fleet: Fleet<'_>,
+        set: Arc<VoterSet>,
+        vouched: bool,
+        handover: Option<&Handover>,
+    ) {
         let same_history = set.version.founded == self.record.version().founded;
+        let changes_history = self.has_voters() && !same_history;
         let was_counting = self.outcome().is_none();
         let outnumbered = fleet.roster.present() > set.voters.len();
         if !self.record.adopt(set) {
             return;
         }
+        if changes_history {
+            self.forget_leases();
+        }
+        self.inherit_leases(fleet, handover);
         if !same_history {
             self.outcome.confirmed = vouched && (self.outcome.confirmed || was_counting);
         }

@@ -8,6 +8,7 @@ use crate::name::NodeId;
 use crate::time::Instant;
 use crate::voting::amendment::Amendment;
 use crate::voting::fleet::Fleet;
+use crate::voting::lease::Handover;
 use crate::voting::message::{Body, Sender};
 use crate::voting::proposer::Attempt;
 use crate::voting::round::Progress;
@@ -132,7 +133,8 @@ impl Election {
                     // The founding vote is itself fresh evidence of a quorum.
                     self.outcome.confirmed |= !self.has_voters();
                     let base = self.record.set().cloned();
-                    self.adopt(fleet, set.clone(), true);
+                    // The leases came with the acceptances.
+                    self.adopt(fleet, set.clone(), true, Some(&Handover::default()));
                     let told = told
                         .into_iter()
                         .filter(|&id| id != fleet.me() && fleet.may_answer(id));
@@ -162,7 +164,7 @@ impl Election {
         let amendment = base.and_then(|base| Amendment::of(body, base));
         let short = amendment.map(|amendment| Body::Amended(Box::new(amendment)));
         for id in targets {
-            let short = short.as_ref().filter(|_| fleet.reads_amendments(id));
+            let short = short.as_ref().filter(|_| fleet.is_current(id));
             self.send(fleet, [id], short.unwrap_or(body));
         }
     }

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::{HIGHER_BALLOT, STARTED_MS, ill_formed_sets, proposal, set_of};
 use crate::member::Incarnation;
+use crate::voting::lease::{Lease, Ledger};
 use crate::voting::message::Body;
 use crate::voting::record::{Basis, VoteRecord};
 
@@ -20,6 +21,11 @@ fn every_kind_of_record_matches_its_golden_json() {
     voted.vote(&Body::Accept(proposal()));
     voted.vote(&Body::Prepare(HIGHER_BALLOT));
     let records = [new(Basis::Bootstrap), new(Basis::Joined), suspended, voted];
+    // Version 0.1.1 stores no ledger, and erases one.
+    let records = records.map(|mut record| {
+        *record.ledger_mut() = Ledger::unknown();
+        record
+    });
     assert_eq!(
         json!(records),
         serde_json::from_str::<Value>(RECORDS).unwrap()
@@ -27,6 +33,26 @@ fn every_kind_of_record_matches_its_golden_json() {
     assert_eq!(
         serde_json::from_str::<Vec<VoteRecord>>(RECORDS).unwrap(),
         records
+    );
+}
+
+#[test]
+fn a_ledger_adds_one_key_to_the_record() {
+    let mut record = VoteRecord::new(Incarnation(STARTED_MS), Basis::Joined);
+    record.adopt(Arc::new(set_of(2)));
+    let (mut without, token) = (record.clone(), record.version().tokens().start);
+    *without.ledger_mut() = Ledger::unknown();
+    let lease = json!({
+        "name": "job", "campaign": 7, "holder": "a@b", "token": token, "term_ms": 5000, "granted": false
+    });
+    let claim: Lease = serde_json::from_value(lease.clone()).unwrap();
+    assert_eq!(record.consent(&claim), Ok(true));
+    let mut expected = json!(without);
+    expected["ledger"] = json!({"tokens": {"job": token}, "leases": [lease], "incomplete": false});
+    assert_eq!(json!(record), expected);
+    assert_eq!(
+        serde_json::from_value::<VoteRecord>(expected).unwrap(),
+        record
     );
 }
 

@@ -7,6 +7,7 @@ mod clocks;
 mod connections;
 mod crowds;
 mod detecting;
+mod elections;
 mod explaining;
 mod far;
 mod forgetting;

@@ -1,6 +1,6 @@
 //! The quorum campaign: random partitions and replacements, under every split-brain policy.
 //!
-//! Each seed draws a configuration and runs three trials on it, one for each checker:
+//! Each seed draws a configuration and runs four trials on it, one for each checker:
 //!
 //! - Safety ([`partitions`]): disconnected nodes never both have quorum for longer than
 //!   [`Config::quorum_overlap_max`], nor both stay up for `stable_after` beyond that. When the
@@ -9,7 +9,9 @@
 //!   quorum.
 //! - Liveness ([`operations`]): no routine operation takes quorum from a node that keeps running,
 //!   and every node of a connected cluster gains it. This trial also checks the safety bound.
+//! - Elections ([`elections`]): fencing tokens rise, and no two nodes lead at once.
 
+mod elections;
 mod operations;
 mod overlap;
 mod partition;
@@ -23,6 +25,7 @@ use crate::engine::Engine;
 use crate::output::Target;
 use crate::sim::World;
 
+pub use elections::{Weakness, elections};
 pub use operations::operations;
 pub use partition::partitions;
 pub use replacement::replacements;

@@ -1,0 +1,56 @@
+//! The driver's side of leader elections.
+
+use std::time::Duration;
+
+use super::Engine;
+use crate::time::Instant;
+use crate::voting::{ElectionError, ElectionName, Elections};
+
+impl Engine {
+    /// Begins to campaign in an election. The node claims the lease whenever it is free, and then
+    /// renews it. [`Engine::poll_elections`] reports the progress. The campaign ends when the lease
+    /// is lost.
+    ///
+    /// The guarantees need a driver whose clock runs within 5% of true time and does not stop.
+    ///
+    /// # Errors
+    /// If `lease` is out of range, the node has this campaign or too many, or its settings or the
+    /// version of a member rule out elections.
+    pub fn campaign(
+        &mut self,
+        now: Instant,
+        name: ElectionName,
+        lease: Duration,
+    ) -> Result<(), ElectionError> {
+        let mut begun = Err(ElectionError::QuorumRule);
+        self.vote(now, |election, fleet| {
+            begun = election.campaign(fleet, name, lease)
+        });
+        begun
+    }
+
+    /// Ends a campaign and releases its lease. Another node may lead at once.
+    pub fn resign(&mut self, now: Instant, name: &ElectionName) {
+        self.vote(now, |election, fleet| {
+            election.end_campaign(fleet, name, true)
+        });
+    }
+
+    /// Ends a campaign and leaves its lease to expire, for a user that may still rely on it.
+    pub fn abandon(&mut self, now: Instant, name: &ElectionName) {
+        self.vote(now, |election, fleet| {
+            election.end_campaign(fleet, name, false)
+        });
+    }
+
+    /// Keeps [`Elections::leaders`] current for this long. A voter always knows them. Any other
+    /// member asks a voter once a second.
+    pub fn observe_elections(&mut self, now: Instant, duration: Duration) {
+        self.vote(now, |election, _| election.observe_leases(now + duration));
+    }
+
+    /// The state of the elections, if it has changed since the last call. Call it after every input.
+    pub fn poll_elections(&mut self) -> Option<Elections> {
+        self.quorum.poll_elections(self.shared.local.id())
+    }
+}

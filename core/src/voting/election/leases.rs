@@ -1,0 +1,365 @@
+//! Connects leases to the voter set: routes their messages, and hands them over at a vote.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::Election;
+use crate::config::QuorumRule;
+use crate::member::Member;
+use crate::message::Contact;
+use crate::name::NodeId;
+use crate::services::is_current_release;
+use crate::time::Instant;
+use crate::voting::fleet::Fleet;
+use crate::voting::lease::{
+    Campaign, Candidacy, Circumstances, ELECTIONS_MAX, ElectionError, ElectionName, Elections,
+    Grantor, Handover, LEASE_MAX, LEASE_MIN, Leader, Lease, LeaseMessage, Ledger, Refusal, Request,
+    WaitReason, Watch, Watchers, recipients,
+};
+use crate::voting::message::{Body, Sender};
+
+/// A node's part in all elections.
+#[derive(Debug, Default)]
+pub(super) struct Leases {
+    grantor: Grantor,
+    /// The revision of the record that consents wait for.
+    revision: u64,
+    /// A claim was refused for want of a token, so the voter set must be replaced.
+    pub(super) needs_vote: bool,
+    /// The node was configured to be a cluster of one, and has not moved since.
+    pub(super) may_stand_alone: bool,
+    campaigns: BTreeMap<ElectionName, Campaign>,
+    /// The election that this node last resigned from.
+    resigned: Option<ElectionName>,
+    observe_until: Instant,
+    /// Runs while the node needs to know of leases and is not a voter.
+    watch: Option<Watch>,
+    watchers: Watchers,
+    reported: Elections,
+    may_differ: bool,
+}
+
+impl Leases {
+    pub(super) fn new(now: Instant, ledger: &Ledger) -> Self {
+        Self {
+            grantor: Grantor::new(now, ledger),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        let campaigns = self.campaigns.values().filter_map(Campaign::deadline);
+        let watch = self.watch.as_ref().map(Watch::deadline);
+        campaigns.chain(self.grantor.deadline()).chain(watch).min()
+    }
+}
+
+impl Election {
+    // ---- the application ----
+
+    pub(crate) fn campaign(
+        &mut self,
+        fleet: Fleet<'_>,
+        name: ElectionName,
+        term: Duration,
+    ) -> Result<(), ElectionError> {
+        let members = fleet.roster.by_id().map(|(_, member)| member);
+        let old = members
+            .filter(|member| member.is_present())
+            .find(|it| is_old(it));
+        let leases = &mut self.leases;
+        match old {
+            _ if !(LEASE_MIN..=LEASE_MAX).contains(&term) => Err(ElectionError::Lease(term)),
+            _ if fleet.config.quorum != QuorumRule::Majority => Err(ElectionError::QuorumRule),
+            _ if leases.campaigns.contains_key(&name) => Err(ElectionError::Duplicate),
+            _ if leases.campaigns.len() >= ELECTIONS_MAX => Err(ElectionError::TooMany),
+            Some(member) => Err(ElectionError::OldMember(member.profile.name.clone())),
+            None => {
+                // The incarnation separates the campaigns of two runs that have the same seed.
+                let id = self.rng.u64(..) ^ fleet.local.life.incarnation.0;
+                let resigned = leases.resigned.take_if(|resigned| *resigned == name);
+                let predecessor = resigned.map(|_| fleet.me());
+                let campaign = Campaign::new(fleet, name.clone(), term, id, predecessor);
+                leases.campaigns.insert(name, campaign);
+                Ok(())
+            }
+        }
+    }
+
+    /// `release`: the application no longer relies on the lease, so a successor may start at once.
+    pub(crate) fn end_campaign(&mut self, fleet: Fleet<'_>, name: &ElectionName, release: bool) {
+        let campaign = self.leases.campaigns.remove(name);
+        if let Some(lease) = campaign
+            .as_ref()
+            .filter(|it| it.is_backed())
+            .map(Campaign::lease)
+            && (release || !lease.granted)
+        {
+            self.leases.resigned = Some(name.clone());
+            let voters = recipients(fleet, self.record.set().map(Arc::as_ref));
+            self.send(fleet, voters, &LeaseMessage::Release(lease.clone()).into());
+        }
+    }
+
+    pub(crate) fn observe_leases(&mut self, until: Instant) {
+        self.leases.observe_until = self.leases.observe_until.max(until);
+    }
+
+    /// The state of the elections, if it has changed since the last call.
+    pub(crate) fn poll_elections(&mut self, me: NodeId) -> Option<Elections> {
+        if !std::mem::take(&mut self.leases.may_differ) {
+            return None;
+        }
+        let campaigns = self.leases.campaigns.values();
+        let known = self.known_leases(me);
+        let known_or_own =
+            (known.unwrap_or_default().0.iter()).chain(campaigns.clone().map(Campaign::lease));
+        let mut granted: Vec<_> = known_or_own.filter(|lease| lease.granted).collect();
+        granted.sort_by_key(|lease| (&lease.name, !lease.token));
+        granted.dedup_by_key(|lease| &lease.name);
+        let leader = |lease: &Lease| Leader {
+            name: lease.name.clone(),
+            holder: lease.holder.clone(),
+            token: lease.token,
+        };
+        let candidacy = |campaign: &Campaign| {
+            let (name, state) = (campaign.lease().name.clone(), campaign.state()?);
+            Some(Candidacy { name, state })
+        };
+        let elections = Elections {
+            leaders: granted.into_iter().map(leader).collect(),
+            is_complete: known.is_some() && self.outcome.confirmed,
+            campaigns: campaigns.filter_map(candidacy).collect(),
+        };
+        (elections != self.leases.reported).then(|| {
+            self.leases.reported = elections.clone();
+            elections
+        })
+    }
+
+    // ---- messages ----
+
+    pub(super) fn on_lease(
+        &mut self,
+        fleet: Fleet<'_>,
+        from: &Contact,
+        sender: Sender,
+        message: LeaseMessage,
+    ) -> Option<Body> {
+        let version = self.record.version();
+        let is_voter = self.is_seated(fleet.me());
+        match message {
+            _ if sender.version.founded != version.founded => {}
+            LeaseMessage::Request(_) if sender.version != version => {
+                return Some(Body::Status(None));
+            }
+            LeaseMessage::Request(request) if is_voter && request.lease.holder == from.name => {
+                return self.on_request(fleet, from, &request);
+            }
+            LeaseMessage::Answer {
+                campaign,
+                serial,
+                refusal,
+            } if sender.version == version => {
+                let mut campaigns = self.leases.campaigns.values_mut();
+                let campaign = campaigns.find(|it| it.lease().campaign == campaign)?;
+                campaign.on_answer(fleet, (from.id(), sender.intact), serial, refusal);
+            }
+            LeaseMessage::Release(lease) if lease.holder == from.name => {
+                self.leases
+                    .grantor
+                    .on_release(self.record.ledger_mut(), &lease);
+            }
+            LeaseMessage::Watch if is_voter => {
+                self.leases.watchers.insert(fleet.now, from);
+                return Some(LeaseMessage::Table(self.handover(fleet)).into());
+            }
+            LeaseMessage::Table(table) if table.is_plausible() => {
+                self.leases
+                    .watch
+                    .as_mut()?
+                    .on_table(fleet.now, from.id(), table);
+            }
+            _ => {}
+        }
+        None
+    }
+
+    /// Returns a refusal. A consent is sent once it is stored.
+    fn on_request(&mut self, fleet: Fleet<'_>, from: &Contact, request: &Request) -> Option<Body> {
+        let grantor = &mut self.leases.grantor;
+        let refusal = match grantor.on_request(fleet.now, &mut self.record, from, request) {
+            Ok(true) => {
+                self.leases.revision = self.outbox.on_record_changed();
+                return None;
+            }
+            Ok(false) => return None,
+            Err(refusal) => refusal,
+        };
+        if refusal == Refusal::Exhausted {
+            self.leases.needs_vote = true;
+            self.review_soon(fleet, true);
+        }
+        let answer = LeaseMessage::Answer {
+            campaign: request.lease.campaign,
+            serial: request.serial,
+            refusal: Some(refusal),
+        };
+        Some(answer.into())
+    }
+
+    // ---- changes of the voter set ----
+
+    pub(super) fn handover(&self, fleet: Fleet<'_>) -> Handover {
+        self.leases
+            .grantor
+            .handover(fleet.now, self.record.ledger())
+    }
+
+    pub(super) fn inherit_leases(&mut self, fleet: Fleet<'_>, handover: Option<&Handover>) {
+        let (unknown, ledger) = (Handover::unknown(), self.record.ledger_mut());
+        self.leases
+            .grantor
+            .inherit(fleet.now, ledger, handover.unwrap_or(&unknown));
+    }
+
+    /// The record has a new basis, which is stored as `revision`.
+    pub(super) fn on_grantors_changed(&mut self, fleet: Fleet<'_>, revision: u64) {
+        (self.leases.revision, self.leases.needs_vote) = (revision, false);
+        self.leases.grantor.take_consents();
+        for campaign in self.leases.campaigns.values_mut() {
+            campaign.on_set_changed(fleet.now);
+        }
+    }
+
+    /// The node has moved to another history, whose leases and tokens are unrelated.
+    pub(super) fn forget_leases(&mut self) {
+        *self.record.ledger_mut() = Ledger::new();
+        (
+            self.leases.grantor,
+            self.leases.watch,
+            self.leases.may_stand_alone,
+        ) = Default::default();
+        self.leases
+            .campaigns
+            .values_mut()
+            .for_each(Campaign::on_cluster_changed);
+    }
+
+    // ---- after every input ----
+
+    pub(super) fn store_ledger_if_changed(&mut self) {
+        if self.leases.grantor.take_dirty() {
+            self.outbox.on_record_changed();
+        }
+    }
+
+    pub(super) fn settle_leases(&mut self, fleet: Fleet<'_>) {
+        self.leases.may_differ = true;
+        self.leases
+            .grantor
+            .expire(fleet.now, self.record.ledger_mut());
+        if self.outbox.is_stored(self.leases.revision) {
+            for (campaign, (to, serial)) in self.leases.grantor.take_consents() {
+                let refusal = None;
+                self.reply(
+                    fleet,
+                    &to,
+                    LeaseMessage::Answer {
+                        campaign,
+                        serial,
+                        refusal,
+                    }
+                    .into(),
+                );
+            }
+        }
+        let leases = self.record.ledger().leases();
+        for watcher in self.leases.watchers.to_tell(fleet.now, leases) {
+            self.reply(
+                fleet,
+                &watcher,
+                LeaseMessage::Table(self.handover(fleet)).into(),
+            );
+        }
+        let is_waiting = self.leases.campaigns.values().any(|it| !it.lease().granted);
+        self.keep_watch(fleet, is_waiting || fleet.now < self.leases.observe_until);
+        let obstacle = is_waiting.then(|| self.obstacle(fleet)).flatten();
+        let (mut campaigns, mut sent) = (std::mem::take(&mut self.leases.campaigns), Vec::new());
+        campaigns.retain(|name, campaign| {
+            let mut rng = self.rng.fork();
+            campaign.advance(&mut Circumstances {
+                fleet,
+                set: self.record.set().map(Arc::as_ref),
+                obstacle: obstacle.as_ref(),
+                leases: self.known_leases(fleet.me()).unwrap_or_default().0,
+                consented: self.record.ledger().last_token(name),
+                released: self.leases.grantor.released(name),
+                rng: &mut rng,
+                sent: &mut sent,
+            });
+            campaign.state().is_some()
+        });
+        self.leases.campaigns = campaigns;
+        for (voters, message) in sent {
+            self.send(fleet, voters, &message.into());
+        }
+    }
+
+    fn keep_watch(&mut self, fleet: Fleet<'_>, is_needed: bool) {
+        if !is_needed || self.is_seated(fleet.me()) {
+            self.leases.watch = None;
+            return;
+        }
+        let draw = || {
+            let mut voters = recipients(fleet, self.record.set().map(Arc::as_ref));
+            voters.retain(|&id| fleet.is_healthy(id));
+            self.rng.choice(voters)
+        };
+        let voter = self
+            .leases
+            .watch
+            .get_or_insert_default()
+            .poll(fleet.now, draw);
+        self.send(fleet, voter, &LeaseMessage::Watch.into());
+    }
+
+    /// Why this node can claim no lease at present.
+    fn obstacle(&self, fleet: Fleet<'_>) -> Option<WaitReason> {
+        let voters = self.record.set().into_iter().flat_map(|set| &set.voters);
+        let voters = voters
+            .map(|voter| voter.id())
+            .chain(self.non_voting.iter().copied());
+        let old = voters
+            .filter_map(|id| fleet.roster.member(id))
+            .find(|it| is_old(it));
+        let is_alone = self.has_voters() && self.record.version().epoch == 0;
+        match (old, self.known_leases(fleet.me())) {
+            (Some(member), _) => Some(WaitReason::OldMember(member.profile.name.clone())),
+            _ if self.leaving.is_some() || self.resigning => Some(WaitReason::Leaving),
+            _ if is_alone && !self.leases.may_stand_alone => Some(WaitReason::Alone),
+            (_, Some((_, true))) => Some(WaitReason::RecentUpgrade),
+            (_, Some(_)) if self.outcome.confirmed && self.has_voters() => None,
+            _ => Some(WaitReason::NoQuorum),
+        }
+    }
+
+    /// The leases that this node or the voter that it watches backs, and whether there may be more.
+    fn known_leases(&self, me: NodeId) -> Option<(&[Lease], bool)> {
+        let ledger = self.record.ledger();
+        match self.is_seated(me) {
+            true => Some((ledger.leases(), ledger.is_incomplete())),
+            false => self.leases.watch.as_ref()?.table(),
+        }
+    }
+
+    fn is_seated(&self, id: NodeId) -> bool {
+        self.record.set().is_some_and(|set| set.seat(id).is_some())
+    }
+}
+
+fn is_old(member: &Member) -> bool {
+    let version = &*member.profile.version;
+    !version.is_empty() && !is_current_release(version)
+}

@@ -1,0 +1,47 @@
+//! Leader election: leases with fencing tokens, granted by the voters.
+//!
+//! A candidate *claims* a name from all voters, as a Paxos proposer asks for promises. A voter
+//! consents if it backs no other lease on that name and has consented to no token as high. With
+//! the consent of a quorum the candidate leads, and *renews* the lease in the same way.
+//!
+//! Invariants:
+//!
+//! 1. A consent leaves the voter only after its lease and token have reached the disk (`ledger`).
+//!    After a restart the voter backs each stored lease for a full term (`grantor`).
+//! 2. A voter counts a term from the arrival of a request. The holder counts nine tenths of it from
+//!    before it sent the request, and only consents that arrive while it still leads (`campaign`).
+//! 3. Each voter set has its own range of tokens, above those of the sets before it.
+//! 4. A voter that has accepted a successor set consents to nothing more, and its acceptance lists
+//!    the leases that it backs. The successor's voters inherit those of a quorum.
+//!
+//! Any two quorums share a voter, so 1 and 3 make tokens rise, and 1, 2 and 4 exclude two holders.
+//! The failure detector only decides whom to ask. Sources: Gray and Cheriton, "Leases"; Burrows,
+//! "The Chubby lock service", §2.4.
+
+mod campaign;
+mod grantor;
+mod ledger;
+mod message;
+mod name;
+mod status;
+mod watch;
+
+use std::time::Duration;
+
+pub(super) use campaign::{Campaign, Circumstances, recipients};
+pub(super) use grantor::Grantor;
+pub(super) use ledger::Ledger;
+pub(crate) use message::Handover;
+pub(super) use message::{Lease, LeaseMessage, Refusal, Request};
+pub use name::{ElectionName, ElectionNameError};
+pub use status::{Candidacy, CandidacyState, ElectionError, Elections, Leader, WaitReason};
+pub(super) use watch::{Watch, Watchers};
+
+/// The usual lease. A crashed holder is replaced after two thirds of it to all of it.
+pub const LEASE_DEFAULT: Duration = Duration::from_secs(5);
+/// The shortest lease.
+pub const LEASE_MIN: Duration = Duration::from_secs(1);
+/// The longest lease.
+pub const LEASE_MAX: Duration = Duration::from_secs(60);
+/// The most elections that have a leader at one time, and the most that one node campaigns in.
+pub const ELECTIONS_MAX: usize = 64;

@@ -1,0 +1,360 @@
+//! One candidate in one election: when it claims the lease, and how it renews it.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use super::message::to_millis;
+use super::{CandidacyState, ElectionName, Lease, LeaseMessage, Refusal, Request, WaitReason};
+use crate::name::NodeId;
+use crate::time::Instant;
+use crate::voting::fleet::Fleet;
+use crate::voting::round::Answers;
+use crate::voting::voters::{Voter, VoterSet};
+
+/// The part of a term that the holder relies on. It is safe with a clock 5% slow against one 5% fast.
+const TRUSTED_TENTHS: u32 = 9;
+const RENEWALS_PER_TERM: u32 = 3;
+/// The time that a claim takes to be seen, as a fraction of the gossip interval.
+const STEPS_PER_GOSSIP_INTERVAL: u32 = 20;
+/// The least time, in steps, before a retransmission, or for consents after the first refusal.
+const ANSWER_STEPS: u32 = 5;
+
+#[derive(Debug)]
+pub(in crate::voting) struct Campaign {
+    /// The latest claim, or the grant.
+    lease: Lease,
+    serial: u32,
+    /// The highest token of the name that this node has seen.
+    seen: u64,
+    /// The last holder, which yields to the other candidates.
+    predecessor: Option<NodeId>,
+    /// Claims that have failed in a row.
+    failures: u32,
+    /// Why the last of them failed.
+    refusal: Option<Refusal>,
+    phase: Phase,
+}
+
+#[derive(Debug)]
+enum Phase {
+    Blocked(WaitReason),
+    /// The lease looks free. The claim waits for this node's turn.
+    Due(Instant),
+    Claiming {
+        poll: Poll,
+        give_up_at: Instant,
+    },
+    Leading {
+        until: Instant,
+        renew_at: Instant,
+    },
+    Renewing {
+        until: Instant,
+        poll: Poll,
+    },
+    Ended,
+}
+
+/// One request to all voters.
+#[derive(Debug)]
+struct Poll {
+    began: Instant,
+    send_at: Instant,
+    consents: Answers,
+    refusers: BTreeSet<NodeId>,
+}
+
+/// What a campaign knows of its surroundings.
+pub(in crate::voting) struct Circumstances<'a> {
+    pub(in crate::voting) fleet: Fleet<'a>,
+    pub(in crate::voting) set: Option<&'a VoterSet>,
+    /// Why this node can claim no lease at present.
+    pub(in crate::voting) obstacle: Option<&'a WaitReason>,
+    /// The claims and leases that this node knows of.
+    pub(in crate::voting) leases: &'a [Lease],
+    /// The highest token that this node has consented to, and that it has seen released.
+    pub(in crate::voting) consented: u64,
+    pub(in crate::voting) released: u64,
+    pub(in crate::voting) rng: &'a mut fastrand::Rng,
+    /// Receives the messages to send, each with its recipients.
+    pub(in crate::voting) sent: &'a mut Vec<(Vec<NodeId>, LeaseMessage)>,
+}
+
+impl Campaign {
+    pub(in crate::voting) fn new(
+        fleet: Fleet<'_>,
+        name: ElectionName,
+        term: Duration,
+        id: u64,
+        predecessor: Option<NodeId>,
+    ) -> Self {
+        Self {
+            lease: Lease {
+                name,
+                campaign: id,
+                holder: fleet.local.name.clone(),
+                token: 0,
+                term_ms: to_millis(term),
+                granted: false,
+            },
+            serial: 0,
+            seen: 0,
+            predecessor,
+            failures: 0,
+            refusal: None,
+            phase: Phase::Blocked(WaitReason::Claiming),
+        }
+    }
+
+    pub(in crate::voting) fn lease(&self) -> &Lease {
+        &self.lease
+    }
+
+    /// `None` once the lease has been lost.
+    pub(in crate::voting) fn state(&self) -> Option<CandidacyState> {
+        let token = self.lease.token;
+        Some(CandidacyState::Waiting(match &self.phase {
+            Phase::Ended => return None,
+            &Phase::Leading { until, .. } | &Phase::Renewing { until, .. } => {
+                return Some(CandidacyState::Leading { token, until });
+            }
+            Phase::Blocked(reason) => reason.clone(),
+            _ if self.refusal == Some(Refusal::Full) => WaitReason::TooManyElections,
+            _ => WaitReason::Claiming,
+        }))
+    }
+
+    pub(in crate::voting) fn deadline(&self) -> Option<Instant> {
+        match &self.phase {
+            Phase::Blocked(_) | Phase::Ended => None,
+            Phase::Due(at) | Phase::Leading { renew_at: at, .. } => Some(*at),
+            Phase::Claiming {
+                poll,
+                give_up_at: end,
+            }
+            | Phase::Renewing { poll, until: end } => Some(poll.send_at.min(*end)),
+        }
+    }
+
+    /// Whether voters may back a claim or a lease of this campaign.
+    pub(in crate::voting) fn is_backed(&self) -> bool {
+        self.lease.granted || matches!(self.phase, Phase::Claiming { .. })
+    }
+
+    /// Counts the answer of a voter that has this node's voter set.
+    pub(in crate::voting) fn on_answer(
+        &mut self,
+        fleet: Fleet<'_>,
+        (from, intact): (NodeId, bool),
+        serial: u32,
+        refusal: Option<Refusal>,
+    ) {
+        let grace = self.backoff(fleet).max(step(fleet) * ANSWER_STEPS);
+        match (&mut self.phase, refusal) {
+            _ if serial != self.serial => {}
+            (Phase::Claiming { poll, .. } | Phase::Renewing { poll, .. }, None) => {
+                poll.consents.insert(from, intact);
+            }
+            // The claim is repeated under the next voter set, or to the same one if that stays.
+            (_, Some(Refusal::Replaced)) => {}
+            (Phase::Claiming { poll, give_up_at }, Some(refusal)) => {
+                poll.refusers.insert(from);
+                *give_up_at = (fleet.now + grace).min(*give_up_at);
+                self.refusal = Some(refusal);
+                if let Refusal::Token(token) = refusal {
+                    self.seen = self.seen.max(token);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// The voter set changed, so the answers are void.
+    pub(in crate::voting) fn on_set_changed(&mut self, now: Instant) {
+        match self.phase {
+            Phase::Claiming { .. } => {
+                self.phase = Phase::Claiming {
+                    poll: self.poll(now),
+                    give_up_at: now,
+                }
+            }
+            Phase::Renewing { until, .. } => {
+                self.phase = Phase::Leading {
+                    until,
+                    renew_at: now,
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// The node moved to another cluster. A lease is left to expire, because its user may still
+    /// rely on it.
+    pub(in crate::voting) fn on_cluster_changed(&mut self) {
+        (self.seen, self.lease.token) = (0, 0);
+        self.phase = match self.lease.granted {
+            true => Phase::Ended,
+            false => Phase::Blocked(WaitReason::Claiming),
+        };
+    }
+
+    /// Acts on the answers and on the time.
+    pub(in crate::voting) fn advance(&mut self, cx: &mut Circumstances<'_>) {
+        while let Some(next) = self.next_phase(cx) {
+            self.phase = next;
+        }
+        if let Phase::Claiming { poll, .. } | Phase::Renewing { poll, .. } = &mut self.phase
+            && poll.send_at <= cx.fleet.now
+        {
+            let pause = step(cx.fleet) * ANSWER_STEPS + cx.fleet.now.since(poll.began);
+            poll.send_at = cx.fleet.now + pause.min(self.lease.term() / 10);
+            let mut silent = recipients(cx.fleet, cx.set);
+            silent.retain(|&id| !poll.consents.contains(id));
+            let request = Request {
+                lease: self.lease.clone(),
+                serial: self.serial,
+                released: cx.released,
+            };
+            cx.sent.push((silent, LeaseMessage::Request(request)));
+        }
+    }
+
+    fn next_phase(&mut self, cx: &mut Circumstances<'_>) -> Option<Phase> {
+        let (now, term) = (cx.fleet.now, self.lease.term());
+        let leading = |poll: &Poll, renew_at| Phase::Leading {
+            until: poll.began + term * TRUSTED_TENTHS / 10,
+            renew_at,
+        };
+        match &self.phase {
+            Phase::Ended => None,
+            Phase::Leading { until, .. } | Phase::Renewing { until, .. } if *until <= now => {
+                self.release(cx);
+                Some(Phase::Ended)
+            }
+            &Phase::Leading { until, renew_at } => (renew_at <= now).then(|| Phase::Renewing {
+                until,
+                poll: self.poll(now),
+            }),
+            Phase::Renewing { poll, .. } => {
+                (poll.is_won(cx)).then(|| leading(poll, poll.began + term / RENEWALS_PER_TERM))
+            }
+            Phase::Claiming { poll, give_up_at } if *give_up_at <= now || poll.is_lost(cx) => {
+                self.release(cx);
+                let pause = self.backoff(cx.fleet).mul_f64(cx.rng.f64());
+                self.failures = self.failures.saturating_add(1);
+                Some(Phase::Due(now + step(cx.fleet) / 10 + pause))
+            }
+            // The first renewal tells the voters of the grant.
+            Phase::Claiming { poll, .. } => poll.is_won(cx).then(|| {
+                self.lease.granted = true;
+                leading(poll, now)
+            }),
+            Phase::Blocked(_) | Phase::Due(_) => self.next_while_waiting(cx),
+        }
+    }
+
+    fn next_while_waiting(&mut self, cx: &mut Circumstances<'_>) -> Option<Phase> {
+        let now = cx.fleet.now;
+        let rivals = cx.leases.iter().filter(|it| it.name == self.lease.name);
+        let rivals = rivals.filter(|it| it.campaign != self.lease.campaign);
+        let rival = rivals.max_by_key(|it| (it.granted, it.token));
+        let tokens = [cx.consented, cx.released, rival.map_or(0, |it| it.token)];
+        self.seen = tokens.into_iter().fold(self.seen, u64::max);
+        let held = rival.map(|rival| match rival.granted {
+            true => WaitReason::HeldBy(rival.holder.clone()),
+            false => WaitReason::Claiming,
+        });
+        if let Some(rival) = rival.filter(|rival| rival.granted) {
+            (self.predecessor, self.failures, self.refusal) = (Some(rival.holder.id()), 0, None);
+        }
+        match (&self.phase, cx.obstacle.cloned().or(held)) {
+            (Phase::Blocked(before), Some(reason)) if *before == reason => None,
+            (_, Some(reason)) => Some(Phase::Blocked(reason)),
+            (Phase::Due(at), None) if now < *at => None,
+            (Phase::Due(_), None) => {
+                let tokens = cx.set?.version.tokens();
+                let above = self.seen.max(self.lease.token).saturating_add(1);
+                self.lease.token = above.max(tokens.start);
+                Some(Phase::Claiming {
+                    poll: self.poll(now),
+                    give_up_at: now + self.lease.term() / 2,
+                })
+            }
+            (_, None) => {
+                let contention = self.backoff(cx.fleet) - step(cx.fleet).min(self.lease.term() / 5);
+                Some(Phase::Due(
+                    now + self.turn(cx.fleet) + contention.mul_f64(cx.rng.f64()),
+                ))
+            }
+        }
+    }
+
+    fn poll(&mut self, now: Instant) -> Poll {
+        self.serial = self.serial.wrapping_add(1);
+        Poll {
+            began: now,
+            send_at: now,
+            consents: Answers::default(),
+            refusers: BTreeSet::new(),
+        }
+    }
+
+    fn release(&self, cx: &mut Circumstances<'_>) {
+        let release = LeaseMessage::Release(self.lease.clone());
+        cx.sent.push((recipients(cx.fleet, cx.set), release));
+    }
+
+    /// How long the other members go first. Each step admits twice as many as the one before, so
+    /// few claims collide even if all members campaign.
+    fn turn(&self, fleet: Fleet<'_>) -> Duration {
+        let seed = xxh3_64(self.lease.name.as_str().as_bytes());
+        let order = |id: NodeId| {
+            let hash = xxh3_64_with_seed(&id.0.to_le_bytes(), seed);
+            (Some(id) == self.predecessor, hash)
+        };
+        let mine = order(fleet.me());
+        let rank = fleet
+            .roster
+            .healthy_ids()
+            .filter(|&id| order(id) < mine)
+            .count();
+        step(fleet) * (rank + 1).next_power_of_two().ilog2()
+    }
+
+    fn backoff(&self, fleet: Fleet<'_>) -> Duration {
+        (step(fleet) * (1 << self.failures.min(16))).min(self.lease.term() / 5)
+    }
+}
+
+impl Poll {
+    fn is_won(&self, cx: &Circumstances<'_>) -> bool {
+        let tie = cx.fleet.config.quorum_tie;
+        cx.set
+            .is_some_and(|set| self.consents.are_quorum(set, set.all(), tie))
+    }
+
+    /// Whether the voters that have not refused are too few.
+    fn is_lost(&self, cx: &Circumstances<'_>) -> bool {
+        let may_consent = |id| {
+            self.consents.contains(id) || (cx.fleet.may_answer(id) && !self.refusers.contains(&id))
+        };
+        cx.set.is_none_or(|set| {
+            let side = set.seats(|voter| may_consent(voter.id()));
+            !self.refusers.is_empty() && !set.is_quorum(side, set.all(), cx.fleet.config.quorum_tie)
+        })
+    }
+}
+
+fn step(fleet: Fleet<'_>) -> Duration {
+    fleet.config.gossip_interval / STEPS_PER_GOSSIP_INTERVAL
+}
+
+/// The voters that may answer a message about leases.
+pub(in crate::voting) fn recipients(fleet: Fleet<'_>, set: Option<&VoterSet>) -> Vec<NodeId> {
+    let voters = set.iter().flat_map(|set| &set.voters).map(Voter::id);
+    voters
+        .filter(|&id| fleet.may_answer(id) && fleet.is_current(id))
+        .collect()
+}

@@ -1,0 +1,133 @@
+//! What a voter stores about leases, and the rule by which it consents. Time is kept by `grantor`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+
+use super::{ELECTIONS_MAX, ElectionName, Lease, Refusal};
+
+/// The most names whose tokens are remembered. A new voter set starts with none.
+const NAMES_MAX: usize = 4 * ELECTIONS_MAX;
+
+/// Part of the [`VoteRecord`](crate::voting::VoteRecord).
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(in crate::voting) struct Ledger {
+    /// The highest token consented to under the current voter set. `None` if that is unknown.
+    tokens: Option<BTreeMap<ElectionName, u64>>,
+    /// At most one per campaign. A name has several only if voters that backed different claims
+    /// handed them over.
+    leases: Vec<Lease>,
+    /// Whether there may be leases that are not listed.
+    incomplete: bool,
+}
+
+impl Ledger {
+    pub(in crate::voting) fn new() -> Self {
+        Self {
+            tokens: Some(BTreeMap::new()),
+            leases: Vec::new(),
+            incomplete: false,
+        }
+    }
+
+    /// The ledger of a record that version 0.1.1 wrote, which may have erased one.
+    pub(in crate::voting) fn unknown() -> Self {
+        Self {
+            tokens: None,
+            leases: Vec::new(),
+            incomplete: true,
+        }
+    }
+
+    pub(in crate::voting) fn is_unknown(&self) -> bool {
+        *self == Self::unknown()
+    }
+
+    pub(in crate::voting) fn leases(&self) -> &[Lease] {
+        &self.leases
+    }
+
+    pub(in crate::voting) fn is_incomplete(&self) -> bool {
+        self.incomplete
+    }
+
+    pub(in crate::voting) fn has_tokens(&self) -> bool {
+        self.tokens.as_ref().is_some_and(|it| !it.is_empty())
+    }
+
+    pub(in crate::voting) fn last_token(&self, name: &ElectionName) -> u64 {
+        let token = self.tokens.as_ref().and_then(|tokens| tokens.get(name));
+        token.copied().unwrap_or(0)
+    }
+
+    /// Backs a claim or a renewal. `range` has the tokens of the current voter set. Returns whether
+    /// the ledger must be stored before the consent is sent.
+    pub(in crate::voting) fn consent(
+        &mut self,
+        lease: &Lease,
+        range: Range<u64>,
+    ) -> Result<bool, Refusal> {
+        let on_name = || self.leases.iter().filter(|it| it.name == lease.name);
+        if self.incomplete || !on_name().all(|other| lease.supersedes(other)) {
+            return Err(Refusal::Held);
+        }
+        let known = on_name().find(|it| (it.campaign, it.token) == (lease.campaign, lease.token));
+        let (is_new, granted) = (known.is_none(), known.is_some_and(|it| it.granted));
+        if is_new && !lease.granted {
+            self.take_token(lease, range)?;
+        }
+        self.remove(|other| other.name == lease.name);
+        self.inherit(Lease {
+            granted: granted || lease.granted,
+            ..lease.clone()
+        });
+        Ok(is_new)
+    }
+
+    fn take_token(&mut self, claim: &Lease, range: Range<u64>) -> Result<(), Refusal> {
+        let last = self.last_token(&claim.name);
+        let mut names: BTreeSet<_> = self.leases.iter().map(|it| &it.name).collect();
+        names.insert(&claim.name);
+        match &mut self.tokens {
+            _ if names.len() > ELECTIONS_MAX => Err(Refusal::Full),
+            _ if claim.token <= last => Err(Refusal::Token(last)),
+            Some(tokens)
+                if range.contains(&claim.token) && (last > 0 || tokens.len() < NAMES_MAX) =>
+            {
+                tokens.insert(claim.name.clone(), claim.token);
+                Ok(())
+            }
+            _ => Err(Refusal::Exhausted),
+        }
+    }
+
+    /// Backs a lease that another node backed.
+    pub(in crate::voting) fn inherit(&mut self, lease: Lease) {
+        let position = self
+            .leases
+            .binary_search_by_key(&lease.campaign, |it| it.campaign);
+        let progress = |lease: &Lease| (lease.token, lease.granted);
+        match position {
+            Ok(index) if progress(&self.leases[index]) >= progress(&lease) => {}
+            Ok(index) => self.leases[index] = lease,
+            Err(index) => self.leases.insert(index, lease),
+        }
+    }
+
+    /// Stops backing the leases that match. Returns whether there were any.
+    pub(in crate::voting) fn remove(&mut self, matches: impl Fn(&Lease) -> bool) -> bool {
+        let before = self.leases.len();
+        self.leases.retain(|lease| !matches(lease));
+        self.leases.len() < before
+    }
+
+    pub(super) fn set_incomplete(&mut self, incomplete: bool) {
+        self.incomplete = incomplete;
+    }
+
+    /// The voter set was replaced by one with a higher range of tokens.
+    pub(in crate::voting) fn forget_tokens(&mut self) {
+        self.tokens = Some(BTreeMap::new());
+    }
+}

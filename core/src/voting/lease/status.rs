@@ -1,0 +1,157 @@
+//! What a node reports about elections.
+
+use std::fmt;
+use std::time::Duration;
+
+use super::{ELECTIONS_MAX, ElectionName, LEASE_MAX, LEASE_MIN};
+use crate::name::NodeName;
+use crate::time::Instant;
+
+/// The elections that a node knows of or takes part in.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Elections {
+    /// Sorted by name. An entry may be out of date by a lease, so act only on a lease of your own.
+    pub leaders: Vec<Leader>,
+    /// Whether a name that is not listed has no leader. False on a node without quorum, and on a
+    /// member that is neither a voter nor observing one.
+    pub is_complete: bool,
+    /// This node's campaigns, sorted by name. One that has lost its lease is no longer listed.
+    pub campaigns: Vec<Candidacy>,
+}
+
+/// The holder of a lease.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Leader {
+    /// The election.
+    pub name: ElectionName,
+    /// The member that leads.
+    pub holder: NodeName,
+    /// The fencing token of its grant.
+    pub token: u64,
+}
+
+/// A campaign of the local node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Candidacy {
+    /// The election.
+    pub name: ElectionName,
+    /// Whether the node leads.
+    pub state: CandidacyState,
+}
+
+/// The state of a [`Candidacy`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum CandidacyState {
+    /// The node does not lead yet.
+    Waiting(WaitReason),
+    /// The node was granted the lease.
+    #[non_exhaustive]
+    Leading {
+        /// The fencing token: larger than that of every earlier grant for the name.
+        token: u64,
+        /// The engine time before which no other node leads. Each renewal moves it.
+        until: Instant,
+    },
+}
+
+/// Why a candidate does not lead yet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum WaitReason {
+    /// This member holds the lease.
+    HeldBy(NodeName),
+    /// A claim is under way, by this node or another.
+    Claiming,
+    /// The node has no quorum, or has not heard from a voter.
+    NoQuorum,
+    /// The node has never voted with another, or has left its cluster, and is not configured to be
+    /// a cluster of one. A lease that it granted itself would exclude no other node.
+    Alone,
+    /// The node is leaving its cluster.
+    Leaving,
+    /// This member runs a release without elections.
+    OldMember(NodeName),
+    /// A release without elections was a voter less than [`LEASE_MAX`] ago.
+    RecentUpgrade,
+    /// [`ELECTIONS_MAX`] other elections have a leader.
+    TooManyElections,
+}
+
+/// Why a campaign or an observation was refused or has ended.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ElectionError {
+    /// The lease is outside [`LEASE_MIN`] to [`LEASE_MAX`].
+    #[error("a lease must last from {LEASE_MIN:?} to {LEASE_MAX:?}, not {0:?}")]
+    Lease(Duration),
+    /// The node campaigns in [`ELECTIONS_MAX`] elections, or has too many campaigns queued.
+    #[error("this node has too many campaigns: it can take part in {ELECTIONS_MAX} elections")]
+    TooMany,
+    /// The engine already campaigns for this name.
+    #[error("this node already campaigns in that election")]
+    Duplicate,
+    /// Quorum does not follow the majority rule, or the engine was created without voting.
+    #[error("elections need the majority rule: set cluster.quorum = \"majority\" on all nodes")]
+    QuorumRule,
+    /// The node has no data directory, so it would forget the tokens that it consented to.
+    #[error("elections need a data directory on every node, and this node has none")]
+    NoDataDirectory,
+    /// This member runs a release without elections.
+    #[error("{}", WaitReason::OldMember(.0.clone()))]
+    OldMember(NodeName),
+    /// The node is draining.
+    #[error("this node is draining")]
+    Draining,
+    /// The node is leaving its cluster.
+    #[error("{}", WaitReason::Leaving)]
+    Leaving,
+    /// The node has no quorum, or no voter answered in time.
+    #[error("the leader is unknown: {}", WaitReason::NoQuorum)]
+    NoAnswer,
+    /// The node has stopped.
+    #[error("the node has stopped")]
+    Stopped,
+}
+
+impl Elections {
+    /// The leader of one election.
+    pub fn leader(&self, name: &ElectionName) -> Option<&Leader> {
+        self.leaders.iter().find(|leader| leader.name == *name)
+    }
+
+    /// The state of this node's campaign in one election.
+    pub fn campaign(&self, name: &ElectionName) -> Option<&CandidacyState> {
+        let campaign = self.campaigns.iter().find(|it| it.name == *name);
+        campaign.map(|campaign| &campaign.state)
+    }
+}
+
+impl fmt::Display for WaitReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::HeldBy(holder) => write!(f, "{holder} leads"),
+            Self::Claiming => f.write_str("the voters are deciding on a claim"),
+            Self::NoQuorum => f.write_str("this node has no quorum, or reaches no voter"),
+            Self::Alone => f.write_str(
+                "this node is not in a cluster: join one, or start a new node with cluster.expect = 1",
+            ),
+            Self::Leaving => f.write_str("this node is leaving its cluster"),
+            Self::OldMember(member) => write!(
+                f,
+                "elections need version 0.1.2 or later on every member: upgrade or remove {member}"
+            ),
+            Self::RecentUpgrade => write!(
+                f,
+                "elections begin {LEASE_MAX:?} after the last voter was upgraded from 0.1.1"
+            ),
+            Self::TooManyElections => write!(
+                f,
+                "the cluster holds its limit of {ELECTIONS_MAX} elections: end one of them"
+            ),
+        }
+    }
+}

@@ -1,0 +1,607 @@
+//! Exhaustive exploration of leases together with a change of voters.
+//!
+//! Two campaigns compete for one name, with the production `VoteRecord`, `Ledger` and `Answers`. The
+//! search checks that they never lead at once, and that their tokens differ and rise.
+//!
+//! Time is an order. Each request *lapses* at some point, when its sender stops relying on it. The
+//! bound on clock rates means that no voter forgets a request before that, and the search lets every
+//! voter forget it right then. A scope without that bound checks the tokens alone.
+//!
+//! Requests, releases and the chosen set arrive at any time, repeatedly or never. A campaign claims
+//! once, under either voter set and with either of two tokens, and may renew once and resign. A
+//! restart changes no stored state; one voter may lose its record. The parent module shows that a
+//! set has one successor, so it is fixed here and has one ballot.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::scope::{Nodes, Rule, Scope, each, voter};
+use super::table::{Id, Table};
+use crate::name::NodeId;
+use crate::voting::lease::{Lease, Ledger};
+use crate::voting::message::Body;
+use crate::voting::record::{Ballot, Basis, Proposal, VoteRecord};
+use crate::voting::round::Answers;
+use crate::voting::voters::VoterSet;
+
+const NODES: usize = 3;
+const STATES_MAX: usize = 12_000_000;
+
+#[derive(Clone, Copy, Debug)]
+struct Bounds {
+    rule: Rule,
+    /// The first voter set and its successor.
+    sets: [Nodes; 2],
+    /// Whether the first campaign may renew, and whether it may resign.
+    renews: bool,
+    resigns: bool,
+    may_lose: Nodes,
+    clocks_hold: bool,
+    defect: Option<Defect>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Defect {
+    PendingVoterConsents,
+    NoHandover,
+    RenewalIgnoresClaims,
+    LateRenewalCounts,
+    TokensNotStored,
+    LostRecordCounts,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Violation {
+    TwoLeaders,
+    TokenDidNotRise,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Witness {
+    SecondGrant,
+    GrantsUnderBothSets,
+    RenewedUnderSuccessor,
+}
+
+/// A claim or a renewal.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+struct Request {
+    /// The index of its voter set.
+    set: u8,
+    /// The voters that consented, and those of them that were intact.
+    consents: Nodes,
+    intact: Nodes,
+    won: bool,
+    lapsed: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+struct Campaign {
+    count: u8,
+    claim: Option<Request>,
+    renewal: Option<Request>,
+    released: bool,
+    /// The other campaign had its grant before this one claimed.
+    follows: bool,
+}
+
+/// Leases, with the request that each is backed for: 1 for a claim and 2 for a renewal.
+type Backing = (Id, [u8; 2]);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct State {
+    campaigns: [Campaign; 2],
+    voters: [Backing; NODES],
+    /// What each acceptance listed, until the successor is chosen.
+    acceptances: [Option<Backing>; NODES],
+    intact: Nodes,
+    chosen: Option<Backing>,
+    has_lost: bool,
+}
+
+struct Search {
+    bounds: Bounds,
+    scope: Scope,
+    ids: [NodeId; NODES],
+    sets: [Arc<VoterSet>; 2],
+    records: Table<VoteRecord>,
+    witnesses: BTreeSet<Witness>,
+}
+
+impl Campaign {
+    fn request(&mut self, is_renewal: bool) -> &mut Option<Request> {
+        if is_renewal {
+            &mut self.renewal
+        } else {
+            &mut self.claim
+        }
+    }
+
+    fn is_granted(&self) -> bool {
+        self.claim.is_some_and(|claim| claim.won)
+    }
+
+    fn leads(&self) -> bool {
+        let holds = |request: Option<Request>| request.is_some_and(|it| it.won && !it.lapsed);
+        !self.released && (holds(self.claim) || holds(self.renewal))
+    }
+
+    fn has_lapsed(&self, backed_for: u8) -> bool {
+        let request = if backed_for == 2 {
+            self.renewal
+        } else {
+            self.claim
+        };
+        request.is_none_or(|request| request.lapsed)
+    }
+}
+
+impl Search {
+    fn explore(bounds: Bounds) -> Result<(usize, BTreeSet<Witness>), Violation> {
+        let scope = Scope {
+            rule: bounds.rule,
+            ..super::scope(NODES, &[1])
+        };
+        let all = scope.first_set();
+        let set = |version, nodes| {
+            let voters = each(nodes).map(|node| voter(node, false)).collect();
+            Arc::new(VoterSet::new(version, all.keep_oldest, voters))
+        };
+        let sets = [
+            set(all.version, bounds.sets[0]),
+            set(all.version.next(), bounds.sets[1]),
+        ];
+        let mut records = Table::new();
+        let record = records.id(VoteRecord::new(
+            Default::default(),
+            Basis::Voters(sets[0].clone()),
+        ));
+        let ids = std::array::from_fn(|node| voter(node, false).id());
+        let mut search = Self {
+            bounds,
+            scope,
+            ids,
+            sets,
+            records,
+            witnesses: BTreeSet::new(),
+        };
+        let (mut states, mut next, mut current) = (Table::new(), Vec::new(), 0);
+        states.id(State {
+            campaigns: Default::default(),
+            voters: [(record, [0; 2]); NODES],
+            acceptances: [None; NODES],
+            intact: 0,
+            chosen: None,
+            has_lost: false,
+        });
+        while (current as usize) < states.len() {
+            let state = states[current];
+            for campaign in 0..2 {
+                search.campaign_steps(state, campaign, &mut next)?;
+            }
+            search.vote_steps(state, &mut next);
+            for state in next.drain(..) {
+                states.id(search.forget_lapsed(state));
+            }
+            assert!(states.len() <= STATES_MAX, "too many states: {bounds:?}");
+            current += 1;
+        }
+        Ok((states.len(), search.witnesses))
+    }
+
+    fn campaign_steps(
+        &mut self,
+        state: State,
+        index: usize,
+        next: &mut Vec<State>,
+    ) -> Result<(), Violation> {
+        let (campaign, other) = (state.campaigns[index], state.campaigns[1 - index]);
+        let mut push = |change: &dyn Fn(&mut Campaign)| {
+            let mut state = state;
+            change(&mut state.campaigns[index]);
+            next.push(state);
+        };
+        for set in 0..=u8::from(state.chosen.is_some()) {
+            let request = Some(Request {
+                set,
+                ..Request::default()
+            });
+            for count in (1..=2).filter(|_| campaign.claim.is_none()) {
+                push(&|it| (it.claim, it.count, it.follows) = (request, count, other.is_granted()));
+            }
+            let may_renew = self.bounds.renews && index == 0 && campaign.renewal.is_none();
+            if may_renew && campaign.leads() && campaign.claim.is_some_and(|it| it.set <= set) {
+                push(&|it| it.renewal = request);
+            }
+        }
+        if self.bounds.resigns && campaign.claim.is_some() {
+            push(&|it| it.released = true);
+        }
+        for is_renewal in [false, true] {
+            self.request_steps(state, index, is_renewal, next)?;
+        }
+        for node in (0..NODES).filter(|_| campaign.released) {
+            let (release, mut state) = (self.lease(&campaign, index, campaign.is_granted()), state);
+            state.voters[node].0 = self.edit(state.voters[node].0, |record| {
+                record
+                    .ledger_mut()
+                    .remove(|lease| release.supersedes(lease));
+            });
+            next.push(state);
+        }
+        Ok(())
+    }
+
+    fn request_steps(
+        &mut self,
+        state: State,
+        index: usize,
+        is_renewal: bool,
+        next: &mut Vec<State>,
+    ) -> Result<(), Violation> {
+        let mut campaign = state.campaigns[index];
+        let Some(request) = *campaign.request(is_renewal) else {
+            return Ok(());
+        };
+        let with = |request| {
+            let mut state = state;
+            *state.campaigns[index].request(is_renewal) = Some(request);
+            state
+        };
+        let claim_lapsed = campaign.has_lapsed(1);
+        let is_in_time = match is_renewal {
+            true => !claim_lapsed || (self.has(Defect::LateRenewalCounts) && !request.lapsed),
+            false => !claim_lapsed || !self.bounds.clocks_hold,
+        };
+        let counts = is_in_time && !request.won && !campaign.released;
+        if !is_renewal || claim_lapsed {
+            let (consents, intact) = if self.bounds.clocks_hold {
+                (0, 0)
+            } else {
+                (request.consents, request.intact)
+            };
+            next.push(with(Request {
+                lapsed: true,
+                consents,
+                intact,
+                ..request
+            }));
+        }
+        let lease = self.lease(&campaign, index, is_renewal);
+        for node in each(self.bounds.sets[usize::from(request.set)]) {
+            if let Some((record, intact)) =
+                self.consent(state.voters[node].0, node, request.set, &lease)
+            {
+                let bit = Nodes::from(counts) << node;
+                let (consents, intact) = (
+                    request.consents | bit,
+                    request.intact | (bit * Nodes::from(intact)),
+                );
+                let mut state = with(Request {
+                    consents,
+                    intact,
+                    ..request
+                });
+                let (_, mut backed) = state.voters[node];
+                backed[index] = backed[index].max(1 + u8::from(is_renewal));
+                state.voters[node] = (record, backed);
+                next.push(state);
+            }
+        }
+        if counts && self.is_quorum(request.set, request.consents, request.intact) {
+            let won = with(Request {
+                won: true,
+                consents: 0,
+                intact: 0,
+                ..request
+            });
+            self.check(&won, index, is_renewal)?;
+            next.push(won);
+        }
+        Ok(())
+    }
+
+    /// The voter's record and whether it is intact, if it consents.
+    fn consent(&mut self, record: Id, node: usize, set: u8, lease: &Lease) -> Option<(Id, bool)> {
+        let (mut record, version) = (
+            self.records[record].clone(),
+            self.sets[usize::from(set)].version,
+        );
+        if record.version() != version {
+            return None;
+        }
+        match self.bounds.defect {
+            Some(Defect::RenewalIgnoresClaims) if lease.granted => {
+                _ = record.ledger_mut().remove(|_| true)
+            }
+            Some(Defect::TokensNotStored) => record.ledger_mut().forget_tokens(),
+            _ => {}
+        }
+        match self.has(Defect::PendingVoterConsents) {
+            true => record.ledger_mut().consent(lease, version.tokens()).ok()?,
+            false => record.consent(lease).ok()?,
+        };
+        let intact = self.is_intact(node, &record);
+        Some((self.records.id(record), intact))
+    }
+
+    fn check(&mut self, state: &State, index: usize, is_renewal: bool) -> Result<(), Violation> {
+        let (campaign, other) = (state.campaigns[index], state.campaigns[1 - index]);
+        let set = |request: Option<Request>| request.map(|request| request.set);
+        if is_renewal && set(campaign.renewal) > set(campaign.claim) {
+            self.witnesses.insert(Witness::RenewedUnderSuccessor);
+        }
+        if self.bounds.clocks_hold && other.leads() {
+            return Err(Violation::TwoLeaders);
+        }
+        if !is_renewal && other.is_granted() {
+            self.witnesses.insert(Witness::SecondGrant);
+            self.witnesses.extend(
+                (set(campaign.claim) != set(other.claim)).then_some(Witness::GrantsUnderBothSets),
+            );
+            let (token, earlier) = (self.token(&campaign), self.token(&other));
+            // Without clocks, a grant that was decided first can arrive last.
+            if token == earlier
+                || (token < earlier && (self.bounds.clocks_hold || campaign.follows))
+            {
+                return Err(Violation::TokenDidNotRise);
+            }
+        }
+        Ok(())
+    }
+
+    fn vote_steps(&mut self, state: State, next: &mut Vec<State>) {
+        let successor = self.sets[1].clone();
+        let accept = Body::Accept(Proposal {
+            ballot: Ballot::default(),
+            set: successor.clone(),
+        });
+        for node in 0..NODES {
+            let (record, backed) = state.voters[node];
+            let (version, mut after) = (self.records[record].version(), state);
+            let is_voter = self.bounds.sets[0] >> node & 1 == 1;
+            if version == self.sets[0].version && is_voter {
+                after.voters[node].0 = self.edit(record, |record| record.vote(&accept));
+                if state.chosen.is_none() && state.acceptances[node].is_none() {
+                    after.acceptances[node] = Some(self.merged(None, state.voters[node]));
+                    after.intact |=
+                        Nodes::from(self.is_intact(node, &self.records[record])) << node;
+                }
+                next.push(after);
+            }
+            if let Some(chosen) = state.chosen.filter(|_| version < successor.version) {
+                let adopted = self.edit(record, |record| record.adopt(successor.clone()));
+                let mut after = state;
+                after.voters[node] = self.merged(Some((adopted, backed)), chosen);
+                next.push(after);
+            }
+            if self.bounds.may_lose >> node & 1 == 1 && !state.has_lost {
+                let since = voter(node, true).life.incarnation;
+                let blank = VoteRecord::new(since, Basis::Voters(self.sets[0].clone()));
+                let mut after = State {
+                    has_lost: true,
+                    ..state
+                };
+                after.voters[node] = (self.records.id(blank), [0; 2]);
+                next.push(after);
+            }
+        }
+        let has_accepted =
+            |nodes: &Nodes| each(*nodes).all(|node| state.acceptances[node].is_some());
+        for nodes in (1..1 << NODES).filter(has_accepted) {
+            if self.is_quorum(0, nodes, state.intact) {
+                let mut chosen = None;
+                for listed in each(nodes).filter_map(|node| state.acceptances[node]) {
+                    chosen = Some(self.merged(chosen, listed));
+                }
+                next.push(State {
+                    chosen,
+                    acceptances: [None; NODES],
+                    intact: 0,
+                    ..state
+                });
+            }
+        }
+    }
+
+    /// Hands leases over to a record, or to an empty list.
+    fn merged(&mut self, to: Option<Backing>, (from, backed): Backing) -> Backing {
+        let blank = || VoteRecord::new(Default::default(), Basis::Joined);
+        let (mut record, own) = to.map_or_else(
+            || (blank(), [0; 2]),
+            |(id, own)| (self.records[id].clone(), own),
+        );
+        if self.has(Defect::NoHandover) {
+            return (self.records.id(record), own);
+        }
+        for lease in self.records[from].ledger().leases() {
+            record.ledger_mut().inherit(lease.clone());
+        }
+        (
+            self.records.id(record),
+            [0, 1].map(|index| own[index].max(backed[index])),
+        )
+    }
+
+    fn forget_lapsed(&mut self, mut state: State) -> State {
+        let listed = state
+            .acceptances
+            .iter_mut()
+            .chain([&mut state.chosen])
+            .flatten();
+        for (record, backed) in state.voters.iter_mut().chain(listed) {
+            for (index, campaign) in state.campaigns.iter().enumerate() {
+                let is_its = |lease: &Lease| lease.campaign == index as u64;
+                let is_listed = |ledger: &Ledger| ledger.leases().iter().any(is_its);
+                if !is_listed(self.records[*record].ledger()) {
+                    backed[index] = 0;
+                } else if campaign.has_lapsed(backed[index]) {
+                    backed[index] = 0;
+                    *record = self.edit(*record, |record| record.ledger_mut().remove(is_its));
+                }
+            }
+        }
+        state
+    }
+
+    fn edit<T>(&mut self, record: Id, change: impl FnOnce(&mut VoteRecord) -> T) -> Id {
+        let mut record = self.records[record].clone();
+        change(&mut record);
+        self.records.id(record)
+    }
+
+    fn lease(&self, campaign: &Campaign, index: usize, granted: bool) -> Lease {
+        Lease {
+            name: "job".parse().expect("a valid name"),
+            campaign: index as u64,
+            holder: self.sets[0].voters[0].name.clone(),
+            token: self.token(campaign),
+            term_ms: 0,
+            granted,
+        }
+    }
+
+    fn token(&self, campaign: &Campaign) -> u64 {
+        let set = campaign.claim.map_or(0, |claim| usize::from(claim.set));
+        self.sets[set].version.tokens().start + u64::from(campaign.count)
+    }
+
+    fn is_quorum(&self, set: u8, nodes: Nodes, intact: Nodes) -> bool {
+        let (set, mut answers) = (&self.sets[usize::from(set)], Answers::default());
+        each(nodes).for_each(|node| answers.insert(self.ids[node], intact >> node & 1 == 1));
+        answers.are_quorum(set, set.all(), self.scope.tie())
+    }
+
+    fn is_intact(&self, node: usize, record: &VoteRecord) -> bool {
+        record.is_intact(self.ids[node]) || self.has(Defect::LostRecordCounts)
+    }
+
+    fn has(&self, defect: Defect) -> bool {
+        self.bounds.defect == Some(defect)
+    }
+}
+
+fn bounds(first: Nodes, successor: Nodes) -> Bounds {
+    Bounds {
+        rule: Rule::Majority,
+        sets: [first, successor],
+        renews: false,
+        resigns: false,
+        may_lose: 0,
+        clocks_hold: true,
+        defect: None,
+    }
+}
+
+#[expect(
+    clippy::print_stdout,
+    reason = "`--nocapture` shows the size of each search"
+)]
+fn verify(scopes: &[Bounds]) {
+    for &bounds in scopes {
+        let explored = Search::explore(bounds);
+        let (states, witnesses) =
+            explored.unwrap_or_else(|found| panic!("{found:?} in {bounds:?}"));
+        println!("{states} states in {bounds:?}");
+        assert!(witnesses.contains(&Witness::SecondGrant), "{bounds:?}");
+        assert!(
+            witnesses.contains(&Witness::GrantsUnderBothSets),
+            "{bounds:?}"
+        );
+        assert_eq!(
+            witnesses.contains(&Witness::RenewedUnderSuccessor),
+            bounds.renews
+        );
+    }
+}
+
+#[test]
+fn renewals_across_a_change_of_voters_leave_one_leader() {
+    let renewing = |first, successor| Bounds {
+        renews: true,
+        ..bounds(first, successor)
+    };
+    verify(&[
+        renewing(0b111, 0b111),
+        renewing(0b111, 0b100),
+        renewing(0b001, 0b111),
+        Bounds {
+            rule: Rule::OldestBreaksTies,
+            ..renewing(0b011, 0b110)
+        },
+        Bounds {
+            rule: Rule::KeepOldest,
+            ..renewing(0b111, 0b110)
+        },
+    ]);
+}
+
+#[test]
+fn releases_and_a_lost_record_leave_one_leader() {
+    verify(&[
+        Bounds {
+            resigns: true,
+            ..bounds(0b111, 0b110)
+        },
+        Bounds {
+            resigns: true,
+            renews: true,
+            ..bounds(0b011, 0b100)
+        },
+        Bounds {
+            may_lose: 0b010,
+            ..bounds(0b111, 0b110)
+        },
+    ]);
+}
+
+#[test]
+fn tokens_rise_whatever_the_clocks() {
+    let timeless = |first, successor| Bounds {
+        clocks_hold: false,
+        ..bounds(first, successor)
+    };
+    verify(&[
+        timeless(0b111, 0b111),
+        Bounds {
+            may_lose: 0b010,
+            ..timeless(0b111, 0b100)
+        },
+    ]);
+}
+
+#[test]
+fn each_rule_of_leases_is_needed() {
+    use Violation::{TokenDidNotRise, TwoLeaders};
+    let plain = bounds(0b111, 0b100);
+    let renewing = Bounds {
+        renews: true,
+        ..plain
+    };
+    let timeless = Bounds {
+        clocks_hold: false,
+        ..plain
+    };
+    for (defect, bounds, expected) in [
+        (Defect::PendingVoterConsents, plain, TwoLeaders),
+        (Defect::PendingVoterConsents, timeless, TokenDidNotRise),
+        (Defect::NoHandover, plain, TwoLeaders),
+        (Defect::RenewalIgnoresClaims, renewing, TwoLeaders),
+        (Defect::LateRenewalCounts, renewing, TwoLeaders),
+        (Defect::TokensNotStored, plain, TokenDidNotRise),
+        (
+            Defect::LostRecordCounts,
+            Bounds {
+                may_lose: 0b010,
+                ..plain
+            },
+            TwoLeaders,
+        ),
+    ] {
+        let found = Search::explore(Bounds {
+            defect: Some(defect),
+            ..bounds
+        });
+        assert_eq!(found.err(), Some(expected), "{defect:?}");
+    }
+}

@@ -1,0 +1,39 @@
+//! Leader election with fencing tokens: run something on exactly one node.
+//!
+//! ```no_run
+//! use convoke::elections::{ElectionName, LEASE_DEFAULT};
+//!
+//! # async fn work(token: u64) {}
+//! # async fn example(node: convoke::Node) -> Result<(), Box<dyn std::error::Error>> {
+//! let name: ElectionName = "scheduler".parse()?;
+//! loop {
+//!     let leadership = node.campaign(&name, LEASE_DEFAULT).await?;
+//!     tokio::select! {
+//!         () = work(leadership.token()) => return Ok(()),
+//!         loss = leadership.lost() => println!("no longer leading: {loss}"),
+//!     }
+//! }
+//! # }
+//! ```
+//!
+//! Two guarantees hold, whatever the failure detector concludes:
+//!
+//! - Each grant has a token that is larger than every earlier one for its name. This needs no clock.
+//! - Two guards for one name are never [valid](Leadership::is_valid) at once, if every clock runs
+//!   within 5% of true time.
+//!
+//! A process can be paused between checking the guard and acting. Send the token with each write,
+//! and have the store refuse one that is lower than the highest it has seen.
+//!
+//! Both assume that the cluster was formed once, that no quorum of the voters loses its data
+//! directories at the same time, and that no directory is restored from a backup.
+
+mod campaigns;
+mod leadership;
+
+pub(crate) use campaigns::Campaigns;
+pub use convoke_core::voting::{
+    Candidacy, CandidacyState, ELECTIONS_MAX, ElectionError, ElectionName, ElectionNameError,
+    Elections, LEASE_DEFAULT, LEASE_MAX, LEASE_MIN, Leader, WaitReason,
+};
+pub use leadership::{Leadership, Loss};

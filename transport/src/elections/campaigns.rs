@@ -1,0 +1,249 @@
+//! Runs the application's campaigns, each in a task that outlives its caller.
+//!
+//! The engine has one campaign per name, so those of one name take turns. The task ends the
+//! engine's campaign however the caller goes away.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
+
+use convoke_core::voting::{CandidacyState, ELECTIONS_MAX, ElectionError, ElectionName, Elections};
+use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::time::{Instant, sleep_until, timeout};
+
+use super::leadership::{Leadership, Loss, Term};
+use crate::command::{Command, Reply};
+use crate::quic::input::Input;
+use crate::quic::shared::Shared;
+use crate::runtime::clock::Awake;
+
+/// The most campaigns of one node, including those that wait for another of their name.
+const QUEUED_MAX: u32 = 16 * ELECTIONS_MAX as u32;
+
+type Turn = tokio::sync::Mutex<()>;
+type Outcome = Result<Leadership, ElectionError>;
+
+#[derive(Debug)]
+pub(crate) struct Campaigns {
+    shared: Arc<Shared>,
+    /// Each task holds a permit.
+    running: Arc<Semaphore>,
+    turns: Mutex<BTreeMap<ElectionName, Weak<Turn>>>,
+    /// Why the campaigns must end.
+    recall: watch::Sender<Option<Loss>>,
+    /// How long a recall waits for the guards.
+    recall_timeout: Duration,
+    /// Set when that time has passed.
+    overdue: watch::Sender<bool>,
+}
+
+struct Task {
+    campaigns: Arc<Campaigns>,
+    name: ElectionName,
+    lease: Duration,
+    elections: watch::Receiver<Arc<Elections>>,
+    recall: watch::Receiver<Option<Loss>>,
+}
+
+impl Campaigns {
+    pub(crate) fn new(shared: Arc<Shared>, recall_timeout: Duration) -> Arc<Self> {
+        Arc::new(Self {
+            shared,
+            running: Arc::new(Semaphore::new(QUEUED_MAX as usize)),
+            turns: Mutex::default(),
+            recall: watch::Sender::new(None),
+            recall_timeout,
+            overdue: watch::Sender::new(false),
+        })
+    }
+
+    /// Starts a campaign. Dropping the receiver ends it.
+    pub(crate) fn begin(
+        self: &Arc<Self>,
+        name: &ElectionName,
+        lease: Duration,
+    ) -> Result<oneshot::Receiver<Outcome>, ElectionError> {
+        if let Some(loss) = *self.recall.borrow() {
+            return Err(refusal(loss));
+        }
+        let permit = self.running.clone().try_acquire_owned();
+        let permit = permit.map_err(|_| ElectionError::TooMany)?;
+        let ((reply, outcome), turn) = (oneshot::channel(), self.turn(name));
+        let task = Task {
+            campaigns: self.clone(),
+            name: name.clone(),
+            lease,
+            elections: self.shared.elections.subscribe(),
+            recall: self.recall.subscribe(),
+        };
+        self.shared.tasks.spawn(async move {
+            task.run(&turn, reply).await;
+            drop(permit);
+        });
+        Ok(outcome)
+    }
+
+    /// Asks every leader to hand over, and waits for the guards. Refuses new campaigns until
+    /// [`Self::reopen`].
+    pub(crate) async fn recall(&self, reason: Loss) {
+        self.recall.send_if_modified(|recall| {
+            *recall != Some(Loss::Draining) && recall.replace(reason) != Some(reason)
+        });
+        let ended = || self.running.acquire_many(QUEUED_MAX);
+        let has_waited = *self.overdue.borrow();
+        if !has_waited && timeout(self.recall_timeout, ended()).await.is_err() {
+            self.overdue.send_replace(true);
+        }
+    }
+
+    /// Accepts campaigns again after a leave.
+    pub(crate) fn reopen(&self) {
+        if (self.recall)
+            .send_if_modified(|recall| recall.take_if(|it| *it == Loss::Leaving).is_some())
+        {
+            self.overdue.send_replace(false);
+        }
+    }
+
+    fn turn(&self, name: &ElectionName) -> Arc<Turn> {
+        let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
+        turns.retain(|_, turn| turn.strong_count() > 0);
+        let turn = turns.get(name).and_then(Weak::upgrade).unwrap_or_default();
+        turns.insert(name.clone(), Arc::downgrade(&turn));
+        turn
+    }
+}
+
+impl Task {
+    async fn run(mut self, turn: &Turn, mut reply: Reply<Outcome>) {
+        let _turn = tokio::select! {
+            turn = turn.lock() => turn,
+            () = reply.closed() => return,
+            loss = recalled(&mut self.recall) => return drop(reply.send(Err(refusal(loss)))),
+        };
+        let mut recall = self.recall.clone();
+        let granted = tokio::select! {
+            granted = self.win() => granted,
+            () = reply.closed() => Err(ElectionError::Stopped),
+            loss = recalled(&mut recall) => Err(refusal(loss)),
+        };
+        match granted {
+            Ok((token, until, awake)) => {
+                let (term, watched) = watch::channel(Term { until, loss: None });
+                let (abandon, abandoned) = oneshot::channel();
+                // If the caller has gone, the guard is dropped here.
+                let guard = Leadership::new(self.name.clone(), token, awake, watched, abandon);
+                drop(reply.send(Ok(guard)));
+                let release = self.lead(&term, awake, abandoned).await;
+                self.end(release).await;
+            }
+            Err(error) => {
+                self.end(true).await;
+                drop(reply.send(Err(error)));
+            }
+        }
+    }
+
+    /// Campaigns until a grant arrives that has not expired.
+    async fn win(&mut self) -> Result<(u64, Instant, Awake), ElectionError> {
+        loop {
+            let awake = Awake::now();
+            let begun =
+                self.command(|reply| Command::Campaign(self.name.clone(), self.lease, reply));
+            begun.await.ok_or(ElectionError::Stopped)??;
+            let has_waited = |elections: &Arc<Elections>| {
+                !matches!(
+                    elections.campaign(&self.name),
+                    Some(CandidacyState::Waiting(_))
+                )
+            };
+            drop(self.elections.wait_for(has_waited).await);
+            match self.grant() {
+                Some((token, until)) if Instant::now() < until && !awake.has_slept() => {
+                    return Ok((token, until, awake));
+                }
+                _ => self.end(true).await,
+            }
+        }
+    }
+
+    /// Keeps the guard's term current. Returns whether the lease may be released.
+    async fn lead(
+        &mut self,
+        term: &watch::Sender<Term>,
+        awake: Awake,
+        mut abandoned: oneshot::Receiver<()>,
+    ) -> bool {
+        let (node, name) = (self.campaigns.shared.name().clone(), self.name.clone());
+        let mut overdue = self.campaigns.overdue.subscribe();
+        loop {
+            let before = *term.borrow();
+            let (now, loss) = (
+                Instant::now(),
+                before.loss.or(*self.recall.borrow_and_update()),
+            );
+            let ended = match self.grant() {
+                _ if before.until <= now || awake.has_slept() => Loss::Expired,
+                None => Loss::ClusterChanged,
+                Some((_, until)) => {
+                    let after = Term { until, loss };
+                    term.send_if_modified(|term| std::mem::replace(term, after) != after);
+                    tokio::select! {
+                        biased;
+                        abandoned = &mut abandoned => return abandoned.is_err(),
+                        _ = overdue.wait_for(|&overdue| overdue) => {
+                            tracing::warn!(%node, "the leader of {name} did not hand over in time, so its successor waits for the lease to expire");
+                            return false;
+                        }
+                        _ = self.elections.changed() => continue,
+                        _ = self.recall.changed() => continue,
+                        () = sleep_until(until) => continue,
+                    }
+                }
+            };
+            tracing::warn!(%node, "no longer the leader of {name}: {ended}");
+            term.send_replace(Term {
+                until: now,
+                loss: Some(ended),
+            });
+            return false;
+        }
+    }
+
+    /// The token of the lease that the engine holds, and its end.
+    fn grant(&mut self) -> Option<(u64, Instant)> {
+        match self.elections.borrow_and_update().campaign(&self.name)? {
+            &CandidacyState::Leading { token, until, .. } => {
+                Some((token, self.campaigns.shared.clock.timer(until)))
+            }
+            _ => None,
+        }
+    }
+
+    async fn end(&self, release: bool) {
+        self.command(|reply| Command::EndCampaign(self.name.clone(), release, reply))
+            .await;
+    }
+
+    async fn command<T>(&self, command: impl FnOnce(Reply<T>) -> Command) -> Option<T> {
+        let (reply, outcome) = oneshot::channel();
+        self.campaigns
+            .shared
+            .submit(Input::Command(command(reply)))
+            .await;
+        outcome.await.ok()
+    }
+}
+
+async fn recalled(recall: &mut watch::Receiver<Option<Loss>>) -> Loss {
+    let loss = recall.wait_for(Option::is_some).await;
+    loss.ok().and_then(|loss| *loss).unwrap_or(Loss::Stopped)
+}
+
+fn refusal(loss: Loss) -> ElectionError {
+    match loss {
+        Loss::Draining => ElectionError::Draining,
+        Loss::Leaving => ElectionError::Leaving,
+        _ => ElectionError::Stopped,
+    }
+}

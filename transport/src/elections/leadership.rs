@@ -1,0 +1,155 @@
+//! The guard that a leader holds.
+
+use std::fmt;
+use std::time::Duration;
+
+use convoke_core::voting::ElectionName;
+use tokio::sync::{oneshot, watch};
+use tokio::time::Instant;
+
+use crate::runtime::clock::Awake;
+
+/// The lease of one election, from [`Node::campaign`](crate::Node::campaign).
+///
+/// The node renews it in the background. Dropping the guard resigns, and another node may lead at
+/// once, so stop the work first.
+#[derive(Debug)]
+#[must_use = "dropping the guard resigns"]
+pub struct Leadership {
+    name: ElectionName,
+    token: u64,
+    awake: Awake,
+    term: watch::Receiver<Term>,
+    /// Dropped to resign, and used to abandon.
+    abandon: oneshot::Sender<()>,
+}
+
+/// The state of a lease, as of its last renewal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Term {
+    pub(super) until: Instant,
+    pub(super) loss: Option<Loss>,
+}
+
+/// Why a node no longer leads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Loss {
+    /// The lease was not renewed in time, or the host was suspended. Another node may lead now.
+    Expired,
+    /// The node is [draining](crate::Node::drain). It keeps the lease until the guard is dropped,
+    /// for at most the drain timeout.
+    Draining,
+    /// The node is [leaving](crate::Node::leave) its cluster, and waits as it does in a drain.
+    Leaving,
+    /// The node has moved to another cluster, or was removed from its own.
+    ClusterChanged,
+    /// The node has stopped. No other leads before [`Leadership::remaining`] has passed.
+    Stopped,
+}
+
+impl Leadership {
+    pub(super) fn new(
+        name: ElectionName,
+        token: u64,
+        awake: Awake,
+        term: watch::Receiver<Term>,
+        abandon: oneshot::Sender<()>,
+    ) -> Self {
+        Self {
+            name,
+            token,
+            awake,
+            term,
+            abandon,
+        }
+    }
+
+    /// The election.
+    pub fn name(&self) -> &ElectionName {
+        &self.name
+    }
+
+    /// The fencing token: larger than that of every earlier grant for this name. Tokens are not
+    /// consecutive.
+    pub fn token(&self) -> u64 {
+        self.token
+    }
+
+    /// Whether this node leads now. It reads the clock, so it is right even if the node's tasks are
+    /// stalled.
+    pub fn is_valid(&self) -> bool {
+        self.loss().is_none()
+    }
+
+    /// For how long from now no other node can lead. A renewal, every third of the lease, brings it
+    /// back to nine tenths of the lease.
+    pub fn remaining(&self) -> Duration {
+        let until = self.term.borrow().until;
+        match self.awake.has_slept() {
+            true => Duration::ZERO,
+            false => until.saturating_duration_since(Instant::now()),
+        }
+    }
+
+    /// Waits until the node no longer leads, or is asked to hand over. Cancel safe.
+    pub async fn lost(&self) -> Loss {
+        loop {
+            let next = self.renewed();
+            match self.loss() {
+                Some(loss) => return loss,
+                None => next.await,
+            }
+        }
+    }
+
+    /// Waits for the first renewal or loss after this call. Returns at once if no time remains.
+    /// Cancel safe.
+    pub fn renewed(&self) -> impl Future<Output = ()> + Send + use<> {
+        let (mut term, remaining) = (self.term.clone(), self.remaining());
+        let is_last = term.has_changed().is_err();
+        let end = Instant::now() + remaining;
+        term.mark_unchanged();
+        async move {
+            match is_last {
+                true => tokio::time::sleep_until(end).await,
+                false => drop(tokio::time::timeout_at(end, term.changed()).await),
+            }
+        }
+    }
+
+    /// Releases the lease as dropping the guard does, and waits until the node has sent the release.
+    pub async fn resign(self) {
+        let Self {
+            mut term, abandon, ..
+        } = self;
+        drop(abandon);
+        while term.changed().await.is_ok() {}
+    }
+
+    /// Stops renewing without a release, for work that cannot be known to have stopped. No other
+    /// node leads before [`Leadership::remaining`] has passed.
+    pub fn abandon(self) {
+        // An error means that the lease is no longer renewed anyway.
+        let _ = self.abandon.send(());
+    }
+
+    fn loss(&self) -> Option<Loss> {
+        let has_stopped = self.term.has_changed().is_err();
+        let loss = self.term.borrow().loss;
+        let loss = loss.or(has_stopped.then_some(Loss::Stopped));
+        loss.or_else(|| self.remaining().is_zero().then_some(Loss::Expired))
+    }
+}
+
+impl fmt::Display for Loss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Expired => "the lease was not renewed in time",
+            Self::Draining => "this node is draining",
+            Self::Leaving => "this node is leaving its cluster",
+            Self::ClusterChanged => "this node is no longer in that cluster",
+            Self::Stopped => "this node has stopped",
+        })
+    }
+}

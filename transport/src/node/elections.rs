@@ -1,0 +1,123 @@
+//! Leader elections: see [`crate::elections`].
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{Stream, StreamExt, stream};
+use tokio::time::{Instant, sleep_until, timeout};
+
+use super::{Node, answer_or_end};
+use crate::command::Command;
+use crate::elections::{ElectionError, ElectionName, Elections, Leader, Leadership};
+use crate::health::Health;
+use crate::quic::input::Input;
+
+/// How long a member that is not a voter keeps watching one after the last request.
+const OBSERVE_TIME: Duration = Duration::from_secs(30);
+/// How long [`Node::leaders`] waits for a voter's answer.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl Node {
+    /// Waits until this node leads the election `name`. The [module](crate::elections) has an
+    /// example and the guarantees.
+    ///
+    /// `lease` is from 1 s to 60 s, and usually [`LEASE_DEFAULT`](crate::elections::LEASE_DEFAULT).
+    /// A shorter one replaces a crashed leader sooner, and survives only shorter pauses. Campaigns
+    /// for one name on one node take turns. [`Node::elections`] tells why a campaign waits.
+    ///
+    /// Cancel safe: dropping the future ends the campaign.
+    ///
+    /// # Errors
+    /// If `lease` is out of range, the node has too many campaigns or no data directory, the quorum
+    /// rule or a member's version rules out elections, or the node drains, leaves or stops.
+    #[doc(alias("elect", "lock", "singleton", "lease"))]
+    pub async fn campaign(
+        &self,
+        name: &ElectionName,
+        lease: Duration,
+    ) -> Result<Leadership, ElectionError> {
+        let started = &self.0.started;
+        if !started.writer.is_kept() {
+            return Err(ElectionError::NoDataDirectory);
+        }
+        let outcome = answer_or_end(started.campaigns.begin(name, lease)?, self.closed());
+        outcome.await.unwrap_or(Err(ElectionError::Stopped))
+    }
+
+    /// The leader of an election, if it has one. Otherwise the same as [`Node::leaders`].
+    ///
+    /// # Errors
+    /// The same as for [`Node::leaders`].
+    pub async fn leader(&self, name: &ElectionName) -> Result<Option<Leader>, ElectionError> {
+        let leaders = self.leaders().await?;
+        Ok(leaders.into_iter().find(|leader| leader.name == *name))
+    }
+
+    /// The leaders of all elections, sorted by name. A voter answers at once, and another member
+    /// asks a voter. The answer may be out of date by a lease. Cancel safe.
+    ///
+    /// # Errors
+    /// If the node has no quorum or reaches no voter for 2 s, or has stopped.
+    pub async fn leaders(&self) -> Result<Vec<Leader>, ElectionError> {
+        let complete = self
+            .observe_elections()
+            .filter(|it| std::future::ready(it.is_complete));
+        match timeout(ANSWER_TIMEOUT, pin!(complete).next()).await {
+            _ if matches!(self.health(), Health::Stopped | Health::Panicked) => {
+                Err(ElectionError::Stopped)
+            }
+            Ok(Some(elections)) => Ok(elections.leaders.clone()),
+            _ => Err(ElectionError::NoAnswer),
+        }
+    }
+
+    /// The leaders that this node knows of, and its own campaigns. Never waits and sends nothing.
+    pub fn elections(&self) -> Arc<Elections> {
+        self.0.started.shared.elections.borrow().clone()
+    }
+
+    /// [`Node::elections`], now and after each change, until the node stops. A slow reader skips
+    /// to the latest state. It sends nothing, so a member that is not a voter may list no leader.
+    pub fn election_changes(&self) -> impl Stream<Item = Arc<Elections>> + Send + use<> {
+        self.follow_elections(None)
+    }
+
+    /// Like [`Node::election_changes`], and keeps a member that is not a voter informed while the
+    /// stream is polled, at one request a second.
+    pub fn observe_elections(&self) -> impl Stream<Item = Arc<Elections>> + Send + use<> {
+        self.follow_elections(Some(Instant::now()))
+    }
+
+    /// `observe_at`: when to tell the engine next that someone observes.
+    fn follow_elections(
+        &self,
+        observe_at: Option<Instant>,
+    ) -> impl Stream<Item = Arc<Elections>> + Send + use<> {
+        let shared = self.0.started.shared.clone();
+        let mut changes = shared.elections.subscribe();
+        changes.mark_changed();
+        stream::unfold(
+            (shared, changes, observe_at),
+            |(shared, mut changes, mut observe_at)| async move {
+                loop {
+                    let now = Instant::now();
+                    if observe_at.is_some_and(|at| at <= now) {
+                        observe_at = Some(now + OBSERVE_TIME / 2);
+                        shared
+                            .submit(Input::Command(Command::ObserveElections(OBSERVE_TIME)))
+                            .await;
+                    }
+                    tokio::select! {
+                        biased;
+                        _ = changes.changed() => break,
+                        () = shared.tasks.ended() => return None,
+                        () = sleep_until(observe_at.unwrap_or(now)), if observe_at.is_some() => {}
+                    }
+                }
+                let elections = changes.borrow_and_update().clone();
+                Some((elections, (shared, changes, observe_at)))
+            },
+        )
+    }
+}
