@@ -24,7 +24,7 @@ impl Engine {
     ) -> Result<(), ElectionError> {
         let mut begun = Err(ElectionError::QuorumRule);
         self.vote(now, |election, fleet| {
-            begun = election.campaign(fleet, name, lease)
+            begun = election.campaign(fleet, name, lease);
         });
         begun
     }
@@ -32,14 +32,14 @@ impl Engine {
     /// Ends a campaign and releases its lease. Another node may lead at once.
     pub fn resign(&mut self, now: Instant, name: &ElectionName) {
         self.vote(now, |election, fleet| {
-            election.end_campaign(fleet, name, true)
+            election.end_campaign(fleet, name, true);
         });
     }
 
     /// Ends a campaign and leaves its lease to expire, for a user that may still rely on it.
     pub fn abandon(&mut self, now: Instant, name: &ElectionName) {
         self.vote(now, |election, fleet| {
-            election.end_campaign(fleet, name, false)
+            election.end_campaign(fleet, name, false);
         });
     }
 

@@ -276,7 +276,7 @@ impl Election {
             }
         }
         let leases = self.record.ledger().leases();
-        for watcher in self.leases.watchers.to_tell(fleet.now, leases) {
+        for watcher in self.leases.watchers.poll(fleet.now, leases) {
             self.reply(
                 fleet,
                 &watcher,

@@ -86,7 +86,7 @@ impl Watchers {
     }
 
     /// The watchers to tell, if the leases have changed since the last call.
-    pub(in crate::voting) fn to_tell(&mut self, now: Instant, leases: &[Lease]) -> Vec<Contact> {
+    pub(in crate::voting) fn poll(&mut self, now: Instant, leases: &[Lease]) -> Vec<Contact> {
         if self.told == leases {
             return Vec::new();
         }
