@@ -13,8 +13,8 @@ use std::time::Duration;
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 use convoke_core::NodeName;
 
-use crate::api::filter::NamePattern;
 use crate::config::{Flag, Parse as _, Tag, cli_duration, cli_name};
+use crate::member_filter::NamePattern;
 use crate::target::Target;
 pub(crate) use demo::DemoArgs;
 pub(crate) use hints::{print_usage_error, suggest_group};

@@ -20,10 +20,10 @@ use serde::de::DeserializeOwned;
 pub(crate) use self::channel::{Channel, NoResponse};
 use self::remote::Remote;
 pub(crate) use self::url::Url;
-use crate::api::model::Details;
 use crate::args::RemoteArgs;
 use crate::config::Environment;
 use crate::exit::{Code, Exit};
+use crate::model::Details;
 use crate::paths::Places;
 
 /// The node that the flags and the environment select, or else the only one on this host.

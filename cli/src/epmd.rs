@@ -15,9 +15,9 @@ use convoke_discovery::epmd::{
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use crate::api::model::EpmdState;
 use crate::config::{Environment, PortMapping, Settings};
 use crate::exit::{Code, Exit};
+use crate::model::EpmdState;
 
 /// How long a look-up is retried: as long as a dial. Nodes that start together find each other
 /// within that time, though one asks before the other is registered.

@@ -6,7 +6,6 @@
 pub(crate) mod configured;
 mod descendants;
 mod dispatch;
-mod filter;
 mod ledger;
 mod program;
 pub(crate) mod supervisor;
@@ -16,8 +15,9 @@ use std::str::FromStr;
 use std::time::Duration;
 
 pub(crate) use dispatch::{Dispatcher, Report};
-pub(crate) use filter::EventFilter;
 pub(crate) use program::Program;
+
+use crate::events::EventFilter;
 
 const DETACHED: &str = "detached:";
 

@@ -10,9 +10,9 @@ use anyhow::{Context as _, anyhow, ensure};
 use convoke::excerpt;
 use convoke::services::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 
-use crate::api::services::KvEntry;
 use crate::client::elements;
 use crate::encoding;
+use crate::model::services::KvEntry;
 
 /// The largest state that can be configured.
 pub(crate) const STATE_BYTES_MAX: usize = 256 << 20;

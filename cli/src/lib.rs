@@ -19,19 +19,22 @@ mod discovery;
 mod encoding;
 mod epmd;
 mod escape;
+mod events;
 mod exit;
 #[doc(hidden)]
 pub mod fuzzing;
 mod handlers;
 mod key_backup;
 mod logging;
-mod metrics;
+mod member_filter;
+mod model;
 mod orphans;
 mod paths;
 mod registry;
 mod signals;
 mod systemd;
 mod target;
+mod token;
 
 use std::process::ExitCode;
 

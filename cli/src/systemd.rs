@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 use tracing::warn;
 
 use self::socket::NotifySocket;
-use crate::api::health::Health;
+use crate::model::health::Health;
 
 /// Keep-alives per watchdog timeout. A stall shorter than half the timeout causes no restart.
 const KEEP_ALIVES_PER_TIMEOUT: u32 = 4;

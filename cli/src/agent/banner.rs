@@ -5,9 +5,9 @@ use std::path::Path;
 use tracing::warn;
 
 use super::Agent;
-use crate::api::credentials::Credentials;
-use crate::api::model::DiscoveryState;
 use crate::config::Effective;
+use crate::model::DiscoveryState;
+use crate::model::credentials::Credentials;
 use crate::{escape, logging};
 
 /// Prints to stdout, and logs the startup warnings. A closed stdout does not stop the node.

@@ -14,9 +14,9 @@ use axum::extract::{Request, State};
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 
-use super::problem::Problem;
-use super::token::{Token, TokenFile};
 use crate::config::http::{HostName, Http};
+use crate::model::problem::Problem;
+use crate::token::{Token, TokenFile};
 
 /// Headers that show that a loopback connection carries a proxied request.
 pub(super) const PROXY_HEADERS: [&str; 3] = ["forwarded", "x-forwarded-for", "x-real-ip"];

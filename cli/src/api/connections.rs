@@ -23,8 +23,8 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::access::Caller;
-use super::problem::Problem;
 use super::write_timeout::WriteTimeout;
+use crate::model::problem::Problem;
 
 /// Per listener. Both listeners together use half of the usual limit of 1,024 open files.
 const CONNECTIONS_MAX: usize = 256;

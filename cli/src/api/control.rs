@@ -16,10 +16,10 @@ use tracing::warn;
 
 use super::access::{Caller, Role};
 use super::connections::{Connections, Server};
-use super::model::Details;
 use super::routes;
 use super::service::Service;
 use crate::exit::{Code, Exit};
+use crate::model::Details;
 use crate::paths::Places;
 use crate::registry::{Entry, REPAIR_INTERVAL, Registration, Registry};
 

@@ -7,10 +7,10 @@ use axum::Router;
 
 use super::connections::Server;
 use super::control::ControlSocket;
-use super::model::Details;
 use super::service::Service;
 use super::tcp::Endpoint;
 use crate::config::http::Http;
+use crate::model::Details;
 use crate::paths::Places;
 
 /// The API of a running agent, on its control socket and, unless that is off, on TCP.

@@ -9,7 +9,7 @@ use utoipa::openapi::{Content, Ref, RefOr, Response};
 use super::handlers::{
     cluster, credentials, events, kv, members, messaging, monitoring, node, probes, tags,
 };
-use super::problem::{self, Problem};
+use crate::model::problem::{self, Problem};
 
 /// Errors that middleware can return on every route that needs authorisation.
 const COMMON_ERRORS: [(&str, &str); 5] = [

@@ -15,9 +15,9 @@ use super::access::{PROXY_HEADERS, Policy, authorize};
 use super::handlers::{
     cluster, credentials, events, kv, members, messaging, monitoring, node, probes, tags,
 };
-use super::problem::Problem;
 use super::service::Service;
 use super::{limits, openapi};
+use crate::model::problem::Problem;
 
 /// The routes of the control socket, which needs no token.
 pub(super) fn control(service: Service) -> Router {

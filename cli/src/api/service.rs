@@ -6,15 +6,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use convoke::Node;
 use tokio::sync::{Notify, watch};
 
-use super::credentials::Rotation;
 use super::directory::Directory;
-use super::feed::HeldQueries;
-use super::journal::Journal;
 use super::limits::StreamLimits;
-use super::model::Details;
 use super::tls::Tls;
 use crate::discovery::Discovery;
 use crate::epmd::Epmd;
+use crate::events::feed::HeldQueries;
+use crate::events::journal::Journal;
+use crate::model::Details;
+use crate::model::credentials::Rotation;
 
 /// One node and its companions, as seen by the API. Clones share all state.
 #[derive(Clone)]

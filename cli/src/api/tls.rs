@@ -17,8 +17,8 @@ use tokio::time::sleep;
 use tokio_rustls::TlsAcceptor;
 use tracing::{error, info, warn};
 
-use super::model::rfc3339;
 use crate::config::http::Http;
+use crate::model::rfc3339;
 
 /// Time between two checks of files that cannot be watched.
 const INTERVAL: Duration = Duration::from_secs(2);

@@ -11,7 +11,8 @@ use convoke_core::NodeName;
 use convoke_core::services::check_name;
 
 use crate::config::{Tag, cli_duration, cli_name};
-use crate::handlers::{EventFilter, Program};
+use crate::events::EventFilter;
+use crate::handlers::Program;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct MonitorArgs {

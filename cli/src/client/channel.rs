@@ -20,8 +20,8 @@ use tokio::time::timeout;
 use tokio_util::either::Either;
 
 use super::remote::Remote;
-use crate::api::problem::Problem;
 use crate::exit::{Code, Exit};
+use crate::model::problem::Problem;
 
 /// Time limit for a `GET`, or for the headers of a stream.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);

@@ -12,9 +12,9 @@ use hyper::header::HeaderValue;
 use tokio::net::{TcpStream, lookup_host};
 
 use super::tls::Connector;
-use crate::api::token::Token;
 use crate::args::RemoteArgs;
 use crate::config::Environment;
+use crate::token::Token;
 
 /// Delay before the next address of a host is tried in parallel (RFC 8305 §5).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);

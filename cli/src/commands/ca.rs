@@ -9,8 +9,8 @@ use anyhow::{Context as _, ensure};
 use convoke::ca::Authority;
 use convoke_core::NodeName;
 
-use crate::api::model::rfc3339;
 use crate::args::{CaArgs, CaCommand};
+use crate::model::rfc3339;
 
 pub(super) fn run(args: &CaArgs, out: &mut dyn Write) -> anyhow::Result<()> {
     let dir = &args.dir;

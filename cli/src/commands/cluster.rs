@@ -3,12 +3,12 @@
 use std::io::Write;
 
 use super::{Wanted, join, status};
-use crate::api::model::{
-    DiscoveryAction, DiscoveryRequest, Done, NodeRequest, SeedStanding, SeedState, Status,
-};
 use crate::args::{ClusterCommand, DiscoveryArg};
 use crate::client::Client;
 use crate::escape;
+use crate::model::{
+    DiscoveryAction, DiscoveryRequest, Done, NodeRequest, SeedStanding, SeedState, Status,
+};
 
 pub(super) async fn run(
     command: &ClusterCommand,

@@ -10,13 +10,13 @@ use convoke::Options;
 
 use super::{Wanted, config, print_json};
 use crate::agent::credentials::Credentials;
-use crate::api::diagnosis::Diagnosis;
-use crate::api::model::{Details, NodeRequest};
 use crate::args::{DiagnoseArgs, StartArgs};
 use crate::client::Client;
 use crate::config::{Environment, Settings};
 use crate::epmd::Epmd;
 use crate::exit::{Code, Exit};
+use crate::model::diagnosis::Diagnosis;
+use crate::model::{Details, NodeRequest};
 use crate::target::Target;
 use crate::{agent, escape};
 

@@ -7,12 +7,12 @@ use convoke::services::PAYLOAD_BYTES_MAX;
 use tokio::sync::oneshot;
 
 use super::payload;
-use crate::api::model::EventObject;
-use crate::api::services::QUERY;
 use crate::args::MonitorArgs;
 use crate::client::{Channel, Client, Url};
 use crate::handlers::{Dispatcher, Handler, Limits, Program, Report};
 use crate::logging;
+use crate::model::EventObject;
+use crate::model::services::QUERY;
 
 pub(super) struct Exec {
     client: Client,

@@ -9,11 +9,11 @@ use futures_util::future::maybe_done;
 use tokio::time::{sleep, timeout};
 
 use super::diagnose;
-use crate::api::diagnosis::Diagnosis;
-use crate::api::model::{Done, NodeRequest};
 use crate::client::Client;
 use crate::exit::{Code, Exit};
 use crate::logging::print_error;
+use crate::model::diagnosis::Diagnosis;
+use crate::model::{Done, NodeRequest};
 use crate::target::Target;
 
 /// A join that takes this long is diagnosed while it continues, so that a silent target is

@@ -12,12 +12,12 @@ use serde::de::DeserializeOwned;
 
 use super::monitor::{Events, Interrupt};
 use super::{Wanted, payload, print_json};
-use crate::api::model::Details;
-use crate::api::services::{Accepted, KvConflict, KvEntry, KvEvent};
 use crate::args::KvCommand;
 use crate::client::{Client, Url};
 use crate::escape;
 use crate::key_backup::{Backup, STATE_BYTES_MAX};
+use crate::model::Details;
+use crate::model::services::{Accepted, KvConflict, KvEntry, KvEvent};
 
 /// Characters of a value that a list shows.
 const PREVIEW_CHARS_MAX: usize = 120;

@@ -6,9 +6,9 @@ use std::io::Write;
 use convoke::MemberState;
 
 use super::{Wanted, print_json, table};
-use crate::api::filter::Filter;
-use crate::api::model::{Forgotten, Member};
 use crate::args::{MembersArgs, StateArg};
+use crate::member_filter::Filter;
+use crate::model::{Forgotten, Member};
 
 pub(super) async fn run(
     args: &MembersArgs,

@@ -9,11 +9,11 @@ use hyper::Method;
 
 use super::monitor::Events;
 use super::{Wanted, payload};
-use crate::api::services::QueryEvent;
 use crate::args::{CallArgs, EventArgs, QueryArgs};
 use crate::client::Url;
 use crate::config::show_duration;
 use crate::escape;
+use crate::model::services::QueryEvent;
 
 /// How long after a query's timeout the node may take to send the summary.
 const SUMMARY_WAIT: Duration = Duration::from_secs(10);

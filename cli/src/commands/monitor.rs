@@ -10,10 +10,10 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::exec::Exec;
 use super::{Wanted, payload};
-use crate::api::model::{Detail, EventObject};
-use crate::api::services::USER_EVENTS_MISSED;
 use crate::args::MonitorArgs;
 use crate::client::{Client, Url};
+use crate::model::services::USER_EVENTS_MISSED;
+use crate::model::{Detail, EventObject};
 use crate::{escape, orphans};
 
 /// The longest line of a stream that is kept, in bytes.

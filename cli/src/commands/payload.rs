@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal as _, Read as _, Write};
 
 use anyhow::{Context as _, ensure};
 
-use crate::api::services::Accepted;
+use crate::model::services::Accepted;
 use crate::{escape, logging};
 
 /// The bytes of an argument, or of standard input for `-`. Reading stops at the limit.

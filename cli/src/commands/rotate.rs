@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, bail};
 
 use super::{Wanted, print_json};
-use crate::api::credentials::{RotateRequest, Rotation, RotationState};
 use crate::args::RotateArgs;
 use crate::escape;
+use crate::model::credentials::{RotateRequest, Rotation, RotationState};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Time between two lines about a stage that has not ended.

@@ -7,13 +7,13 @@ use convoke_core::NodeName;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::print_json;
-use crate::api::health::Health;
-use crate::api::model::{Details, DiscoveryState, Fingerprints, Status, Trouble};
-use crate::api::voting::Voting;
 use crate::args::StatusArgs;
 use crate::client::{Channel, NoResponse};
 use crate::escape;
 use crate::exit::{Code, Exit};
+use crate::model::health::Health;
+use crate::model::voting::Voting;
+use crate::model::{Details, DiscoveryState, Fingerprints, Status, Trouble};
 
 /// Between two looks while waiting.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
@@ -248,7 +248,7 @@ fn too_late(args: &StatusArgs, seen: &Seen) -> anyhow::Error {
 fn disagreement(answers: &Fingerprints) -> String {
     let mut nodes: Vec<_> = answers.nodes.iter().collect();
     nodes.sort_by_key(|node| node.fingerprint.is_some());
-    let say = |node: &&crate::api::model::FingerprintOf| match (&node.fingerprint, &node.error) {
+    let say = |node: &&crate::model::FingerprintOf| match (&node.fingerprint, &node.error) {
         (Some(fingerprint), _) => format!("{} has {fingerprint}", node.name),
         (None, Some(error)) => format!("{}: {}", node.name, escape::line(error)),
         (None, None) => format!("{} did not respond", node.name),
@@ -266,7 +266,7 @@ fn disagreement(answers: &Fingerprints) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::model::{Cluster, FingerprintOf};
+    use crate::model::{Cluster, FingerprintOf};
 
     fn status(running: &[&str], stopped: &[&str]) -> Status {
         let names = |names: &[&str]| names.iter().map(|name| name.parse().unwrap()).collect();

@@ -8,10 +8,10 @@ use anyhow::Context as _;
 use tokio::time::{sleep, timeout};
 
 use super::Wanted;
-use crate::api::model::{Details, Done};
 use crate::args::StopArgs;
 use crate::client::Channel;
 use crate::exit::{Code, Exit};
+use crate::model::{Details, Done};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 

@@ -6,10 +6,10 @@ use std::io::Write;
 use anyhow::ensure;
 
 use super::{Wanted, print_json};
-use crate::api::services::{Owner, TagsRequest};
 use crate::args::{OwnerArgs, TagsCommand};
 use crate::client::Url;
 use crate::escape;
+use crate::model::services::{Owner, TagsRequest};
 
 pub(super) async fn run(
     command: TagsCommand,

@@ -5,10 +5,10 @@ use std::io::Write;
 use convoke_core::NodeName;
 
 use super::{Wanted, print_json};
-use crate::api::why::describe::{describe, list};
-use crate::api::why::{Account, Asked, Found};
 use crate::args::WhyArgs;
 use crate::escape;
+use crate::model::why::describe::{describe, list};
+use crate::model::why::{Account, Asked, Found};
 
 pub(super) async fn run(
     args: &WhyArgs,
@@ -91,7 +91,7 @@ fn is_hearsay(found: &Found, all: &[Found]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::model::Member;
+    use crate::model::Member;
 
     fn found(json: &str) -> Found {
         let json = format!(r#"{{"at":"T","node":"a@h","incarnation":7,{json}}}"#);

@@ -12,11 +12,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::api::model::{
+use crate::model::services::{KvEvent, QueryEvent, USER_EVENTS_MISSED};
+use crate::model::why::Account;
+use crate::model::{
     Cluster, DiscoveryState, EpmdState, EventObject, FingerprintOf, Forgotten, SeedState,
 };
-use crate::api::services::{KvEvent, QueryEvent, USER_EVENTS_MISSED};
-use crate::api::why::Account;
 
 const AT: &str = "1970-01-01T00:00:00.000Z";
 const ADDRESS: &str = "192.0.2.1:4370";

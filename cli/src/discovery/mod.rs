@@ -11,9 +11,9 @@ use convoke::Node;
 use convoke_discovery::{Seed, Strategy, WatchOptions};
 
 use self::seeds::Seeds;
-use crate::api::model::{DiscoveryState, SeedState, Trouble};
-use crate::api::voting::SeedFailure;
 use crate::config::{self, Settings};
+use crate::model::voting::SeedFailure;
+use crate::model::{DiscoveryState, SeedState, Trouble};
 pub(crate) use strategy::etcd_tls;
 
 /// The running discovery of a node.

@@ -10,7 +10,7 @@ use convoke_discovery::Seed;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::api::model::{SeedStanding, SeedState};
+use crate::model::{SeedStanding, SeedState};
 
 /// How long the seeds are given to become members: a round trip or a few.
 const SETTLE_WAIT: Duration = Duration::from_secs(1);

@@ -8,10 +8,11 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{debug, warn};
 
-use super::{Dispatcher, EventFilter, Handler, Limits};
-use crate::api::feed::{self, Item, Queries};
-use crate::api::journal::Journal;
-use crate::api::model::EventObject;
+use super::{Dispatcher, Handler, Limits};
+use crate::events::EventFilter;
+use crate::events::feed::{self, Item, Queries};
+use crate::events::journal::Journal;
+use crate::model::EventObject;
 
 /// The agent's handlers, which may be none. Dropping it abandons their runs.
 pub(crate) struct Handlers(Option<Running>);

@@ -16,8 +16,8 @@ use tokio_util::task::AbortOnDropHandle;
 use super::ledger::{Ledger, Run, Ticket};
 use super::program::Input;
 use super::{Handler, Limits};
-use crate::api::model::EventObject;
-use crate::api::services::{CALL, QUERY, USER_EVENT, USER_EVENTS_MISSED};
+use crate::model::EventObject;
+use crate::model::services::{CALL, QUERY, USER_EVENT, USER_EVENTS_MISSED};
 
 /// Events that wait for one handler. Further ones are dropped and reported.
 const BACKLOG_MAX: usize = 1024;

@@ -7,7 +7,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::Handler;
-use crate::api::model::EventObject;
+use crate::model::EventObject;
 
 #[derive(Clone, Default)]
 pub(super) struct Ledger(watch::Sender<Runs>);

@@ -9,13 +9,13 @@ use convoke_core::output;
 use super::extract::Body;
 use super::members::{find, not_a_member};
 use super::{Answer, RPC_TIMEOUT};
-use crate::api::diagnosis::Diagnosis;
-use crate::api::model::{
-    DiscoveryAction, DiscoveryRequest, Done, FingerprintOf, Fingerprints, NodeRequest,
-};
-use crate::api::problem::Problem;
 use crate::api::service::Service;
 use crate::config::local_name;
+use crate::model::diagnosis::Diagnosis;
+use crate::model::problem::Problem;
+use crate::model::{
+    DiscoveryAction, DiscoveryRequest, Done, FingerprintOf, Fingerprints, NodeRequest,
+};
 use crate::target::Target;
 
 /// Test connectivity to another node

@@ -8,8 +8,8 @@ use axum::http::StatusCode;
 use tracing::{info, warn};
 
 use super::extract::Body;
-use crate::api::credentials::{MemberCredentials, RotateRequest, Rotation, RotationState};
 use crate::api::service::Service;
+use crate::model::credentials::{MemberCredentials, RotateRequest, Rotation, RotationState};
 
 /// Long enough for a handshake that loses packets.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);

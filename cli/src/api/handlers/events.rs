@@ -13,11 +13,11 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::parameters::Parameters;
 use crate::api::access::{Caller, Role};
-use crate::api::feed::{self, Item, Queries};
-use crate::api::model::EventObject;
-use crate::api::problem::Problem;
 use crate::api::service::Service;
-use crate::handlers::EventFilter;
+use crate::events::EventFilter;
+use crate::events::feed::{self, Item, Queries};
+use crate::model::EventObject;
+use crate::model::problem::Problem;
 
 /// Interval between comments on a stream without events.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);

@@ -17,10 +17,10 @@ use super::extract::Segments;
 use super::messaging::{accepted, binary};
 use super::parameters::Parameters;
 use crate::api::access::Caller;
-use crate::api::problem::Problem;
 use crate::api::service::Service;
-use crate::api::services::{Accepted, KvConflict, KvEntry, KvEvent};
 use crate::config::local_name;
+use crate::model::problem::Problem;
+use crate::model::services::{Accepted, KvConflict, KvEntry, KvEvent};
 
 /// List keys with their values, sorted by key and owner
 #[utoipa::path(get, path = "/v1/kv",

@@ -12,7 +12,7 @@ use futures_util::{Stream, StreamExt as _, stream};
 use serde::Serialize;
 
 use crate::api::limits::{HeldBytes, SMALL_RESPONSE_BYTES};
-use crate::api::problem::Problem;
+use crate::model::problem::Problem;
 
 /// A chunk ends with the item that reaches this size.
 const CHUNK_BYTES: usize = SMALL_RESPONSE_BYTES;

@@ -12,10 +12,10 @@ use utoipa::ToSchema;
 use super::extract::Name;
 use super::query::MembersQuery;
 use super::{Answer, RPC_TIMEOUT};
-use crate::api::model::{Forgotten, Member};
-use crate::api::problem::Problem;
 use crate::api::service::Service;
-use crate::api::why::Account;
+use crate::model::problem::Problem;
+use crate::model::why::Account;
+use crate::model::{Forgotten, Member};
 
 /// The most alternatives that an error suggests for an unknown name.
 const SUGGESTIONS_MAX: usize = 3;

@@ -17,11 +17,11 @@ use super::Answer;
 use super::extract::Segments;
 use super::parameters::Parameters;
 use crate::api::access::Caller;
-use crate::api::feed;
-use crate::api::problem::Problem;
 use crate::api::service::Service;
-use crate::api::services::{Accepted, QueryEvent};
 use crate::config::{cli_duration, local_name};
+use crate::events::feed;
+use crate::model::problem::Problem;
+use crate::model::services::{Accepted, QueryEvent};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 

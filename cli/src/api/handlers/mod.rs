@@ -18,7 +18,7 @@ pub(super) mod tags;
 
 use std::time::Duration;
 
-use super::problem::Problem;
+use crate::model::problem::Problem;
 
 /// How long a handler waits for another member to answer.
 const RPC_TIMEOUT: Duration = Duration::from_secs(1);

@@ -19,8 +19,12 @@ use crate::api::service::Service;
     (status = 200, description = "The Prometheus text format", body = String, content_type = "text/plain"),
 ))]
 pub(in crate::api) async fn metrics(State(service): State<Service>) -> impl IntoResponse {
-    let text = crate::metrics::render(&service.node, &service.discovery, service.tls.as_deref());
-    ([(header::CONTENT_TYPE, crate::metrics::CONTENT_TYPE)], text)
+    let text =
+        crate::api::metrics::render(&service.node, &service.discovery, service.tls.as_deref());
+    (
+        [(header::CONTENT_TYPE, crate::api::metrics::CONTENT_TYPE)],
+        text,
+    )
 }
 
 /// One member in the format of Prometheus' `http_sd`.

@@ -4,8 +4,8 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 
-use crate::api::model::{Details, Done, Status};
 use crate::api::service::Service;
+use crate::model::{Details, Done, Status};
 
 /// Get the cluster as this node sees it
 #[utoipa::path(get, path = "/v1/status", responses(

@@ -6,8 +6,8 @@ use std::fmt::Display;
 use axum::extract::Query;
 use axum::http::Uri;
 
-use crate::api::problem::Problem;
 use crate::config::Tag;
+use crate::model::problem::Problem;
 
 const PARAMETERS_MAX: usize = 32;
 

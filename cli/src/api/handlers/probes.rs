@@ -6,11 +6,11 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use convoke::ForceLeaveError;
 
-use crate::api::health::Health;
-use crate::api::lifecycle::Lifecycle;
-use crate::api::problem::Problem;
 use crate::api::service::Service;
-use crate::api::voting::Voting;
+use crate::model::health::Health;
+use crate::model::lifecycle::Lifecycle;
+use crate::model::problem::Problem;
+use crate::model::voting::Voting;
 
 /// How long the engine may take to answer a liveness probe.
 const LIVENESS_WAIT: Duration = Duration::from_secs(1);

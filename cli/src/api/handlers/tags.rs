@@ -12,7 +12,7 @@ use super::Answer;
 use super::extract::{Body, Segments};
 use super::parameters::Parameters;
 use crate::api::service::Service;
-use crate::api::services::{Owner, TagsRequest};
+use crate::model::services::{Owner, TagsRequest};
 
 /// Get this node's tags
 #[utoipa::path(get, path = "/v1/tags", responses(

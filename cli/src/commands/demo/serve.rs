@@ -15,14 +15,14 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::controls::{Action, Controls, Faults};
 use super::stage::Stage;
 use crate::api::Service;
-use crate::api::journal::Journal;
-use crate::api::model::Details;
-use crate::api::problem::Problem;
 use crate::api::tcp::Endpoint;
 use crate::args::DemoArgs;
 use crate::config::Settings;
 use crate::config::http::Listen;
 use crate::discovery::Discovery;
+use crate::events::journal::Journal;
+use crate::model::Details;
+use crate::model::problem::Problem;
 use crate::signals::Signals;
 
 /// Actions run on the main task, so a client that disconnects cannot cancel one halfway.

@@ -4,12 +4,12 @@ use std::io::{self, Write};
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 
-use crate::api::diagnosis::Diagnosis;
-use crate::api::model::{Member, NodeRequest};
 use crate::client::Client;
 use crate::commands::print_json;
 use crate::escape;
 use crate::exit::{Code, Exit};
+use crate::model::diagnosis::Diagnosis;
+use crate::model::{Member, NodeRequest};
 
 /// Concurrent checks. One of an unreachable member takes about three seconds.
 const CHECKS_MAX: usize = 16;

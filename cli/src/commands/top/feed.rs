@@ -6,10 +6,10 @@ use convoke_core::NodeName;
 use tokio::sync::mpsc::Sender;
 use tokio::time::sleep;
 
-use crate::api::model::{EventObject, Status};
 use crate::client::Client;
 use crate::commands::monitor::Events;
 use crate::commands::why;
+use crate::model::{EventObject, Status};
 
 /// Delay between status requests, and before reconnecting the event stream.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -9,9 +9,9 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::{Block, Borders, Paragraph, Row, Table, TableState, Wrap};
 
 use super::state::{Mode, Sort, State, tags};
-use crate::api::model::{EventObject, Member, Status};
 use crate::commands::monitor;
 use crate::escape;
+use crate::model::{EventObject, Member, Status};
 
 /// Terminal width from which addresses and versions are shown.
 const WIDE: u16 = 110;

@@ -7,7 +7,7 @@ use convoke_core::NodeName;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
 use super::feed::Update;
-use crate::api::model::{EventObject, Member, Status};
+use crate::model::{EventObject, Member, Status};
 
 /// Number of recent events kept.
 const EVENTS_MAX: usize = 64;

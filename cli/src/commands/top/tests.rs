@@ -8,7 +8,7 @@ use serde_json::json;
 use super::feed::Update;
 use super::screen;
 use super::state::{Effect, State};
-use crate::api::model::Status;
+use crate::model::Status;
 
 /// Members `n1` to `n<count>`, whose RTT in milliseconds equals their number.
 fn status(count: usize, failed: usize) -> Status {

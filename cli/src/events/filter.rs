@@ -7,8 +7,8 @@ use convoke::stats::EventCounts;
 use convoke_core::services::check_name;
 use wildmatch::WildMatch;
 
-use crate::api::model::EventObject;
-use crate::api::services::{CALL, QUERY, USER_EVENT, USER_EVENTS_MISSED};
+use crate::model::EventObject;
+use crate::model::services::{CALL, QUERY, USER_EVENT, USER_EVENTS_MISSED};
 
 const TERMS_MAX: usize = 32;
 

@@ -12,7 +12,7 @@ use convoke_core::NodeName;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use super::model::{EventObject, Forgotten, rfc3339};
+use crate::model::{EventObject, Forgotten, rfc3339};
 
 /// How many events are kept for readers that return.
 const EVENTS_MAX: usize = 4096;

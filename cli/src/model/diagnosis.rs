@@ -7,7 +7,7 @@ use convoke::diagnose::{self, Outcome};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::model::Member;
+use super::Member;
 
 /// The result of the connectivity checks to a node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]

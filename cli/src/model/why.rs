@@ -10,7 +10,7 @@ use convoke_core::NodeName;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::model::{Member, rfc3339};
+use super::{Member, rfc3339};
 
 /// The account of a member.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]

@@ -7,7 +7,7 @@ use convoke_core::NodeName;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::model::rfc3339;
+use super::rfc3339;
 
 /// A running member's credentials, or why they are unknown.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]

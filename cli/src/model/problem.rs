@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 
 use crate::escape;
 
-pub(super) const CONTENT_TYPE: &str = "application/problem+json";
+pub(crate) const CONTENT_TYPE: &str = "application/problem+json";
 
 /// Why a call was not carried out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -36,11 +36,11 @@ impl Problem {
         }
     }
 
-    pub(super) fn malformed(detail: impl Display) -> Self {
+    pub(crate) fn malformed(detail: impl Display) -> Self {
         Self::new(StatusCode::BAD_REQUEST, "malformed", detail.to_string())
     }
 
-    pub(super) fn stopped(detail: &str) -> Self {
+    pub(crate) fn stopped(detail: &str) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "stopped", detail)
     }
 }

@@ -64,7 +64,7 @@ impl PartialEq for Token {
 }
 
 /// A token that follows its file: replacing the file rotates it, and deleting the file revokes it.
-pub(super) struct TokenFile {
+pub(crate) struct TokenFile {
     path: PathBuf,
     cache: Mutex<Cached>,
 }
@@ -75,7 +75,7 @@ struct Cached {
 }
 
 impl TokenFile {
-    pub(super) fn open(path: PathBuf) -> anyhow::Result<Self> {
+    pub(crate) fn open(path: PathBuf) -> anyhow::Result<Self> {
         let cache = Mutex::new(Cached {
             token: Some(read_regular(&path)?),
             read_at: Instant::now(),
@@ -84,7 +84,7 @@ impl TokenFile {
     }
 
     /// Generates the file, with mode 0600, if it is missing. One that holds no token is set aside first.
-    pub(super) fn open_or_create(
+    pub(crate) fn open_or_create(
         directory: &Path,
         name: &str,
         warnings: &mut Vec<String>,
@@ -106,16 +106,16 @@ impl TokenFile {
         Self::open(path)
     }
 
-    pub(super) fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
-    pub(super) fn has_same_token(&mut self, other: &mut Self) -> bool {
+    pub(crate) fn has_same_token(&mut self, other: &mut Self) -> bool {
         self.cache.get_mut().token == other.cache.get_mut().token
     }
 
     /// Cancel safe.
-    pub(super) async fn accepts(&self, presented: &Token) -> bool {
+    pub(crate) async fn accepts(&self, presented: &Token) -> bool {
         // Held during the read, so that concurrent requests share one.
         let mut cached = self.cache.lock().await;
         if cached.read_at.elapsed() >= CACHE_TTL {

@@ -1,6 +1,15 @@
 //! The JSON of the API, as types. The commands read and print these same types, so that the API
 //! and `--json` cannot drift apart. Keys and their order are a contract with scripts.
 
+pub(crate) mod credentials;
+pub(crate) mod diagnosis;
+pub(crate) mod health;
+pub(crate) mod lifecycle;
+pub(crate) mod problem;
+pub(crate) mod services;
+pub(crate) mod voting;
+pub(crate) mod why;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
@@ -16,10 +25,10 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::health::Health;
-use super::lifecycle::Lifecycle;
-use super::services::PayloadFields;
-use super::voting::{SeedFailure, Voting};
+use self::health::Health;
+use self::lifecycle::Lifecycle;
+use self::services::PayloadFields;
+use self::voting::{SeedFailure, Voting};
 
 /// `GET /v1/status`: the cluster as the local node sees it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]

@@ -11,7 +11,7 @@ use convoke_core::NodeName;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::model::rfc3339;
+use super::rfc3339;
 
 /// Values of `EventObject::event` besides the membership events.
 pub(crate) const USER_EVENT: &str = "user_event";

@@ -9,7 +9,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 
-use crate::api::tls::Tls;
+use super::tls::Tls;
 use crate::discovery::Discovery;
 use crate::logging;
 

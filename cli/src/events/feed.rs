@@ -13,10 +13,10 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::EventFilter;
 use super::journal::Reader;
-use super::model::{Detail, EventObject, rfc3339};
-use super::services::{CALL, PayloadFields, QUERY, USER_EVENT, USER_EVENTS_MISSED};
-use crate::handlers::EventFilter;
+use crate::model::services::{CALL, PayloadFields, QUERY, USER_EVENT, USER_EVENTS_MISSED};
+use crate::model::{Detail, EventObject, rfc3339};
 
 /// Queries that wait for one client's reply. Further ones fail. As many may wait to be read.
 const HELD_MAX: usize = 256;
@@ -128,7 +128,7 @@ pub(crate) fn reply(query: IncomingQuery, outcome: Result<Vec<u8>, String>) {
 
 /// The queries that wait for a reply from an HTTP client, by stream and id.
 #[derive(Default)]
-pub(super) struct HeldQueries {
+pub(crate) struct HeldQueries {
     /// Shared by event streams and reply requests. The protocol task never takes this lock.
     by_stream: Mutex<BTreeMap<u64, BTreeMap<u64, Held>>>,
     last_id: AtomicU64,
@@ -141,14 +141,14 @@ struct Held {
 }
 
 /// One stream's share of [`HeldQueries`]. Dropping it releases the queries.
-pub(super) struct Holder(Arc<HeldQueries>, u64);
+pub(crate) struct Holder(Arc<HeldQueries>, u64);
 
 impl HeldQueries {
-    pub(super) fn holder(self: &Arc<Self>) -> Holder {
+    pub(crate) fn holder(self: &Arc<Self>) -> Holder {
         Holder(self.clone(), self.next_id())
     }
 
-    pub(super) fn take(&self, id: u64) -> Option<IncomingQuery> {
+    pub(crate) fn take(&self, id: u64) -> Option<IncomingQuery> {
         let held = self.lock().values_mut().find_map(|held| held.remove(&id))?;
         Some(held.query).filter(|query| !query.remaining().is_zero())
     }
@@ -165,7 +165,7 @@ impl HeldQueries {
 }
 
 impl Holder {
-    pub(super) fn hold(&self, query: IncomingQuery) -> Option<u64> {
+    pub(crate) fn hold(&self, query: IncomingQuery) -> Option<u64> {
         let mut streams = self.0.lock();
         let held = streams.entry(self.1).or_default();
         if held.len() >= HELD_MAX {

@@ -1,0 +1,7 @@
+//! The node's events as one stream, which the API and the handlers read.
+
+pub(crate) mod feed;
+mod filter;
+pub(crate) mod journal;
+
+pub(crate) use filter::EventFilter;
