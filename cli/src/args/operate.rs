@@ -48,7 +48,7 @@ impl RemoteArgs {
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct HealthArgs {
-    /// Check that the node has joined and has quorum (the default)
+    /// Check that the node has joined, has quorum and the cluster's keys, and can write to its disk (the default)
     #[arg(long)]
     pub(crate) ready: bool,
     /// Check only that the membership engine responds
