@@ -116,7 +116,7 @@ impl From<CredentialStatus> for Credentials {
 }
 
 impl Rotation {
-    pub(super) fn advance(&mut self, progress: Progress) {
+    pub(crate) fn advance(&mut self, progress: Progress) {
         let stage = progress.stage.to_string();
         self.stages.retain(|earlier| earlier.stage != stage);
         self.stages.push(RotationStage {
@@ -126,7 +126,7 @@ impl Rotation {
         });
     }
 
-    pub(super) fn end(&mut self, outcome: Result<Rotated, RotationError>) {
+    pub(crate) fn end(&mut self, outcome: Result<Rotated, RotationError>) {
         let convert = |obstacles: Vec<Obstacle>| {
             let each = |it: Obstacle| RotationObstacle {
                 name: it.node,
