@@ -2,7 +2,7 @@
 
 mod banner;
 pub(crate) mod credentials;
-pub(crate) mod start;
+mod start;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -18,8 +18,9 @@ use tracing::{error, info, warn};
 
 use self::credentials::Credentials;
 use crate::api::{Api, Service};
-use crate::config::{self, Effective, Environment, OnDown, Parse as _, Settings, Sources};
+use crate::config::{self, Effective, OnDown, Parse as _, Settings, Sources};
 use crate::discovery::Discovery;
+use crate::environment::Environment;
 use crate::epmd::Epmd;
 use crate::events::journal::Journal;
 use crate::exit::{Code, Exit};
@@ -114,11 +115,10 @@ impl Agent {
         refuse_namesake(&places, &settings.node.name, &data_dir).await?;
         let credentials = Credentials::prepare(settings, true)?;
         let epmd = Epmd::of(settings, &Environment::of_process())?;
-        let options = start::options(
-            settings,
+        let options = settings.options(
             credentials.security(settings),
             Some(data_dir.clone()),
-            epmd.clone(),
+            epmd.clone().map(|epmd| epmd as _),
         );
         let starting = start::node(options, settings.node.address_timeout);
         let (configured, limits) = (settings.handlers.0.clone(), settings.handler_limits);

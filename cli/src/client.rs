@@ -21,7 +21,7 @@ pub(crate) use self::channel::{Channel, NoResponse};
 use self::remote::Remote;
 pub(crate) use self::url::Url;
 use crate::args::RemoteArgs;
-use crate::config::Environment;
+use crate::environment::Environment;
 use crate::exit::{Code, Exit};
 use crate::model::Details;
 use crate::paths::Places;

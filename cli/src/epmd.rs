@@ -15,7 +15,8 @@ use convoke_discovery::epmd::{
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use crate::config::{Environment, PortMapping, Settings};
+use crate::config::{PortMapping, Settings};
+use crate::environment::Environment;
 use crate::exit::{Code, Exit};
 use crate::model::EpmdState;
 

@@ -17,6 +17,7 @@ mod config;
 mod dashboard;
 mod discovery;
 mod encoding;
+mod environment;
 mod epmd;
 mod escape;
 mod events;

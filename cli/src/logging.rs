@@ -13,7 +13,12 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, fmt, reload};
 
 pub(crate) use self::output::{FlushOnExit, dropped_lines, print, print_error};
-use crate::config::LogFormat;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LogFormat {
+    Text,
+    Json,
+}
 
 /// Changes the level of the logs that [`start`] began.
 #[derive(Clone, Debug)]

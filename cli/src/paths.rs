@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use convoke_core::NodeName;
 
-use crate::config::Environment;
+use crate::environment::Environment;
 
 /// Where the nodes of root are registered, and those of services.
 const SYSTEM_RUN_DIR: &str = "/run/convoke";

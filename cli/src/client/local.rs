@@ -7,10 +7,10 @@ use anyhow::ensure;
 use convoke_core::NodeName;
 
 use super::Channel;
-use crate::config::local_name;
 use crate::exit::{Code, Exit};
 use crate::paths::Places;
 use crate::registry::{Entry, Liveness, REPAIR_INTERVAL, Registry, liveness};
+use crate::target::local_name;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -122,7 +122,7 @@ fn names(entries: &[Entry]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Environment;
+    use crate::environment::Environment;
     use std::os::unix::net::UnixListener;
 
     fn code(result: anyhow::Result<Channel>) -> Code {

@@ -13,7 +13,7 @@ use tokio::net::{TcpStream, lookup_host};
 
 use super::tls::Connector;
 use crate::args::RemoteArgs;
-use crate::config::Environment;
+use crate::environment::Environment;
 use crate::token::Token;
 
 /// Delay before the next address of a host is tried in parallel (RFC 8305 §5).

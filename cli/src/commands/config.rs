@@ -11,7 +11,8 @@ use convoke::secret::{Keyring, KeyringError};
 
 use crate::agent::credentials::is_pipe;
 use crate::args::{ConfigCommand, StartArgs};
-use crate::config::{self, ConfigError, Effective, Environment, Problem, Sources};
+use crate::config::{self, ConfigError, Effective, Problem, Sources};
+use crate::environment::Environment;
 use crate::exit::Exit;
 use crate::logging::print_error;
 use crate::paths::Places;

@@ -12,13 +12,14 @@ use super::{Wanted, config, print_json};
 use crate::agent::credentials::Credentials;
 use crate::args::{DiagnoseArgs, StartArgs};
 use crate::client::Client;
-use crate::config::{Environment, Settings};
+use crate::config::Settings;
+use crate::environment::Environment;
 use crate::epmd::Epmd;
+use crate::escape;
 use crate::exit::{Code, Exit};
 use crate::model::diagnosis::Diagnosis;
 use crate::model::{Details, NodeRequest};
 use crate::target::Target;
-use crate::{agent, escape};
 
 pub(super) async fn run(
     args: &DiagnoseArgs,
@@ -93,7 +94,7 @@ async fn look(args: &DiagnoseArgs, target: &Target) -> anyhow::Result<(Diagnosis
 fn options(settings: &Settings) -> anyhow::Result<Options> {
     let security = Credentials::prepare(settings, false)?.security(settings);
     let epmd = Epmd::of(settings, &Environment::of_process())?;
-    let options = agent::start::options(settings, security, None, epmd);
+    let options = settings.options(security, None, epmd.map(|epmd| epmd as _));
     let refuse = |error| Exit::new(Code::Configuration, format!("{error}"));
     options.check_credentials().map_err(refuse)?;
     Ok(options)

@@ -6,6 +6,7 @@ use convoke_core::Config as EngineConfig;
 use convoke_core::config::{ProbeTargets, QuorumTie};
 
 use super::value::{Parse, Raw};
+use crate::logging::LogFormat;
 
 /// A value that is one of a few words.
 pub(crate) trait Choice: Copy + PartialEq + 'static {
@@ -197,12 +198,6 @@ impl Choice for ProbeTargets {
 impl Choice for QuorumTie {
     const WORDS: &'static [(&'static str, Self)] =
         &[("none", Self::None), ("oldest", Self::Oldest)];
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LogFormat {
-    Text,
-    Json,
 }
 
 impl Choice for LogFormat {

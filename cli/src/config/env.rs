@@ -1,13 +1,13 @@
 //! The environment: every key has a variable, `node.name` is `CONVOKE_NODE_NAME`.
 
-use std::collections::BTreeMap;
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsStr;
 
 use super::error::{ConfigError, Problem, nearest};
 use super::key;
 use super::origin::Origin;
 use super::value::{Parse, Raw};
 use super::{Assignment, Effective, emqx, service_links};
+use crate::environment::Environment;
 
 /// What every variable of ours begins with.
 const PREFIX: &str = "CONVOKE_";
@@ -27,55 +27,12 @@ const CLIENT: [&str; 7] = [
 /// Turns epmd mode on.
 const EPMD: &str = "WITH_EPMD";
 
-/// A process's environment, or a made-up one.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Environment {
-    variables: BTreeMap<String, OsString>,
-}
-
 impl Environment {
-    /// The one of this process. Names that are not UTF-8 are nobody's we know.
-    pub(crate) fn of_process() -> Self {
-        let named =
-            std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value)));
-        Self {
-            variables: named.collect(),
-        }
-    }
-
-    /// A made-up one.
-    #[cfg(test)]
-    pub(crate) fn of(variables: &[(&str, &str)]) -> Self {
-        let owned = variables
-            .iter()
-            .map(|(name, value)| ((*name).to_owned(), OsString::from(value)));
-        Self {
-            variables: owned.collect(),
-        }
-    }
-
-    /// A variable that is set, not empty, and UTF-8.
-    pub(crate) fn text(&self, name: &str) -> Option<&str> {
-        self.variables
-            .get(name)
-            .and_then(|value| value.to_str())
-            .filter(|value| !value.is_empty())
-    }
-
-    /// A variable that is set and not empty, as a path.
-    pub(crate) fn path(&self, name: &str) -> Option<std::path::PathBuf> {
-        self.variables
-            .get(name)
-            .filter(|value| !value.is_empty())
-            .map(Into::into)
-    }
-
     /// What the environment sets; an empty variable sets nothing.
     pub(super) fn assignments(&self, problems: &mut Vec<Problem>) -> Vec<Assignment> {
         let mut found = self.epmd();
         for (variable, value) in self
-            .variables
-            .iter()
+            .variables()
             .filter(|(name, value)| is_ours(name, value))
         {
             let origin = Origin::Environment(variable.clone());
@@ -111,8 +68,7 @@ impl Environment {
     /// All of them.
     pub(crate) fn check_names(&self) -> Result<(), ConfigError> {
         let strange = self
-            .variables
-            .iter()
+            .variables()
             .filter(|(name, value)| is_ours(name, value))
             .map(|(name, _)| name)
             .filter(|name| !key::all().iter().any(|key| key.variable() == **name));
@@ -134,7 +90,10 @@ impl Environment {
                 key: None,
             })
         };
-        self.variables.keys().filter_map(warning).collect()
+        self.variables()
+            .map(|(name, _)| name)
+            .filter_map(warning)
+            .collect()
     }
 
     fn warning(&self, name: &str, effective: &Effective) -> Option<String> {

@@ -8,7 +8,8 @@ use convoke_core::NodeName;
 use convoke_core::config::QuorumRule;
 use convoke_discovery::etcd::Server;
 
-use super::value::{Caveat, Parse, Raw, local_name, parse_duration};
+use super::value::{Caveat, Parse, Raw, parse_duration};
+use crate::target::{Target, local_name};
 
 /// What the nodes of a cluster call it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -157,6 +158,21 @@ impl Parse for Hidden {
 
     fn print(&self) -> String {
         "\"(hidden)\"".into()
+    }
+}
+
+impl Parse for Target {
+    fn expects() -> String {
+        Self::EXPECTED.into()
+    }
+
+    fn parse(raw: &Raw) -> Result<Self, String> {
+        let target = raw.text().ok_or_else(String::new)?.parse();
+        target.map_err(|_| format!("{} is not a valid node name or address", raw.describe()))
+    }
+
+    fn print(&self) -> String {
+        self.to_string().print()
     }
 }
 

@@ -16,6 +16,7 @@ pub(crate) mod http;
 mod import;
 mod key;
 mod kinds;
+mod options;
 mod origin;
 mod path;
 mod security;
@@ -31,8 +32,7 @@ mod value;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-pub(crate) use choice::{Choice, Discovery, LogFormat, OnDown, PortMapping};
-pub(crate) use env::Environment;
+pub(crate) use choice::{Choice, Discovery, OnDown, PortMapping};
 pub(crate) use error::{ConfigError, Problem, nearest};
 pub(crate) use import::import;
 pub(crate) use key::is_reloadable;
@@ -40,8 +40,9 @@ pub(crate) use kinds::{Hidden, Tag, cli_duration, cli_name};
 pub(crate) use origin::Origin;
 pub(crate) use settings::Settings;
 pub(crate) use template::{show, template};
-pub(crate) use value::{Parse, Raw, local_name, show_duration};
+pub(crate) use value::{Parse, Raw, show_duration};
 
+use crate::environment::Environment;
 use file::Document;
 use key::Key;
 use value::Caveat;

@@ -13,14 +13,13 @@ use convoke_discovery::k8s::{self, K8sOptions};
 use convoke_discovery::{DnsOptions, DnsRecord, Iface, McastOptions};
 
 use super::addresses::{Address, NameServer};
-use super::choice::{
-    AddressType, Discovery, LogFormat, OnDown, PortMapping, Profile, RecordType, SplitBrain,
-};
+use super::choice::{AddressType, Discovery, OnDown, PortMapping, Profile, RecordType, SplitBrain};
 use super::http::Http;
 use super::kinds::{ApiServer, Autoclean, ClusterName, Hidden, LogLevel, Suffix, Tag};
 use super::security::Security;
 use super::services::HandlerList;
 use crate::handlers::Limits;
+use crate::logging::LogFormat;
 use crate::target::Target;
 
 /// Everything that can be configured. [`super::key::all`] names the fields and says what they

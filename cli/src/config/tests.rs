@@ -11,6 +11,7 @@ use super::choice::{
 };
 use super::value::parse_duration;
 use super::*;
+use crate::logging::LogFormat;
 use crate::paths::Places;
 
 const FILE: &str = "c.toml";

@@ -149,7 +149,7 @@ fn contradictions(settings: &Settings) -> Vec<Finding> {
 
 /// The check that a starting node applies, so that `config check` agrees with `start`.
 fn library(settings: &Settings) -> Option<Finding> {
-    let options = crate::agent::start::options(settings, settings.security.library(), None, None);
+    let options = settings.options(settings.security.library(), None, None);
     Some(match options.validate().err()? {
         StartError::Config(error) => {
             let key = super::paths().find(|path| path.rsplit('.').next() == Some(error.field()));

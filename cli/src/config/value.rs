@@ -7,9 +7,11 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use convoke::excerpt;
 use convoke_core::NodeName;
 use jiff::SignedDuration;
+
+use crate::escape;
+use crate::target::local_name;
 
 /// A value as it was written.
 #[derive(Clone, Debug, PartialEq)]
@@ -45,9 +47,7 @@ impl Raw {
     /// What was found, for an error.
     pub(crate) fn describe(&self) -> String {
         match self {
-            // It may be a private key.
-            Self::Text(text) | Self::Word(text) if text.contains("-----BEGIN") => "PEM text".into(),
-            Self::Text(text) | Self::Word(text) => format!("{:?}", excerpt::value(text)),
+            Self::Text(text) | Self::Word(text) => escape::quoted(text),
             Self::Integer(number) => number.to_string(),
             Self::Boolean(value) => value.to_string(),
             Self::List(_) => "a list".into(),
@@ -442,16 +442,5 @@ impl Parse for NodeName {
 
     fn print(&self) -> String {
         self.to_string().print()
-    }
-}
-
-/// Reads a node name; a bare `name` gets the local host.
-///
-/// # Errors
-/// When it is no node name.
-pub(crate) fn local_name(text: &str) -> Result<NodeName, convoke_core::name::NameError> {
-    match text.contains('@') || text.is_empty() {
-        true => text.parse(),
-        false => format!("{text}@127.0.0.1").parse(),
     }
 }

@@ -9,8 +9,8 @@ use std::panic::{self, PanicHookInfo};
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use super::LogFormat;
 use super::queue::Queue;
-use crate::config::LogFormat;
 use crate::escape;
 
 /// How long the exit waits for queued log lines.

@@ -10,7 +10,7 @@ use convoke::{BootstrapSeed, Peer};
 use convoke_core::name::GOSSIP_PORT_BASE;
 use convoke_core::{Host, NodeName};
 
-use crate::config::{Parse, Raw, local_name};
+use crate::escape;
 
 /// The name part that stands in for a host's node until the host is resolved.
 const UNRESOLVED: &str = "unresolved";
@@ -28,6 +28,9 @@ pub(crate) enum Target {
 }
 
 impl Target {
+    /// The accepted forms, to follow "expected".
+    pub(crate) const EXPECTED: &str = "a node name such as \"convoke1@10.0.0.1\", a host, or an address such as \"10.0.0.1:4370\"";
+
     /// The peer that can be dialed without a lookup, if any.
     pub(crate) fn literal(&self) -> Option<Peer> {
         match self {
@@ -89,8 +92,19 @@ impl FromStr for Target {
         match parse_host(rest) {
             Some(Host::Ip(ip)) => Ok(Self::Peer(SocketAddr::new(ip, port).into())),
             Some(Host::Domain(domain)) => Ok(Self::Domain(domain, port)),
-            None => Err(format!("expected {}", Self::expects())),
+            None => Err(format!("expected {}", Self::EXPECTED)),
         }
+    }
+}
+
+/// Reads a node name; a bare `name` gets the local host.
+///
+/// # Errors
+/// When it is no node name.
+pub(crate) fn local_name(text: &str) -> Result<NodeName, convoke_core::name::NameError> {
+    match text.contains('@') || text.is_empty() {
+        true => text.parse(),
+        false => format!("{text}@127.0.0.1").parse(),
     }
 }
 
@@ -101,7 +115,7 @@ fn parse_host(text: &str) -> Option<Host> {
 
 fn parse_port(text: &str) -> Result<u16, String> {
     text.parse().ok().filter(|port| *port != 0).ok_or_else(|| {
-        let text = Raw::Word(text.into()).describe();
+        let text = escape::quoted(text);
         format!("{text} is not a valid port: use a number from 1 to 65535")
     })
 }
@@ -117,22 +131,6 @@ impl fmt::Display for Target {
             },
             Self::Word(name) => f.write_str(name.local_part()),
         }
-    }
-}
-
-impl Parse for Target {
-    fn expects() -> String {
-        "a node name such as \"convoke1@10.0.0.1\", a host, or an address such as \"10.0.0.1:4370\""
-            .into()
-    }
-
-    fn parse(raw: &Raw) -> Result<Self, String> {
-        let target = raw.text().ok_or_else(String::new)?.parse();
-        target.map_err(|_| format!("{} is not a valid node name or address", raw.describe()))
-    }
-
-    fn print(&self) -> String {
-        self.to_string().print()
     }
 }
 

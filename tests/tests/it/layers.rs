@@ -59,6 +59,23 @@ const CRATES: &[(&str, &[&[&str]])] = &[
             &["sim"],
         ],
     ),
+    (
+        "cli",
+        &[
+            &["dashboard", "encoding", "environment", "escape", "token"],
+            &["orphans", "registry", "signals"],
+            &["logging", "paths", "target"],
+            &["model"],
+            &["events", "systemd"],
+            &["handlers"],
+            &["config"],
+            &["discovery", "exit", "member_filter"],
+            &["args", "epmd"],
+            &["api", "client"],
+            &["agent", "key_backup"],
+            &["commands", "fuzzing"],
+        ],
+    ),
 ];
 
 #[test]

@@ -10,13 +10,12 @@ use super::extract::Body;
 use super::members::{find, not_a_member};
 use super::{Answer, RPC_TIMEOUT};
 use crate::api::service::Service;
-use crate::config::local_name;
 use crate::model::diagnosis::Diagnosis;
 use crate::model::problem::Problem;
 use crate::model::{
     DiscoveryAction, DiscoveryRequest, Done, FingerprintOf, Fingerprints, NodeRequest,
 };
-use crate::target::Target;
+use crate::target::{Target, local_name};
 
 /// Test connectivity to another node
 #[utoipa::path(post, path = "/v1/diagnose", request_body = NodeRequest, responses(

@@ -6,8 +6,8 @@ use axum::http::request::Parts;
 use convoke_core::NodeName;
 use serde::de::DeserializeOwned;
 
-use crate::config::local_name;
 use crate::model::problem::Problem;
+use crate::target::local_name;
 
 /// A JSON request body.
 pub(in crate::api) struct Body<T>(pub(super) T);

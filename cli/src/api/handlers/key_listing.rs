@@ -17,9 +17,9 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use super::kv::reader;
 use super::listing;
 use super::parameters::Parameters;
-use crate::config::local_name;
 use crate::model::problem::Problem;
 use crate::model::services::KvEntry;
+use crate::target::local_name;
 
 pub(super) async fn respond(node: Node, uri: &Uri) -> Result<Response, Problem> {
     let known = ["prefix", "owner", "limit", "after", "after_owner", "stale"];

@@ -18,9 +18,9 @@ use super::messaging::{accepted, binary};
 use super::parameters::Parameters;
 use crate::api::access::Caller;
 use crate::api::service::Service;
-use crate::config::local_name;
 use crate::model::problem::Problem;
 use crate::model::services::{Accepted, KvConflict, KvEntry, KvEvent};
+use crate::target::local_name;
 
 /// List keys with their values, sorted by key and owner
 #[utoipa::path(get, path = "/v1/kv",

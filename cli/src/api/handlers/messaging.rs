@@ -18,10 +18,11 @@ use super::extract::Segments;
 use super::parameters::Parameters;
 use crate::api::access::Caller;
 use crate::api::service::Service;
-use crate::config::{cli_duration, local_name};
+use crate::config::cli_duration;
 use crate::events::feed;
 use crate::model::problem::Problem;
 use crate::model::services::{Accepted, QueryEvent};
+use crate::target::local_name;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -7,9 +7,9 @@ use convoke::MemberState::{self, Alive, Failed, Left, Suspect};
 use convoke_core::NodeName;
 
 use super::parameters::Parameters;
-use crate::config::local_name;
 use crate::member_filter::Filter;
 use crate::model::problem::Problem;
+use crate::target::local_name;
 
 #[derive(Default)]
 pub(super) struct MembersQuery {

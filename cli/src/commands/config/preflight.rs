@@ -14,7 +14,7 @@ use crate::api::tls::{FileError, Tls};
 use crate::config::http::Listen;
 use crate::config::{Discovery, Effective, Origin, Problem};
 use crate::paths::Places;
-use crate::{agent, api, discovery};
+use crate::{api, discovery};
 
 #[derive(Default)]
 pub(super) struct Findings {
@@ -27,7 +27,7 @@ pub(super) fn run(effective: &Effective) -> Findings {
     let default_dir = || Places::of_process().data_dir(&settings.node.name);
     let data_dir = settings.node.data_dir.clone().unwrap_or_else(default_dir);
     let security = settings.security.library();
-    let options = agent::start::options(settings, security, Some(data_dir), None);
+    let options = settings.options(security, Some(data_dir), None);
     let is_named = effective.origin("node.name") != Origin::Default;
     let mut findings = Findings::default();
     findings.outcome(options.check_addresses(), true);

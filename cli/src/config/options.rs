@@ -1,0 +1,63 @@
+//! Turns the settings into the options of a node.
+
+use std::num::NonZeroU16;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use convoke::security::Security;
+use convoke::{Options, PortMap, Secret};
+
+use super::http::Listen;
+use super::{Discovery, Settings};
+
+impl Settings {
+    /// The library's options for these self.
+    pub(crate) fn options(
+        &self,
+        security: Security,
+        data_dir: Option<PathBuf>,
+        port_map: Option<Arc<dyn PortMap>>,
+    ) -> Options {
+        let node = &self.node;
+        // `security` names the credentials, so this secret is never used.
+        let defaults = Options::new(node.name.clone(), Secret::generate());
+        let port_map = port_map.unwrap_or_else(|| defaults.port_map.clone());
+        // Validation requires explicit ports for a name that gives none.
+        let rpc_port = port_map.rpc_port(&node.name).unwrap_or_default();
+        let listen = node.listen.and_then(|address| address.socket());
+        let gossip_ports = match listen {
+            Some(listen) => Some(listen.port()..=listen.port()),
+            None => port_map.gossip_ports(&node.name).ok(),
+        };
+        let mut engine = self.engine();
+        // The HTTP API may be configured for the TCP port of the same number, and then keeps it.
+        if let Some(Listen::Address(http)) = self.http.listen {
+            let is_shared = gossip_ports.is_some_and(|ports| ports.contains(&http.port()));
+            engine.crash_hints &= !is_shared || http.port() == 0;
+        }
+        Options {
+            cluster_name: self.cluster.name.0.clone(),
+            listen,
+            listen_ip: node.listen.map(|address| address.ip()),
+            interface: node.interface.clone(),
+            rpc_listen: node.rpc_listen.map(|address| address.or_port(rpc_port)),
+            advertise: node.advertise.map(|address| address.or_port(0)),
+            rpc_advertise_port: node.rpc_advertise_port.and_then(NonZeroU16::new),
+            data_dir,
+            security,
+            name_bindings: self.security.name_bindings.clone(),
+            limits: self.limits,
+            engine,
+            services: self.services.clone(),
+            bootstrap: self.bootstrap(),
+            tags: node
+                .tags
+                .iter()
+                .map(|tag| (tag.key.clone(), tag.value.clone()))
+                .collect(),
+            discovery: self.cluster.discovery != Discovery::Manual,
+            port_map,
+            ..defaults
+        }
+    }
+}
