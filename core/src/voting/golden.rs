@@ -7,6 +7,7 @@ mod stored;
 use std::sync::Arc;
 
 use super::amendment::Amendment;
+use super::lease::{Grantor, Lease, LeaseMessage, Ledger, Refusal, Request};
 use super::message::{Body, Sender, Vote, VotePacket};
 use super::record::{Ballot, Proposal};
 use super::voters::{VOTERS_MAX, Version, Voter, VoterSet};
@@ -115,7 +116,34 @@ fn packet(sender: Sender, body: Body) -> VotePacket {
     }
 }
 
-fn packets() -> [VotePacket; 12] {
+fn lease() -> Lease {
+    Lease {
+        name: "job".parse().unwrap(),
+        campaign: 7,
+        holder: "a@b".parse().unwrap(),
+        token: set_of(2).version.tokens().start,
+        term_ms: 5000,
+        granted: false,
+    }
+}
+
+fn handover() -> super::Handover {
+    let mut ledger = Ledger::unknown();
+    ledger.inherit(lease());
+    Grantor::new(Instant::ORIGIN, &ledger).handover(Instant::from_micros(1500), &ledger)
+}
+
+fn packets() -> [VotePacket; 17] {
+    let request = Request {
+        lease: lease(),
+        serial: 2,
+        released: 300,
+    };
+    let answer = LeaseMessage::Answer {
+        campaign: 7,
+        serial: 2,
+        refusal: Some(Refusal::Token(300)),
+    };
     let pending = Sender {
         confirmed: false,
         pending: true,
@@ -145,6 +173,11 @@ fn packets() -> [VotePacket; 12] {
         packet(pending, Body::Accepted(BALLOT)),
         packet(pending, Body::Rejected(HIGHER_BALLOT)),
         packet(confirmed(), Body::Amended(Box::new(amendment()))),
+        packet(confirmed(), LeaseMessage::Request(request).into()),
+        packet(confirmed(), answer.into()),
+        packet(confirmed(), LeaseMessage::Release(lease()).into()),
+        packet(confirmed(), LeaseMessage::Watch.into()),
+        packet(confirmed(), LeaseMessage::Table(handover()).into()),
     ]
 }
 
@@ -163,6 +196,13 @@ fn fixture_name(body: &Body) -> &'static str {
         Body::Accepted(_) => "accepted",
         Body::Rejected(_) => "rejected",
         Body::Amended(_) => "amended",
+        Body::Lease(message) => match **message {
+            LeaseMessage::Request(_) => "lease-request",
+            LeaseMessage::Answer { .. } => "lease-answer",
+            LeaseMessage::Release(_) => "lease-release",
+            LeaseMessage::Watch => "lease-watch",
+            LeaseMessage::Table(_) => "lease-table",
+        },
     }
 }
 
@@ -226,6 +266,17 @@ fn appended_fields_are_ignored() {
         body.extend([0xff; 3]);
         assert_eq!(decode_body(&body), Ok(Some(packet)));
     }
+}
+
+#[test]
+fn a_handover_follows_the_vote_and_the_disk_reports() {
+    let accepted = fixture("accepted");
+    let mut body = body_of(&accepted).to_vec();
+    body.push(0);
+    body.extend(postcard::to_stdvec(&handover()).unwrap());
+    let packet = decode_body(&body).unwrap().unwrap();
+    assert_eq!(packet.handover, Some(handover()));
+    assert_eq!(body_of(&encode_vote(&packet)), body);
 }
 
 #[test]

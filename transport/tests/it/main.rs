@@ -5,6 +5,7 @@ mod acknowledging;
 mod commands;
 mod common;
 mod credentials;
+mod elections;
 mod health;
 mod introduction;
 mod knock;

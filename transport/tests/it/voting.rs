@@ -8,7 +8,7 @@ use std::path::Path;
 use crate::common::{address, any_port, fleet, options, until, voted};
 use convoke::{Bootstrap, NoQuorum, Node, Options, Peer, Secret};
 
-async fn stored_fleet(size: usize, dir: &Path, secret: &Secret) -> Vec<Node> {
+pub async fn stored_fleet(size: usize, dir: &Path, secret: &Secret) -> Vec<Node> {
     let nodes = fleet(size, |options| {
         options.secret = secret.clone();
         options.data_dir = Some(dir.join(options.name.as_str()));
@@ -20,7 +20,7 @@ async fn stored_fleet(size: usize, dir: &Path, secret: &Secret) -> Vec<Node> {
     nodes
 }
 
-async fn restart(node: &Node, dir: &Path, secret: &Secret) -> Node {
+pub async fn restart(node: &Node, dir: &Path, secret: &Secret) -> Node {
     node.closed().await;
     let name = node.name().as_str();
     let options = Options {
