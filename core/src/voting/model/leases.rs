@@ -18,7 +18,7 @@ use std::sync::Arc;
 use super::scope::{Nodes, Rule, Scope, each, voter};
 use super::table::{Id, Table};
 use crate::name::NodeId;
-use crate::voting::lease::{Lease, Ledger};
+use crate::voting::lease::{ElectionName, Lease, Ledger};
 use crate::voting::message::Body;
 use crate::voting::record::{Ballot, Basis, Proposal, VoteRecord};
 use crate::voting::round::Answers;
@@ -32,9 +32,10 @@ struct Bounds {
     rule: Rule,
     /// The first voter set and its successor.
     sets: [Nodes; 2],
-    /// Whether the first campaign may renew, and whether it may resign.
+    /// Whether the first campaign may renew.
     renews: bool,
-    resigns: bool,
+    /// Whether each campaign may release its claim or lease.
+    resigns: [bool; 2],
     may_lose: Nodes,
     clocks_hold: bool,
     defect: Option<Defect>,
@@ -103,6 +104,7 @@ struct Search {
     bounds: Bounds,
     scope: Scope,
     ids: [NodeId; NODES],
+    name: ElectionName,
     sets: [Arc<VoterSet>; 2],
     records: Table<VoteRecord>,
     witnesses: BTreeSet<Witness>,
@@ -161,6 +163,7 @@ impl Search {
             bounds,
             scope,
             ids,
+            name: "job".parse().expect("a valid name"),
             sets,
             records,
             witnesses: BTreeSet::new(),
@@ -180,8 +183,8 @@ impl Search {
                 search.campaign_steps(state, campaign, &mut next)?;
             }
             search.vote_steps(state, &mut next);
-            for state in next.drain(..) {
-                states.id(search.forget_lapsed(state));
+            for after in next.drain(..).filter(|after| *after != state) {
+                states.id(search.forget_lapsed(after));
             }
             assert!(states.len() <= STATES_MAX, "too many states: {bounds:?}");
             current += 1;
@@ -214,7 +217,7 @@ impl Search {
                 push(&|it| it.renewal = request);
             }
         }
-        if self.bounds.resigns && campaign.claim.is_some() {
+        if self.bounds.resigns[index] && campaign.claim.is_some() {
             push(&|it| it.released = true);
         }
         for is_renewal in [false, true] {
@@ -334,6 +337,9 @@ impl Search {
         if self.bounds.clocks_hold && other.leads() {
             return Err(Violation::TwoLeaders);
         }
+        if is_renewal && other.is_granted() && self.token(&other) > self.token(&campaign) {
+            return Err(Violation::TokenDidNotRise);
+        }
         if !is_renewal && other.is_granted() {
             self.witnesses.insert(Witness::SecondGrant);
             self.witnesses.extend(
@@ -452,7 +458,7 @@ impl Search {
 
     fn lease(&self, campaign: &Campaign, index: usize, granted: bool) -> Lease {
         Lease {
-            name: "job".parse().expect("a valid name"),
+            name: self.name.clone(),
             campaign: index as u64,
             holder: self.sets[0].voters[0].name.clone(),
             token: self.token(campaign),
@@ -486,7 +492,7 @@ fn bounds(first: Nodes, successor: Nodes) -> Bounds {
         rule: Rule::Majority,
         sets: [first, successor],
         renews: false,
-        resigns: false,
+        resigns: [false; 2],
         may_lose: 0,
         clocks_hold: true,
         defect: None,
@@ -540,11 +546,11 @@ fn renewals_across_a_change_of_voters_leave_one_leader() {
 fn releases_and_a_lost_record_leave_one_leader() {
     verify(&[
         Bounds {
-            resigns: true,
+            resigns: [true, false],
             ..bounds(0b111, 0b110)
         },
         Bounds {
-            resigns: true,
+            resigns: [true; 2],
             renews: true,
             ..bounds(0b011, 0b100)
         },
@@ -587,7 +593,7 @@ fn each_rule_of_leases_is_needed() {
         (Defect::PendingVoterConsents, timeless, TokenDidNotRise),
         (Defect::NoHandover, plain, TwoLeaders),
         (Defect::RenewalIgnoresClaims, renewing, TwoLeaders),
-        (Defect::LateRenewalCounts, renewing, TwoLeaders),
+        (Defect::LateRenewalCounts, renewing, TokenDidNotRise),
         (Defect::TokensNotStored, plain, TokenDidNotRise),
         (
             Defect::LostRecordCounts,
