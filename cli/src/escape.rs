@@ -52,15 +52,6 @@ fn is_control(c: char) -> bool {
     c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// A value that the user wrote, quoted and shortened for an error.
-pub(crate) fn quoted(text: &str) -> String {
-    // It may be a private key.
-    match text.contains("-----BEGIN") {
-        true => "PEM text".into(),
-        false => format!("{:?}", convoke::excerpt::value(text)),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -14,4 +14,4 @@ pub(crate) use choice::{Choice, Policy, Source};
 pub use error::AddressError;
 pub(crate) use interfaces::Interfaces;
 pub use interfaces::{Interface, InterfaceError};
-pub(crate) use resolve::{lookup, serves_family};
+pub(crate) use resolve::{lookup, lookup_host, serves_family};

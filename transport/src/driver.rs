@@ -17,7 +17,6 @@ mod outputs;
 mod removals;
 mod replies;
 mod routing;
-pub(crate) mod seeds;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -31,7 +30,6 @@ use crate::crash_hints::Observer;
 use crate::driver::absent::AbsentRecord;
 use crate::driver::callbacks::CallbackRunner;
 use crate::driver::replies::Replies;
-use crate::driver::seeds::Seeds;
 use crate::health::{Health, Lease};
 use crate::options::Options;
 use crate::quic::checker::PeerChecker;
@@ -40,6 +38,8 @@ use crate::quic::dial::Dials;
 use crate::quic::input::Input;
 use crate::quic::shared::Shared;
 use crate::runtime::timer::Timer;
+use crate::seeds::bootstrap::BootstrapSeeds;
+use crate::seeds::status::SeedTable;
 use crate::storage::checkpoint::Checkpointer;
 use crate::view::publish::Publisher;
 
@@ -66,7 +66,8 @@ pub(crate) struct Driver {
     dials: Dials,
     checker: Arc<PeerChecker>,
     observer: Observer,
-    seeds: Seeds,
+    pub(crate) seeds: Arc<SeedTable>,
+    bootstrap: BootstrapSeeds,
     publisher: Publisher,
     checkpointer: Checkpointer,
     absent: AbsentRecord,
@@ -95,7 +96,8 @@ impl Driver {
         shared.heartbeat.renew(lease);
         Self {
             dials: Dials::new(shared.clone(), checker.clone(), ports, engine.config()),
-            seeds: Seeds::new(options.bootstrap.clone()),
+            seeds: Arc::default(),
+            bootstrap: BootstrapSeeds::new(options.bootstrap.clone()),
             caller: CallbackRunner::start(options.callbacks.clone(), shared.clone()),
             replies: Replies::new(checkpointer.writer(), shared.tasks.clone()),
             swept: now,

@@ -19,6 +19,15 @@ pub fn value(text: &str) -> Cow<'_, str> {
     without_middle(text, VALUE_BYTES_MAX)
 }
 
+/// A value that the user wrote, quoted and shortened for an error.
+pub fn quoted(text: &str) -> String {
+    // It may be a private key.
+    match text.contains("-----BEGIN") {
+        true => "PEM text".into(),
+        false => format!("{:?}", value(text)),
+    }
+}
+
 /// One line of a message, which may quote input of any length.
 pub fn message(line: &str) -> String {
     let words = line.split(' ').map(|word| match word.len() {

@@ -58,7 +58,7 @@
 //! | [`node`], [`options`] | Starting, configuring and controlling a node |
 //! | [`view`], [`events`] | Membership snapshots and events |
 //! | [`services`] | Key-value state, user events, queries and calls |
-//! | [`discovery`] | Strategies that find other nodes |
+//! | [`discovery`], [`seeds`] | Strategies that find other nodes, and the forms of a seed |
 //! | [`stats`], [`metrics`] | Counters, and their Prometheus form |
 //! | [`secret`], [`identity`] | The cluster secret and TLS certificates |
 //! | [`security`], [`ca`] | Secret rotation, certificates from a CA, and connection limits |
@@ -106,6 +106,7 @@ mod rpc;
 mod runtime;
 pub mod secret;
 pub mod security;
+pub mod seeds;
 pub mod services;
 pub mod stats;
 mod storage;

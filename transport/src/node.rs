@@ -11,10 +11,10 @@ mod lifecycle;
 mod messaging;
 mod monitor;
 mod rotation;
+pub(crate) mod seed_list;
 mod services;
 mod start;
 mod tags;
-mod unresolved;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -24,7 +24,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, SystemTime};
 
 use convoke_core::voting::Bootstrap;
-use convoke_core::{Departure, Fingerprint, NodeName, Target};
+use convoke_core::{Departure, Fingerprint, NodeName};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
@@ -42,6 +42,7 @@ use crate::peer::{Peer, ResolveError};
 use crate::quic::input::Input;
 use crate::quic::peers::Port;
 use crate::rpc::RpcClient;
+use crate::seeds::{Target, TargetError};
 use crate::stats::NodeStats;
 use crate::view::View;
 use crate::why::{self, Witness};
@@ -218,6 +219,22 @@ impl Node {
         Ok(())
     }
 
+    /// The peer to [join](Node::join) for a target: one that answers, if its host has several
+    /// addresses. Cancel safe.
+    ///
+    /// # Errors
+    /// If the host does not resolve, or the node that the target names is not there.
+    pub async fn locate(&self, target: &Target) -> Result<Peer, TargetError> {
+        let diagnose = |peer| async move {
+            let mut found = self.diagnose(&peer).await;
+            if found.is_myself {
+                found.answered = Some(self.name().clone());
+            }
+            Some(found)
+        };
+        target.locate_with(diagnose).await
+    }
+
     /// Leaves the cluster gracefully and keeps running as a cluster of one, with a new cluster ID
     /// and with discovery disabled. The node does not rejoin after a restart; for that, use
     /// [`Node::shutdown`] instead.
@@ -351,7 +368,13 @@ impl Node {
     /// The [proposed](Node::propose) seeds that could not be joined, sorted by address, each with
     /// the latest reason. The reason includes the address.
     pub fn seed_failures(&self) -> Vec<(SocketAddr, String)> {
-        self.0.started.shared.seed_failures.load().to_vec()
+        self.0
+            .started
+            .seeds
+            .failures(|seed, is_unlisted| match seed {
+                Target::Peer(Peer::Address(address)) if !is_unlisted => Some(*address),
+                _ => None,
+            })
     }
 
     /// Replaces [`Options::bootstrap`]. No effect once the node has a voter set.
@@ -470,7 +493,7 @@ impl Node {
             .map_err(|_| StoreError::Timeout(limit))?
     }
 
-    async fn resolve(&self, peer: &Peer) -> Result<Target, ResolveError> {
+    async fn resolve(&self, peer: &Peer) -> Result<convoke_core::Target, ResolveError> {
         peer.resolve(self.gossip_address().ip(), &*self.0.started.port_map)
             .await
     }

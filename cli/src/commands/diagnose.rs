@@ -82,7 +82,7 @@ async fn look(args: &DiagnoseArgs, target: &Target) -> anyhow::Result<(Diagnosis
     let peer = target
         .locate_with(async |peer| check(peer).await.ok())
         .await;
-    let found = check(peer.map_err(|reason| Exit::new(Code::Refused, reason))?).await;
+    let found = check(peer.map_err(|reason| Exit::new(Code::Refused, reason.to_string()))?).await;
     let found = found.map_err(|error| anyhow!("{error}"))?;
     let standpoint = format!(
         "checked from this host (no running node) with the configuration of {}",

@@ -7,10 +7,10 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use convoke::excerpt;
 use convoke_core::NodeName;
 use jiff::SignedDuration;
 
-use crate::escape;
 use crate::target::local_name;
 
 /// A value as it was written.
@@ -47,7 +47,7 @@ impl Raw {
     /// What was found, for an error.
     pub(crate) fn describe(&self) -> String {
         match self {
-            Self::Text(text) | Self::Word(text) => escape::quoted(text),
+            Self::Text(text) | Self::Word(text) => excerpt::quoted(text),
             Self::Integer(number) => number.to_string(),
             Self::Boolean(value) => value.to_string(),
             Self::List(_) => "a list".into(),

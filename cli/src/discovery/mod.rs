@@ -1,16 +1,15 @@
 //! The discovery of a node at run time: the strategy that the configuration chose, and whether it
 //! is asked.
 
-mod seeds;
 mod standing;
 mod strategy;
 
 use std::sync::Arc;
 
-use convoke::Node;
+use convoke::discovery::SeedList;
+use convoke::{Bootstrap, Node};
 use convoke_discovery::{Seed, Strategy, WatchOptions};
 
-use self::seeds::Seeds;
 use crate::config::{self, Settings};
 use crate::model::voting::SeedFailure;
 use crate::model::{DiscoveryState, SeedState, Trouble};
@@ -22,14 +21,14 @@ pub(crate) struct Discovery {
     strategy: config::Discovery,
     asked: Arc<dyn Strategy>,
     /// What the static strategy reads.
-    list: Option<Arc<Seeds>>,
+    list: Option<Arc<SeedList>>,
     attached: convoke::discovery::Discovery,
 }
 
 impl Discovery {
     /// Starts to ask the configured strategy, unless the node left its cluster earlier.
     pub(crate) fn start(node: &Node, settings: &Settings) -> Self {
-        let chosen = strategy::choose(node, settings);
+        let (asked, list) = strategy::choose(node, settings);
         let enabled = settings.cluster.discovery != config::Discovery::Manual;
         let interval = settings.cluster.discovery_interval;
         let options = WatchOptions {
@@ -37,12 +36,12 @@ impl Discovery {
             enabled,
             ..WatchOptions::default()
         };
-        let attached = node.discover_with(chosen.strategy.clone(), options);
+        let attached = node.discover_with(asked.clone(), options);
         Self {
             node: node.clone(),
             strategy: settings.cluster.discovery,
-            asked: chosen.strategy,
-            list: chosen.list,
+            asked,
+            list,
             attached,
         }
     }
@@ -82,6 +81,7 @@ impl Discovery {
         failed
             .map(|(address, reason)| (address.to_string(), reason))
             .chain(unresolved.map(|(seed, reason)| (seed.to_string(), reason)))
+            .chain(self.list.iter().flat_map(|list| list.unresolved()))
             .map(|(seed, reason)| SeedFailure { seed, reason })
             .collect()
     }
@@ -167,7 +167,7 @@ impl Discovery {
     /// Takes the seeds of a configuration that was read again.
     pub(crate) fn reload(&self, settings: &Settings) {
         if let Some(list) = &self.list {
-            list.reload(settings);
+            list.replace(settings.cluster.seeds.clone(), counts_seeds(settings));
         }
     }
 
@@ -185,4 +185,9 @@ impl Discovery {
             Err(hint.into())
         }
     }
+}
+
+/// Whether the first quorum needs a majority of the static seeds.
+fn counts_seeds(settings: &Settings) -> bool {
+    matches!(settings.bootstrap(), Bootstrap::Seeds(_))
 }

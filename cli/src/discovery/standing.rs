@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use convoke::diagnose::{Check, Diagnosis, Outcome};
+use convoke::diagnose::{Check, Diagnosis};
 use convoke::discovery::Discovery;
 use convoke::{Node, View};
 use convoke_discovery::Seed;
@@ -60,13 +60,11 @@ fn is_open(of: &SeedState) -> bool {
 }
 
 fn state(view: &View, unresolved: &BTreeMap<Seed, String>, seed: &Seed) -> SeedState {
-    let is_member = match seed {
-        Seed::Name(name) => view.running().any(|running| running == name),
-        Seed::Address(address) => view
-            .running()
-            .filter_map(|name| view.member(name))
-            .any(|member| member.address == *address),
-    };
+    let mut running = view.members().filter(|member| member.state.is_running());
+    let is_member = running.any(|member| match seed {
+        Seed::Name(name) => member.name == *name,
+        Seed::Address(address) => member.address == *address,
+    });
     let reason = unresolved.get(seed).cloned().filter(|_| !is_member);
     let state = match (is_member, &reason) {
         (true, _) => SeedStanding::Member,
@@ -85,14 +83,10 @@ fn judge(diagnosis: &Diagnosis) -> (SeedStanding, Option<String>) {
     if diagnosis.is_myself {
         return (SeedStanding::Member, None);
     }
-    let bad = diagnosis
-        .steps
-        .iter()
-        .find_map(|(check, outcome)| match outcome {
-            Outcome::Bad { found, .. } => Some((*check, found.clone())),
-            Outcome::Good(_) | Outcome::Untested => None,
-        });
-    match bad {
+    match diagnosis
+        .failure()
+        .map(|(check, found)| (check, found.into()))
+    {
         None => (SeedStanding::NotAMember, None),
         Some((Check::Name | Check::Port, found)) => (SeedStanding::Unresolvable, Some(found)),
         Some((Check::Udp, found)) => (SeedStanding::Silent, Some(found)),

@@ -3,29 +3,25 @@
 use std::sync::Arc;
 
 use convoke::Node;
+use convoke::discovery::SeedList;
 use convoke_discovery::etcd::{ClientFiles, Credentials, Etcd, EtcdOptions, TlsFiles};
 use convoke_discovery::k8s::K8s;
 use convoke_discovery::{BeaconKey, Dns, Manual, Mcast, Me, Strategy};
 
-use super::seeds::Seeds;
+use super::counts_seeds;
 use crate::config::{self, Hidden, Settings, settings};
 
-/// The strategy, and the list that it reads where it is the static one.
-pub(super) struct Chosen {
-    pub(super) strategy: Arc<dyn Strategy>,
-    pub(super) list: Option<Arc<Seeds>>,
-}
-
-/// Builds the configured strategy. Nothing is asked yet.
-pub(super) fn choose(node: &Node, settings: &Settings) -> Chosen {
+/// Builds the configured strategy. Nothing is asked yet. A static one is also returned as a list.
+pub(super) fn choose(
+    node: &Node,
+    settings: &Settings,
+) -> (Arc<dyn Strategy>, Option<Arc<SeedList>>) {
     let me = &node.discovery_identity();
     let strategy: Arc<dyn Strategy> = match settings.cluster.discovery {
         config::Discovery::Static => {
-            let list = Arc::new(Seeds::new(node, settings));
-            return Chosen {
-                strategy: list.clone(),
-                list: Some(list),
-            };
+            let seeds = settings.cluster.seeds.clone();
+            let list = Arc::new(SeedList::new(node, seeds, counts_seeds(settings)));
+            return (list.clone(), Some(list));
         }
         config::Discovery::Mcast => Arc::new(mcast(settings, me, node)),
         config::Discovery::Dns => Arc::new(dns(settings)),
@@ -33,10 +29,7 @@ pub(super) fn choose(node: &Node, settings: &Settings) -> Chosen {
         config::Discovery::K8s => Arc::new(K8s::new(settings.cluster.k8s.options())),
         config::Discovery::Manual => Arc::new(Manual),
     };
-    Chosen {
-        strategy,
-        list: None,
-    }
+    (strategy, None)
 }
 
 /// The beacon keys follow the node's secrets and CAs.

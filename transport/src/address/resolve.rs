@@ -7,12 +7,17 @@ use convoke_core::{Host, NodeName};
 use tokio::time::timeout;
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(4);
-/// Addresses kept per family. Further ones are ignored.
+/// Addresses kept per family for one node. Further ones are ignored.
 const ADDRESSES_MAX: usize = 16;
 
 /// The addresses of a node name's host in the resolver's order: at least one, or the reason.
 pub(crate) async fn lookup(name: &NodeName) -> Result<Vec<IpAddr>, String> {
-    let domain = match name.host() {
+    lookup_host(name.host(), ADDRESSES_MAX).await
+}
+
+/// Like [`lookup`], for any host, with at most `limit` addresses per family.
+pub(crate) async fn lookup_host(host: Host, limit: usize) -> Result<Vec<IpAddr>, String> {
+    let domain = match host {
         Host::Ip(ip) => return Ok(vec![ip]),
         Host::Domain(domain) => domain,
     };
@@ -25,7 +30,7 @@ pub(crate) async fn lookup(name: &NodeName) -> Result<Vec<IpAddr>, String> {
         let family = addresses
             .iter()
             .filter(|kept| kept.is_ipv4() == ip.is_ipv4());
-        if family.count() < ADDRESSES_MAX && !addresses.contains(&ip) {
+        if family.count() < limit && !addresses.contains(&ip) {
             addresses.push(ip);
         }
     }

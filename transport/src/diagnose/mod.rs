@@ -125,9 +125,15 @@ pub struct Diagnosis {
 impl Diagnosis {
     /// The first check that failed, or `None` if none did.
     pub fn failed(&self) -> Option<Check> {
-        let bad = |outcome: &Outcome| matches!(outcome, Outcome::Bad { .. });
-        let failed = self.steps.iter().find(|(_, outcome)| bad(outcome));
-        failed.map(|(check, _)| *check)
+        self.failure().map(|(check, _)| check)
+    }
+
+    /// Like [`Diagnosis::failed`], with what the check found.
+    pub fn failure(&self) -> Option<(Check, &str)> {
+        self.steps.iter().find_map(|step| match step {
+            (check, Outcome::Bad { found, .. }) => Some((*check, found.as_str())),
+            _ => None,
+        })
     }
 }
 

@@ -3,7 +3,7 @@
 use convoke_core::output::ForceLeaveError;
 use convoke_core::services::announced_version;
 use convoke_core::voting::Removal;
-use convoke_core::{Instant, NodeName};
+use convoke_core::{Instant, NodeName, Target};
 
 use super::Driver;
 use crate::command::{Command, Reply};
@@ -45,7 +45,7 @@ impl Driver {
                 answer(reply, ());
             }
             Command::SetBootstrap(bootstrap, reply) => {
-                self.seeds.set_bootstrap(bootstrap);
+                self.bootstrap.set(bootstrap);
                 self.update_bootstrap(now);
                 self.drain();
                 answer(reply, ());
@@ -57,7 +57,10 @@ impl Driver {
             }
             Command::ConcedeName => self.engine.concede_name(now),
             Command::Propose(target) => {
-                self.seeds.propose(&target, now);
+                match &target {
+                    Target::Node(it) => self.seeds.propose(it.address, Some(it.id()), now),
+                    Target::Address(address) => self.seeds.propose(*address, None, now),
+                }
                 self.engine.propose(now, target);
             }
             Command::ListAbsent(reply) => answer(reply, self.absent.list(&self.engine)),

@@ -60,7 +60,6 @@ impl Driver {
             self.observer.watch(&self.engine.watched(now));
         }
         self.absent.store();
-        self.seeds.publish(&self.shared.seed_failures);
         self.publisher.publish(&self.engine, now);
         // Whoever waits for a join or a leave finds it in the view.
         for outcome in ended {
@@ -82,7 +81,7 @@ impl Driver {
         match &event {
             Event::MemberJoined(member) => {
                 self.seeds.joined(member);
-                if self.seeds.lists(member.address) {
+                if self.bootstrap.lists(member.address) {
                     self.update_bootstrap(now);
                 }
             }

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use convoke_core::{Class, Contact, Instant, Member, NodeName, Target};
 
 use super::Driver;
-use crate::driver::seeds::Change;
 use crate::quic::address_of;
 use crate::quic::attempt::DialError;
 use crate::quic::link::Link;
@@ -58,7 +57,7 @@ impl Driver {
                 let cause = error.to_string();
                 if let DialError::Myself(_) = error {
                     self.on_seed_answered(now, target, &self.shared.name().clone());
-                } else if self.seeds.dialed(target, None) == Some(Change::Lost) {
+                } else if self.seeds.dialed(address_of(target), None) {
                     tracing::warn!(node = %self.shared.name(), "cannot reach seed: {cause}");
                 }
                 self.on_unreachable(now, target, &cause);
@@ -78,16 +77,20 @@ impl Driver {
 
     pub(super) fn update_bootstrap(&mut self, now: Instant) {
         if self.engine.quorum_status().epoch().is_none() {
-            let bootstrap = self.seeds.bootstrap(&self.engine);
+            let bootstrap = self.bootstrap.named(|address| {
+                let mut members = self.engine.members().map(|(_, member)| member);
+                let found = members.find(|of| of.is_present() && of.profile.address == address);
+                Some(found?.profile.name.clone())
+            });
             self.engine.set_bootstrap(now, bootstrap);
         }
     }
 
     fn on_seed_answered(&mut self, now: Instant, target: &Target, name: &NodeName) {
-        if self.seeds.dialed(target, Some(name.id())) == Some(Change::Found) {
+        if self.seeds.dialed(address_of(target), Some(name.id())) {
             tracing::info!(node = %self.shared.name(), seed = %address_of(target), "seed is now reachable");
         }
-        if self.seeds.identify(address_of(target), name) {
+        if self.bootstrap.identify(address_of(target), name) {
             self.update_bootstrap(now);
         }
     }

@@ -3,6 +3,7 @@
 //! The engine decides whether discovery is on: a leave turns it off, even across restarts. The watch
 //! loop follows that switch and the node's address.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -11,9 +12,10 @@ use std::sync::atomic::Ordering;
 use convoke_core::Host;
 use convoke_discovery::{Me, Seed, Strategy, Watch, WatchOptions, watch};
 
-use super::unresolved::Unresolved;
 use super::{Node, WeakNode};
 use crate::peer::{Peer, ResolveError};
+use crate::seeds::Target;
+use crate::seeds::status::SeedTable;
 use crate::services::lock;
 use crate::view::View;
 
@@ -23,7 +25,7 @@ pub struct Discovery {
     node: WeakNode,
     strategy: Arc<dyn Strategy>,
     watch: Arc<Watch>,
-    unresolved: Arc<Unresolved>,
+    seeds: Arc<SeedTable>,
 }
 
 impl Node {
@@ -62,13 +64,15 @@ impl Node {
         options.enabled = self.discovery_enabled();
         let address = self.discovery_identity().address;
         strategy.set_local_address(address);
-        let unresolved = Arc::<Unresolved>::default();
-        let proposer = (self.downgrade(), strategy.clone(), unresolved.clone());
+        let proposer = (self.downgrade(), strategy.clone());
         let watch = Arc::new(watch(strategy.clone(), options, move |seed| {
-            let (node, strategy, unresolved) = proposer.clone();
+            let (node, strategy) = proposer.clone();
             Box::pin(async move {
                 if let Some(node) = node.upgrade() {
-                    unresolved.take(&seed, node.propose_seed(&*strategy, &seed).await);
+                    let outcome = node.propose_seed(&*strategy, &seed).await;
+                    if let Seed::Name(name) = seed {
+                        node.record_lookup(&Target::Peer(name.into()), outcome.err());
+                    }
                 }
             })
         }));
@@ -77,7 +81,7 @@ impl Node {
             node: self.downgrade(),
             strategy,
             watch,
-            unresolved,
+            seeds: started.seeds.clone(),
         };
         started
             .shared
@@ -105,14 +109,21 @@ impl Node {
         }
     }
 
+    pub(super) fn record_lookup(&self, seed: &Target, failure: Option<impl ToString>) {
+        let (started, failure) = (&self.0.started, failure.map(|it| it.to_string()));
+        started
+            .seeds
+            .resolved(seed, failure.as_deref(), started.shared.now());
+    }
+
     async fn propose_seed(&self, strategy: &dyn Strategy, seed: &Seed) -> Result<(), ResolveError> {
-        for peer in self.locate(strategy, seed).await? {
+        for peer in self.peers_of(strategy, seed).await? {
             self.propose(&peer).await?;
         }
         Ok(())
     }
 
-    async fn locate(
+    async fn peers_of(
         &self,
         strategy: &dyn Strategy,
         seed: &Seed,
@@ -152,10 +163,13 @@ impl Discovery {
 
     /// The seeds that could not be resolved, each with the reason.
     pub fn unresolved(&self) -> Vec<(Seed, String)> {
-        if let Some(Ok(found)) = self.watch.status().last.map(|pass| pass.outcome) {
-            self.unresolved.keep(&found.seeds);
-        }
-        self.unresolved.all()
+        let found = self.watch.status().last.and_then(|pass| pass.outcome.ok());
+        let listed: Option<BTreeSet<_>> = found.as_ref().map(|it| it.seeds.iter().collect());
+        self.seeds.failures(|seed, is_unlisted| match seed {
+            Target::Peer(Peer::Name(name)) => Some(Seed::Name(name.clone()))
+                .filter(|seed| listed.as_ref().map_or(!is_unlisted, |it| it.contains(seed))),
+            _ => None,
+        })
     }
 
     /// The peers that a seed stands for. Addresses that the source lists take precedence over DNS.
@@ -165,7 +179,7 @@ impl Discovery {
     /// If no listed address has a port.
     pub async fn peers(&self, seed: &Seed) -> Result<Vec<Peer>, ResolveError> {
         match self.node.upgrade() {
-            Some(node) => node.locate(&*self.strategy, seed).await,
+            Some(node) => node.peers_of(&*self.strategy, seed).await,
             None => Ok(Vec::new()),
         }
     }

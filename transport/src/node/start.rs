@@ -16,7 +16,6 @@ use tokio::sync::{Mutex, mpsc};
 use crate::crash_hints::Listener;
 use crate::driver::Driver;
 use crate::driver::absent::AbsentRecord;
-use crate::driver::seeds::name_seeds;
 use crate::error::StartError;
 use crate::events::Subscription;
 use crate::identity::{GOSSIP_ALPN, RPC_ALPN};
@@ -32,6 +31,8 @@ use crate::quic::shared::{Endpoints, Shared};
 use crate::rpc;
 use crate::runtime::random;
 use crate::runtime::tasks::Tasks;
+use crate::seeds::bootstrap::BootstrapSeeds;
+use crate::seeds::status::SeedTable;
 use crate::services;
 use crate::storage::absent::{AbsentWriter, StoredAbsentees};
 use crate::storage::checkpoint::Checkpointer;
@@ -51,6 +52,7 @@ const LOOK_UPS_AT_ONCE: usize = 32;
 pub(crate) struct Started {
     pub(crate) shared: Arc<Shared>,
     pub(crate) published: Arc<Published>,
+    pub(crate) seeds: Arc<SeedTable>,
     pub(crate) traffic: Arc<Traffic>,
     pub(crate) warnings: Vec<String>,
     pub(crate) port_map: Arc<dyn PortMap>,
@@ -149,6 +151,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
         record,
         &options,
     );
+    let seeds = driver.seeds.clone();
     shared
         .tasks
         .spawn(absent::follow(shared.clone(), published.clone()));
@@ -161,6 +164,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     let started = Started {
         shared,
         published,
+        seeds,
         traffic,
         warnings,
         port_map,
@@ -333,7 +337,7 @@ fn engine(
         options.engine.clone(),
         start,
         votes,
-        name_seeds(&options.bootstrap, own_name),
+        BootstrapSeeds::new(options.bootstrap.clone()).named(own_name),
         u64::from_le_bytes(random()),
         shared.now(),
     )

@@ -35,9 +35,6 @@ const HELLOS_MAX: usize = 16;
 /// Minimum time between two periodic checks. The driver sweeps every 1 to 2.5 s.
 const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(1500);
 
-/// The latest failure of each seed, for readers outside the driver.
-pub(crate) type SeedFailures = ArcSwap<Vec<(SocketAddr, String)>>;
-
 /// Shared by reference; nothing on the path of a packet is behind a lock of ours.
 #[derive(Debug)]
 pub(crate) struct Shared {
@@ -51,7 +48,6 @@ pub(crate) struct Shared {
     pub(crate) tasks: Tasks,
     pub(crate) heartbeat: Heartbeat,
     pub(crate) disk: DiskHealth,
-    pub(crate) seed_failures: SeedFailures,
     pub(crate) streams: Arc<Semaphore>,
     /// Room for hellos.
     pub(crate) hellos: Semaphore,
@@ -100,7 +96,6 @@ impl Shared {
             tasks,
             heartbeat: Heartbeat::default(),
             disk: DiskHealth::default(),
-            seed_failures: SeedFailures::default(),
             streams: Arc::new(Semaphore::new(STREAMS_KILOBYTES_MAX)),
             hellos: Semaphore::new(HELLOS_MAX),
             swept: Notify::new(),

@@ -3,55 +3,38 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use convoke::diagnose::{Check, Diagnosis};
-use convoke::{Node, Peer};
-use convoke_core::Host;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use tokio::net::lookup_host;
 use tokio::time::timeout;
 
-use super::Target;
+use super::{Target, TargetError};
+use crate::address::lookup_host;
+use crate::diagnose::{Check, Diagnosis};
+use crate::peer::Peer;
 
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(4);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Further addresses of a host are not dialed.
+/// Per family. Further addresses of a host are not dialed.
 const ADDRESSES_MAX: usize = 32;
 
 impl Target {
     /// The addresses of [`Target::endpoint`], in the resolver's order.
     pub(crate) async fn addresses(&self) -> Result<Vec<SocketAddr>, String> {
-        let (domain, port) = match self.endpoint() {
-            None => return Ok(Vec::new()),
-            Some((Host::Ip(ip), port)) => return Ok(vec![SocketAddr::new(ip, port)]),
-            Some((Host::Domain(domain), port)) => (domain, port),
+        let Some((host, port)) = self.endpoint() else {
+            return Ok(Vec::new());
         };
-        let cause = match timeout(LOOKUP_TIMEOUT, lookup_host((domain.as_str(), port))).await {
-            Ok(Ok(addresses)) => return Ok(addresses.take(ADDRESSES_MAX).collect()),
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no response within {LOOKUP_TIMEOUT:?}"),
-        };
-        Err(format!(
-            "cannot resolve {domain} ({cause}): check the name, or use an IP address"
-        ))
+        match lookup_host(host.clone(), ADDRESSES_MAX).await {
+            Ok(ips) => Ok(ips.into_iter().map(|ip| (ip, port).into()).collect()),
+            Err(cause) => Err(format!(
+                "cannot resolve {host} ({cause}): check the name, or use an IP address"
+            )),
+        }
     }
 
-    /// The peer to dial from `node`: one that answers if there is a choice. Cancel safe.
+    /// Like [`Node::locate`](crate::Node::locate), with a function that checks one candidate, such
+    /// as [`diagnose`](crate::diagnose::diagnose), which needs no running node. Cancel safe.
     ///
     /// # Errors
-    /// When the host does not resolve, or the node that the target names is not there.
-    pub(crate) async fn locate(&self, node: &Node) -> Result<Peer, String> {
-        self.locate_with(|peer| async move {
-            let mut found = node.diagnose(&peer).await;
-            if found.is_myself {
-                found.answered = Some(node.name().clone());
-            }
-            Some(found)
-        })
-        .await
-    }
-
-    /// As [`Target::locate`], with a function that checks one candidate.
-    pub(crate) async fn locate_with<F>(&self, diagnose: impl Fn(Peer) -> F) -> Result<Peer, String>
+    /// If the host does not resolve, or the node that the target names is not there.
+    pub async fn locate_with<F>(&self, diagnose: impl Fn(Peer) -> F) -> Result<Peer, TargetError>
     where
         F: Future<Output = Option<Diagnosis>>,
     {
@@ -61,7 +44,7 @@ impl Target {
         };
         let addresses = match self {
             Self::Peer(peer) => return Ok(peer.clone()),
-            Self::Domain(..) | Self::NameAt(..) => self.addresses().await?,
+            Self::Domain(..) | Self::NameAt(..) => self.addresses().await.map_err(TargetError)?,
             Self::Word(name) => {
                 let local = Peer::Name(name.clone());
                 let addresses = self.addresses().await.unwrap_or_default();
@@ -91,12 +74,12 @@ impl Target {
         let mut probes: FuturesUnordered<_> = probes.collect();
         while let Some((address, found)) = probes.next().await {
             let Some(found) = found else { continue };
-            fallback = match (wanted, &found.answered, failure(&found)) {
+            fallback = match (wanted, &found.answered, found.failure()) {
                 (Some(wanted), Some(name), _) if name == wanted => return Ok(address.into()),
                 (Some(wanted), Some(name), _) => {
                     Err(format!("the node at {address} is {name}, not {wanted}"))
                 }
-                (Some(_), None, Some(reason)) => Err(format!("cannot reach {self}: {reason}")),
+                (Some(_), None, Some((_, reason))) => Err(format!("cannot reach {self}: {reason}")),
                 (None, Some(_), None) if !found.is_myself => return Ok(address.into()),
                 (None, Some(_), _) => Ok(address.into()),
                 // A refusal, such as of the secret, is worth reporting in full.
@@ -104,16 +87,6 @@ impl Target {
                 (_, None, _) => fallback,
             };
         }
-        fallback
+        fallback.map_err(TargetError)
     }
-}
-
-fn failure(diagnosis: &Diagnosis) -> Option<&str> {
-    diagnosis
-        .steps
-        .iter()
-        .find_map(|(_, outcome)| match outcome {
-            convoke::diagnose::Outcome::Bad { found, .. } => Some(found.as_str()),
-            _ => None,
-        })
 }

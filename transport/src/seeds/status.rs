@@ -1,207 +1,182 @@
-//! The seeds that discovery proposed, and why any of them could not be joined.
+//! The status of every seed: whether it was resolved and joined, and why not.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use convoke_core::voting::{Bootstrap, Seed as BootstrapSeed};
-use convoke_core::{Engine, Instant, NodeId, NodeName, Profile, Target};
+use convoke_core::{Instant, NodeId, Profile};
 
-use crate::quic::address_of;
-use crate::quic::shared::SeedFailures;
+use super::Target;
 
-/// Seeds that are remembered. Before more all are forgotten: what is lost is told once more then.
-const SEEDS_MAX: usize = 1024;
+/// Room for the names of one pass and for their addresses. A full table is emptied, so that lasting
+/// failures are logged again and new ones are never missed.
+const SEEDS_MAX: usize = 2 * convoke_discovery::SEEDS_MAX;
 /// A seed that was not proposed for this long is taken to be no longer listed.
 const UNLISTED_AFTER: Duration = Duration::from_secs(30);
 
-/// What is to be told of a seed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Change {
-    /// It can't be reached any more, or could not at the first try.
-    Lost,
-    /// It is reached after all.
-    Found,
-}
-
-/// Seeds by address.
+/// Discovery records lookups under the seed as it is listed, and the driver records dials under the
+/// address. Nothing waits, logs or does I/O under the lock.
 #[derive(Debug, Default)]
-pub(crate) struct Seeds {
-    seeds: HashMap<SocketAddr, Seed>,
-    failures: BTreeMap<SocketAddr, String>,
-    unpublished: bool,
-    /// As configured.
-    bootstrap: Bootstrap,
-    /// The nodes that answered at the addresses in `bootstrap`.
-    names: HashMap<SocketAddr, NodeName>,
-}
+pub(crate) struct SeedTable(Mutex<HashMap<Target, Status>>);
 
 #[derive(Debug, Default)]
-struct Seed {
+struct Status {
     proposed: Instant,
-    /// Whether the last dial failed.
-    lost: bool,
+    is_unlisted: bool,
+    /// Whether the last lookup or dial failed.
+    is_lost: bool,
     /// The node that was named or that answered. It may advertise another address.
     node: Option<NodeId>,
+    failure: Option<String>,
 }
 
-impl Seeds {
-    pub(crate) fn new(bootstrap: Bootstrap) -> Self {
-        Self {
-            bootstrap,
-            ..Self::default()
-        }
-    }
-
-    pub(crate) fn set_bootstrap(&mut self, bootstrap: Bootstrap) {
-        self.names.retain(|address, _| lists(&bootstrap, *address));
-        self.bootstrap = bootstrap;
-    }
-
-    /// The bootstrap condition, with names for the addresses whose nodes are known. A seed then
-    /// counts even if it advertises another address, and only once if it is listed in several forms.
-    pub(crate) fn bootstrap(&self, engine: &Engine) -> Bootstrap {
-        name_seeds(&self.bootstrap, |address| {
-            let mut members = engine.members().map(|(_, member)| member);
-            let mut advertiser =
-                || members.find(|of| of.is_present() && of.profile.address == address);
-            let answered = self.names.get(&address);
-            answered
-                .or_else(|| Some(&advertiser()?.profile.name))
-                .cloned()
-        })
-    }
-
-    /// Whether the bootstrap condition lists this address.
-    pub(crate) fn lists(&self, address: SocketAddr) -> bool {
-        lists(&self.bootstrap, address)
-    }
-
-    /// Records who answered at an address. Returns whether [`Seeds::bootstrap`] changed.
-    pub(crate) fn identify(&mut self, address: SocketAddr, name: &NodeName) -> bool {
-        lists(&self.bootstrap, address)
-            && self.names.insert(address, name.clone()).as_ref() != Some(name)
-    }
-
-    /// Discovery proposed it.
-    pub(crate) fn propose(&mut self, target: &Target, now: Instant) {
-        let address = address_of(target);
-        if self.seeds.len() >= SEEDS_MAX && !self.seeds.contains_key(&address) {
-            self.seeds.clear();
-            self.failures.clear();
-            self.unpublished = true;
-        }
-        let seed = self.seeds.entry(address).or_default();
-        seed.proposed = now;
-        if let Target::Node(contact) = target {
-            seed.node = Some(contact.id());
-        }
-    }
-
-    /// It was dialed, and this node answered or none did. Returns what has changed by that.
-    pub(crate) fn dialed(&mut self, target: &Target, answered: Option<NodeId>) -> Option<Change> {
-        let seed = self.seeds.get_mut(&address_of(target))?;
-        seed.node = answered.or(seed.node);
-        match (
-            std::mem::replace(&mut seed.lost, answered.is_none()),
-            answered,
-        ) {
-            (false, None) => Some(Change::Lost),
-            (true, Some(_)) => {
-                self.unpublished |= self.failures.remove(&address_of(target)).is_some();
-                Some(Change::Found)
+impl SeedTable {
+    /// Records the outcome of a lookup, and logs it if it has changed.
+    pub(crate) fn resolved(&self, seed: &Target, failure: Option<&str>, now: Instant) {
+        let was_lost = match failure {
+            None => self.lock().remove(seed).is_some(),
+            Some(reason) => self.list(seed.clone(), now, |status| {
+                status.failure = Some(reason.to_owned());
+                std::mem::replace(&mut status.is_lost, true)
+            }),
+        };
+        match (was_lost, failure) {
+            (false, Some(error)) => {
+                tracing::warn!(%seed, %error, "skipping seed until it resolves");
             }
-            _ => None,
+            (true, None) => tracing::info!(%seed, "seed resolves again"),
+            _ => {}
         }
+    }
+
+    /// Records that an address was proposed, with the node that is expected there.
+    pub(crate) fn propose(&self, address: SocketAddr, node: Option<NodeId>, now: Instant) {
+        self.list(key(address), now, |it| it.node = node.or(it.node));
+    }
+
+    /// Records who answered a dial, if anyone. Returns whether this is a seed that has become
+    /// unreachable, or reachable again.
+    pub(crate) fn dialed(&self, address: SocketAddr, answered: Option<NodeId>) -> bool {
+        self.lock().get_mut(&key(address)).is_some_and(|status| {
+            let was_lost = std::mem::replace(&mut status.is_lost, answered.is_none());
+            status.node = answered.or(status.node);
+            status.failure.take_if(|_| was_lost && answered.is_some());
+            was_lost != status.is_lost
+        })
     }
 
     /// Records a failure, if the address is a seed that is not a running member.
     pub(crate) fn failed(
-        &mut self,
+        &self,
         address: SocketAddr,
         reason: &str,
         is_present: impl FnOnce(NodeId) -> bool,
     ) {
-        let seed = self.seeds.get(&address);
-        if seed.is_some_and(|seed| !seed.node.is_some_and(is_present)) {
-            let previous = self.failures.insert(address, reason.to_owned());
-            self.unpublished |= previous.as_deref() != Some(reason);
+        if let Some(status) = self.lock().get_mut(&key(address))
+            && !status.node.is_some_and(is_present)
+        {
+            (status.failure, status.is_unlisted) = (Some(reason.to_owned()), false);
         }
     }
 
     /// Clears the failure of a seed that became a member.
-    pub(crate) fn joined(&mut self, member: &Profile) {
-        if let Some(seed) = self.seeds.get_mut(&member.address) {
-            seed.node = Some(member.id());
+    pub(crate) fn joined(&self, member: &Profile) {
+        let (mut seeds, node) = (self.lock(), Some(member.id()));
+        if let Some(status) = seeds.get_mut(&key(member.address)) {
+            status.node = node;
         }
-        let before = self.failures.len();
-        self.failures
-            .retain(|address, _| self.seeds[address].node != Some(member.id()));
-        self.unpublished |= self.failures.len() < before;
+        for status in seeds.values_mut().filter(|status| status.node == node) {
+            status.failure = None;
+        }
     }
 
-    /// Clears the failures of seeds that discovery no longer lists.
-    pub(crate) fn expire(&mut self, now: Instant) {
-        let before = self.failures.len();
-        self.failures
-            .retain(|address, _| now - self.seeds[address].proposed < UNLISTED_AFTER);
-        self.unpublished |= self.failures.len() < before;
+    /// Marks the seeds that discovery no longer lists.
+    pub(crate) fn expire(&self, now: Instant) {
+        for status in self.lock().values_mut() {
+            status.is_unlisted = status.proposed + UNLISTED_AFTER <= now;
+        }
     }
 
-    pub(crate) fn publish(&mut self, to: &SeedFailures) {
-        if std::mem::take(&mut self.unpublished) {
-            to.store(Arc::new(self.failures.clone().into_iter().collect()));
+    /// The failures of the seeds that `select` maps to a value. It is told whether a seed has expired.
+    pub(crate) fn failures<T: Ord>(
+        &self,
+        select: impl Fn(&Target, bool) -> Option<T>,
+    ) -> Vec<(T, String)> {
+        let failure = |(seed, status): (_, &Status)| {
+            let reason = status.failure.as_ref()?;
+            Some((select(seed, status.is_unlisted)?, reason.clone()))
+        };
+        let mut failures: Vec<_> = self.lock().iter().filter_map(failure).collect();
+        failures.sort();
+        failures
+    }
+
+    fn list<T>(&self, seed: Target, now: Instant, change: impl FnOnce(&mut Status) -> T) -> T {
+        let mut seeds = self.lock();
+        if seeds.len() >= SEEDS_MAX && !seeds.contains_key(&seed) {
+            seeds.clear();
         }
+        let status = seeds.entry(seed).or_default();
+        status.failure.take_if(|_| status.is_unlisted);
+        (status.proposed, status.is_unlisted) = (now, false);
+        change(status)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<Target, Status>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Replaces each address in a list of seeds by the name of its node, if `name` knows it.
-pub(crate) fn name_seeds(
-    bootstrap: &Bootstrap,
-    name: impl Fn(SocketAddr) -> Option<NodeName>,
-) -> Bootstrap {
-    let mut named = bootstrap.clone();
-    if let Bootstrap::Seeds(seeds) = &mut named {
-        for seed in seeds {
-            if let BootstrapSeed::Address(address) = seed
-                && let Some(name) = name(*address)
-            {
-                *seed = BootstrapSeed::Name(name);
-            }
-        }
-    }
-    named
-}
-
-fn lists(bootstrap: &Bootstrap, address: SocketAddr) -> bool {
-    matches!(bootstrap, Bootstrap::Seeds(seeds) if seeds.contains(&BootstrapSeed::Address(address)))
+fn key(address: SocketAddr) -> Target {
+    Target::Peer(address.into())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_seed_is_told_of_once_until_it_changes() {
-        let seed = Target::Address(SocketAddr::from(([127, 0, 0, 1], 1)));
-        let mut seeds = Seeds::default();
-        assert_eq!(seeds.dialed(&seed, None), None, "nobody proposed it");
-        seeds.propose(&seed, Instant::ORIGIN);
-        assert_eq!(seeds.dialed(&seed, Some(NodeId(1))), None);
-        assert_eq!(seeds.dialed(&seed, None), Some(Change::Lost));
-        assert_eq!(seeds.dialed(&seed, None), None);
-        assert_eq!(seeds.dialed(&seed, Some(NodeId(1))), Some(Change::Found));
+    fn address(port: usize) -> SocketAddr {
+        ([127, 0, 0, 1], port as u16).into()
     }
 
     #[test]
-    fn however_many_there_were_a_new_one_is_told_of() {
-        let seed = |n: u16| Target::Address(SocketAddr::from(([127, 0, 0, 1], n)));
-        let mut seeds = Seeds::default();
-        for n in 1..=4 * SEEDS_MAX as u16 {
-            seeds.propose(&seed(n), Instant::ORIGIN);
-            assert_eq!(seeds.dialed(&seed(n), None), Some(Change::Lost));
-            assert!(seeds.seeds.len() <= SEEDS_MAX);
+    fn a_seed_is_reported_once_until_it_changes() {
+        let (seeds, seed, node) = (SeedTable::default(), address(1), Some(NodeId(1)));
+        assert!(!seeds.dialed(seed, None), "nobody proposed it");
+        seeds.propose(seed, None, Instant::ORIGIN);
+        let changes = [node, None, None, node].map(|answered| seeds.dialed(seed, answered));
+        assert_eq!(changes, [false, true, false, true]);
+    }
+
+    #[test]
+    fn a_full_table_still_reports_a_new_seed() {
+        let seeds = SeedTable::default();
+        for port in 1..=4 * SEEDS_MAX {
+            seeds.propose(address(port), None, Instant::ORIGIN);
+            assert!(seeds.dialed(address(port), None));
+            assert!(seeds.lock().len() <= SEEDS_MAX);
         }
+    }
+
+    #[test]
+    fn a_failure_ends_with_a_successful_lookup_or_with_the_listing() {
+        let (seeds, host) = (SeedTable::default(), "h.invalid".parse().unwrap());
+        let count = || {
+            seeds
+                .failures(|_, is_unlisted| (!is_unlisted).then_some(()))
+                .len()
+        };
+        let (start, later) = (Instant::ORIGIN, Instant::ORIGIN + UNLISTED_AFTER);
+        seeds.resolved(&host, Some("unknown"), start);
+        seeds.propose(address(1), None, start);
+        seeds.failed(address(1), "silent", |_| false);
+        assert_eq!(count(), 2);
+        seeds.resolved(&host, None, start);
+        assert_eq!(count(), 1);
+        seeds.expire(later);
+        assert_eq!(count(), 0);
+        seeds.propose(address(1), None, later);
+        assert_eq!(count(), 0, "an expired reason does not return");
     }
 }

@@ -1,25 +1,27 @@
 //! Another node as an operator writes it, in a seed list or on the command line.
 
-mod locate;
-
 use std::fmt;
 use std::net::SocketAddr;
 use std::str::FromStr;
 
-use convoke::{BootstrapSeed, Peer};
 use convoke_core::name::GOSSIP_PORT_BASE;
+use convoke_core::voting::Seed as BootstrapSeed;
 use convoke_core::{Host, NodeName};
 
-use crate::escape;
+use crate::excerpt;
+use crate::peer::Peer;
 
 /// The name part that stands in for a host's node until the host is resolved.
 const UNRESOLVED: &str = "unresolved";
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Target {
-    /// `name@host`, or an IP address with an optional port.
+/// A seed or the target of a join. Parse it from a string.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Target {
+    /// `name@host`, or an IP address with an optional port (default 4370).
     Peer(Peer),
     /// A domain name with an optional port: whichever node answers there.
+    #[non_exhaustive]
     Domain(String, u16),
     /// `name@host:port`: only that node, at that port.
     NameAt(NodeName, u16),
@@ -27,9 +29,15 @@ pub(crate) enum Target {
     Word(NodeName),
 }
 
+/// Why a [`Target`] is invalid or cannot be found, as a message for an operator.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct TargetError(pub(super) String);
+
 impl Target {
     /// The accepted forms, to follow "expected".
-    pub(crate) const EXPECTED: &str = "a node name such as \"convoke1@10.0.0.1\", a host, or an address such as \"10.0.0.1:4370\"";
+    #[doc(hidden)]
+    pub const EXPECTED: &str = "a node name such as \"convoke1@10.0.0.1\", a host, or an address such as \"10.0.0.1:4370\"";
 
     /// The peer that can be dialed without a lookup, if any.
     pub(crate) fn literal(&self) -> Option<Peer> {
@@ -50,8 +58,9 @@ impl Target {
         }
     }
 
-    /// How this seed counts towards the first quorum before any lookup.
-    pub(crate) fn bootstrap_seed(&self) -> BootstrapSeed {
+    /// How this seed counts towards the first quorum before any lookup, for
+    /// [`Bootstrap::Seeds`](crate::Bootstrap::Seeds).
+    pub fn bootstrap_seed(&self) -> BootstrapSeed {
         match self {
             Self::Peer(Peer::Address(address)) => BootstrapSeed::Address(*address),
             Self::Peer(Peer::Name(name)) | Self::NameAt(name, _) | Self::Word(name) => {
@@ -63,17 +72,12 @@ impl Target {
             }
         }
     }
-}
 
-impl FromStr for Target {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let text = text.trim();
+    fn read(text: &str) -> Result<Self, String> {
         if let Ok(peer) = text.parse() {
             return Ok(Self::Peer(peer));
         }
-        if let Ok(name) = local_name(text) {
+        if let Ok(name) = format!("{text}@127.0.0.1").parse() {
             return Ok(Self::Word(name));
         }
         if text.contains("://") {
@@ -97,14 +101,11 @@ impl FromStr for Target {
     }
 }
 
-/// Reads a node name; a bare `name` gets the local host.
-///
-/// # Errors
-/// When it is no node name.
-pub(crate) fn local_name(text: &str) -> Result<NodeName, convoke_core::name::NameError> {
-    match text.contains('@') || text.is_empty() {
-        true => text.parse(),
-        false => format!("{text}@127.0.0.1").parse(),
+impl FromStr for Target {
+    type Err = TargetError;
+
+    fn from_str(text: &str) -> Result<Self, TargetError> {
+        Self::read(text.trim()).map_err(TargetError)
     }
 }
 
@@ -115,7 +116,7 @@ fn parse_host(text: &str) -> Option<Host> {
 
 fn parse_port(text: &str) -> Result<u16, String> {
     text.parse().ok().filter(|port| *port != 0).ok_or_else(|| {
-        let text = escape::quoted(text);
+        let text = excerpt::quoted(text);
         format!("{text} is not a valid port: use a number from 1 to 65535")
     })
 }
@@ -167,7 +168,7 @@ mod tests {
             ("a@b@c", "invalid node name"),
             ("udp://h:4370", "remove the scheme"),
         ] {
-            let error = text.parse::<Target>().expect_err(text);
+            let error = text.parse::<Target>().expect_err(text).to_string();
             assert!(error.contains(reason), "{text}: {error}");
         }
     }

@@ -4,9 +4,12 @@
 use std::fs;
 use std::net::UdpSocket;
 use std::path::Path;
+use std::sync::Arc;
 
-use crate::common::{address, any_port, fleet, options, until, voted};
-use convoke::{Bootstrap, NoQuorum, Node, Options, Peer, Secret};
+use crate::common::{address, all_hold, any_port, fleet, options, until, voted};
+use convoke::discovery::{SeedList, WatchOptions};
+use convoke::seeds::Target;
+use convoke::{Bootstrap, MemberState, NoQuorum, Node, Options, Peer, Secret};
 
 async fn stored_fleet(size: usize, dir: &Path, secret: &Secret) -> Vec<Node> {
     let nodes = fleet(size, |options| {
@@ -160,4 +163,29 @@ async fn a_seed_has_a_failure_reason_until_it_is_joined() {
         failures.find_map(|(seed, reason)| (seed == corrected.gossip_address()).then_some(reason))
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_seed_list_joins_hosts_and_does_not_keep_its_node_running() {
+    let secret = Secret::generate();
+    let start = |name| Node::start(options(name, &secret));
+    let a = [start("a@127.0.0.1").await.unwrap()];
+    let b = start("b@127.0.0.1").await.unwrap();
+    let address = a[0].gossip_address();
+    let seed = |name| format!("{name}@{address}").parse::<Target>().unwrap();
+    let list = Arc::new(SeedList::new(&b, vec![seed("other")], false));
+    b.discover_with(list.clone(), WatchOptions::default());
+    until("the seed has a reason", || {
+        let found = list.unresolved();
+        let is_named = matches!(&found[..], [(_, reason)] if reason.contains("not other@"));
+        (!is_named).then(|| format!("{found:?}"))
+    })
+    .await;
+
+    list.replace(vec![seed("a")], false);
+    assert_eq!(list.unresolved(), []);
+    let name = b.name().clone();
+    all_hold(&a, &name, Some(MemberState::Alive)).await;
+    drop(b);
+    all_hold(&a, &name, Some(MemberState::Failed)).await;
 }

@@ -200,8 +200,8 @@ pub(in crate::api) async fn discovery(
 
 async fn locate(node: &Node, target: &str) -> Result<Peer, Problem> {
     let target: Target = target.parse().map_err(Problem::malformed)?;
-    let peer = target.locate(node).await;
-    peer.map_err(|reason| Problem::new(StatusCode::BAD_GATEWAY, "unresolvable", reason))
+    let peer = node.locate(&target).await;
+    peer.map_err(|reason| Problem::new(StatusCode::BAD_GATEWAY, "unresolvable", reason.to_string()))
 }
 
 /// Fails unless the effect of a command has reached the disk.

@@ -45,6 +45,8 @@ fn hosts_as_seeds_count_once_for_each_node_that_they_may_stand_for() {
         });
         if seeds.contains("gone") {
             first.wait_for_log(&["cannot resolve gone.invalid"]);
+            let reason = first.ready().unwrap_err();
+            assert!(reason.contains("cannot resolve gone.invalid"), "{reason}");
         }
         Node::wait_until_voters(&[first, start(b)]);
     }
