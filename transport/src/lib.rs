@@ -73,11 +73,11 @@
 
 mod absent;
 mod address;
-pub mod ca;
 mod command;
 #[cfg(test)]
 mod compatibility;
 mod crash_hints;
+mod credentials;
 pub mod diagnose;
 mod directory;
 pub mod discovery;
@@ -92,8 +92,6 @@ pub mod file_watch;
 #[doc(hidden)]
 pub mod fuzzing;
 mod health;
-pub mod identity;
-mod keeper;
 pub mod metrics;
 pub mod network;
 pub mod node;
@@ -104,8 +102,6 @@ mod quic;
 mod reachability;
 mod rpc;
 mod runtime;
-pub mod secret;
-pub mod security;
 pub mod seeds;
 pub mod services;
 pub mod stats;
@@ -129,18 +125,19 @@ pub use convoke_core::{
 };
 
 pub use address::{AddressError, Interface, InterfaceError};
+pub use credentials::identity::Identity;
+pub use credentials::secret::{Secret, SecretError};
+pub use credentials::{ca, identity, secret, security};
 pub use error::{
     ForceLeaveError, JoinError, LeaveError, RpcError, StartError, StoreError, TagsError,
 };
 pub use events::{Notice, Received, Subscription};
 pub use health::Health;
-pub use identity::Identity;
 pub use network::{Network, Udp};
 pub use node::Node;
 pub use options::{Callbacks, Options};
 pub use peer::{Peer, ResolveError};
 pub use port_map::{PortError, PortMap, PortRule};
-pub use secret::{Secret, SecretError};
 pub use services::{
     Call, CallError, Key, KvChange, Lifecycle, Payload, Phase, QueryOptions, QueryUpdate,
     ServiceError, UserEvent,

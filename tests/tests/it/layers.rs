@@ -8,7 +8,8 @@ use std::path::Path;
 
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
-/// Each crate's layers, lowest first. A module may use only modules of lower layers.
+/// Each crate's layers, lowest first. A module may use only modules of lower layers. If one
+/// child of a module is listed, all must be.
 const CRATES: &[(&str, &[&[&str]])] = &[
     (
         "transport",
@@ -17,15 +18,18 @@ const CRATES: &[(&str, &[&[&str]])] = &[
             &[
                 "runtime",
                 "network",
-                "secret",
                 "port_map",
                 "health",
                 "events",
                 "file_watch",
             ],
-            &["absent", "address", "security"],
-            &["faults", "identity", "peer", "stats"],
-            &["ca", "error", "keeper", "options", "reachability", "view"],
+            &["credentials::secret"],
+            &["credentials::security"],
+            &["credentials::identity"],
+            &["credentials::ca", "credentials::keeper"],
+            &["absent", "address", "credentials"],
+            &["faults", "peer", "stats"],
+            &["error", "options", "reachability", "view"],
             &["storage", "why"],
             &["command"],
             &["quic"],
@@ -127,25 +131,68 @@ fn every_form_of_an_upward_dependency_is_found() {
     }
 }
 
+#[test]
+fn the_children_of_a_module_can_be_layered() {
+    let check = |low: &str| {
+        let read = |file: &str| match file {
+            "lib.rs" => Some("mod group; pub use group::high;".into()),
+            "group.rs" => Some(format!("mod high {{ use super::low::X; }} {low}")),
+            _ => None,
+        };
+        violations(&read, &[&["group::low"], &["group::high"], &["group"]]).len()
+    };
+    assert_eq!(check("mod low {}"), 0);
+    for source in [
+        "mod low { use super::high::A; }",
+        "mod low { use crate::high::A; }",
+        "mod low {} mod unlisted {}",
+    ] {
+        assert_eq!(check(source), 1, "{source}");
+    }
+}
+
 /// Reads a file, given its path relative to `src`.
 type Read<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 fn violations(read: Read<'_>, layers: &[&[&str]]) -> BTreeSet<String> {
     let mut graph = Graph::default();
     graph.scan(read, &[], source(read, "lib"));
-    let layer = |module: &str| layers.iter().position(|layer| layer.contains(&module));
-    let listed = layers.concat().into_iter().map(String::from).collect();
+    let listed: BTreeSet<_> = layers.concat().into_iter().map(String::from).collect();
+    let parent = |module: &str| {
+        module
+            .rsplit_once("::")
+            .map(|(parent, _)| parent.to_owned())
+    };
+    let parents: BTreeSet<_> = listed.iter().map(|module| parent(module)).collect();
+    graph
+        .modules
+        .retain(|module| parents.contains(&parent(module)));
     let mut found: BTreeSet<_> = graph
         .modules
         .symmetric_difference(&listed)
         .map(|module| format!("{module} must be both in the crate and in the table"))
         .collect();
-    for (module, name) in &graph.uses {
-        let used = graph.exports.get(name).unwrap_or(name);
-        if used == "*"
-            || *used != module[0] && layer(used).is_some() && layer(used) >= layer(&module[0])
+    // The layer and name of the innermost listed module on a path.
+    let place = |path: &[String]| {
+        (1..=path.len()).rev().find_map(|length| {
+            let name = path[..length].join("::");
+            let layer = layers.iter().position(|layer| layer.contains(&&*name))?;
+            Some((layer, name))
+        })
+    };
+    for (module, path) in &graph.uses {
+        let start = graph
+            .exports
+            .get(&path[0])
+            .map_or(&path[..1], Vec::as_slice);
+        let used = [start, &path[1..]].concat();
+        if used[0] == "*" {
+            found.insert(format!("{} uses *", module.join("::")));
+        } else if let Some(((own_layer, own), (layer, other))) = place(module).zip(place(&used))
+            && other != own
+            && layer >= own_layer
         {
-            found.insert(format!("{} uses {used}", module.join("::")));
+            found.insert(format!("{} uses {other}", module.join("::")));
         }
     }
     found
@@ -158,12 +205,11 @@ fn source(read: Read<'_>, module: &str) -> TokenStream {
 
 #[derive(Default)]
 struct Graph {
-    /// The top-level modules.
     modules: BTreeSet<String>,
-    /// Names that the root imports, each with the module or crate that it comes from.
-    exports: BTreeMap<String, String>,
-    /// A module's path, and a name in the crate root that the module refers to.
-    uses: Vec<(Vec<String>, String)>,
+    /// Names that the root imports, each with the path that it comes from.
+    exports: BTreeMap<String, Vec<String>>,
+    /// A module's path, and a path from the crate root that the module refers to.
+    uses: Vec<(Vec<String>, Vec<String>)>,
 }
 
 impl Graph {
@@ -181,7 +227,7 @@ impl Graph {
                 }
                 [Ident(keyword), Ident(name), body, tail @ ..] if keyword == "mod" => {
                     let child = [module, &[name.to_string()]].concat();
-                    self.modules.insert(child[0].clone());
+                    self.modules.insert(child.join("::"));
                     let body = match body {
                         Group(inline) => inline.stream(),
                         _ => source(read, &child.join("/")),
@@ -195,7 +241,7 @@ impl Graph {
                         path.retain(|part| part != "crate" && part != "self");
                         let name = path[path.len() - 1].clone();
                         assert_ne!(name, "*", "a glob in the crate root hides dependencies");
-                        self.exports.insert(name, path[0].clone());
+                        self.exports.insert(name, path);
                     }
                     tail
                 }
@@ -203,8 +249,8 @@ impl Graph {
                     if !module.is_empty() && (start == "crate" || start == "super") =>
                 {
                     let (paths, tail) = expand(rest);
-                    let names = paths.iter().filter_map(|path| root_name(module, path));
-                    self.uses.extend(names.map(|name| (module.to_vec(), name)));
+                    let used = paths.iter().filter_map(|path| from_root(module, path));
+                    self.uses.extend(used.map(|path| (module.to_vec(), path)));
                     tail
                 }
                 [Group(group), tail @ ..] => {
@@ -241,13 +287,18 @@ fn expand(tokens: &[TokenTree]) -> (Vec<Vec<String>>, &[TokenTree]) {
     }
 }
 
-/// The name in the crate root that a path goes through, if it leaves the top-level module.
-fn root_name(module: &[String], path: &[String]) -> Option<String> {
-    if path[0] == "crate" {
-        return path.get(1).cloned();
-    }
+/// A `crate::` or `super::` path as seen from the crate root.
+fn from_root(module: &[String], path: &[String]) -> Option<Vec<String>> {
     let levels = path.iter().take_while(|part| *part == "super").count();
-    path.get(levels).filter(|_| levels == module.len()).cloned()
+    let absolute = match levels {
+        0 => path[1..].to_vec(),
+        _ => [
+            &module[..module.len().checked_sub(levels)?],
+            &path[levels..],
+        ]
+        .concat(),
+    };
+    (path.len() > levels.max(1)).then_some(absolute)
 }
 
 fn after_item(tokens: &[TokenTree]) -> &[TokenTree] {

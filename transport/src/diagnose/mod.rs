@@ -18,7 +18,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use convoke_core::NodeName;
 
-use crate::keeper::Keeper;
+use crate::credentials::keeper::Keeper;
 use crate::options::Options;
 use crate::peer::Peer;
 use crate::port_map::PortMap;

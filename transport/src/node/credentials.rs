@@ -10,11 +10,11 @@ use tokio::time::Instant;
 use zeroize::Zeroizing;
 
 use super::Node;
+use crate::credentials::keeper::{Keeper, Stamps, watch_files};
 use crate::error::{RpcError, StartError};
 use crate::file_watch::FileWatch;
 use crate::identity::following::Following;
 use crate::identity::pki::Pki;
-use crate::keeper::{Keeper, Stamps, watch_files};
 use crate::options::Options;
 use crate::quic::shared::Shared;
 use crate::security::{

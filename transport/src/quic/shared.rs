@@ -14,9 +14,9 @@ use futures_util::future::Either;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Notify, Semaphore, mpsc};
 
+use crate::credentials::keeper::Keeper;
 use crate::health::{Health, Heartbeat};
 use crate::identity::Identity;
-use crate::keeper::Keeper;
 use crate::quic::errors::LogLimit;
 use crate::quic::input::Input;
 use crate::quic::peers::Peers;

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::absent::Absentees;
-use crate::keeper::{Step, StepError};
+use crate::credentials::keeper::{Step, StepError};
 use crate::security::CredentialStatus;
 
 /// The longest request or response.
