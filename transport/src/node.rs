@@ -7,7 +7,9 @@ mod bind;
 mod check;
 mod credentials;
 pub(crate) mod discovery;
+mod inspect;
 mod lifecycle;
+mod membership;
 mod messaging;
 mod monitor;
 mod rotation;
@@ -16,36 +18,25 @@ mod services;
 mod start;
 mod tags;
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, Weak};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use convoke_core::voting::Bootstrap;
-use convoke_core::{Departure, Fingerprint, NodeName};
+use convoke_core::{NodeName, Target};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use crate::Removal;
 use crate::command::{Command, Reply};
-use crate::diagnose::{self, Diagnosis};
-use crate::error::{
-    ForceLeaveError, JoinError, LeaveError, RpcError, StartError, StoreError, TagsError,
-};
+use crate::error::{StartError, StoreError};
 use crate::events::Subscription;
 use crate::health::Health;
 use crate::node::start::{Started, start};
 use crate::options::Options;
 use crate::peer::{Peer, ResolveError};
 use crate::quic::input::Input;
-use crate::quic::peers::Port;
 use crate::rpc::RpcClient;
-use crate::seeds::{Target, TargetError};
-use crate::stats::NodeStats;
 use crate::view::View;
-use crate::why::{self, Witness};
 
 /// The deadline of [`Node::flush`].
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -138,12 +129,6 @@ impl Node {
         self.0.started.shared.bound().rpc
     }
 
-    /// Problems that did not prevent the start, such as a default port in use or a damaged file.
-    /// Each is a message for an operator.
-    pub fn warnings(&self) -> &[String] {
-        &self.0.started.warnings
-    }
-
     /// The current snapshot of the membership. Never waits.
     ///
     /// Unless the node is [`Health::Running`], this is its last view, with [`View::quorum`] false.
@@ -174,215 +159,9 @@ impl Node {
         }
     }
 
-    /// Whether the node's protocol task is making progress. Computed on the calling thread, so it
-    /// also answers while that task is stuck.
-    pub fn health(&self) -> Health {
-        let shared = &self.0.started.shared;
-        shared.heartbeat.health(shared.now())
-    }
-
-    /// Why the node cannot write to its data directory, with the fix: the last write to one of its
-    /// files failed, or a write has been in progress for 5 s. The node keeps trying, and this returns
-    /// `None` again once it succeeds. Never waits for the disk.
-    pub fn storage_problem(&self) -> Option<String> {
-        self.0.started.shared.disk.problem()
-    }
-
     /// Subscribes to the membership, partition and quorum events that occur after this call.
     pub fn subscribe(&self) -> Subscription {
         self.0.started.published.subscriptions.subscribe()
-    }
-
-    /// Joins the cluster of `peer`, leaving the current cluster if there is one. The two clusters
-    /// are not merged. Returns when this node has the peer's member list, or after
-    /// [`join_timeout`](crate::EngineConfig::join_timeout) (default 10 s).
-    ///
-    /// The cluster's [key-value state](Node::kv) replaces this node's, except for the keys that
-    /// this node owns. The join waits up to 3 s more for it, and a backup of the former state goes
-    /// to the data directory.
-    ///
-    /// This makes one attempt. To join at every start and keep retrying, use [`Node::discover`].
-    ///
-    /// Dropping the future does not stop a join that has begun.
-    ///
-    /// # Errors
-    /// If the peer cannot be resolved or reached, refuses this node, is this node or is already in
-    /// the same cluster, or if another join or leave is in progress. The node stays in its previous
-    /// cluster, except after [`Incomplete`](convoke_core::output::JoinError::Incomplete).
-    pub async fn join(&self, peer: &Peer) -> Result<(), JoinError> {
-        let target = self.resolve(peer).await?;
-        let joined = self.change_cluster(|reply| Command::Join(target, reply));
-        joined.await.ok_or(JoinError::Stopped)??;
-        let services = &self.0.started.services;
-        services.await_keys().await;
-        services.flush().await;
-        Ok(())
-    }
-
-    /// The peer to [join](Node::join) for a target: one that answers, if its host has several
-    /// addresses. Cancel safe.
-    ///
-    /// # Errors
-    /// If the host does not resolve, or the node that the target names is not there.
-    pub async fn locate(&self, target: &Target) -> Result<Peer, TargetError> {
-        let diagnose = |peer| async move {
-            let mut found = self.diagnose(&peer).await;
-            if found.is_myself {
-                found.answered = Some(self.name().clone());
-            }
-            Some(found)
-        };
-        target.locate_with(diagnose).await
-    }
-
-    /// Leaves the cluster gracefully and keeps running as a cluster of one, with a new cluster ID
-    /// and with discovery disabled. The node does not rejoin after a restart; for that, use
-    /// [`Node::shutdown`] instead.
-    ///
-    /// The node keeps its copy of the cluster-wide keys, and first waits up to 3 s for a member to
-    /// have its latest writes.
-    ///
-    /// Dropping the future does not stop the leave.
-    ///
-    /// # Errors
-    /// If the node is not in a cluster, another join or leave is in progress, or the node has
-    /// stopped.
-    pub async fn leave(&self) -> Result<(), LeaveError> {
-        let left = self
-            .change_cluster(|reply| Command::Leave(Departure::Leave, reply))
-            .await;
-        left.ok_or(LeaveError::Stopped)??;
-        self.0.started.services.flush().await;
-        Ok(())
-    }
-
-    /// Removes a member from the cluster, whether it is running, stopped or reaped. It stays out
-    /// until it joins explicitly again.
-    ///
-    /// Returns when the removal is being gossiped and has been written to this node's disk; see
-    /// [`Node::flush`] for disk failures. If no other member is running, they learn of the removal
-    /// when they return, unless this node leaves first.
-    ///
-    /// On a node without quorum, this removes a voter without a vote. Do that on only one side of a
-    /// partition, or both sides can gain quorum.
-    ///
-    /// Dropping the future does not stop the removal.
-    ///
-    /// # Errors
-    /// If the name is unknown or is this node's, or the node has stopped. The name is also reported
-    /// as unknown if this node is not permitted to remove members (see
-    /// [`Node::check_force_leave`]), or if the voters did not confirm the removal (see
-    /// [`Node::remove`]).
-    pub async fn force_leave(&self, name: &NodeName) -> Result<(), ForceLeaveError> {
-        match self.remove(name).await? {
-            Removal::Unconfirmed => Err(convoke_core::output::ForceLeaveError::NotInCluster.into()),
-            _ => Ok(()),
-        }
-    }
-
-    /// Like [`Node::force_leave`], and also returns how the removal ended.
-    ///
-    /// On a node with quorum, a voter is voted out first. If that does not succeed within
-    /// [`suspicion_max`](crate::EngineConfig::suspicion_max) (default 12 s), the result is
-    /// [`Removal::Unconfirmed`] and the member stays. The result is never [`Removal::Pending`].
-    ///
-    /// Dropping the future does not stop the removal.
-    ///
-    /// # Errors
-    /// If the name is unknown or is this node's, this node is not permitted to remove members, or
-    /// the node has stopped.
-    pub async fn remove(&self, name: &NodeName) -> Result<Removal, ForceLeaveError> {
-        if let Err(error) = self.check_force_leave() {
-            tracing::warn!("{error}");
-            return Err(convoke_core::output::ForceLeaveError::NotInCluster.into());
-        }
-        let removed = self
-            .command(|reply| Command::ForceLeave(name.clone(), reply))
-            .await;
-        removed
-            .ok_or(ForceLeaveError::Stopped)?
-            .map_err(ForceLeaveError::Cluster)
-    }
-
-    /// Replaces all of this node's tags and gossips them. The change is lost at a restart;
-    /// [`Node::update_tags`] makes changes that persist.
-    ///
-    /// Dropping the future does not undo the change.
-    ///
-    /// # Errors
-    /// If the tags exceed 512 bytes, counting the key, the value and 2 bytes for each, or the node
-    /// has stopped.
-    pub async fn set_tags(&self, tags: BTreeMap<String, String>) -> Result<(), TagsError> {
-        let set = self.command(|reply| Command::SetTags(tags, reply)).await;
-        set.ok_or(TagsError::Stopped)?.map_err(TagsError::Cluster)
-    }
-
-    /// Enables or disables discovery. While it is disabled, attached strategies pause and
-    /// [proposed](Node::propose) peers are ignored. If a strategy is configured, the setting is
-    /// stored in the data directory and survives a restart.
-    ///
-    /// Does nothing on a stopped node. Dropping the future does not undo the change.
-    pub async fn set_discovery(&self, on: bool) {
-        // No answer means that the node has ended, and discovery with it.
-        let _ = self.command(|reply| Command::SetDiscovery(on, reply)).await;
-    }
-
-    /// Sets how long a failed or left member stays listed before it is reaped; `None` disables
-    /// reaping. The initial value is [`autoclean`](crate::EngineConfig::autoclean).
-    ///
-    /// Members that have already been absent for longer are reaped within about a second, unless
-    /// this side lacks quorum. Use the same value on all nodes. The setting is lost at a restart.
-    ///
-    /// Dropping the future does not undo the change.
-    #[doc(alias = "reap")]
-    pub async fn set_autoclean(&self, autoclean: Option<Duration>) {
-        // No answer means that the node has ended, and forgets nobody.
-        let set = self.command(|reply| Command::SetAutoclean(autoclean, reply));
-        let _ = set.await;
-    }
-
-    /// Whether discovery is enabled. It becomes false when the node leaves or is removed; see
-    /// [`Node::set_discovery`].
-    pub fn discovery_enabled(&self) -> bool {
-        self.0.started.published.discovery.load(Ordering::Relaxed)
-    }
-
-    /// Offers a peer as a seed, as a discovery strategy does. If the peer is in another cluster
-    /// with the same name, one of the two nodes joins the other's cluster.
-    ///
-    /// Returns without waiting for the outcome; see [`Node::seed_failures`]. The peer is ignored if
-    /// it is a running member, if discovery is disabled, or during a join or leave. Cancel safe.
-    ///
-    /// # Errors
-    /// If the peer's host or port cannot be resolved.
-    pub async fn propose(&self, peer: &Peer) -> Result<(), ResolveError> {
-        let target = self.resolve(peer).await?;
-        self.0
-            .started
-            .shared
-            .submit(Input::Command(Command::Propose(target)))
-            .await;
-        Ok(())
-    }
-
-    /// The [proposed](Node::propose) seeds that could not be joined, sorted by address, each with
-    /// the latest reason. The reason includes the address.
-    pub fn seed_failures(&self) -> Vec<(SocketAddr, String)> {
-        self.0
-            .started
-            .seeds
-            .failures(|seed, is_unlisted| match seed {
-                Target::Peer(Peer::Address(address)) if !is_unlisted => Some(*address),
-                _ => None,
-            })
-    }
-
-    /// Replaces [`Options::bootstrap`]. No effect once the node has a voter set.
-    ///
-    /// Dropping the future does not undo the change.
-    pub async fn set_bootstrap(&self, bootstrap: Bootstrap) {
-        let set = self.command(|reply| Command::SetBootstrap(bootstrap, reply));
-        let _ = set.await;
     }
 
     /// Writes the node's state to its data directory, if it has one. Cancel safe.
@@ -394,86 +173,6 @@ impl Node {
     /// The write failed or took more than 5 s, or the node has ended. A running node keeps retrying.
     pub async fn flush(&self) -> Result<(), StoreError> {
         self.flush_within(FLUSH_TIMEOUT).await
-    }
-
-    /// Asks every running member, including this node, for its [membership
-    /// fingerprint](View::fingerprint). If all are equal, the views have converged.
-    ///
-    /// Requests use the RPC port, and each times out after `limit`. Cancel safe.
-    pub async fn fingerprints(
-        &self,
-        limit: Duration,
-    ) -> Vec<(NodeName, Result<Fingerprint, RpcError>)> {
-        self.0.rpc.fingerprints(&self.view(), limit).await
-    }
-
-    /// Collects the failure detector's recent decisions about a member, or a former member.
-    ///
-    /// Asks up to [`WITNESSES_MAX`](crate::why::WITNESSES_MAX) running nodes: this one, which comes
-    /// first in the result, the member itself, its observers, the nodes that suspected it, and then
-    /// others. Each request times out after `limit`. Cancel safe.
-    #[doc(alias = "decision log")]
-    pub async fn why(&self, about: &NodeName, limit: Duration) -> Vec<Witness> {
-        let (view, started) = (self.view(), &self.0.started);
-        let findings = || started.published.findings.load_full();
-        let others = why::witnesses(&view, about, &findings());
-        let others = self.0.rpc.why(&view, about, others, limit).await;
-        // Its own come last: something may have been found while the others were asked.
-        let told = why::tell(&findings(), about, started.shared.now());
-        let own = Witness {
-            node: self.name().clone(),
-            answer: Ok(why::read(&told, SystemTime::now())),
-        };
-        std::iter::once(own).chain(others).collect()
-    }
-
-    /// Checks connectivity from this node's gossip socket to a peer, which need not be a member.
-    ///
-    /// Every step has a timeout of a few seconds or less, and none changes the membership. Cancel
-    /// safe.
-    pub async fn diagnose(&self, peer: &Peer) -> Diagnosis {
-        let Started {
-            shared, port_map, ..
-        } = &self.0.started;
-        diagnose::from_node(
-            shared,
-            &self.view(),
-            self.gossip_address(),
-            &**port_map,
-            self.0.started.hints.is_some(),
-            peer,
-        )
-        .await
-    }
-
-    /// QUIC's estimate of the round-trip time to a member, or `None` if no gossip connection to it
-    /// is open.
-    pub fn rtt(&self, name: &NodeName) -> Option<Duration> {
-        let shared = &self.0.started.shared;
-        shared
-            .pool
-            .any(name.id(), shared.now())
-            .map(|link| link.rtt())
-    }
-
-    /// A snapshot of the node's counters and gauges. Never waits for the protocol task.
-    pub fn stats(&self) -> NodeStats {
-        let started = &self.0.started;
-        let shared = &started.shared;
-        let services = started.services.stats();
-        shared.counters.complete(NodeStats {
-            connections: shared.pool.len() as u64,
-            gossip_limits: shared.peers.gate(Port::Gossip).stats(),
-            rpc_limits: shared.peers.gate(Port::Rpc).stats(),
-            connections_revoked: shared.peers.rejected.value(),
-            bytes_sent: started.traffic.sent(),
-            bytes_received: started.traffic.received(),
-            inputs_queued: (shared.inputs.max_capacity() - shared.inputs.capacity()) as u64,
-            stream_buffer_bytes: shared.stream_buffer_bytes() as u64,
-            storage_failing: self.storage_problem().is_some(),
-            services,
-            ..NodeStats::clone(&started.published.stats.load())
-        })
     }
 
     pub(crate) fn downgrade(&self) -> WeakNode {
@@ -493,21 +192,9 @@ impl Node {
             .map_err(|_| StoreError::Timeout(limit))?
     }
 
-    async fn resolve(&self, peer: &Peer) -> Result<convoke_core::Target, ResolveError> {
+    async fn resolve(&self, peer: &Peer) -> Result<Target, ResolveError> {
         peer.resolve(self.gossip_address().ip(), &*self.0.started.port_map)
             .await
-    }
-
-    /// Like [`Node::command`], after the present cluster has received this node's writes and events.
-    async fn change_cluster<T>(&self, command: impl FnOnce(Reply<T>) -> Command) -> Option<T> {
-        let (reply, outcome) = oneshot::channel();
-        let (command, started) = (Input::Command(command(reply)), &self.0.started);
-        let (shared, services) = (started.shared.clone(), started.services.clone());
-        started.shared.tasks.spawn(async move {
-            services.before_change().await;
-            shared.submit(command).await;
-        });
-        answer_or_end(outcome, self.closed()).await
     }
 
     /// Hands a command to the driver and waits for its outcome; `None` when the node has ended.

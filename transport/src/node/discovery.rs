@@ -13,7 +13,9 @@ use convoke_core::Host;
 use convoke_discovery::{Me, Seed, Strategy, Watch, WatchOptions, watch};
 
 use super::{Node, WeakNode};
+use crate::command::Command;
 use crate::peer::{Peer, ResolveError};
+use crate::quic::input::Input;
 use crate::seeds::Target;
 use crate::seeds::status::SeedTable;
 use crate::services::lock;
@@ -99,6 +101,52 @@ impl Node {
             address: own_address(&view).unwrap_or(self.gossip_address()),
             cluster: view.cluster_name().to_owned(),
         }
+    }
+
+    /// Enables or disables discovery. While it is disabled, attached strategies pause and
+    /// [proposed](Node::propose) peers are ignored. If a strategy is configured, the setting is
+    /// stored in the data directory and survives a restart.
+    ///
+    /// Does nothing on a stopped node. Dropping the future does not undo the change.
+    pub async fn set_discovery(&self, on: bool) {
+        // No answer means that the node has ended, and discovery with it.
+        let _ = self.command(|reply| Command::SetDiscovery(on, reply)).await;
+    }
+
+    /// Whether discovery is enabled. It becomes false when the node leaves or is removed; see
+    /// [`Node::set_discovery`].
+    pub fn discovery_enabled(&self) -> bool {
+        self.0.started.published.discovery.load(Ordering::Relaxed)
+    }
+
+    /// Offers a peer as a seed, as a discovery strategy does. If the peer is in another cluster
+    /// with the same name, one of the two nodes joins the other's cluster.
+    ///
+    /// Returns without waiting for the outcome; see [`Node::seed_failures`]. The peer is ignored if
+    /// it is a running member, if discovery is disabled, or during a join or leave. Cancel safe.
+    ///
+    /// # Errors
+    /// If the peer's host or port cannot be resolved.
+    pub async fn propose(&self, peer: &Peer) -> Result<(), ResolveError> {
+        let target = self.resolve(peer).await?;
+        self.0
+            .started
+            .shared
+            .submit(Input::Command(Command::Propose(target)))
+            .await;
+        Ok(())
+    }
+
+    /// The [proposed](Node::propose) seeds that could not be joined, sorted by address, each with
+    /// the latest reason. The reason includes the address.
+    pub fn seed_failures(&self) -> Vec<(SocketAddr, String)> {
+        self.0
+            .started
+            .seeds
+            .failures(|seed, is_unlisted| match seed {
+                Target::Peer(Peer::Address(address)) if !is_unlisted => Some(*address),
+                _ => None,
+            })
     }
 
     /// Stops every strategy and withdraws its registration.

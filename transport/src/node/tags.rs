@@ -7,6 +7,8 @@ use convoke_core::services::Rejected;
 use tokio::sync::oneshot;
 
 use super::{Node, WeakNode, answer_or_end};
+use crate::command::Command;
+use crate::error::TagsError;
 use crate::services::ServiceError;
 use crate::storage::health::DataFile;
 use crate::storage::tags::{Changes, StoredTags, apply};
@@ -20,6 +22,19 @@ impl Node {
         let view = self.view();
         let own = view.member(self.name());
         own.map(|member| member.tags().clone()).unwrap_or_default()
+    }
+
+    /// Replaces all of this node's tags and gossips them. The change is lost at a restart;
+    /// [`Node::update_tags`] makes changes that persist.
+    ///
+    /// Dropping the future does not undo the change.
+    ///
+    /// # Errors
+    /// If the tags exceed 512 bytes, counting the key, the value and 2 bytes for each, or the node
+    /// has stopped.
+    pub async fn set_tags(&self, tags: BTreeMap<String, String>) -> Result<(), TagsError> {
+        let set = self.command(|reply| Command::SetTags(tags, reply)).await;
+        set.ok_or(TagsError::Stopped)?.map_err(TagsError::Cluster)
     }
 
     /// Sets each tag that is paired with a value, deletes each that is paired with `None`, and

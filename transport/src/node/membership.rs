@@ -1,0 +1,161 @@
+//! Joining and leaving a cluster, and removing its members.
+
+use std::time::Duration;
+
+use convoke_core::voting::{Bootstrap, Removal};
+use convoke_core::{Departure, NodeName};
+use tokio::sync::oneshot;
+
+use super::{Node, answer_or_end};
+use crate::command::{Command, Reply};
+use crate::error::{ForceLeaveError, JoinError, LeaveError};
+use crate::peer::Peer;
+use crate::quic::input::Input;
+use crate::seeds::{Target, TargetError};
+
+impl Node {
+    /// Joins the cluster of `peer`, leaving the current cluster if there is one. The two clusters
+    /// are not merged. Returns when this node has the peer's member list, or after
+    /// [`join_timeout`](crate::EngineConfig::join_timeout) (default 10 s).
+    ///
+    /// The cluster's [key-value state](Node::kv) replaces this node's, except for the keys that
+    /// this node owns. The join waits up to 3 s more for it, and a backup of the former state goes
+    /// to the data directory.
+    ///
+    /// This makes one attempt. To join at every start and keep retrying, use [`Node::discover`].
+    ///
+    /// Dropping the future does not stop a join that has begun.
+    ///
+    /// # Errors
+    /// If the peer cannot be resolved or reached, refuses this node, is this node or is already in
+    /// the same cluster, or if another join or leave is in progress. The node stays in its previous
+    /// cluster, except after [`Incomplete`](convoke_core::output::JoinError::Incomplete).
+    pub async fn join(&self, peer: &Peer) -> Result<(), JoinError> {
+        let target = self.resolve(peer).await?;
+        let joined = self.change_cluster(|reply| Command::Join(target, reply));
+        joined.await.ok_or(JoinError::Stopped)??;
+        let services = &self.0.started.services;
+        services.await_keys().await;
+        services.flush().await;
+        Ok(())
+    }
+
+    /// The peer to [join](Node::join) for a target: one that answers, if its host has several
+    /// addresses. Cancel safe.
+    ///
+    /// # Errors
+    /// If the host does not resolve, or the node that the target names is not there.
+    pub async fn locate(&self, target: &Target) -> Result<Peer, TargetError> {
+        let diagnose = |peer| async move {
+            let mut found = self.diagnose(&peer).await;
+            if found.is_myself {
+                found.answered = Some(self.name().clone());
+            }
+            Some(found)
+        };
+        target.locate_with(diagnose).await
+    }
+
+    /// Leaves the cluster gracefully and keeps running as a cluster of one, with a new cluster ID
+    /// and with discovery disabled. The node does not rejoin after a restart; for that, use
+    /// [`Node::shutdown`] instead.
+    ///
+    /// The node keeps its copy of the cluster-wide keys, and first waits up to 3 s for a member to
+    /// have its latest writes.
+    ///
+    /// Dropping the future does not stop the leave.
+    ///
+    /// # Errors
+    /// If the node is not in a cluster, another join or leave is in progress, or the node has
+    /// stopped.
+    pub async fn leave(&self) -> Result<(), LeaveError> {
+        let left = self
+            .change_cluster(|reply| Command::Leave(Departure::Leave, reply))
+            .await;
+        left.ok_or(LeaveError::Stopped)??;
+        self.0.started.services.flush().await;
+        Ok(())
+    }
+
+    /// Removes a member from the cluster, whether it is running, stopped or reaped. It stays out
+    /// until it joins explicitly again.
+    ///
+    /// Returns when the removal is being gossiped and has been written to this node's disk; see
+    /// [`Node::flush`] for disk failures. If no other member is running, they learn of the removal
+    /// when they return, unless this node leaves first.
+    ///
+    /// On a node without quorum, this removes a voter without a vote. Do that on only one side of a
+    /// partition, or both sides can gain quorum.
+    ///
+    /// Dropping the future does not stop the removal.
+    ///
+    /// # Errors
+    /// If the name is unknown or is this node's, or the node has stopped. The name is also reported
+    /// as unknown if this node is not permitted to remove members (see
+    /// [`Node::check_force_leave`]), or if the voters did not confirm the removal (see
+    /// [`Node::remove`]).
+    pub async fn force_leave(&self, name: &NodeName) -> Result<(), ForceLeaveError> {
+        match self.remove(name).await? {
+            Removal::Unconfirmed => Err(convoke_core::output::ForceLeaveError::NotInCluster.into()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Like [`Node::force_leave`], and also returns how the removal ended.
+    ///
+    /// On a node with quorum, a voter is voted out first. If that does not succeed within
+    /// [`suspicion_max`](crate::EngineConfig::suspicion_max) (default 12 s), the result is
+    /// [`Removal::Unconfirmed`] and the member stays. The result is never [`Removal::Pending`].
+    ///
+    /// Dropping the future does not stop the removal.
+    ///
+    /// # Errors
+    /// If the name is unknown or is this node's, this node is not permitted to remove members, or
+    /// the node has stopped.
+    pub async fn remove(&self, name: &NodeName) -> Result<Removal, ForceLeaveError> {
+        if let Err(error) = self.check_force_leave() {
+            tracing::warn!("{error}");
+            return Err(convoke_core::output::ForceLeaveError::NotInCluster.into());
+        }
+        let removed = self
+            .command(|reply| Command::ForceLeave(name.clone(), reply))
+            .await;
+        removed
+            .ok_or(ForceLeaveError::Stopped)?
+            .map_err(ForceLeaveError::Cluster)
+    }
+
+    /// Sets how long a failed or left member stays listed before it is reaped; `None` disables
+    /// reaping. The initial value is [`autoclean`](crate::EngineConfig::autoclean).
+    ///
+    /// Members that have already been absent for longer are reaped within about a second, unless
+    /// this side lacks quorum. Use the same value on all nodes. The setting is lost at a restart.
+    ///
+    /// Dropping the future does not undo the change.
+    #[doc(alias = "reap")]
+    pub async fn set_autoclean(&self, autoclean: Option<Duration>) {
+        // No answer means that the node has ended, and forgets nobody.
+        let set = self.command(|reply| Command::SetAutoclean(autoclean, reply));
+        let _ = set.await;
+    }
+
+    /// Replaces [`Options::bootstrap`](crate::Options::bootstrap). No effect once the node has a voter set.
+    ///
+    /// Dropping the future does not undo the change.
+    pub async fn set_bootstrap(&self, bootstrap: Bootstrap) {
+        let set = self.command(|reply| Command::SetBootstrap(bootstrap, reply));
+        let _ = set.await;
+    }
+
+    /// Like [`Node::command`], after the present cluster has received this node's writes and events.
+    async fn change_cluster<T>(&self, command: impl FnOnce(Reply<T>) -> Command) -> Option<T> {
+        let (reply, outcome) = oneshot::channel();
+        let (command, started) = (Input::Command(command(reply)), &self.0.started);
+        let (shared, services) = (started.shared.clone(), started.services.clone());
+        started.shared.tasks.spawn(async move {
+            services.before_change().await;
+            shared.submit(command).await;
+        });
+        answer_or_end(outcome, self.closed()).await
+    }
+}
