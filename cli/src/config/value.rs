@@ -256,85 +256,35 @@ impl Parse for bool {
     }
 }
 
-/// Reads an integer of any width; what is too wide is out of range.
-fn integer<T: TryFrom<i64>>(raw: &Raw) -> Result<T, String> {
-    let number = match raw {
-        Raw::Integer(number) => *number,
-        Raw::Text(word) | Raw::Word(word) => word.trim().parse().map_err(|_| String::new())?,
-        _ => return Err(String::new()),
-    };
-    T::try_from(number).map_err(|_| "it is out of range".into())
+macro_rules! parse_integers {
+    ($($integer:ty),+) => {$(
+        impl Parse for $integer {
+            fn expects() -> String {
+                "an integer".into()
+            }
+
+            fn parse(raw: &Raw) -> Result<Self, String> {
+                Self::try_from(integer(raw)?).map_err(|_| "it is out of range".into())
+            }
+
+            fn print(&self) -> String {
+                self.to_string()
+            }
+
+            fn measure(&self) -> Option<u64> {
+                u64::try_from(*self).ok()
+            }
+        }
+    )+};
 }
 
-impl Parse for u8 {
-    fn expects() -> String {
-        "an integer".into()
-    }
+parse_integers!(u8, u16, u32, usize);
 
-    fn parse(raw: &Raw) -> Result<Self, String> {
-        integer(raw)
-    }
-
-    fn print(&self) -> String {
-        self.to_string()
-    }
-
-    fn measure(&self) -> Option<u64> {
-        Some((*self).into())
-    }
-}
-
-impl Parse for u16 {
-    fn expects() -> String {
-        "an integer".into()
-    }
-
-    fn parse(raw: &Raw) -> Result<Self, String> {
-        integer(raw)
-    }
-
-    fn print(&self) -> String {
-        self.to_string()
-    }
-
-    fn measure(&self) -> Option<u64> {
-        Some((*self).into())
-    }
-}
-
-impl Parse for u32 {
-    fn expects() -> String {
-        "an integer".into()
-    }
-
-    fn parse(raw: &Raw) -> Result<Self, String> {
-        integer(raw)
-    }
-
-    fn print(&self) -> String {
-        self.to_string()
-    }
-
-    fn measure(&self) -> Option<u64> {
-        Some((*self).into())
-    }
-}
-
-impl Parse for usize {
-    fn expects() -> String {
-        "an integer".into()
-    }
-
-    fn parse(raw: &Raw) -> Result<Self, String> {
-        integer(raw)
-    }
-
-    fn print(&self) -> String {
-        self.to_string()
-    }
-
-    fn measure(&self) -> Option<u64> {
-        u64::try_from(*self).ok()
+fn integer(raw: &Raw) -> Result<i64, String> {
+    match raw {
+        Raw::Integer(number) => Ok(*number),
+        Raw::Text(word) | Raw::Word(word) => word.trim().parse().map_err(|_| String::new()),
+        _ => Err(String::new()),
     }
 }
 
