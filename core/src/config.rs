@@ -1,5 +1,6 @@
 //! The engine's timers, limits and partition policies, with presets for three kinds of network.
 
+mod fields;
 mod tuning;
 mod validate;
 
@@ -15,164 +16,57 @@ const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
-/// The engine's settings.
-///
-/// Start from [`Config::lan`], [`Config::wan`] or [`Config::local`] and override single fields, or
-/// derive the failure detector's timers from a target with [`Config::tuned`]. The defaults below
-/// are those of [`Config::lan`]. The engine does not check its settings: call [`Config::validate`].
-///
-/// ```
-/// use std::time::Duration;
-///
-/// use convoke_core::Config;
-///
-/// let config = Config {
-///     probe_interval: Duration::from_millis(500),
-///     ..Config::lan()
-/// };
-/// config.validate()?;
-/// # Ok::<(), convoke_core::config::ConfigError>(())
-/// ```
-#[derive(Clone, Debug, PartialEq)]
-pub struct Config {
-    /// Approximate interval between probes involving each member. A lower value detects failures
-    /// sooner and sends proportionally more packets. Default 1 s.
-    pub probe_interval: Duration,
-    /// Lower bound of the adaptive timeout for a direct probe. Too low a value makes slow nodes
-    /// flap. Default 200 ms.
-    pub probe_timeout_min: Duration,
-    /// Upper bound of the adaptive timeout for a direct probe. Must be at least
-    /// [`Config::probe_timeout_min`], and should not exceed [`Config::probe_interval`]. Default
-    /// 500 ms.
-    pub probe_timeout_max: Duration,
-    /// Number of members asked to probe a target indirectly after a direct probe times out. The
-    /// target's primary observers are asked first. Up to a value of 3, a prober that is not one of
-    /// them may ask only two. Default 3.
-    pub indirect_probes: usize,
-    /// Members to probe. Default [`ProbeTargets::Observed`].
-    pub probe_targets: ProbeTargets,
-    /// One in this many probes goes to a random member, to detect diverging member lists. Such a
-    /// probe usually needs a new connection. Default 160.
-    pub random_probe_every: u32,
-    /// Maximum local health score (Lifeguard). A higher value makes a degraded node slower to
-    /// suspect others, so the suspicions of a minority side may outlast a partition. Default 3.
-    pub awareness_max: u32,
-    /// Minimum suspicion timeout: the time from suspect to failed once enough members confirm the
-    /// suspicion. Default 3 s.
-    pub suspicion_min: Duration,
-    /// Maximum suspicion timeout: the time from suspect to failed without any confirmation. Should
-    /// be at least [`Config::suspicion_min`]. Default 12 s.
-    pub suspicion_max: Duration,
-    /// Number of members that must suspect a node before others accept its failure without probing
-    /// it themselves. Each node is monitored by up to 10 members. Default 3.
-    #[doc(alias = "failure declaration quorum")]
-    pub verdict_quorum: u8,
-    /// Half-life of a member's flap count. Recent flaps lengthen that member's suspicion timeout.
-    /// Default 60 s.
-    pub flap_half_life: Duration,
-    /// A node that has received nothing for this long assumes it may be isolated and stops
-    /// declaring members failed. Default 1.5 s.
-    pub silence_min: Duration,
-    /// Time after which a node that still receives nothing resumes declaring members failed,
-    /// because it may be the last one running. Should be at least [`Config::silence_min`]. Default
-    /// 3 min.
-    pub silence_max: Duration,
-    /// A timer that fires this late counts as a local stall and postpones failure declarations.
-    /// Default 50 ms.
-    pub stall_min: Duration,
-    /// Whether to detect a crashed process in milliseconds through idle TCP connections on the
-    /// gossip port's number. The driver holds the connections, which take about nine file
-    /// descriptors: see [`Engine::watched`](crate::Engine::watched). Default `true`.
-    pub crash_hints: bool,
+macro_rules! declare_config {
+    ($($(#[$doc:meta])+ $name:ident: $type:ty $([$least:literal, $most:literal])?,)+) => {
+        /// The engine's settings.
+        ///
+        /// Start from [`Config::lan`], [`Config::wan`] or [`Config::local`] and override single
+        /// fields, or derive the failure detector's timers from a target with
+        /// [`Config::tuned`]. The defaults below are those of [`Config::lan`]. The engine does
+        /// not check its settings: call [`Config::validate`].
+        ///
+        /// ```
+        /// use std::time::Duration;
+        ///
+        /// use convoke_core::Config;
+        ///
+        /// let config = Config {
+        ///     probe_interval: Duration::from_millis(500),
+        ///     ..Config::lan()
+        /// };
+        /// config.validate()?;
+        /// # Ok::<(), convoke_core::config::ConfigError>(())
+        /// ```
+        #[derive(Clone, Debug, PartialEq)]
+        pub struct Config {
+            $($(#[$doc])+ pub $name: $type,)+
 
-    /// Number of hash ring neighbors that receive each new update immediately. One more is used
-    /// under heavy packet loss. Default 4.
-    pub fanout: usize,
-    /// No effect: a leave message is gossiped with [`Config::fanout`]. Kept for compatibility.
-    #[doc(alias = "leave fanout")]
-    pub goodbye_fanout: usize,
-    /// Minimum delay for batching updates into one packet. Grows up to [`Config::gossip_interval`]
-    /// under load. Default 3 ms.
-    pub coalesce_min: Duration,
-    /// Interval between retransmissions of an update. Default 200 ms.
-    pub gossip_interval: Duration,
-    /// Maximum number of retransmissions of an update after it is first sent. Each duplicate that
-    /// the node receives counts as one. Default 3.
-    pub retransmits_max: u8,
-    /// Maximum payload of a gossip datagram, in bytes. Default 1,100, which fits QUIC's minimum
-    /// packet size.
-    pub datagram_bytes_max: usize,
-
-    /// Lower and upper bound of the random delay between noticing a different member list on a peer
-    /// and starting an anti-entropy sync. Default 50 ms to 250 ms.
-    pub reconcile_delay: (Duration, Duration),
-    /// Maximum time that changes to the local member list can postpone an anti-entropy sync.
-    /// Default 3 s.
-    pub reconcile_delay_max: Duration,
-    /// Minimum interval between anti-entropy syncs started by this node. Default 1 s.
-    pub reconcile_interval: Duration,
-    /// Maximum number of concurrent confirmation probes of members that other nodes report as
-    /// failed. Default 512.
-    #[doc(alias = "confirmation probe")]
-    pub challenges_max: usize,
-
-    /// Whether to keep contacting failed members and previously known addresses, so that the
-    /// cluster merges again after a partition. If `false`, discovery does not contact failed
-    /// members either, and an isolated node declares all other members failed. Default `true`.
-    pub autoheal: bool,
-    /// Average interval between attempts to reconnect to failed members and previously known
-    /// addresses. An idle node may delay an attempt by up to 2 s. Default 5 s.
-    pub heal_interval: Duration,
-    /// How long a recovered member receives all updates directly, in addition to normal gossip.
-    /// During that time its failure declarations are treated as suspicions. Default 3 s.
-    #[doc(alias = "temporary gossip peer")]
-    pub bridge: Duration,
-    /// Time after which a failed or left member is reaped from the member list; `None` disables
-    /// reaping. Only a side with quorum reaps failed members. Use the same value on all nodes.
-    /// Default 5 min.
-    #[doc(alias = "reap")]
-    pub autoclean: Option<Duration>,
-    /// When the node reports quorum. Default [`QuorumRule::Majority`].
-    pub quorum: QuorumRule,
-    /// Which side of an even split of the voters has majority quorum. Use the same value on all
-    /// nodes. Default [`QuorumTie::None`].
-    pub quorum_tie: QuorumTie,
-    /// Which side of a partition stays up. Use the same value on all nodes. Default
-    /// [`SplitBrain::Off`].
-    pub split_brain: SplitBrain,
-    /// How long a node must be on the losing side before [`Config::split_brain`] downs it. With
-    /// such a policy it should be at least [`Config::suspicion_max`]. Default 20 s.
-    pub stable_after: Duration,
-    /// Members that become unreachable within this time of each other are reported as a partition.
-    /// Default 6 s.
-    #[doc(alias = "partition window")]
-    pub cut_window: Duration,
-
-    /// Timeout for joining a cluster. Pauses of this process do not count towards it. Default 10 s.
-    pub join_timeout: Duration,
-    /// Maximum number of members in a join response; values above 1,024 act as 1,024. The joining
-    /// node fetches the full member list from them, which spreads the load of a join storm. Default
-    /// 32.
-    pub join_members_max: usize,
-    /// How long a leaving node waits for its leave messages to be acknowledged. A voter that has to
-    /// be voted out waits up to twice as long, or [`Config::leave_max`] if the others' quorum
-    /// depends on it. Default 1 s.
-    pub leave_linger: Duration,
-
-    /// Maximum size of the member list. Further joins are refused. Default 131,072.
-    pub members_max: usize,
-    /// Maximum number of tombstones (records of removed members). The oldest are dropped first.
-    /// Default 65,536.
-    pub tombstones_max: usize,
-    /// Maximum number of previously known peer addresses kept for reconnecting. Default 4,096.
-    #[doc(alias = "known peers")]
-    pub address_book_max: usize,
-    /// Maximum number of updates in the gossip queue. Anti-entropy delivers any that are dropped.
-    /// Default 16,384.
-    pub rumors_max: usize,
-    /// Maximum number of concurrent indirect probes on behalf of other members. Default 256.
-    pub relays_max: usize,
+            /// Whether to keep contacting failed members and previously known addresses, so that
+            /// the cluster merges again after a partition. If `false`, discovery does not contact
+            /// failed members either, and an isolated node declares all other members failed.
+            /// Default `true`.
+            pub autoheal: bool,
+            /// Time after which a failed or left member is reaped from the member list; `None`
+            /// disables reaping. Only a side with quorum reaps failed members. Use the same value
+            /// on all nodes. Default 5 min.
+            #[doc(alias = "reap")]
+            pub autoclean: Option<Duration>,
+            /// When the node reports quorum. Default [`QuorumRule::Majority`].
+            pub quorum: QuorumRule,
+            /// Which side of an even split of the voters has majority quorum. Use the same value on
+            /// all nodes. Default [`QuorumTie::None`].
+            pub quorum_tie: QuorumTie,
+            /// Which side of a partition stays up. Use the same value on all nodes. Default
+            /// [`SplitBrain::Off`].
+            pub split_brain: SplitBrain,
+            /// How long a node must be on the losing side before [`Config::split_brain`] downs it.
+            /// With such a policy it should be at least [`Config::suspicion_max`]. Default 20 s.
+            pub stable_after: Duration,
+        }
+    };
 }
+
+crate::detector_settings!(declare_config);
 
 /// The members that a node probes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
