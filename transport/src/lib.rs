@@ -58,7 +58,7 @@
 //! | [`node`], [`options`] | Starting, configuring and controlling a node |
 //! | [`view`], [`events`] | Membership snapshots and events |
 //! | [`services`] | Key-value state, user events, queries and calls |
-//! | [`discovery`] | Strategies that find other nodes |
+//! | [`discovery`], [`seeds`] | Strategies that find other nodes, and the forms of a seed |
 //! | [`stats`], [`metrics`] | Counters, and their Prometheus form |
 //! | [`secret`], [`identity`] | The cluster secret and TLS certificates |
 //! | [`security`], [`ca`] | Secret rotation, certificates from a CA, and connection limits |
@@ -73,11 +73,11 @@
 
 mod absent;
 mod address;
-pub mod ca;
 mod command;
 #[cfg(test)]
 mod compatibility;
 mod crash_hints;
+mod credentials;
 pub mod diagnose;
 mod directory;
 pub mod discovery;
@@ -93,8 +93,6 @@ pub mod file_watch;
 #[doc(hidden)]
 pub mod fuzzing;
 mod health;
-pub mod identity;
-mod keeper;
 pub mod metrics;
 pub mod network;
 pub mod node;
@@ -105,8 +103,7 @@ mod quic;
 mod reachability;
 mod rpc;
 mod runtime;
-pub mod secret;
-pub mod security;
+pub mod seeds;
 pub mod services;
 pub mod stats;
 mod storage;
@@ -129,18 +126,19 @@ pub use convoke_core::{
 };
 
 pub use address::{AddressError, Interface, InterfaceError};
+pub use credentials::identity::Identity;
+pub use credentials::secret::{Secret, SecretError};
+pub use credentials::{ca, identity, secret, security};
 pub use error::{
     ForceLeaveError, JoinError, LeaveError, RpcError, StartError, StoreError, TagsError,
 };
 pub use events::{Notice, Received, Subscription};
 pub use health::Health;
-pub use identity::Identity;
 pub use network::{Network, Udp};
 pub use node::Node;
 pub use options::{Callbacks, Options};
 pub use peer::{Peer, ResolveError};
 pub use port_map::{PortError, PortMap, PortRule};
-pub use secret::{Secret, SecretError};
 pub use services::{
     Call, CallError, Key, KvChange, Lifecycle, Payload, Phase, QueryOptions, QueryUpdate,
     ServiceError, UserEvent,

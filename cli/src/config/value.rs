@@ -7,10 +7,10 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use convoke::excerpt;
 use convoke_core::NodeName;
 use jiff::SignedDuration;
 
-use crate::escape;
 use crate::target::local_name;
 
 /// A value as it was written.
@@ -47,7 +47,7 @@ impl Raw {
     /// What was found, for an error.
     pub(crate) fn describe(&self) -> String {
         match self {
-            Self::Text(text) | Self::Word(text) => escape::quoted(text),
+            Self::Text(text) | Self::Word(text) => excerpt::quoted(text),
             Self::Integer(number) => number.to_string(),
             Self::Boolean(value) => value.to_string(),
             Self::List(_) => "a list".into(),
@@ -256,85 +256,35 @@ impl Parse for bool {
     }
 }
 
-/// Reads an integer of any width; what is too wide is out of range.
-fn integer<T: TryFrom<i64>>(raw: &Raw) -> Result<T, String> {
-    let number = match raw {
-        Raw::Integer(number) => *number,
-        Raw::Text(word) | Raw::Word(word) => word.trim().parse().map_err(|_| String::new())?,
-        _ => return Err(String::new()),
-    };
-    T::try_from(number).map_err(|_| "it is out of range".into())
+macro_rules! parse_integers {
+    ($($integer:ty),+) => {$(
+        impl Parse for $integer {
+            fn expects() -> String {
+                "an integer".into()
+            }
+
+            fn parse(raw: &Raw) -> Result<Self, String> {
+                Self::try_from(integer(raw)?).map_err(|_| "it is out of range".into())
+            }
+
+            fn print(&self) -> String {
+                self.to_string()
+            }
+
+            fn measure(&self) -> Option<u64> {
+                u64::try_from(*self).ok()
+            }
+        }
+    )+};
 }
 
-impl Parse for u8 {
-    fn expects() -> String {
-        "an integer".into()
-    }
+parse_integers!(u8, u16, u32, usize);
 
-    fn parse(raw: &Raw) -> Result<Self, String> {
-        integer(raw)
-    }
-
-    fn print(&self) -> String {
-        self.to_string()
-    }
-
-    fn measure(&self) -> Option<u64> {
-        Some((*self).into())
-    }
-}
-
-impl Parse for u16 {
-    fn expects() -> String {
-        "an integer".into()
-    }
-
-    fn parse(raw: &Raw) -> Result<Self, String> {
-        integer(raw)
-    }
-
-    fn print(&self) -> String {
-        self.to_string()
-    }
-
-    fn measure(&self) -> Option<u64> {
-        Some((*self).into())
-    }
-}
-
-impl Parse for u32 {
-    fn expects() -> String {
-        "an integer".into()
-    }
-
-    fn parse(raw: &Raw) -> Result<Self, String> {
-        integer(raw)
-    }
-
-    fn print(&self) -> String {
-        self.to_string()
-    }
-
-    fn measure(&self) -> Option<u64> {
-        Some((*self).into())
-    }
-}
-
-impl Parse for usize {
-    fn expects() -> String {
-        "an integer".into()
-    }
-
-    fn parse(raw: &Raw) -> Result<Self, String> {
-        integer(raw)
-    }
-
-    fn print(&self) -> String {
-        self.to_string()
-    }
-
-    fn measure(&self) -> Option<u64> {
-        u64::try_from(*self).ok()
+fn integer(raw: &Raw) -> Result<i64, String> {
+    match raw {
+        Raw::Integer(number) => Ok(*number),
+        Raw::Text(word) | Raw::Word(word) => word.trim().parse().map_err(|_| String::new()),
+        _ => Err(String::new()),
     }
 }
 

@@ -15,9 +15,9 @@ use futures_util::future::Either;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
 
+use crate::credentials::keeper::Keeper;
 use crate::health::{Health, Heartbeat};
 use crate::identity::Identity;
-use crate::keeper::Keeper;
 use crate::quic::errors::LogLimit;
 use crate::quic::input::Input;
 use crate::quic::peers::Peers;
@@ -36,9 +36,6 @@ const HELLOS_MAX: usize = 16;
 /// Minimum time between two periodic checks. The driver sweeps every 1 to 2.5 s.
 const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(1500);
 
-/// The latest failure of each seed, for readers outside the driver.
-pub(crate) type SeedFailures = ArcSwap<Vec<(SocketAddr, String)>>;
-
 /// Shared by reference; nothing on the path of a packet is behind a lock of ours.
 #[derive(Debug)]
 pub(crate) struct Shared {
@@ -52,7 +49,6 @@ pub(crate) struct Shared {
     pub(crate) tasks: Tasks,
     pub(crate) heartbeat: Heartbeat,
     pub(crate) disk: DiskHealth,
-    pub(crate) seed_failures: SeedFailures,
     pub(crate) elections: watch::Sender<Arc<Elections>>,
     pub(crate) streams: Arc<Semaphore>,
     /// Room for hellos.
@@ -102,7 +98,6 @@ impl Shared {
             tasks,
             heartbeat: Heartbeat::default(),
             disk: DiskHealth::default(),
-            seed_failures: SeedFailures::default(),
             elections: watch::Sender::default(),
             streams: Arc::new(Semaphore::new(STREAMS_KILOBYTES_MAX)),
             hellos: Semaphore::new(HELLOS_MAX),

@@ -1,0 +1,182 @@
+//! The status of every seed: whether it was resolved and joined, and why not.
+
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use convoke_core::{Instant, NodeId, Profile};
+
+use super::Target;
+
+/// Room for the names of one pass and for their addresses. A full table is emptied, so that lasting
+/// failures are logged again and new ones are never missed.
+const SEEDS_MAX: usize = 2 * convoke_discovery::SEEDS_MAX;
+/// A seed that was not proposed for this long is taken to be no longer listed.
+const UNLISTED_AFTER: Duration = Duration::from_secs(30);
+
+/// Discovery records lookups under the seed as it is listed, and the driver records dials under the
+/// address. Nothing waits, logs or does I/O under the lock.
+#[derive(Debug, Default)]
+pub(crate) struct SeedTable(Mutex<HashMap<Target, Status>>);
+
+#[derive(Debug, Default)]
+struct Status {
+    proposed: Instant,
+    is_unlisted: bool,
+    /// Whether the last lookup or dial failed.
+    is_lost: bool,
+    /// The node that was named or that answered. It may advertise another address.
+    node: Option<NodeId>,
+    failure: Option<String>,
+}
+
+impl SeedTable {
+    /// Records the outcome of a lookup, and logs it if it has changed.
+    pub(crate) fn resolved(&self, seed: &Target, failure: Option<&str>, now: Instant) {
+        let was_lost = match failure {
+            None => self.lock().remove(seed).is_some(),
+            Some(reason) => self.list(seed.clone(), now, |status| {
+                status.failure = Some(reason.to_owned());
+                std::mem::replace(&mut status.is_lost, true)
+            }),
+        };
+        match (was_lost, failure) {
+            (false, Some(error)) => {
+                tracing::warn!(%seed, %error, "skipping seed until it resolves");
+            }
+            (true, None) => tracing::info!(%seed, "seed resolves again"),
+            _ => {}
+        }
+    }
+
+    /// Records that an address was proposed, with the node that is expected there.
+    pub(crate) fn propose(&self, address: SocketAddr, node: Option<NodeId>, now: Instant) {
+        self.list(key(address), now, |it| it.node = node.or(it.node));
+    }
+
+    /// Records who answered a dial, if anyone. Returns whether this is a seed that has become
+    /// unreachable, or reachable again.
+    pub(crate) fn dialed(&self, address: SocketAddr, answered: Option<NodeId>) -> bool {
+        self.lock().get_mut(&key(address)).is_some_and(|status| {
+            let was_lost = std::mem::replace(&mut status.is_lost, answered.is_none());
+            status.node = answered.or(status.node);
+            status.failure.take_if(|_| was_lost && answered.is_some());
+            was_lost != status.is_lost
+        })
+    }
+
+    /// Records a failure, if the address is a seed that is not a running member.
+    pub(crate) fn failed(
+        &self,
+        address: SocketAddr,
+        reason: &str,
+        is_present: impl FnOnce(NodeId) -> bool,
+    ) {
+        if let Some(status) = self.lock().get_mut(&key(address))
+            && !status.node.is_some_and(is_present)
+        {
+            (status.failure, status.is_unlisted) = (Some(reason.to_owned()), false);
+        }
+    }
+
+    /// Clears the failure of a seed that became a member.
+    pub(crate) fn joined(&self, member: &Profile) {
+        let (mut seeds, node) = (self.lock(), Some(member.id()));
+        if let Some(status) = seeds.get_mut(&key(member.address)) {
+            status.node = node;
+        }
+        for status in seeds.values_mut().filter(|status| status.node == node) {
+            status.failure = None;
+        }
+    }
+
+    /// Marks the seeds that discovery no longer lists.
+    pub(crate) fn expire(&self, now: Instant) {
+        for status in self.lock().values_mut() {
+            status.is_unlisted = status.proposed + UNLISTED_AFTER <= now;
+        }
+    }
+
+    /// The failures of the seeds that `select` maps to a value. It is told whether a seed has expired.
+    pub(crate) fn failures<T: Ord>(
+        &self,
+        select: impl Fn(&Target, bool) -> Option<T>,
+    ) -> Vec<(T, String)> {
+        let failure = |(seed, status): (_, &Status)| {
+            let reason = status.failure.as_ref()?;
+            Some((select(seed, status.is_unlisted)?, reason.clone()))
+        };
+        let mut failures: Vec<_> = self.lock().iter().filter_map(failure).collect();
+        failures.sort();
+        failures
+    }
+
+    fn list<T>(&self, seed: Target, now: Instant, change: impl FnOnce(&mut Status) -> T) -> T {
+        let mut seeds = self.lock();
+        if seeds.len() >= SEEDS_MAX && !seeds.contains_key(&seed) {
+            seeds.clear();
+        }
+        let status = seeds.entry(seed).or_default();
+        status.failure.take_if(|_| status.is_unlisted);
+        (status.proposed, status.is_unlisted) = (now, false);
+        change(status)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<Target, Status>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn key(address: SocketAddr) -> Target {
+    Target::Peer(address.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn address(port: usize) -> SocketAddr {
+        ([127, 0, 0, 1], port as u16).into()
+    }
+
+    #[test]
+    fn a_seed_is_reported_once_until_it_changes() {
+        let (seeds, seed, node) = (SeedTable::default(), address(1), Some(NodeId(1)));
+        assert!(!seeds.dialed(seed, None), "nobody proposed it");
+        seeds.propose(seed, None, Instant::ORIGIN);
+        let changes = [node, None, None, node].map(|answered| seeds.dialed(seed, answered));
+        assert_eq!(changes, [false, true, false, true]);
+    }
+
+    #[test]
+    fn a_full_table_still_reports_a_new_seed() {
+        let seeds = SeedTable::default();
+        for port in 1..=4 * SEEDS_MAX {
+            seeds.propose(address(port), None, Instant::ORIGIN);
+            assert!(seeds.dialed(address(port), None));
+            assert!(seeds.lock().len() <= SEEDS_MAX);
+        }
+    }
+
+    #[test]
+    fn a_failure_ends_with_a_successful_lookup_or_with_the_listing() {
+        let (seeds, host) = (SeedTable::default(), "h.invalid".parse().unwrap());
+        let count = || {
+            seeds
+                .failures(|_, is_unlisted| (!is_unlisted).then_some(()))
+                .len()
+        };
+        let (start, later) = (Instant::ORIGIN, Instant::ORIGIN + UNLISTED_AFTER);
+        seeds.resolved(&host, Some("unknown"), start);
+        seeds.propose(address(1), None, start);
+        seeds.failed(address(1), "silent", |_| false);
+        assert_eq!(count(), 2);
+        seeds.resolved(&host, None, start);
+        assert_eq!(count(), 1);
+        seeds.expire(later);
+        assert_eq!(count(), 0);
+        seeds.propose(address(1), None, later);
+        assert_eq!(count(), 0, "an expired reason does not return");
+    }
+}
