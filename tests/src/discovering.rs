@@ -8,15 +8,10 @@ use crate::fleet::Launch;
 use crate::node::Node;
 use crate::wait::{eventually, throughout};
 
-/// The deadline of a few nodes that start at once.
-pub const TOGETHER: Duration = Duration::from_secs(5);
-/// The deadline of everything that is not timed.
-const PATIENCE: Duration = Duration::from_secs(30);
-
-/// Starts them at once and waits until they are one cluster, [`TOGETHER`] after the last serves.
+/// Starts them at once and waits until they are one cluster.
 pub fn start_at_once(launches: Vec<Launch>) -> Vec<Node> {
     let nodes = Node::start_all(launches.into_iter());
-    Node::wait_until_one_within(&nodes.iter().collect::<Vec<_>>(), TOGETHER);
+    Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
     nodes
 }
 
@@ -32,7 +27,7 @@ pub fn start_and_tell(what: &str, launches: Vec<Launch>) -> Vec<Node> {
 /// Starts one more and waits until all are one cluster.
 pub fn start_another(nodes: &mut Vec<Node>, launch: Launch) {
     nodes.push(launch.start());
-    Node::wait_until_one_within(&nodes.iter().collect::<Vec<_>>(), PATIENCE);
+    Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
 }
 
 /// Starts as many nodes as there are launches at once, round after round, each from nothing: one
@@ -43,7 +38,7 @@ pub fn start_in_rounds(what: &str, rounds: usize, mut launches: impl FnMut() -> 
         let launches = launches();
         let began = Instant::now();
         let nodes = Node::start_all(launches.into_iter());
-        Node::wait_until_one_within(&nodes.iter().collect::<Vec<_>>(), PATIENCE);
+        Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
         times.push(began.elapsed());
     }
     tell(&format!("{what}: from the start until one cluster"), &times);
@@ -73,7 +68,7 @@ pub fn die_and_find_each_other_again(nodes: &mut [Node]) {
         }
         node.restart();
     }
-    Node::wait_until_one_within(&nodes.iter().collect::<Vec<_>>(), PATIENCE);
+    Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
 }
 
 /// The last one leaves, and stays alone for `span` though the others are still to be found; until
@@ -97,13 +92,13 @@ pub fn leave_and_stay_left(nodes: &[Node], strategy: &str, span: Duration) {
     });
     let run = left.convoke(&["cluster", "discovery", "enable"]);
     run.expect_code(0);
-    Node::wait_until_one_within(&nodes.iter().collect::<Vec<_>>(), PATIENCE);
+    Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
 }
 
 /// Each of these clusters is whole by itself, and stays so for `span`.
 pub fn never_meet(clusters: &[Vec<Node>], span: Duration) {
     for cluster in clusters {
-        Node::wait_until_one_within(&cluster.iter().collect::<Vec<_>>(), PATIENCE);
+        Node::wait_until_one(&cluster.iter().collect::<Vec<_>>());
     }
     throughout("the clusters do not meet", span, || {
         for cluster in clusters {
@@ -124,7 +119,7 @@ pub fn never_meet(clusters: &[Vec<Node>], span: Duration) {
 
 /// Waits until the discovery of a node fails, and returns in which words.
 pub fn wait_for_trouble(node: &Node) -> String {
-    eventually("discovery fails", PATIENCE, || {
+    eventually("discovery fails", || {
         let log = node.log();
         let line = log.lines().find(|line| line.contains("discovery failed"));
         line.map(str::to_owned).ok_or(log.clone())

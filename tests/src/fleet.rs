@@ -11,6 +11,7 @@ use crate::block::Block;
 use crate::host::Host;
 use crate::node::Node;
 use crate::program::{Run, binary, run};
+use crate::wait::TIMEOUT;
 
 /// A machine of its own for nodes to run on. Its folder and addresses are free again when the
 /// fleet and all its nodes are dropped.
@@ -209,6 +210,14 @@ impl Launch {
         }
         self.env("CONVOKE_DETECTOR_PROBE_TIMEOUT_MIN", "1s")
             .env("CONVOKE_DETECTOR_PROBE_TIMEOUT_MAX", "1s")
+    }
+
+    /// Sets the suspicion timeout above [`TIMEOUT`], so that silence alone fails no member during a wait.
+    #[must_use]
+    pub fn tolerating_silence(self) -> Self {
+        let timeouts = |count| format!("{}s", (TIMEOUT * count).as_secs());
+        self.env("CONVOKE_DETECTOR_SUSPICION_MIN", timeouts(2))
+            .env("CONVOKE_DETECTOR_SUSPICION_MAX", timeouts(8))
     }
 
     /// With its wall clock off by this much; its monotonic one is right, as on a host with a wrong

@@ -11,7 +11,7 @@
 //! What discovery asks is started by [`server`]; what every strategy is put through is
 //! [`discovering`].
 //!
-//! Nothing here sleeps for luck: [`eventually`] waits for a condition with a deadline, and
+//! Nothing here sleeps for luck: [`eventually`] waits for a condition until [`TIMEOUT`], and
 //! [`throughout`] watches that a condition holds for a while.
 
 mod api;
@@ -45,4 +45,4 @@ pub use network::Network;
 pub use node::Node;
 pub use program::{Run, artifact, run, run_within, without_package_variables};
 pub use status::{Cluster, Down, Event, Member, Status};
-pub use wait::{deadline, eventually, throughout};
+pub use wait::{TIMEOUT, eventually, throughout};

@@ -1,6 +1,5 @@
 //! A running node.
 
-use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Write;
 use std::os::fd::OwnedFd;
@@ -15,11 +14,6 @@ use crate::http;
 use crate::program::{Run, run};
 use crate::status::{Event, Status};
 use crate::wait::eventually;
-
-/// How long anything that is not timed by a test may take.
-const PATIENCE: Duration = Duration::from_secs(20);
-/// Time limit for a log line to appear.
-const LOG_WAIT: Duration = Duration::from_secs(60);
 
 /// A real `convoke start` process. Dropping it kills it; when a test has failed, its output is
 /// printed then.
@@ -88,7 +82,7 @@ impl Node {
 
     fn wait_until_serving(&mut self) {
         let what = format!("{} serves", self.name);
-        eventually(&what, PATIENCE, || {
+        eventually(&what, || {
             assert!(
                 !self.has_ended(),
                 "{} ended at its start:\n{}",
@@ -113,7 +107,7 @@ impl Node {
     /// the log, so a line can appear later than the state that it describes.
     #[track_caller]
     pub fn wait_for_log(&self, words: &[&str]) -> String {
-        eventually(&format!("{} logs {words:?}", self.name), LOG_WAIT, || {
+        eventually(&format!("{} logs {words:?}", self.name), || {
             let log = self.log();
             let has_words = |line: &str| words.iter().all(|word| line.contains(word));
             match log.lines().any(has_words) {
@@ -265,7 +259,7 @@ impl Node {
         let began = Instant::now();
         self.signal(Signal::TERM);
         let what = format!("{} ends after SIGTERM", self.name);
-        let status = eventually(&what, PATIENCE, || {
+        let status = eventually(&what, || {
             self.child
                 .try_wait()
                 .expect("the child is ours")
@@ -281,9 +275,9 @@ impl Node {
 
     /// Waits until its process has ended, and returns its exit code.
     #[track_caller]
-    pub fn wait_until_ended(&mut self, limit: Duration) -> Option<i32> {
+    pub fn wait_until_ended(&mut self) -> Option<i32> {
         let what = format!("{} ends by itself", self.name);
-        let status = eventually(&what, limit, || {
+        let status = eventually(&what, || {
             let ended = self.child.try_wait().expect("the child is ours");
             ended.ok_or_else(|| self.log())
         });
@@ -298,56 +292,45 @@ impl Node {
 
     /// Waits until it shows `target` in this state.
     #[track_caller]
-    pub fn wait_for_state(&self, target: &str, state: &str, limit: Duration) {
-        eventually(
-            &format!("{} shows {target} as {state}", self.name),
-            limit,
-            || {
-                let seen = self.status()?;
-                if seen.state_of(target) == state {
-                    Ok(())
-                } else {
-                    Err(format!("it shows {seen:#?}"))
-                }
-            },
-        );
+    pub fn wait_for_state(&self, target: &str, state: &str) {
+        eventually(&format!("{} shows {target} as {state}", self.name), || {
+            let seen = self.status()?;
+            if seen.state_of(target) == state {
+                Ok(())
+            } else {
+                Err(format!("it shows {seen:#?}"))
+            }
+        });
     }
 
     /// Waits until these nodes, and no others, are one cluster in the eyes of each of them.
     #[track_caller]
     pub fn wait_until_one(nodes: &[&Self]) {
-        Self::wait_until_one_within(nodes, PATIENCE);
+        eventually("the nodes are one cluster", || Self::check_one(nodes));
     }
 
-    /// As [`Node::wait_until_one`], with a limit of time.
-    #[track_caller]
-    pub fn wait_until_one_within(nodes: &[&Self], limit: Duration) {
+    /// The views of these nodes, if each shows exactly all of them alive in the same cluster.
+    pub fn check_one(nodes: &[&Self]) -> Result<Vec<Status>, String> {
         let mut names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
         names.sort_unstable();
-        eventually(&format!("{names:?} are one cluster"), limit, || {
-            let seen = nodes
-                .iter()
-                .map(|node| node.status())
-                .collect::<Result<Vec<_>, _>>()?;
-            let complete = seen.iter().all(|status| status.running_nodes == names);
-            let alive = seen.iter().flat_map(|status| &status.members);
-            let alive =
-                alive.filter(|member| member.state == "alive").count() == names.len() * names.len();
-            let distinct =
-                |of: fn(&Status) -> &String| seen.iter().map(of).collect::<BTreeSet<_>>().len();
-            let one = distinct(|s| &s.cluster.fingerprint) == 1 && distinct(|s| &s.cluster.id) == 1;
-            if complete && alive && one {
-                Ok(())
-            } else {
-                Err(format!("{seen:#?}"))
-            }
-        });
+        let seen = nodes.iter().map(|node| node.status());
+        let seen = seen.collect::<Result<Vec<_>, _>>()?;
+        let is_right = |status: &Status| {
+            status.running_nodes == names
+                && names.iter().all(|name| status.state_of(name) == "alive")
+                && status.cluster.fingerprint == seen[0].cluster.fingerprint
+                && status.cluster.id == seen[0].cluster.id
+        };
+        match seen.iter().all(is_right) {
+            true => Ok(seen),
+            false => Err(format!("expected {names:?}: {seen:#?}")),
+        }
     }
 
     /// Waits until each of these nodes counts all of them as voters. The vote follows the joins.
     pub fn wait_until_voters(nodes: &[Self]) {
         for node in nodes {
-            eventually("all nodes are voters", PATIENCE, || {
+            eventually("all nodes are voters", || {
                 let voting = node.status()?.cluster.voting;
                 (voting.voters == nodes.len())
                     .then_some(())

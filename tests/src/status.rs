@@ -4,8 +4,6 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::long::long;
-
 /// The cluster as one node sees it.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Status {
@@ -131,16 +129,6 @@ pub struct Event {
     pub lasted_ms: Option<i64>,
     /// Of a partition that is healed: into how many groups the network had fallen.
     pub sides: Option<usize>,
-}
-
-impl Cluster {
-    /// Whether the node has quorum exactly when it is on the majority side. Outside a long run, a
-    /// majority node may also report that it withholds quorum because the machine is overloaded.
-    pub fn has_quorum_if(&self, is_majority: bool) -> bool {
-        let reason = self.voting.reason.as_deref();
-        let is_withheld = reason.is_some_and(|reason| reason.contains("are overloaded"));
-        self.quorum == is_majority || (is_majority && is_withheld && !long())
-    }
 }
 
 impl Status {

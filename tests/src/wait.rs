@@ -8,36 +8,25 @@ use crate::long::long;
 const POLL_MIN: Duration = Duration::from_millis(20);
 /// Longest polling interval. Answering status requests costs a node more CPU time than gossip.
 const POLL_MAX: Duration = Duration::from_millis(400);
-/// Shortest deadline while many tests share the machine.
-const DEADLINE_MIN: Duration = Duration::from_secs(40);
-
-/// The time allowed for something that takes at most `limit` on an idle machine: `limit` in a long
-/// run, which starts few tests at once, and at least 40 s otherwise.
-pub fn deadline(limit: Duration) -> Duration {
-    if long() {
-        limit
-    } else {
-        limit.max(DEADLINE_MIN)
-    }
-}
+/// The timeout of every wait. It ends a test that is stuck, and says nothing about speed: the
+/// simulator's scenarios assert latency, in virtual time.
+///
+/// A test that must rule out a timer of the node sets that timer to more than this. The default
+/// `cluster.autoclean` of five minutes is one such timer.
+pub const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Waits until `probe` succeeds, and returns what it found.
 ///
 /// # Panics
-/// When that takes longer than the [`deadline`] for `limit`:
-/// with what was waited for, and why the last try failed.
-pub fn eventually<T>(
-    what: &str,
-    limit: Duration,
-    mut probe: impl FnMut() -> Result<T, String>,
-) -> T {
-    let limit = deadline(limit);
+/// After [`TIMEOUT`], with `what` and the last error of `probe`.
+#[track_caller]
+pub fn eventually<T>(what: &str, mut probe: impl FnMut() -> Result<T, String>) -> T {
     let began = Instant::now();
     loop {
         match probe() {
             Ok(found) => return found,
-            Err(reason) if began.elapsed() >= limit => {
-                panic!("not within {limit:?}: {what}: {reason}")
+            Err(reason) if began.elapsed() >= TIMEOUT => {
+                panic!("timed out after {TIMEOUT:?}: {what}: {reason}")
             }
             Err(_) => std::thread::sleep(poll_interval(began)),
         }

@@ -11,8 +11,6 @@ use tempfile::TempDir;
 use crate::host::Host;
 use crate::wait::eventually;
 
-/// How long it may take to come up.
-const PATIENCE: Duration = Duration::from_secs(20);
 /// A query for the name `up.`, type A: any answer says that somebody serves.
 const QUERY: [u8; 20] =
     *b"\x42\x17\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x02up\x00\x00\x01\x00\x01";
@@ -109,7 +107,7 @@ impl Dnsmasq {
 
     /// From here it can't be asked: it says itself when it has its sockets.
     fn wait_until_started(&mut self) {
-        eventually("dnsmasq starts", PATIENCE, || {
+        eventually("dnsmasq starts", || {
             let log = std::fs::read_to_string(self.folder.path().join("log"));
             let log = log.expect("the folder is readable");
             log.contains("started, version").then_some(()).ok_or(log)
@@ -122,7 +120,7 @@ impl Dnsmasq {
         let timed = socket.set_read_timeout(Some(pause));
         timed.expect("a timeout that is not zero");
         let address = self.address;
-        eventually("dnsmasq serves", PATIENCE, || {
+        eventually("dnsmasq serves", || {
             let child = self.child.as_mut().expect("it was started");
             if let Some(status) = child.try_wait().expect("the child is ours") {
                 let log = std::fs::read_to_string(self.folder.path().join("log"));

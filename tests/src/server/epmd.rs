@@ -4,14 +4,11 @@ use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
 
 use crate::host::Host;
 use crate::program::run;
 use crate::wait::eventually;
 
-/// How long it may take to serve, on the slowest machine.
-const PATIENCE: Duration = Duration::from_secs(20);
 /// Where it is by default.
 pub const DEFAULT_PORT: u16 = 4369;
 
@@ -49,7 +46,7 @@ impl Epmd {
     fn start_at(port: u16, host: Option<Host>) -> Self {
         let child = spawn(port, host.as_ref());
         let epmd = Self { port, host, child };
-        eventually("epmd serves", PATIENCE, || epmd.names().map(drop));
+        eventually("epmd serves", || epmd.names().map(drop));
         epmd
     }
 
@@ -67,7 +64,7 @@ impl Epmd {
     /// Starts it again at the same port.
     pub fn restart(&mut self) {
         self.child = spawn(self.port, self.host.as_ref());
-        eventually("epmd serves again", PATIENCE, || self.names().map(drop));
+        eventually("epmd serves again", || self.names().map(drop));
     }
 
     /// Whom it lists.

@@ -17,8 +17,6 @@ use crate::wait::eventually;
 const FIRST_ADDRESS: u8 = 251;
 const CLIENT_PORT: u16 = 2379;
 const PEER_PORT: u16 = 2380;
-/// Three members elect a leader, on a machine that is busy.
-const PATIENCE: Duration = Duration::from_secs(40);
 
 /// An etcd at addresses of a fleet. It is killed when this is dropped.
 #[derive(Debug)]
@@ -137,6 +135,19 @@ impl Etcd {
             .filter(|line| !line.is_empty())
             .map(str::to_owned)
             .collect()
+    }
+
+    /// Asserts that there are leases, and that each was granted for `ttl`.
+    #[track_caller]
+    pub fn expect_leases_of(&self, ttl: Duration) {
+        let listed = self.ctl(&["lease", "list"]);
+        let leases: Vec<&str> = listed.lines().skip(1).collect();
+        assert!(!leases.is_empty(), "{listed}");
+        for lease in leases {
+            let shown = self.ctl(&["lease", "timetolive", lease]);
+            let granted = format!("granted with TTL({}s)", ttl.as_secs());
+            assert!(shown.contains(&granted), "{shown}");
+        }
     }
 
     /// Does these operations at once: 128 at most, a line each, as `etcdctl txn` reads them.
@@ -265,7 +276,7 @@ impl Etcd {
     }
 
     fn wait_until_serving(&self, n: usize) {
-        eventually(&format!("member {n} of etcd serves"), PATIENCE, || {
+        eventually(&format!("member {n} of etcd serves"), || {
             let health = self.try_ctl(&[self.url(n)], &["endpoint", "health"]);
             if health.code == Some(0) {
                 return Ok(());

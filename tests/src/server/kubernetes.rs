@@ -95,7 +95,7 @@ impl Kubernetes {
              --audit-policy-file=audit.json --audit-log-path=audit.log \
              --enable-priority-and-fairness=false"
         );
-        eventually("kube-apiserver is ready", TIMEOUT, || {
+        eventually("kube-apiserver is ready", || {
             // It exits if a startup hook times out, which can happen on a saturated machine.
             if !self.server.as_mut().is_some_and(Process::is_running) {
                 self.server = Some(self.spawn("kube-apiserver", &flags));
@@ -199,7 +199,7 @@ impl Kubernetes {
     }
 
     fn wait_for_permission(&self, verb: &str, expected: &str) {
-        eventually("the Role takes effect", TIMEOUT, || {
+        eventually("the Role takes effect", || {
             let run = self.try_kubectl(&format!("auth can-i {verb} endpointslices --as={ACCOUNT}"));
             run.stdout
                 .starts_with(expected)

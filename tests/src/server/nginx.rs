@@ -2,15 +2,12 @@
 
 use std::net::SocketAddr;
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 use tempfile::TempDir;
 
 use super::Issued;
 use crate::host::Host;
 use crate::wait::eventually;
-
-const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A real nginx that serves one upstream server under `/convoke/`. Dropping it kills it.
 #[derive(Debug)]
@@ -69,7 +66,7 @@ impl Nginx {
         };
         // It writes this file after it has bound its port.
         let file = |name| nginx.folder.path().join(name);
-        eventually("nginx listens", PATIENCE, || {
+        eventually("nginx listens", || {
             let log = || std::fs::read_to_string(file("log")).unwrap_or_default();
             file("pid").exists().then_some(()).ok_or_else(log)
         });

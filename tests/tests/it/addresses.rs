@@ -1,11 +1,9 @@
 //! Address choice and address changes, on hosts with their own interfaces and hosts files.
 
 use std::fmt::Debug;
-use std::time::Duration;
 
 use convoke_tests::{Fleet, Host, Launch, Network, Node, eventually};
 
-const LIMIT: Duration = Duration::from_secs(60);
 const WILDCARD: &[&str] = &["--listen", "0.0.0.0"];
 const HOSTS: &str = "10.77.0.1 box1\n10.77.0.2 box2\n";
 const MOVED: &str = "10.77.1.1 box1\n10.77.1.2 box2\n";
@@ -40,7 +38,7 @@ fn sysctl(host: &Host, setting: &str) {
 
 #[track_caller]
 fn wait_for<T: Debug>(what: &str, read: impl Fn() -> T, holds: impl Fn(&T) -> bool) {
-    eventually(what, LIMIT, || {
+    eventually(what, || {
         let value = read();
         holds(&value)
             .then_some(())
@@ -170,7 +168,7 @@ fn a_clone_refuses_to_start_and_names_the_original() {
         .run_to_end()
         .expect_code(1)
         .expect_complaint(&["name conflict", "10.77.0.1:4371"]);
-    eventually("the original is ready", LIMIT, || original.ready());
+    eventually("the original is ready", || original.ready());
 }
 
 #[test]
@@ -207,7 +205,7 @@ fn seeds_count_at_addresses_that_they_do_not_advertise() {
     ];
     let nodes = Node::start_all((1..=2).map(|n| network.launch(n).args(&args)));
     for node in &nodes {
-        eventually("the seeds have quorum", LIMIT, || node.ready());
+        eventually("the seeds have quorum", || node.ready());
     }
 }
 

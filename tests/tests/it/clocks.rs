@@ -1,12 +1,9 @@
 //! Hosts whose wall clock is wrong, or is set while the node runs.
 
-use std::time::Duration;
-
 use convoke_tests::{Fleet, Node, eventually};
 use jiff::Timestamp;
 
 const DAY: i64 = 24 * 3600;
-const DEADLINE: Duration = Duration::from_secs(60);
 
 /// The offset that sets a clock to one minute after the start of 1970.
 fn to_1970() -> i64 {
@@ -30,7 +27,7 @@ fn nodes_decades_apart_form_a_cluster_and_rejoin_after_a_correction() {
 
     ahead.terminate();
     ahead.restart_as(|launch| launch.with_clock(0));
-    Node::wait_until_one_within(&[&right, &behind, &ahead], DEADLINE);
+    Node::wait_until_one(&[&right, &behind, &ahead]);
 }
 
 #[test]
@@ -58,14 +55,14 @@ fn displayed_times_follow_the_clock() {
 
     for days in [2, 0] {
         set_clock(days * DAY);
-        eventually("the member list follows the clock", DEADLINE, || {
+        eventually("the member list follows the clock", || {
             let since = node.status()?.members.remove(0).since;
             (days_ahead(&since) == days).then_some(()).ok_or(since)
         });
     }
     let peer = fleet.start(2);
     peer.join(&node.name);
-    let joined = eventually("the join is reported", DEADLINE, || {
+    let joined = eventually("the join is reported", || {
         node.events_of("member_joined", &peer.name)
             .pop()
             .ok_or_else(|| node.log())

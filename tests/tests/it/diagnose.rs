@@ -4,14 +4,12 @@
 mod addresses;
 
 use std::net::{SocketAddr, UdpSocket};
-use std::time::Duration;
 
 use convoke::{Identity, NodeName, Secret};
 use convoke_tests::server::epmd::free_port;
-use convoke_tests::{Fleet, Host, Network, Node, Run, deadline, eventually, run};
+use convoke_tests::{Fleet, Host, Network, Node, Run, eventually, run};
 use serde_json::Value;
 
-const SECONDS_10: Duration = Duration::from_secs(10);
 const STEPS: [&str; 10] = [
     "name",
     "port",
@@ -33,7 +31,6 @@ struct Diagnosis {
 
 impl Diagnosis {
     fn of(run: Run) -> Self {
-        assert!(run.took < deadline(SECONDS_10), "{run:?}");
         let json =
             serde_json::from_str(&run.stdout).unwrap_or_else(|error| panic!("{error}: {run:?}"));
         Self { run, json }
@@ -101,17 +98,13 @@ impl Diagnosis {
 /// Repeats a diagnosis until it is as expected, because a check can time out on a busy machine.
 #[track_caller]
 fn diagnose_until(node: &Node, target: &str, is_expected: impl Fn(&Value) -> bool) -> Diagnosis {
-    eventually(
-        "the diagnosis is as expected",
-        Duration::from_secs(60),
-        || {
-            let diagnosis = Diagnosis::by(node, target);
-            match is_expected(&diagnosis.json) {
-                true => Ok(diagnosis),
-                false => Err(diagnosis.json.to_string()),
-            }
-        },
-    )
+    eventually("the diagnosis is as expected", || {
+        let diagnosis = Diagnosis::by(node, target);
+        match is_expected(&diagnosis.json) {
+            true => Ok(diagnosis),
+            false => Err(diagnosis.json.to_string()),
+        }
+    })
 }
 
 #[track_caller]
@@ -143,7 +136,7 @@ fn what_is_well_is_said_to_be() {
             |json: &Value| json["verdict"] == "member" && json["member"]["state"] == "alive";
         diagnose_until(one, target, is_alive).expect_well("member");
     }
-    eventually("the text names the member's state", SECONDS_10, || {
+    eventually("the text names the member's state", || {
         let text = one.convoke(&["diagnose", &two.name]);
         let is_right = text.code == Some(0) && text.stdout.contains("is a member, alive since");
         is_right.then_some(()).ok_or(format!("{text:?}"))
@@ -180,7 +173,6 @@ fn a_host_where_nothing_listens_refuses_and_a_failed_join_says_the_same() {
     joined
         .expect_code(1)
         .expect_complaint(&["udp", found[0], found[1], fix[0]]);
-    assert!(joined.took < deadline(SECONDS_10), "{joined:?}");
     node.expect_alone();
 }
 
@@ -354,7 +346,6 @@ fn silence_is_told_from_silence() {
         joined
             .expect_code(1)
             .expect_complaint(&["udp", "the host is up", open[0]]);
-        assert!(joined.took < deadline(SECONDS_10), "{joined:?}");
     }
 
     firewall("ip saddr 10.77.0.1 drop");

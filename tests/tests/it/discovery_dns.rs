@@ -16,7 +16,6 @@ use convoke_tests::{Fleet, Launch, Network, eventually, lasting, rounds};
 
 const PORT: u16 = 15_353;
 const NAME: &str = "nodes.fleet.test";
-const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The server of a fleet, at an address that no node has.
 fn server(fleet: &Fleet, lines: &[String]) -> Dnsmasq {
@@ -207,7 +206,7 @@ fn a_run_tells_what_was_found_and_a_server_that_is_not_there_who_was_asked() {
     assert!(run.stdout.contains(&found), "{run:#?}");
     dns.kill();
     let asked = dns.address().to_string();
-    eventually("what was found is used no longer", PATIENCE, || {
+    eventually("what was found is used no longer", || {
         let run = node.convoke(&["cluster", "discovery", "run"]);
         let failed = run.code == Some(1);
         let told = ["no response from the DNS server", &asked]

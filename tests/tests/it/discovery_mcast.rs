@@ -9,11 +9,7 @@ use convoke_tests::discovering::{
     die_and_find_each_other_again, leave_and_stay_left, never_meet, start_and_tell, start_another,
     start_at_once, start_in_rounds,
 };
-use convoke_tests::{
-    Fleet, Launch, Network, Node, deadline, eventually, lasting, rounds, throughout,
-};
-
-const PATIENCE: Duration = Duration::from_secs(30);
+use convoke_tests::{Fleet, Launch, Network, Node, eventually, lasting, rounds, throughout};
 
 /// On the loopback interface, whatever addresses of it the nodes have.
 fn launch(fleet: &Fleet, n: u8) -> Launch {
@@ -156,7 +152,7 @@ fn wrong_clocks_do_not_affect_beacons() {
         .map(|(n, offset)| launch(&fleet, n).with_clock(offset).start());
     for (node, other) in nodes.iter().zip([2, 1]) {
         let found = format!("found: [{}:437{other}]", fleet.address(other));
-        eventually(&found, PATIENCE, || {
+        eventually(&found, || {
             let run = node.convoke(&["cluster", "discovery", "run"]);
             run.stdout.contains(&found).then_some(()).ok_or(run.stdout)
         });
@@ -176,7 +172,7 @@ fn a_node_whose_interface_was_replaced_answers_again() {
     let nodes = start_at_once((1..=2).map(of).collect());
     network.replug(1);
     let address = format!("{}:4371", Network::address(1));
-    eventually("it answers the other one's questions", PATIENCE, || {
+    eventually("it answers the other one's questions", || {
         let run = nodes[1].convoke(&["cluster", "discovery", "run"]);
         let answers = run.stdout.contains(&address);
         answers.then_some(()).ok_or(format!("{run:#?}"))
@@ -235,12 +231,9 @@ fn noise_and_floods_on_the_port_harm_nobody() {
         let stop_noise = SetOnDrop(&over);
         throughout("they serve, and are one cluster", lasting(5, 30), || {
             for node in &nodes {
-                let asked = Instant::now();
                 let seen = node.status()?;
-                if seen.running_nodes.len() != 3
-                    || asked.elapsed() > deadline(Duration::from_secs(2))
-                {
-                    return Err(format!("after {:?}: {seen:#?}", asked.elapsed()));
+                if seen.running_nodes.len() != 3 {
+                    return Err(format!("{seen:#?}"));
                 }
             }
             Ok(())

@@ -6,9 +6,6 @@ use std::time::Duration;
 
 use convoke_tests::{Fleet, Launch, Node, eventually, throughout};
 
-/// The end of patience, on the slowest machine.
-const PATIENCE: Duration = Duration::from_secs(30);
-
 fn file(fleet: &Fleet, n: u8) -> PathBuf {
     fleet.folder().join(format!("convoke{n}.toml"))
 }
@@ -31,7 +28,7 @@ fn reconfigure(fleet: &Fleet, n: u8, node: &Node, autoclean: &str) {
     let taken = |node: &Node| node.log().matches("configuration reloaded").count();
     let before = taken(node);
     node.reload();
-    eventually("it has read the file again", PATIENCE, || {
+    eventually("it has read the file again", || {
         (taken(node) > before)
             .then_some(())
             .ok_or_else(|| node.log())
@@ -60,7 +57,7 @@ fn never_keeps_the_failed_until_a_running_node_is_told_otherwise() {
     }
     victim.kill();
     for node in &nodes {
-        node.wait_for_state(&victim.name, "failed", PATIENCE);
+        node.wait_for_state(&victim.name, "failed");
     }
     throughout("it is kept", Duration::from_secs(6), || {
         nodes.iter().try_for_each(|node| {
@@ -73,7 +70,7 @@ fn never_keeps_the_failed_until_a_running_node_is_told_otherwise() {
         reconfigure(&fleet, n, node, "1s");
     }
     for node in &nodes {
-        node.wait_for_state(&victim.name, "unknown", PATIENCE);
+        node.wait_for_state(&victim.name, "unknown");
         let shown = node.convoke(&["members", "--forgotten"]);
         assert!(shown.stdout.contains(&victim.name), "{shown:#?}");
     }
@@ -91,7 +88,7 @@ fn what_was_forgotten_does_not_come_back_by_a_sleeper_though_all_who_knew_were_r
     sleeper.freeze();
     victim.kill();
     for node in &nodes {
-        node.wait_for_state(&victim.name, "unknown", PATIENCE);
+        node.wait_for_state(&victim.name, "unknown");
     }
     for place in 0..nodes.len() {
         assert_eq!(nodes[place].terminate().0, Some(0));
@@ -99,7 +96,7 @@ fn what_was_forgotten_does_not_come_back_by_a_sleeper_though_all_who_knew_were_r
         Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
     }
     sleeper.thaw();
-    eventually("the sleeper is back", PATIENCE, || {
+    eventually("the sleeper is back", || {
         let seen = nodes[0].status()?;
         let back = seen.state_of(&sleeper.name) == "alive";
         back.then_some(()).ok_or_else(|| format!("{seen:#?}"))
@@ -112,7 +109,7 @@ fn what_was_forgotten_does_not_come_back_by_a_sleeper_though_all_who_knew_were_r
         })
     });
     nodes.push(sleeper);
-    Node::wait_until_one_within(&nodes.iter().collect::<Vec<_>>(), PATIENCE);
+    Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
 }
 
 #[test]
@@ -125,7 +122,7 @@ fn a_fleet_that_is_restarted_whole_does_not_wait_for_those_whom_it_forgot() {
         let mut victim = nodes.pop().expect("more than two are left");
         victim.kill();
         for node in &nodes {
-            node.wait_for_state(&victim.name, "unknown", PATIENCE);
+            node.wait_for_state(&victim.name, "unknown");
         }
         Node::wait_until_voters(&nodes);
     }
@@ -134,7 +131,7 @@ fn a_fleet_that_is_restarted_whole_does_not_wait_for_those_whom_it_forgot() {
     }
     nodes.iter_mut().for_each(Node::restart);
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
-    eventually("they have quorum", PATIENCE, || {
+    eventually("they have quorum", || {
         nodes.iter().try_for_each(|node| {
             let seen = node.status()?;
             let has = seen.cluster.quorum;

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use convoke::file_watch::FileWatch;
 use convoke_tests::discovering::start_at_once;
-use convoke_tests::{Fleet, Launch, eventually, run};
+use convoke_tests::{Fleet, Launch, TIMEOUT, eventually, run};
 
-const DEADLINE: Duration = Duration::from_secs(60);
 const QUIET: Duration = Duration::from_secs(4);
 const LOOKUPS: &str = "convoke_discovery_lookups_total";
 
@@ -31,7 +30,7 @@ fn only_the_protocol_thread_wakes_until_a_seed_is_gone() {
         threads
     };
     for seed in &mut nodes {
-        eventually("the other threads sleep", DEADLINE, || {
+        eventually("the other threads sleep", || {
             let before = wakeups();
             std::thread::sleep(QUIET);
             let after = wakeups();
@@ -41,12 +40,12 @@ fn only_the_protocol_thread_wakes_until_a_seed_is_gone() {
         });
         let before = observer.metric(LOOKUPS).unwrap();
         seed.kill();
-        eventually("discovery resumes", DEADLINE, || {
+        eventually("discovery resumes", || {
             let runs = observer.metric(LOOKUPS)? - before;
             (runs >= 3).then_some(()).ok_or(format!("{runs} runs"))
         });
         seed.restart();
-        observer.wait_for_state(&seed.name, "alive", DEADLINE);
+        observer.wait_for_state(&seed.name, "alive");
     }
 }
 
@@ -60,7 +59,7 @@ async fn a_mount_over_a_watched_file_is_reported() {
         .args(["-t", "tmpfs", "new"])
         .arg(folder.path()))
     .expect_code(0);
-    let reported = tokio::time::timeout(DEADLINE, watch.changed(Duration::MAX)).await;
+    let reported = tokio::time::timeout(TIMEOUT, watch.changed(Duration::MAX)).await;
     run(Command::new("umount").arg(folder.path())).expect_code(0);
     assert!(reported.is_ok());
 }

@@ -1,12 +1,8 @@
 //! A process that is killed on a host that lives: its port refuses, and nobody waits for an answer.
 
 use std::process::Command;
-use std::time::Duration;
 
 use convoke_tests::{Fleet, Host, Node, run};
-
-/// Nobody may find a silent member dead before this, and everybody must find a refused one.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Nodes `1..=n`, all on a host if one is named, in one cluster; silence is given long to refute.
 fn patient_cluster(fleet: &Fleet, n: u8, host: Option<&Host>) -> Vec<Node> {
@@ -15,8 +11,7 @@ fn patient_cluster(fleet: &Fleet, n: u8, host: Option<&Host>) -> Vec<Node> {
             let launch = fleet
                 .launch(n)
                 .env("CONVOKE_DETECTOR_CRASH_HINTS", "false")
-                .env("CONVOKE_DETECTOR_SUSPICION_MIN", "120s")
-                .env("CONVOKE_DETECTOR_SUSPICION_MAX", "480s");
+                .tolerating_silence();
             match host {
                 Some(host) => launch.on(host).start(),
                 None => launch.start(),
@@ -36,7 +31,7 @@ fn expect_refused(mut nodes: Vec<Node>) {
     let mut victim = nodes.pop().expect("a cluster");
     victim.kill();
     for node in &nodes {
-        node.wait_for_state(&victim.name, "failed", PATIENCE);
+        node.wait_for_state(&victim.name, "failed");
         assert!(node.view().cluster.partition.is_none(), "{}", node.name);
         let verdicts = node.events_of("member_failed", &victim.name);
         let refused: Vec<_> = verdicts.iter().map(|event| event.refused).collect();
@@ -76,7 +71,7 @@ fn behind_a_firewall_that_drops_a_killed_process_is_silent() {
     run(&mut host.wrap(&nft)).expect_code(0);
     victim.kill();
     for node in &nodes {
-        node.wait_for_state(&victim.name, "failed", PATIENCE);
+        node.wait_for_state(&victim.name, "failed");
         let verdicts = node.events_of("member_failed", &victim.name);
         let refused: Vec<_> = verdicts.iter().map(|event| event.refused).collect();
         assert_eq!(refused, [Some(false)], "{}: {verdicts:?}", node.name);

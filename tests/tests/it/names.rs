@@ -5,10 +5,6 @@ use std::time::Duration;
 
 use convoke_tests::{Fleet, Launch, Node, eventually, throughout};
 
-/// Finding a node dead, and a join that waits for the dead one's answer, with the tests' machine
-/// under load.
-const TAKEN_OVER: Duration = Duration::from_secs(20);
-
 /// The gossip address of what listens on the fleet's `n`-th address, away from its name's own.
 fn elsewhere(fleet: &Fleet, n: u8) -> String {
     format!("{}:4999", fleet.address(n))
@@ -24,7 +20,7 @@ fn moved(launch: Launch, fleet: &Fleet, n: u8) -> Launch {
 
 #[track_caller]
 fn wait_until_found_at(observers: &[&Node], name: &str, address: &str) {
-    eventually(&format!("{name} is found at {address}"), TAKEN_OVER, || {
+    eventually(&format!("{name} is found at {address}"), || {
         for observer in observers {
             let seen = observer.status()?;
             let member = seen.member(name).filter(|member| member.state == "alive");
@@ -48,7 +44,7 @@ fn wait_until_apart(node: &Node, cluster: &str) {
             Err(format!("{seen:#?}"))
         }
     };
-    eventually(&format!("{} goes on alone", node.name), TAKEN_OVER, alone);
+    eventually(&format!("{} goes on alone", node.name), alone);
     throughout("it stays alone", Duration::from_secs(4), alone);
 }
 
@@ -68,7 +64,7 @@ fn a_name_that_crashed_comes_back_at_a_new_address_with_its_data_directory() {
         members[3].kill();
         if dead {
             for other in &members[..3] {
-                other.wait_for_state(&name, "failed", TAKEN_OVER);
+                other.wait_for_state(&name, "failed");
             }
         }
         members[3].restart_as(|launch| moved(launch, &fleet, host));
@@ -123,7 +119,7 @@ fn an_address_that_another_name_took_over_is_that_name_and_its_former_owner_come
     wait_until_found_at(&all, &members[3].name, &place);
     // What answers there now is not the dead one.
     for member in &members {
-        member.wait_for_state(&former.name, "failed", TAKEN_OVER);
+        member.wait_for_state(&former.name, "failed");
     }
     Node::wait_until_one(&all);
     for member in &members {
@@ -189,7 +185,7 @@ fn a_node_that_was_only_asleep_when_its_name_was_taken_over_gets_it_back() {
     let (name, cluster) = (members[3].name.clone(), members[0].view().cluster.id);
     members[3].freeze();
     for other in &members[..3] {
-        other.wait_for_state(&name, "failed", TAKEN_OVER);
+        other.wait_for_state(&name, "failed");
     }
     let newcomer = fleet.launch(4).at_home_with_secret("elsewhere");
     let newcomer = moved(newcomer, &fleet, 30).start();

@@ -2,13 +2,7 @@
 
 use std::time::Duration;
 
-use convoke_tests::{Fleet, Node, Run, deadline, eventually, throughout};
-
-/// "At once", for what crosses one network: a tenth of what the failure detector takes at least.
-const AT_ONCE: Duration = Duration::from_millis(500);
-const SECONDS_10: Duration = Duration::from_secs(10);
-/// The detector's bound for a silent crash, with the tests' machine under load.
-const DETECTED: Duration = Duration::from_secs(10);
+use convoke_tests::{Fleet, Node, Run, eventually, throughout};
 
 #[track_caller]
 fn expect_lines(run: &Run, first: &str, running: &[&str], stopped: &[&str]) {
@@ -28,8 +22,8 @@ fn expect_lines(run: &Run, first: &str, running: &[&str], stopped: &[&str]) {
 
 /// Waits until none of these knows `name` any more, neither as running nor as stopped.
 #[track_caller]
-fn wait_until_forgotten(nodes: &[&Node], name: &str, limit: Duration) {
-    eventually(&format!("{name} is removed everywhere"), limit, || {
+fn wait_until_forgotten(nodes: &[&Node], name: &str) {
+    eventually(&format!("{name} is removed everywhere"), || {
         for node in nodes {
             let seen = node.status()?;
             if seen
@@ -54,7 +48,6 @@ fn a_joiner_takes_over_the_cluster_of_its_target() {
     assert_ne!(before.cluster.id, members[0].view().cluster.id);
 
     let joined = joiner.join(&members[1].name);
-    assert!(joined.took < deadline(SECONDS_10), "{joined:?}");
     let names: Vec<String> = (1..=4).map(|n| fleet.name(n)).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     expect_lines(&joined, "Join the cluster successfully.", &names, &[]);
@@ -64,7 +57,7 @@ fn a_joiner_takes_over_the_cluster_of_its_target() {
     assert_eq!(after.running_nodes, names);
     assert_eq!(after.cluster.id, members[0].view().cluster.id);
     let all: Vec<&Node> = members.iter().chain([&joiner]).collect();
-    Node::wait_until_one_within(&all, AT_ONCE);
+    Node::wait_until_one(&all);
 }
 
 #[test]
@@ -76,7 +69,7 @@ fn a_joiner_that_is_in_a_cluster_of_several_leaves_it_gracefully_first() {
 
     mover.join(&target.name);
     for left_behind in &old[..2] {
-        left_behind.wait_for_state(&mover.name, "left", AT_ONCE);
+        left_behind.wait_for_state(&mover.name, "left");
         assert_eq!(
             left_behind.events_of("member_failed", &mover.name).len(),
             0,
@@ -100,14 +93,12 @@ fn a_joiner_is_untouched_when_the_target_cannot_be_reached() {
     refused
         .expect_code(1)
         .expect_complaint(&[&format!("{}:4469", fleet.address(99)), "respon"]);
-    assert!(refused.took < deadline(SECONDS_10), "{refused:?}");
     assert!(!refused.stdout.contains("successfully"), "{refused:?}");
 
     let unknown_host = members[1].convoke(&["cluster", "join", "convoke5@no-such-host.invalid"]);
     unknown_host
         .expect_code(1)
         .expect_complaint(&["no-such-host.invalid"]);
-    assert!(unknown_host.took < deadline(SECONDS_10), "{unknown_host:?}");
 
     let after = members[1].view();
     assert_eq!(after.cluster.id, before.cluster.id);
@@ -167,7 +158,7 @@ fn a_name_that_a_live_node_has_is_refused_until_that_node_is_gone() {
 
     members[2].kill();
     let what = "the newcomer takes the place of a node that no longer answers";
-    eventually(what, Duration::from_secs(15), || {
+    eventually(what, || {
         let joined = newcomer.convoke(&["cluster", "join", &members[0].name]);
         if joined.code == Some(0) {
             Ok(())
@@ -183,7 +174,7 @@ fn a_name_that_a_live_node_has_is_refused_until_that_node_is_gone() {
 }
 
 #[test]
-fn a_leaver_is_seen_as_left_at_once_and_goes_on_alone() {
+fn a_leaver_is_seen_as_left_and_goes_on_alone() {
     let fleet = Fleet::new();
     let seed = fleet.name(1);
     let launch = |n| {
@@ -208,7 +199,7 @@ fn a_leaver_is_seen_as_left_at_once_and_goes_on_alone() {
         "it says that discovery is off: {left:?}"
     );
     for other in &nodes[..2] {
-        other.wait_for_state(&nodes[2].name, "left", AT_ONCE);
+        other.wait_for_state(&nodes[2].name, "left");
     }
     nodes[2].expect_alone();
     assert_ne!(
@@ -260,9 +251,9 @@ fn a_running_node_that_is_removed_is_told_and_stays_out() {
         &[],
     );
     let others: Vec<&Node> = members[..3].iter().collect();
-    wait_until_forgotten(&others, &members[3].name, AT_ONCE);
+    wait_until_forgotten(&others, &members[3].name);
 
-    eventually("the removed node is told", AT_ONCE, || {
+    eventually("the removed node is told", || {
         let seen = members[3].status()?;
         let alone = seen.running_nodes.len() == 1 && seen.cluster.id != before.cluster.id;
         if alone {
@@ -294,7 +285,7 @@ fn a_failed_node_that_is_removed_learns_it_when_it_comes_back() {
     let mut dead = members.pop().expect("four members");
     dead.kill();
     for member in &members {
-        member.wait_for_state(&dead.name, "failed", DETECTED);
+        member.wait_for_state(&dead.name, "failed");
     }
     assert_eq!(members[0].view().stopped_nodes, [dead.name.as_str()]);
 
@@ -307,13 +298,12 @@ fn a_failed_node_that_is_removed_learns_it_when_it_comes_back() {
         &[],
     );
     let others: Vec<&Node> = members.iter().collect();
-    wait_until_forgotten(&others, &dead.name, AT_ONCE);
+    wait_until_forgotten(&others, &dead.name);
     let cluster = members[0].view().cluster.id;
 
     dead.restart();
     eventually(
         "the node learns that it was removed, and goes on alone",
-        SECONDS_10,
         || {
             let seen = dead.status()?;
             let alone = seen.running_nodes.len() == 1 && seen.cluster.id != cluster;
@@ -366,18 +356,17 @@ fn sigterm_leaves_gracefully_and_the_next_start_rejoins() {
     let name = members[2].name.clone();
     let before = incarnation(&members[0], &name);
 
-    let (code, took) = members[2].terminate();
+    let (code, _) = members[2].terminate();
     let log = members[2].log();
     assert_eq!(code, Some(0), "{log}");
     assert!(!log.contains("graceful leave timed out"), "{log}");
-    assert!(took < deadline(Duration::from_secs(5)), "{took:?}");
     for other in &members[..2] {
-        other.wait_for_state(&name, "left", AT_ONCE);
+        other.wait_for_state(&name, "left");
         assert_eq!(other.events_of("member_failed", &name).len(), 0);
     }
 
     members[2].restart();
-    Node::wait_until_one_within(&members.iter().collect::<Vec<_>>(), SECONDS_10);
+    Node::wait_until_one(&members.iter().collect::<Vec<_>>());
     assert!(incarnation(&members[0], &name) > before);
 }
 
@@ -414,12 +403,12 @@ fn a_killed_node_is_failed_and_rejoins_by_itself_with_a_higher_incarnation() {
     let cluster = members[0].view().cluster.id;
     members[4].kill();
     for other in &members[..4] {
-        other.wait_for_state(&name, "failed", DETECTED);
+        other.wait_for_state(&name, "failed");
         assert_eq!(other.view().stopped_nodes, [name.as_str()]);
     }
 
     members[4].restart();
-    Node::wait_until_one_within(&members.iter().collect::<Vec<_>>(), SECONDS_10);
+    Node::wait_until_one(&members.iter().collect::<Vec<_>>());
     for member in &members {
         let seen = member.view();
         assert_eq!(seen.cluster.id, cluster);

@@ -9,7 +9,6 @@ use convoke_tests::{Fleet, Network, Node, eventually};
 
 const AGENTS: u8 = 12;
 const STARVATION: Duration = Duration::from_secs(30);
-const PATIENCE: Duration = Duration::from_secs(240);
 /// How long an agent runs before the next one gets the CPU.
 const TIME_SLICE: Duration = Duration::from_millis(100);
 /// The number of probes over which the packets of the whole cluster are counted.
@@ -47,7 +46,7 @@ fn a_cluster_slows_down_on_congested_links_and_recovers() {
     let nodes = network.start_cluster();
     network.congested(|| {
         sleep(STARVATION);
-        eventually("most agents slow down", PATIENCE, || {
+        eventually("most agents slow down", || {
             let is_slowed = |node: &&Node| node.log().contains("overload detected");
             let slowed = nodes.iter().filter(is_slowed).count();
             (slowed * 2 > nodes.len())
@@ -72,9 +71,9 @@ fn a_cluster_recovers_from_bandwidth_starvation() {
 }
 
 fn expect_recovery(nodes: &[Node]) {
-    Node::wait_until_one_within(&nodes.iter().collect::<Vec<_>>(), PATIENCE);
+    Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
     for node in nodes {
-        eventually("the node is ready, at full speed", PATIENCE, || {
+        eventually("the node is ready, at full speed", || {
             node.ready()?;
             let slowdown = metric(node, "convoke_overload_slowdown")?;
             (slowdown == 1.0)
@@ -94,8 +93,8 @@ fn expect_recovery(nodes: &[Node]) {
             total("convoke_sent_packets_total")?,
         ))
     };
-    let mut before = eventually("the metrics are served", PATIENCE, counts);
-    eventually("the cluster sends little but probes", PATIENCE, || {
+    let mut before = eventually("the metrics are served", counts);
+    eventually("the cluster sends little but probes", || {
         let now = counts()?;
         let (probes, packets) = (now.0 - before.0, now.1 - before.1);
         if probes >= PROBES {

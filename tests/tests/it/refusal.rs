@@ -2,12 +2,9 @@
 //! say so in plain words, and neither shows anything of the other.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use convoke::{Identity, NodeName, Secret};
-use convoke_tests::{Fleet, Node, deadline};
-
-const SECONDS_10: Duration = Duration::from_secs(10);
+use convoke_tests::{Fleet, Node};
 
 /// Neither is in the other's view, in any state, and no event ever spoke of it.
 #[track_caller]
@@ -44,7 +41,6 @@ fn another_secret_gets_no_further_than_the_handshake() {
 
     let joined = stranger.convoke(&["cluster", "join", &members[0].name]);
     joined.expect_code(1).expect_complaint(&["secret"]);
-    assert!(joined.took < deadline(SECONDS_10), "{joined:?}");
     stranger.wait_for_log(&["secret", &format!("{}:4371", fleet.address(1))]);
     members[0].wait_for_log(&["secret", &fleet.address(3).to_string()]);
 
@@ -71,7 +67,6 @@ fn another_cluster_name_is_refused_on_both_sides() {
     joined
         .expect_code(1)
         .expect_complaint(&["convoke", "orchestra", "cluster.name"]);
-    assert!(joined.took < deadline(SECONDS_10), "{joined:?}");
     members[0].wait_for_log(&["orchestra", &stranger.name]);
     stranger.wait_for_log(&["orchestra", "\"convoke\""]);
 
@@ -135,7 +130,6 @@ async fn a_target_of_another_version_is_told_in_plain_words() {
     joined
         .expect_code(1)
         .expect_complaint(&["version", &listen.to_string()]);
-    assert!(joined.took < deadline(SECONDS_10), "{joined:?}");
     node.wait_for_log(&["version", &listen.to_string()]);
     assert_eq!(node.view().cluster.id, before.cluster.id);
     node.expect_alone();

@@ -5,17 +5,13 @@ use std::time::Duration;
 
 use convoke_tests::{Fleet, Node, eventually, throughout};
 
-const SECONDS_10: Duration = Duration::from_secs(10);
-/// The detector's bound for a silent crash, with the tests' machine under load.
-const DETECTED: Duration = Duration::from_secs(10);
-
 /// Kills the last of the members, and waits until the others have found it dead.
 #[track_caller]
 fn lose_the_last(members: &mut Vec<Node>) -> Node {
     let mut dead = members.pop().expect("a cluster has members");
     dead.kill();
     for member in members.iter() {
-        member.wait_for_state(&dead.name, "failed", DETECTED);
+        member.wait_for_state(&dead.name, "failed");
     }
     dead
 }
@@ -37,7 +33,7 @@ fn expect_gone(nodes: &[Node], name: &str) {
         }
         Ok(())
     };
-    eventually(&format!("{name} is gone"), SECONDS_10, gone);
+    eventually(&format!("{name} is gone"), gone);
     throughout("it stays out", Duration::from_secs(4), gone);
 }
 
@@ -48,7 +44,7 @@ fn wait_until_apart(node: &Node, cluster: &str) {
         "{} learns that it was removed, and goes on alone",
         node.name
     );
-    eventually(&what, SECONDS_10, || {
+    eventually(&what, || {
         let seen = node.status()?;
         let alone = seen.running_nodes == [node.name.as_str()] && seen.stopped_nodes.is_empty();
         if alone && seen.cluster.id != cluster {
@@ -128,7 +124,7 @@ fn one_that_was_removed_while_it_was_asleep_learns_it_when_it_wakes() {
             .iter()
             .all(|m| m.view().member(&sleeper.name).is_none())
     };
-    eventually("it is removed everywhere", SECONDS_10, || {
+    eventually("it is removed everywhere", || {
         gone().then_some(()).ok_or_else(String::new)
     });
     sleeper.thaw();
@@ -218,17 +214,13 @@ fn a_removal_that_nobody_could_hear_says_so_and_is_told_to_whoever_comes() {
     );
 
     members[1].restart();
-    members[0].wait_for_state(&rest, "alive", SECONDS_10);
+    members[0].wait_for_state(&rest, "alive");
     Node::wait_until_one(&[&members[0], &members[1]]);
-    eventually(
-        "the first one that came has heard of it",
-        SECONDS_10,
-        || {
-            let told = members[1].convoke(&["why", &missing]);
-            let heard = told.stdout.contains("learned of its removal");
-            heard.then_some(()).ok_or_else(|| format!("{told:#?}"))
-        },
-    );
+    eventually("the first one that came has heard of it", || {
+        let told = members[1].convoke(&["why", &missing]);
+        let heard = told.stdout.contains("learned of its removal");
+        heard.then_some(()).ok_or_else(|| format!("{told:#?}"))
+    });
     // The one that was told is gone; the other one knows.
     members[0].kill();
     members[2].restart();
@@ -247,7 +239,7 @@ fn a_removal_and_a_goodbye_right_after_it_reach_the_others_both() {
     remover.convoke(&["cluster", "leave"]).expect_code(0);
     expect_gone(&members, &dead.name);
     for member in &members {
-        member.wait_for_state(&remover.name, "left", SECONDS_10);
+        member.wait_for_state(&remover.name, "left");
     }
     dead.restart();
     wait_until_apart(&dead, &cluster);

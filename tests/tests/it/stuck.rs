@@ -5,15 +5,13 @@ use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::time::Duration;
 
-use convoke_tests::{Fleet, Launch, Node, eventually};
+use convoke_tests::{Fleet, Launch, Node, TIMEOUT, eventually};
 use rustix::process::Signal;
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Starts a node whose stdout and stderr are a full socket, and returns the reading end too.
 fn start_blocked(launch: Launch) -> std::io::Result<(Node, UnixStream)> {
     let (reader, mut writer) = UnixStream::pair()?;
-    reader.set_read_timeout(Some(PATIENCE))?;
+    reader.set_read_timeout(Some(TIMEOUT))?;
     writer.set_nonblocking(true)?;
     while writer.write(b"\n").is_ok() {}
     writer.set_nonblocking(false)?;
@@ -29,10 +27,10 @@ fn a_node_with_blocked_output_stays_a_member_and_exits_gracefully() {
     second.join(&blocked.name);
     second.terminate();
     second.restart();
-    Node::wait_until_one_within(&[&first, &second, &blocked], PATIENCE);
-    eventually("the node is ready", PATIENCE, || blocked.ready());
+    Node::wait_until_one(&[&first, &second, &blocked]);
+    eventually("the node is ready", || blocked.ready());
     assert_eq!(blocked.terminate().0, Some(0));
-    first.wait_for_state(&blocked.name, "left", PATIENCE);
+    first.wait_for_state(&blocked.name, "left");
 }
 
 #[test]
@@ -44,7 +42,7 @@ fn dropped_lines_are_reported_in_the_status_and_in_the_log() {
     let config: String = keys.collect();
     fs::write(fleet.folder().join("convoke.toml"), config).unwrap();
     let is_report = |line: &str| line.contains("log lines: stderr was blocked");
-    eventually("the status reports dropped lines", PATIENCE, || {
+    eventually("the status reports dropped lines", || {
         for _ in 0..200 {
             node.reload();
             // Signals that arrive together count once.
@@ -76,7 +74,7 @@ fn a_second_signal_ends_a_node_whose_main_thread_is_blocked() {
     };
     while send().is_ok() {}
     node.signal(Signal::TERM);
-    eventually("the first signal is handled", PATIENCE, || {
+    eventually("the first signal is handled", || {
         node.log()
             .find("send a second signal")
             .ok_or_else(|| node.log())
@@ -90,11 +88,11 @@ fn commands_fail_while_the_state_file_cannot_be_written() {
     // The removal takes a vote, which needs three of the five disks.
     let mut others = fleet.start_cluster(4);
     let node = fleet.launch(5).args(&["--seed", &fleet.name(1)]).start();
-    Node::wait_until_one_within(&others.iter().chain([&node]).collect::<Vec<_>>(), PATIENCE);
+    Node::wait_until_one(&others.iter().chain([&node]).collect::<Vec<_>>());
     others[2].kill();
     // Not even root can rename a file over a directory.
     let state = node.data_dir().join("state.json");
-    eventually("a directory replaces the state file", PATIENCE, || {
+    eventually("a directory replaces the state file", || {
         fs::remove_file(&state)
             .and_then(|()| fs::create_dir(&state))
             .map_err(|error| error.to_string())

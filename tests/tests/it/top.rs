@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::Duration;
 
 use convoke_tests::{Fleet, Node, eventually, run};
 
@@ -37,7 +36,7 @@ impl Terminal {
 
     /// Waits for `text`, and returns the screen.
     fn shows(&self, text: &str) -> String {
-        eventually(text, Duration::from_secs(60), || {
+        eventually(text, || {
             let screen = run(&mut self.tmux(&["capture-pane", "-p"])).stdout;
             if screen.contains(text) {
                 Ok(screen)

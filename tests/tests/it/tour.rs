@@ -6,8 +6,6 @@ use std::time::Duration;
 use convoke_tests::{Fleet, Host, Node, Run, eventually};
 use serde_json::Value;
 
-const PATIENCE: Duration = Duration::from_secs(20);
-
 fn keys(value: &Value) -> BTreeSet<&str> {
     value
         .as_object()
@@ -54,10 +52,7 @@ fn three_shells_on_one_machine() {
             "convoke1@127.0.0.1",
         ])
         .expect_code(0);
-    Node::wait_until_one_within(
-        &nodes.iter().collect::<Vec<_>>(),
-        Duration::from_millis(100),
-    );
+    Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
 
     let status = json(&fleet.convoke(&[
         "--node",
@@ -158,7 +153,7 @@ fn a_node_starts_with_no_configuration_at_all() {
         .stdout(log.try_clone().expect("a file can be shared"))
         .stderr(log);
     let mut child = Killed(command.spawn().expect("it runs"));
-    let status = eventually("it serves", PATIENCE, || {
+    let status = eventually("it serves", || {
         let status = fleet.convoke(&["cluster", "status", "--json"]);
         if status.code == Some(0) {
             Ok(json(&status))
@@ -265,10 +260,10 @@ fn monitor_prints_events_as_they_happen() {
     };
     let wait_for = |event: &str, node: &str| {
         let what = format!("{event} of {node} is printed");
-        eventually(&what, PATIENCE, || look_for(event, node))
+        eventually(&what, || look_for(event, node))
     };
     // It shows what happens after it has asked: the newcomer comes and goes until it is seen.
-    let joined = eventually("a newcomer is printed", PATIENCE, || {
+    let joined = eventually("a newcomer is printed", || {
         newcomer.join(&nodes[1].name);
         let seen = look_for("member_joined", &newcomer.name);
         if seen.is_err() {

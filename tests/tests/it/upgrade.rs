@@ -17,7 +17,6 @@ use convoke_tests::{
 };
 use serde_json::Value;
 
-const DEADLINE: Duration = Duration::from_secs(60);
 const BUILD_LIMIT: Duration = Duration::from_secs(1800);
 /// Long enough for an unanswered probe to become a failure with the default timers.
 const OBSERVATION: Duration = Duration::from_secs(15);
@@ -35,7 +34,7 @@ fn a_rolling_upgrade_and_rollback_cause_no_false_failure() {
             assert_no_failure(&nodes[n]);
             assert_eq!(nodes[n].terminate().0, Some(0));
             for peer in nodes.iter().filter(|peer| peer.name != nodes[n].name) {
-                peer.wait_for_state(&nodes[n].name, "left", DEADLINE);
+                peer.wait_for_state(&nodes[n].name, "left");
                 assert_eq!(ready(peer), Ok(()));
             }
             // There are no seeds: the node rejoins from the other version's state.json.
@@ -60,14 +59,14 @@ fn a_crashed_node_is_detected_and_returns_as_the_other_version() {
     let (old, new) = (Some(&*released), None);
     let mut nodes = start_cluster(&Fleet::new(), &[old, new, old, new]);
     for (n, binary) in [(0, new), (1, old)] {
-        eventually("the node has stored a peer", DEADLINE, || {
+        eventually("the node has stored a peer", || {
             let state = std::fs::read_to_string(nodes[n].data_dir().join("state.json")).unwrap();
             state.contains(&nodes[2].name).then_some(()).ok_or(state)
         });
         nodes[n].kill();
         for peer in nodes.iter().filter(|peer| peer.name != nodes[n].name) {
-            peer.wait_for_state(&nodes[n].name, "failed", DEADLINE);
-            eventually("the majority is ready", DEADLINE, || ready(peer));
+            peer.wait_for_state(&nodes[n].name, "failed");
+            eventually("the majority is ready", || ready(peer));
         }
         nodes[n].restart_as(|launch| launch.binary(binary));
         wait_until_healthy(&nodes);
@@ -148,8 +147,8 @@ fn ready(node: &Node) -> Result<(), String> {
 }
 
 fn wait_until_healthy(nodes: &[Node]) {
-    Node::wait_until_one_within(&nodes.iter().collect::<Vec<_>>(), DEADLINE);
-    eventually("every node has quorum and is ready", DEADLINE, || {
+    Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
+    eventually("every node has quorum and is ready", || {
         nodes.iter().try_for_each(ready)
     });
 }
@@ -176,7 +175,7 @@ fn assert_rpcs_work(nodes: &[Node]) {
     for node in [&nodes[0], &nodes[nodes.len() - 1]] {
         node.convoke(&["cluster", "status", "--wait-converged"])
             .expect_code(0);
-        eventually("every node answers the Why RPC", DEADLINE, || {
+        eventually("every node answers the Why RPC", || {
             let account = json(&node.convoke(&["why", &nodes[1].name, "--json"]));
             let asked = account["asked"].as_array().expect("a list of nodes");
             let answered = asked.iter().filter(|peer| peer["error"].is_null()).count();

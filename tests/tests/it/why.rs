@@ -1,12 +1,7 @@
 //! `convoke why`: the account of a member's end, asked of a node that need not have seen it itself.
 
-use std::time::Duration;
-
 use convoke_tests::{Fleet, Node, eventually};
 use serde_json::Value;
-
-/// The detector's bound for a silent crash, with the tests' machine under load.
-const DETECTED: Duration = Duration::from_secs(10);
 
 fn account(of: &str, by: &Node) -> Value {
     let run = by.convoke(&["why", of, "--json"]);
@@ -46,11 +41,11 @@ fn a_killed_node_is_accounted_for_from_the_accusation_to_the_verdict() {
     names.sort_unstable();
     dead.kill();
     for member in &members {
-        member.wait_for_state(&dead.name, "failed", DETECTED);
+        member.wait_for_state(&dead.name, "failed");
     }
 
     for asked in &members {
-        let told = eventually("every witness answers", DETECTED, || {
+        let told = eventually("every witness answers", || {
             let told = account(&dead.name, asked);
             match texts(&told["asked"], "error").is_empty() {
                 true => Ok(told),
@@ -86,7 +81,7 @@ fn a_killed_node_is_accounted_for_from_the_accusation_to_the_verdict() {
         "suspected it: no response to datagram and stream probes",
         "declared it failed: suspected by",
     ];
-    eventually("the text has every finding", DETECTED, || {
+    eventually("the text has every finding", || {
         let words = members[0].convoke(&["why", &dead.name]);
         words.expect_code(0);
         assert!(words.stdout.starts_with(&first), "{words:#?}");
@@ -98,7 +93,7 @@ fn a_killed_node_is_accounted_for_from_the_accusation_to_the_verdict() {
     members[1]
         .convoke(&["cluster", "force-leave", &dead.name])
         .expect_code(0);
-    eventually("the others know of the removal", DETECTED, || {
+    eventually("the others know of the removal", || {
         let told = account(&dead.name, &members[0]);
         let removed = of_kind(&told, "removed").len();
         (told["member"].is_null() && removed == members.len())
@@ -120,9 +115,9 @@ fn a_node_that_was_accused_and_lives_says_so_itself() {
     let members = fleet.start_cluster(4);
     let name = &members[3].name;
     members[3].freeze();
-    members[0].wait_for_state(name, "suspect", DETECTED);
+    members[0].wait_for_state(name, "suspect");
     members[3].thaw();
-    eventually("the accused has answered", DETECTED, || {
+    eventually("the accused has answered", || {
         let told = account(name, &members[0]);
         let denied = of_kind(&told, "denied");
         let denied = denied.iter().any(|one| one["node"] == name.as_str());

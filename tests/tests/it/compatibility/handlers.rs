@@ -1,7 +1,5 @@
 //! The variables and the standard input that release 0.1.1 gives a handler.
 
-use std::time::Duration;
-
 use convoke_tests::{Fleet, eventually};
 
 const SCRIPT: &str = r#"
@@ -18,7 +16,7 @@ fn handlers_keep_their_variables_and_input() {
     peer.join(&node.name);
     let (local, sender) = (&node.name, &peer.name);
     let wait_for = |line: String| {
-        eventually(&line, Duration::from_secs(30), || {
+        eventually(&line, || {
             let runs = std::fs::read_to_string(fleet.folder().join("runs")).unwrap_or_default();
             runs.contains(&line).then_some(()).ok_or(runs)
         });

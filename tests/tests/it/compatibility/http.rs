@@ -3,15 +3,13 @@
 
 use std::io::{BufRead, BufReader, Read, Write, read_to_string};
 use std::os::unix::net::UnixStream;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use convoke_tests::{Fleet, Node, eventually};
+use convoke_tests::{Fleet, Node, TIMEOUT, eventually};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::shape;
-
-const DEADLINE: Duration = Duration::from_secs(30);
 
 #[derive(Deserialize)]
 struct Exchange {
@@ -59,9 +57,9 @@ fn replay_session(session: &str) {
     }
     for exchange in serde_json::from_str::<Vec<Exchange>>(&session).expect("valid JSON") {
         // Some fields, such as the round-trip time, are null at first.
-        eventually(&exchange.request, DEADLINE, || replay(&node, &exchange));
+        eventually(&exchange.request, || replay(&node, &exchange));
         if let Some(command) = &exchange.command {
-            eventually(command, DEADLINE, || {
+            eventually(command, || {
                 let run = node.convoke(&command.split(' ').collect::<Vec<_>>());
                 let printed = serde_json::from_str(&run.stdout).map_err(|_| format!("{run:?}"))?;
                 shape::check(&printed, &exchange.response)
@@ -120,7 +118,7 @@ fn check_events(stream: impl BufRead, expected: &Value) -> Result<(), String> {
     for line in stream.lines().map_while(Result::ok) {
         let event = line.strip_prefix("data:").map(str::parse::<Value>);
         events.extend(event.transpose().map_err(|error| error.to_string())?);
-        if shape::check(&json!(events), expected).is_ok() || began.elapsed() > DEADLINE {
+        if shape::check(&json!(events), expected).is_ok() || began.elapsed() > TIMEOUT {
             break;
         }
     }
@@ -134,7 +132,7 @@ fn send(node: &Node, request: &str, header: &str, body: &str) -> UnixStream {
     let socket = node.data_dir().join("control.sock");
     let mut stream = UnixStream::connect(socket).expect("the node is running");
     stream
-        .set_read_timeout(Some(DEADLINE))
+        .set_read_timeout(Some(TIMEOUT))
         .expect("the timeout is not zero");
     stream
         .write_all(text.as_bytes())

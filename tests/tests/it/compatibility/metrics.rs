@@ -3,7 +3,7 @@
 //! Each line of `metrics.txt` has a name, a type, and labels with their values where those are fixed.
 
 use convoke_tests::Fleet;
-use convoke_tests::web::Request;
+use convoke_tests::http::Request;
 
 #[test]
 fn released_metrics_keep_their_names_types_and_labels() {

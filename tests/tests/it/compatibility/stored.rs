@@ -5,7 +5,6 @@
 
 use std::fs;
 use std::process::Command;
-use std::time::Duration;
 
 use convoke_tests::{Fleet, Host, Launch, Node, eventually, run};
 use serde_json::{Value, json};
@@ -33,7 +32,7 @@ fn launch(fleet: &Fleet) -> Launch {
 
 /// Without quorum the node is not ready, and lists only on request what it has.
 fn wait_for_keys(node: &Node, prefix: &str, expected: &Value) {
-    eventually("the keys are listed", Duration::from_secs(60), || {
+    eventually("the keys are listed", || {
         let listed = node.convoke(&["kv", "list", prefix, "--json", "--stale"]);
         let keys: Value = listed.stdout.parse().map_err(|_| format!("{listed:?}"))?;
         assert_eq!(

@@ -8,21 +8,17 @@ use std::os::unix::fs::PermissionsExt;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use convoke_tests::{Fleet, Host, Launch, Node, eventually, throughout};
+use convoke_tests::{Fleet, Host, Launch, Node, TIMEOUT, eventually, throughout};
 
-/// Shorter than the suspicion timeout of [`cluster`].
-const DEADLINE: Duration = Duration::from_secs(60);
 const CONNECTIONS: &str = "convoke_crash_hint_connections";
 const HINTS: &str = "convoke_crash_hints_total";
 
-/// A cluster in which silence alone fails nobody before the deadline.
+/// A cluster in which silence alone fails nobody during a wait.
 fn cluster(launches: impl Iterator<Item = Launch>) -> Vec<Node> {
-    let patient = |launch: Launch| {
-        launch
-            .env("CONVOKE_DETECTOR_SUSPICION_MIN", "120s")
-            .env("CONVOKE_DETECTOR_SUSPICION_MAX", "480s")
-    };
-    let nodes: Vec<Node> = launches.map(patient).map(Launch::start).collect();
+    let nodes: Vec<Node> = launches
+        .map(Launch::tolerating_silence)
+        .map(Launch::start)
+        .collect();
     for node in &nodes[1..] {
         node.join(&nodes[0].name);
     }
@@ -36,7 +32,7 @@ fn gossip(fleet: &Fleet, n: u8) -> SocketAddr {
 
 #[track_caller]
 fn wait_for_metric(nodes: &[Node], name: &str, expected: u64) {
-    eventually(&format!("{name} is {expected}"), DEADLINE, || {
+    eventually(&format!("{name} is {expected}"), || {
         nodes.iter().try_for_each(|node| match node.metric(name)? {
             value if value == expected => Ok(()),
             value => Err(format!("{value} on {}", node.name)),
@@ -61,7 +57,7 @@ fn kill_last(nodes: &mut Vec<Node>) -> String {
     let mut victim = nodes.pop().expect("a cluster");
     victim.kill();
     for node in &*nodes {
-        node.wait_for_state(&victim.name, "failed", DEADLINE);
+        node.wait_for_state(&victim.name, "failed");
         let failures = node.events_of("member_failed", &victim.name);
         let refused: Vec<_> = failures.iter().map(|event| event.refused).collect();
         assert_eq!(refused, [Some(true)], "{}", node.name);
@@ -153,7 +149,7 @@ fn a_proxy_carries_no_hints_and_fails_nobody_when_it_stops() {
     });
     let nodes = cluster(launches);
     let (member, observers) = nodes.split_first().unwrap();
-    eventually("the observers try more than once", DEADLINE, || {
+    eventually("the observers try more than once", || {
         let count = forwarded.load(Ordering::Relaxed);
         (count > observers.len())
             .then_some(())
@@ -201,10 +197,10 @@ fn another_program_on_the_tcp_port_is_sent_nothing() {
     let mut nodes = cluster((1..=2).map(|n| fleet.launch(n)));
     nodes[1].wait_for_log(&["cannot listen for crash hints on TCP"]);
     other.set_nonblocking(true).unwrap();
-    let (mut stream, _) = eventually("the observer connects", DEADLINE, || {
+    let (mut stream, _) = eventually("the observer connects", || {
         other.accept().map_err(|error| error.to_string())
     });
-    stream.set_read_timeout(Some(DEADLINE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     assert_eq!(stream.read(&mut [0]).unwrap(), 0);
     drop(other);
     kill_last(&mut nodes);
@@ -243,7 +239,7 @@ fn handlers_inherit_no_socket() {
     let nodes = cluster([fleet.launch(1).args(&handler), fleet.launch(2)].into_iter());
     wait_for_metric(&nodes, CONNECTIONS, 1);
     nodes[0].convoke(&["event", "list"]).expect_code(0);
-    let open = eventually("the handler has run", DEADLINE, || {
+    let open = eventually("the handler has run", || {
         std::fs::read_to_string(&listed).map_err(|error| error.to_string())
     });
     assert!(

@@ -2,21 +2,18 @@
 
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
-use std::time::Duration;
 
-use convoke_tests::{Fleet, eventually};
+use convoke_tests::{Fleet, TIMEOUT, eventually};
 use rustix::process::Signal;
-
-const PATIENCE: Duration = Duration::from_secs(40);
 
 #[test]
 fn a_node_without_quorum_feeds_the_watchdog_on_an_abstract_socket() {
     let fleet = Fleet::new();
     let name = format!("convoke-notify-{}", fleet.address(1));
     let systemd = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
-    systemd.set_read_timeout(Some(PATIENCE)).unwrap();
+    systemd.set_read_timeout(Some(TIMEOUT)).unwrap();
     let expect = |expected: &str| {
-        eventually(expected, PATIENCE, || {
+        eventually(expected, || {
             let mut buffer = [0; 512];
             let length = systemd.recv(&mut buffer).unwrap();
             let message = String::from_utf8_lossy(&buffer[..length]).into_owned();
@@ -35,5 +32,5 @@ fn a_node_without_quorum_feeds_the_watchdog_on_an_abstract_socket() {
     }
     node.signal(Signal::TERM);
     expect("STOPPING=1\n");
-    assert_eq!(node.wait_until_ended(PATIENCE), Some(0));
+    assert_eq!(node.wait_until_ended(), Some(0));
 }

@@ -4,7 +4,6 @@
 
 use std::fs;
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
 
 use convoke_tests::{Fleet, Network, Node, curl, eventually};
 use k8s_openapi::api::core::v1::{Container, Probe};
@@ -12,7 +11,6 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::{configuration, environment, node, read};
 
-const PATIENCE: Duration = Duration::from_secs(60);
 /// The host from which probes are sent.
 const KUBELET: u8 = 4;
 
@@ -109,14 +107,14 @@ impl Pods {
 
     fn wait_until_ready(&self, pods: &[u8]) {
         for &n in pods {
-            eventually("the pod is ready", PATIENCE, || {
+            eventually("the pod is ready", || {
                 self.probe(n, &self.container.readiness_probe)
             });
         }
     }
 
     fn wait_until_live_without_quorum(&self, n: u8) {
-        eventually("the pod is live but not ready", PATIENCE, || {
+        eventually("the pod is live but not ready", || {
             self.probe(n, &self.container.startup_probe)?;
             self.probe(n, &self.container.liveness_probe)?;
             match self.probe(n, &self.container.readiness_probe) {

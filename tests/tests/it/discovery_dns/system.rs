@@ -7,7 +7,7 @@ use std::time::Duration;
 use convoke_tests::server::Dnsmasq;
 use convoke_tests::{Fleet, Node, eventually, run};
 
-use super::{NAME, PATIENCE, addresses, server};
+use super::{NAME, addresses, server};
 
 /// Serves the answers of `upstream` on port 53, each after a delay.
 fn relay(at: Ipv4Addr, upstream: SocketAddr, delay: Duration) {
@@ -51,7 +51,7 @@ fn process_id(fleet: &Fleet) -> u64 {
         let text = std::fs::read(entry.path()).ok()?;
         serde_json::from_slice::<serde_json::Value>(&text).ok()?["pid"].as_u64()
     };
-    eventually("the node is registered", PATIENCE, || {
+    eventually("the node is registered", || {
         let entries = fleet.folder().join("run/convoke").read_dir();
         let found = entries.into_iter().flatten().flatten().find_map(pid);
         found.ok_or("no entry".into())
@@ -59,7 +59,7 @@ fn process_id(fleet: &Fleet) -> u64 {
 }
 
 fn expect_found(node: &Node, seeds: &str, case: &str) {
-    eventually(case, PATIENCE, || {
+    eventually(case, || {
         let run = node.convoke(&["cluster", "discovery", "run"]);
         run.stdout
             .contains(&format!("found: [{seeds}]"))

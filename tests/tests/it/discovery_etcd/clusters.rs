@@ -1,16 +1,14 @@
 //! Fleets of real nodes that find each other by etcd.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use convoke_tests::discovering::{
     die_and_find_each_other_again, leave_and_stay_left, never_meet, start_and_tell, start_another,
     start_at_once, start_in_rounds, stay_whole,
 };
 use convoke_tests::server::Etcd;
-use convoke_tests::{Fleet, Launch, Node, deadline, eventually, lasting, rounds};
+use convoke_tests::{Fleet, Launch, Node, eventually, lasting, rounds};
 
-/// How long anything that is not timed by a test may take.
-const PATIENCE: Duration = Duration::from_secs(30);
 const TTL: Duration = Duration::from_secs(3);
 
 /// Finds others by etcd, and asks it every second beside what it is told.
@@ -40,7 +38,7 @@ fn five_that_start_at_once_are_one_and_need_etcd_only_to_find_a_sixth() {
     let mut nodes = start_and_tell("five with etcd", launches(&etcd, &fleet, 1..=5));
     let mut keys: Vec<String> = nodes.iter().map(|node| key(&node.name)).collect();
     keys.sort_unstable();
-    eventually("all are written down", PATIENCE, || match etcd.keys("") {
+    eventually("all are written down", || match etcd.keys("") {
         found if found == keys => Ok(()),
         found => Err(format!("{found:?}")),
     });
@@ -58,7 +56,7 @@ fn five_that_start_at_once_are_one_and_need_etcd_only_to_find_a_sixth() {
     // Comes up without etcd too, and waits for it.
     nodes.push(by(&etcd, fleet.launch(6)).start());
     nodes[5].expect_alone();
-    eventually("the status tells why", PATIENCE, || {
+    eventually("the status tells why", || {
         let status = nodes[5].convoke(&["cluster", "status"]);
         match status.stdout.contains("cannot connect") {
             true => Ok(()),
@@ -66,7 +64,7 @@ fn five_that_start_at_once_are_one_and_need_etcd_only_to_find_a_sixth() {
         }
     });
     etcd.start_again(0);
-    Node::wait_until_one_within(&nodes.iter().collect::<Vec<_>>(), PATIENCE);
+    Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
     let told = nodes[0].log().matches("discovery failed").count();
     assert!(told <= 2, "told once, not at every try: {}", nodes[0].log());
 }
@@ -136,7 +134,7 @@ fn who_leaves_stays_left_and_is_written_down_no_more_until_discovery_is_enabled(
     let patient = |n| by(&etcd, fleet.launch(n)).env("CONVOKE_CLUSTER_ETCD_NODE_TTL", "5m");
     let nodes = start_at_once((1..=3).map(patient).collect());
     let all_written = || {
-        eventually("all are written down", PATIENCE, || {
+        eventually("all are written down", || {
             let keys = etcd.keys("");
             (keys.len() == 3).then_some(()).ok_or(format!("{keys:?}"))
         });
@@ -144,7 +142,7 @@ fn who_leaves_stays_left_and_is_written_down_no_more_until_discovery_is_enabled(
     all_written();
     std::thread::scope(|scope| {
         let gone = scope.spawn(|| {
-            eventually("its key is gone", PATIENCE, || {
+            eventually("its key is gone", || {
                 let keys = etcd.keys(&key(&nodes[2].name));
                 keys.is_empty().then_some(()).ok_or(format!("{keys:?}"))
             });
@@ -160,11 +158,9 @@ fn who_ends_gracefully_is_written_down_no_more_and_who_is_killed_for_as_long_as_
     let fleet = Fleet::new();
     let etcd = Etcd::start(&fleet);
     let mut nodes = start_at_once(launches(&etcd, &fleet, 1..=3));
-    eventually("all are written down", PATIENCE, || {
-        match etcd.keys("").len() {
-            3 => Ok(()),
-            other => Err(format!("{other}")),
-        }
+    eventually("all are written down", || match etcd.keys("").len() {
+        3 => Ok(()),
+        other => Err(format!("{other}")),
     });
     let (code, _) = nodes[1].terminate();
     assert_eq!(code, Some(0));
@@ -173,20 +169,12 @@ fn who_ends_gracefully_is_written_down_no_more_and_who_is_killed_for_as_long_as_
         [""; 0],
         "gone when the process is"
     );
+    etcd.expect_leases_of(TTL);
     nodes[2].kill();
-    let killed = Instant::now();
-    eventually("its lease runs out", PATIENCE, || {
-        match etcd.keys("").len() {
-            1 => Ok(()),
-            other => Err(format!("{other}")),
-        }
+    eventually("its lease runs out", || match etcd.keys("").len() {
+        1 => Ok(()),
+        other => Err(format!("{other}")),
     });
-    // It was kept alive up to a third of its time before; etcd looks twice a second.
-    assert!(
-        killed.elapsed() < deadline(TTL * 3),
-        "{:?}",
-        killed.elapsed()
-    );
 }
 
 #[test]
@@ -212,7 +200,7 @@ fn over_tls_with_a_user_it_works_as_configured_and_says_what_is_wrong() {
     };
     start_at_once(vec![configured(1, "a word"), configured(2, "a word")]);
     let wrong = configured(3, "another word").start();
-    eventually("the status tells what is wrong", PATIENCE, || {
+    eventually("the status tells what is wrong", || {
         let status = wrong.convoke(&["cluster", "status"]);
         match status
             .stdout

@@ -10,11 +10,9 @@ use std::time::{Duration, Instant};
 use convoke_discovery::etcd::{ClientFiles, Credentials, Etcd as Found, EtcdOptions, TlsFiles};
 use convoke_discovery::{Me, Seed, Strategy};
 use convoke_tests::server::{Authority, Etcd, Issued};
-use convoke_tests::{Fleet, deadline};
+use convoke_tests::{Fleet, TIMEOUT};
 use tokio::time::{sleep, timeout};
 
-/// How long anything that is not timed by a test may take.
-const PATIENCE: Duration = Duration::from_secs(20);
 const TTL: Duration = Duration::from_secs(3);
 
 fn me(node: u8) -> Me {
@@ -90,7 +88,7 @@ async fn until_keys(etcd: &Etcd, expected: &[String]) -> Duration {
         if keys == expected {
             return began.elapsed();
         }
-        assert!(began.elapsed() < PATIENCE, "{keys:?}, not {expected:?}");
+        assert!(began.elapsed() < TIMEOUT, "{keys:?}, not {expected:?}");
         sleep(Duration::from_millis(50)).await;
     }
 }
@@ -133,11 +131,12 @@ async fn a_registration_outlives_its_time_to_live_while_its_process_lives_and_no
     register(&two).await;
     sleep(TTL * 3).await;
     assert_eq!(etcd.keys(""), [key(1), key(2)]);
+    etcd.expect_leases_of(TTL);
     // As if its process were killed: nobody keeps the lease alive, nobody revokes it.
     drop(two);
     let took = until_keys(&etcd, &[key(1)]).await;
     // It was kept alive up to a third of its time before; etcd looks twice a second.
-    assert!(took > TTL / 6 && took < deadline(TTL * 3), "{took:?}");
+    assert!(took > TTL / 6, "{took:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -204,11 +203,11 @@ async fn a_newcomer_is_news_and_the_own_registration_is_none() {
     quiet.expect_err("the own registration is no news");
     // What happens while nobody listens is told to who listens next.
     register(&two).await;
-    timeout(PATIENCE, one.changed())
+    timeout(TIMEOUT, one.changed())
         .await
         .expect("a newcomer is news");
     assert_eq!(found(&one).await, [seed(1), seed(2)]);
-    let (waited, ()) = tokio::join!(timeout(PATIENCE, one.changed()), async {
+    let (waited, ()) = tokio::join!(timeout(TIMEOUT, one.changed()), async {
         two.withdraw().await.expect("etcd takes it back");
     });
     waited.expect("who goes is news");
@@ -228,7 +227,7 @@ async fn news_that_etcd_has_thrown_away_cause_a_new_list() {
     let status = etcd.ctl(&["get", "elsewhere", "-w", "json"]);
     let status: serde_json::Value = serde_json::from_str(&status).expect("etcdctl prints JSON");
     etcd.ctl(&["compaction", &status["header"]["revision"].to_string()]);
-    timeout(PATIENCE, one.changed())
+    timeout(TIMEOUT, one.changed())
         .await
         .expect("a list is needed");
     found(&one).await;
@@ -245,7 +244,7 @@ async fn who_is_deleted_by_hand_is_written_down_again() {
     register(&one).await;
     found(&one).await;
     etcd.ctl(&["del", &key(1)]);
-    timeout(PATIENCE, one.changed()).await.expect("it is news");
+    timeout(TIMEOUT, one.changed()).await.expect("it is news");
     assert_eq!(found(&one).await, []);
     register(&one).await;
     assert_eq!(found(&one).await, [seed(1)]);
@@ -263,7 +262,7 @@ async fn a_lease_that_etcd_lost_is_news_and_is_replaced() {
     let leases = etcd.ctl(&["lease", "list"]);
     let lease = leases.lines().nth(1).expect("there is one");
     etcd.ctl(&["lease", "revoke", lease]);
-    timeout(PATIENCE, one.changed())
+    timeout(TIMEOUT, one.changed())
         .await
         .expect("the loss is news");
     register(&one).await;
@@ -272,7 +271,7 @@ async fn a_lease_that_etcd_lost_is_news_and_is_replaced() {
     etcd.kill(0);
     one.discover().await.expect_err("etcd is down");
     etcd.start_afresh(0);
-    timeout(PATIENCE, one.changed())
+    timeout(TIMEOUT, one.changed())
         .await
         .expect("the loss is news");
     register(&one).await;

@@ -6,7 +6,7 @@ use convoke_tests::discovering::{leave_and_stay_left, stay_whole};
 use convoke_tests::server::{Dnsmasq, Kubernetes, Pod};
 use convoke_tests::{Launch, Network, Node, lasting};
 
-use super::{TIMEOUT, expect_status, expect_text};
+use super::{expect_status, expect_text};
 
 const CONTROL_PLANE: u8 = 4;
 
@@ -63,7 +63,7 @@ fn publish(api: &Kubernetes, hosts: [u8; 3]) {
 }
 
 fn wait_until_one(nodes: &[Node]) {
-    Node::wait_until_one_within(&Vec::from_iter(nodes), TIMEOUT);
+    Node::wait_until_one(&Vec::from_iter(nodes));
 }
 
 #[test]

@@ -8,7 +8,7 @@ use convoke_discovery::Watch;
 use convoke_tests::{Fleet, eventually};
 use serde_json::{Value, json};
 
-use super::{NEVER, OFTEN, TIMEOUT, discover, expect_error, expect_status, options};
+use super::{NEVER, OFTEN, discover, expect_error, expect_status, options};
 
 fn start(fleet: &Fleet, interval: Duration) -> (TcpListener, Watch) {
     let server = TcpListener::bind((fleet.address(251), 0)).expect("a free port");
@@ -26,7 +26,7 @@ fn start(fleet: &Fleet, interval: Duration) -> (TcpListener, Watch) {
 
 /// The next connection and its request head.
 fn accept(server: &TcpListener) -> (TcpStream, String) {
-    let (stream, _) = eventually("a request", TIMEOUT, || {
+    let (stream, _) = eventually("a request", || {
         server.accept().map_err(|error| error.to_string())
     });
     let lines = BufReader::new(&stream).lines().map_while(Result::ok);
@@ -64,7 +64,7 @@ async fn a_watch_resumes_at_its_bookmark_and_an_unanswered_one_is_replaced() {
         "kind": "EndpointSlice",
         "metadata": {"resourceVersion": "77"},
     });
-    let _unanswered = eventually("a watch is resumed", TIMEOUT, || {
+    let _unanswered = eventually("a watch is resumed", || {
         let (stream, head) = next_watch(&server, "10.1.0.1");
         if head.contains("resourceVersion=77") {
             return Ok(stream);
@@ -74,7 +74,7 @@ async fn a_watch_resumes_at_its_bookmark_and_an_unanswered_one_is_replaced() {
         std::thread::sleep(Duration::from_millis(1500));
         Err(head)
     });
-    eventually("the new pod is found and watched", TIMEOUT, || {
+    eventually("the new pod is found and watched", || {
         next_watch(&server, "10.1.0.2");
         let pass = format!("{:?}", watch.status().last);
         pass.contains("app@10.1.0.2").then_some(()).ok_or(pass)

@@ -46,7 +46,7 @@ fn expect_seeds(watch: &Watch, expected: &[&str]) {
         .map(|seed| seed.parse().expect(seed))
         .collect();
     expected.sort();
-    eventually(&format!("{expected:?}"), TIMEOUT, || {
+    eventually(&format!("{expected:?}"), || {
         match watch.status().last.map(|pass| pass.outcome) {
             Some(Ok(found)) if found.seeds == expected => Ok(()),
             other => Err(format!("{other:?}")),
@@ -66,7 +66,7 @@ fn expect_status(node: &Node, words: &[&str]) {
 }
 
 fn expect_text(words: &[&str], text: impl Fn() -> String) {
-    eventually(&format!("{words:?}"), TIMEOUT, || {
+    eventually(&format!("{words:?}"), || {
         let text = text();
         words
             .iter()

@@ -75,7 +75,7 @@ fn all_pages_are_read(api: &Kubernetes) {
 }
 
 fn count(strategy: &K8s) -> usize {
-    eventually("a list succeeds", TIMEOUT, || {
+    eventually("a list succeeds", || {
         let seeds = Handle::current().block_on(strategy.discover());
         Ok(seeds.map_err(|error| error.to_string())?.len())
     })
@@ -84,7 +84,7 @@ fn count(strategy: &K8s) -> usize {
 fn only_an_explicit_run_lists_beside_the_watch(api: &Kubernetes) {
     let watch = discover(options(api.kubeconfig(), "watched"), OFTEN);
     let (lists, mut n) = (|| api.requests("list", "watched"), 0);
-    eventually("a change arrives without a list", TIMEOUT, || {
+    eventually("a change arrives without a list", || {
         let before = lists();
         n += 1;
         api.set_slices("watched", &[vec![pod(n)]]);
@@ -94,7 +94,7 @@ fn only_an_explicit_run_lists_beside_the_watch(api: &Kubernetes) {
             .ok_or(format!("{} lists", lists()))
     });
     let before = lists();
-    eventually("a run succeeds", TIMEOUT, || {
+    eventually("a run succeeds", || {
         Handle::current()
             .block_on(watch.run_once())
             .map_err(|error| error.to_string())

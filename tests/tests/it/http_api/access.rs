@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-use convoke_tests::web::Request;
+use convoke_tests::http::Request;
 use convoke_tests::{Fleet, run};
 
 use super::contract::Api;

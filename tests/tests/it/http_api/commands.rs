@@ -2,8 +2,6 @@
 
 use convoke_tests::{Fleet, Node};
 
-use super::DEADLINE;
-
 #[test]
 fn health_tells_ready_from_live_and_from_not_running() {
     let fleet = Fleet::new();
@@ -32,8 +30,8 @@ fn stop_leaves_gracefully_and_the_node_rejoins_at_its_next_start() {
     nodes[1].convoke(&["stop"]).expect_code(0);
     assert!(!nodes[1].data_dir().join("control.sock").exists());
     nodes[1].convoke(&["stop"]).expect_code(3);
-    assert_eq!(nodes[1].wait_until_ended(DEADLINE), Some(0));
-    nodes[0].wait_for_state(&nodes[1].name, "left", DEADLINE);
+    assert_eq!(nodes[1].wait_until_ended(), Some(0));
+    nodes[0].wait_for_state(&nodes[1].name, "left");
     nodes[1].restart();
     Node::wait_until_one(&[&nodes[0], &nodes[1]]);
 }

@@ -8,7 +8,7 @@ use std::io::BufRead as _;
 use std::net::SocketAddr;
 
 use convoke_tests::Node;
-use convoke_tests::web::{Request, Response};
+use convoke_tests::http::{Request, Response};
 use serde_json::{Value, json};
 
 pub(super) struct Api {

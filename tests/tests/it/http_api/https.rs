@@ -6,13 +6,13 @@ use std::net::{Ipv4Addr, TcpStream};
 use std::path::Path;
 use std::process::Command;
 
+use convoke_tests::http::Request;
 use convoke_tests::server::{Authority, Issued};
-use convoke_tests::web::Request;
-use convoke_tests::{Fleet, Node, Run, curl, run};
+use convoke_tests::{Fleet, Node, Run, TIMEOUT, curl, run};
 use serde_json::{Value, json};
 
 use super::limits::{CONNECTIONS_MAX, is_open};
-use super::{DEADLINE, wait_for};
+use super::wait_for;
 use crate::security::{read, replace};
 
 const RELOAD_FAILING: &str = "convoke_https_reload_failing";
@@ -78,7 +78,7 @@ fn curl_and_the_commands_use_the_api_over_tls() {
         groups.as_array().unwrap().iter().map(target).collect()
     });
     convoke(&["stop"]).expect_code(0);
-    assert_eq!(node.wait_until_ended(DEADLINE), Some(0));
+    assert_eq!(node.wait_until_ended(), Some(0));
 }
 
 #[test]
@@ -187,7 +187,7 @@ fn stalled_handshakes_block_nobody_count_as_connections_and_end() {
     assert!(stalled.iter().filter(|it| is_open(it)).count() <= CONNECTIONS_MAX);
     for mut stream in &stalled[stalled.len() - beginnings.len()..] {
         stream.set_nonblocking(false).unwrap();
-        stream.set_read_timeout(Some(DEADLINE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         assert_eq!(stream.read(&mut [0]).unwrap(), 0);
     }
 }

@@ -4,12 +4,12 @@ use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
 use std::os::unix::net::UnixStream;
 
-use convoke_tests::Fleet;
-use convoke_tests::web::{Request, exchange};
+use convoke_tests::http::{Request, exchange};
+use convoke_tests::{Fleet, TIMEOUT};
 use rustix::process::{Resource, getrlimit, setrlimit};
 
 use super::contract::Api;
-use super::{DEADLINE, wait_for};
+use super::wait_for;
 
 const BODY_BYTES_MAX: usize = 65_536;
 pub(super) const CONNECTIONS_MAX: usize = 256;
@@ -75,7 +75,7 @@ fn slow_clients_are_disconnected() {
     let mut silent = TcpStream::connect(address).unwrap();
     let (response, _) = exchange(address, &format!("{unfinished}Content-Length: 1\r\n\r\n"));
     assert_eq!(response.status, 408);
-    silent.set_read_timeout(Some(DEADLINE)).unwrap();
+    silent.set_read_timeout(Some(TIMEOUT)).unwrap();
     assert_eq!(silent.read(&mut [0]).unwrap(), 0);
 }
 

@@ -3,7 +3,7 @@
 use std::fs;
 use std::net::TcpListener;
 
-use convoke_tests::web::Request;
+use convoke_tests::http::Request;
 use convoke_tests::{Fleet, Node};
 
 use super::contract::Api;

@@ -3,11 +3,10 @@
 use std::io::{Read as _, Write as _, read_to_string};
 use std::os::unix::net::UnixStream;
 
-use convoke_tests::web::Request;
+use convoke_tests::http::Request;
 use convoke_tests::{Fleet, Node, eventually};
 use serde_json::{Value, json};
 
-use super::DEADLINE;
 use super::contract::{Api, list};
 use super::services::request;
 
@@ -111,7 +110,7 @@ fn unread_listings_hold_little_memory_and_are_closed() {
     let listed = node.convoke(&["kv", "list", "--json"]);
     let entries: Value = listed.expect_code(0).stdout.parse().unwrap();
     assert_eq!(list(&entries).len(), KEYS);
-    eventually("the listings are closed", DEADLINE * 2, || {
+    eventually("the listings are closed", || {
         let closed = node.log().matches("stopped reading").count();
         (closed == 25).then_some(()).ok_or(format!("{closed} are"))
     });

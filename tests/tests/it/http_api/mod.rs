@@ -14,15 +14,12 @@ mod services;
 mod stalled;
 
 use std::fmt::Debug;
-use std::time::Duration;
 
 use convoke_tests::eventually;
 
-const DEADLINE: Duration = Duration::from_secs(60);
-
 #[track_caller]
 fn wait_for<T: Debug + PartialEq>(expected: &T, mut observe: impl FnMut() -> T) {
-    eventually(&format!("{expected:?}"), DEADLINE, || match observe() {
+    eventually(&format!("{expected:?}"), || match observe() {
         found if found == *expected => Ok(()),
         found => Err(format!("found {found:?}")),
     });

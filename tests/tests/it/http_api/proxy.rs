@@ -3,12 +3,11 @@
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 
+use convoke_tests::http::Request;
 use convoke_tests::server::{Authority, Nginx};
-use convoke_tests::web::Request;
 use convoke_tests::{Fleet, Node, run};
 use serde_json::Value;
 
-use super::DEADLINE;
 use super::contract::list;
 use super::https::{issue, text};
 
@@ -122,5 +121,5 @@ fn streams_and_commands_work_with_tls_on_both_sides() {
     }
     assert!(convoke(&["query", "ping"]).contains(&peer.name));
     convoke(&["stop"]);
-    assert_eq!(node.wait_until_ended(DEADLINE), Some(0));
+    assert_eq!(node.wait_until_ended(), Some(0));
 }

@@ -6,7 +6,7 @@ use convoke_tests::{Network, run};
 use serde_json::{Value, json};
 
 use super::contract::list;
-use super::{DEADLINE, wait_for};
+use super::wait_for;
 
 #[test]
 fn another_host_needs_a_token_for_everything_but_the_probes() {
@@ -60,7 +60,7 @@ fn another_host_needs_a_token_for_everything_but_the_probes() {
 
     let file = exposed.data_dir().join("http.token");
     call("", &["stop", "--token-file", file.to_str().unwrap()]).expect_code(0);
-    assert_eq!(exposed.wait_until_ended(DEADLINE), Some(0));
+    assert_eq!(exposed.wait_until_ended(), Some(0));
 }
 
 /// `/v1/targets` as a loopback client on `host` sees it.

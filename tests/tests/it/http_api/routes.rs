@@ -1,11 +1,11 @@
 //! What the routes return.
 
-use convoke_tests::web::Request;
+use convoke_tests::http::Request;
 use convoke_tests::{Fleet, Node};
 use serde_json::{Value, json};
 
 use super::contract::{Api, list};
-use super::{DEADLINE, wait_for};
+use super::wait_for;
 
 #[test]
 fn every_documented_operation_succeeds_and_matches_its_schema() {
@@ -41,7 +41,7 @@ fn every_documented_operation_succeeds_and_matches_its_schema() {
     node.join(&other.name);
     wait_for(&2, || node.view().cluster.voting.voters);
     other.kill();
-    node.wait_for_state(&other.name, "failed", DEADLINE);
+    node.wait_for_state(&other.name, "failed");
     wait_for(&503, || api.send(&Request::get("/readyz")).status);
     api.expect(200, &Request::get("/v1/status"));
     api.expect(
@@ -58,7 +58,7 @@ fn every_documented_operation_succeeds_and_matches_its_schema() {
         assert_eq!(next.json()["event"], event.event);
     }
     api.expect(202, &post("/v1/stop", &Value::Null));
-    assert_eq!(node.wait_until_ended(DEADLINE), Some(0));
+    assert_eq!(node.wait_until_ended(), Some(0));
     let documented = ["get", "post"].iter().flat_map(|method| api.paths(method));
     assert_eq!(api.covered.take(), documented.collect());
 }
@@ -105,7 +105,7 @@ fn members_are_filtered_and_paged() {
         .map(|(n, tag)| fleet.launch(n).args(&["--tag", tag]).start());
     join(&nodes);
     nodes[2].terminate();
-    nodes[0].wait_for_state(&nodes[2].name, "left", DEADLINE);
+    nodes[0].wait_for_state(&nodes[2].name, "left");
     let api = Api::of(&nodes[0]);
     let get = |path: &str| api.expect(200, &Request::get(path));
     let numbers = |members: Value| -> Vec<u8> {

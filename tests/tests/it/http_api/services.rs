@@ -2,7 +2,7 @@
 
 use std::io::BufRead as _;
 
-use convoke_tests::web::Request;
+use convoke_tests::http::Request;
 use convoke_tests::{Fleet, Node};
 use serde_json::{Value, json};
 

@@ -6,7 +6,7 @@ use std::process::Stdio;
 use convoke_tests::{Fleet, Node, Run, eventually};
 use serde_json::json;
 
-use super::{WAIT, write};
+use super::write;
 
 fn import(fleet: &Fleet, node: &Node, content: impl AsRef<[u8]>) -> Run {
     write(fleet, "keys.json", content);
@@ -30,7 +30,7 @@ fn import_stream(fleet: &Fleet, start: &str, repeated: &str) -> (Option<i32>, St
         }
         written
     });
-    eventually("the import ends", WAIT, || {
+    eventually("the import ends", || {
         child
             .try_wait()
             .expect("our child")

@@ -1,6 +1,6 @@
 //! Control characters never reach a terminal or a log, and errors quote little of their input.
 
-use convoke_tests::web::Request;
+use convoke_tests::http::Request;
 use convoke_tests::{Fleet, Node};
 use serde_json::json;
 

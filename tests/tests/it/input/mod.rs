@@ -10,11 +10,7 @@ mod preflight;
 mod secrets;
 mod targets;
 
-use std::time::Duration;
-
 use convoke_tests::{Fleet, Run};
-
-const WAIT: Duration = Duration::from_secs(60);
 
 fn write(fleet: &Fleet, name: &str, content: impl AsRef<[u8]>) {
     std::fs::write(fleet.folder().join(name), content).expect("a writable folder");

@@ -4,8 +4,6 @@ use std::net::Ipv4Addr;
 
 use convoke_tests::{Fleet, Launch, Node, eventually};
 
-use super::WAIT;
-
 /// Node `n` on port 4370. The host `web0N` has an unused address first, then that of node `N`.
 fn launch(fleet: &Fleet, n: u8) -> Launch {
     let entries = (1..=3).map(|host| {
@@ -39,7 +37,7 @@ fn hosts_as_seeds_count_once_for_each_node_that_they_may_stand_for() {
                 .start()
         };
         let first = start(a);
-        eventually(&seeds, WAIT, || match first.ready() {
+        eventually(&seeds, || match first.ready() {
             Err(reason) if reason.contains("met 1, need 2") => Ok(()),
             other => Err(format!("{other:?}")),
         });

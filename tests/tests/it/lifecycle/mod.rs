@@ -9,12 +9,9 @@ mod stopping;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::thread;
-use std::time::Duration;
 
 use convoke_tests::{Api, Launch, Network, Node, eventually};
 use serde_json::Value;
-
-const DEADLINE: Duration = Duration::from_secs(90);
 
 /// Values by key. An owned key is written `KEY (OWNER)`.
 type Keys = BTreeMap<String, String>;
@@ -42,11 +39,11 @@ impl Stop {
             }
             Self::Command => Some(node.convoke_in_background(&["stop", "--timeout", "90s"])),
         };
-        eventually(&format!("{} stops", node.name), DEADLINE, || {
+        eventually(&format!("{} stops", node.name), || {
             peak = node.resident_peak().unwrap_or(peak);
             node.has_ended().then_some(()).ok_or("it runs".into())
         });
-        assert_eq!(node.wait_until_ended(DEADLINE), Some(0), "{}", node.name);
+        assert_eq!(node.wait_until_ended(), Some(0), "{}", node.name);
         if let Some(command) = command {
             let output = command.wait_with_output().expect("the child is ours");
             assert!(output.status.success(), "{output:?}");
@@ -70,15 +67,13 @@ fn form(network: &Network, size: u8, change: impl Fn(u8, Launch) -> Launch) -> V
 
 /// Waits until the nodes are one cluster, and all vote and are ready.
 fn wait_until_settled(nodes: &[Node]) {
-    Node::wait_until_one_within(&Vec::from_iter(nodes), DEADLINE);
+    Node::wait_until_one(&Vec::from_iter(nodes));
     Node::wait_until_voters(nodes);
     nodes.iter().for_each(wait_until_ready);
 }
 
 fn wait_until_ready(node: &Node) {
-    eventually(&format!("{} is ready", node.name), DEADLINE, || {
-        node.ready()
-    });
+    eventually(&format!("{} is ready", node.name), || node.ready());
 }
 
 fn lifecycle(node: &Node) -> Value {
@@ -171,7 +166,7 @@ fn holds(node: &Node, prefix: &str, expected: &Keys) -> Result<(), String> {
 }
 
 fn wait_for_keys(nodes: &[Node], expected: &Keys) {
-    eventually("every node has the keys", DEADLINE, || {
+    eventually("every node has the keys", || {
         nodes.iter().try_for_each(|node| holds(node, "", expected))
     });
 }

@@ -4,7 +4,7 @@ use std::fs;
 
 use convoke_tests::{Cut, Network, Node, eventually};
 
-use super::{DEADLINE, block_rpc, form, send, unblock_rpc};
+use super::{block_rpc, form, send, unblock_rpc};
 
 /// Appends a line to a file in the data directory's parent, which a restart keeps.
 const HANDLER: &str = "query:task=sh -c 'echo ran | tee -a state/convoke/runs'";
@@ -39,7 +39,7 @@ fn a_member_that_restarts_before_its_acknowledgement_arrives_runs_a_query_once()
     send(&nodes[0].api(), "POST /v1/queries/ping?timeout=15s", "");
     block_rpc(&network, 1);
     let query = nodes[0].convoke_in_background(&["query", "task", "--timeout", "15s"]);
-    eventually("the handler has run", DEADLINE, || {
+    eventually("the handler has run", || {
         (runs(&nodes[1]) > 0).then_some(()).ok_or("no run".into())
     });
     nodes[1].kill();

@@ -5,8 +5,8 @@ use std::thread;
 use convoke_tests::{Network, Node, eventually};
 
 use super::{
-    DEADLINE, Keys, Stop, block_rpc, fill, form, holds, launch, lifecycle, unblock_rpc,
-    wait_for_keys, wait_until_ready, wait_until_settled, wipe,
+    Keys, Stop, block_rpc, fill, form, holds, launch, lifecycle, unblock_rpc, wait_for_keys,
+    wait_until_ready, wait_until_settled, wipe,
 };
 
 #[test]
@@ -47,7 +47,7 @@ fn keys_arrive_over_a_narrow_link_and_the_status_shows_progress() {
     network.narrow(2, Some(400));
     let node = launch(&network, 2, 1).start();
     let mut progress = Vec::new();
-    eventually("the node is ready", DEADLINE, || {
+    eventually("the node is ready", || {
         progress.push(lifecycle(&node));
         node.ready()
     });
@@ -82,7 +82,7 @@ fn a_node_that_cannot_fetch_the_keys_says_so_and_denies_none() {
     }
     let stale = nodes[1].convoke(&["kv", "get", "fill/0", "--stale"]);
     stale.expect_code(1).expect_complaint(&["has no value"]);
-    eventually("the keys are reported as out of sync", DEADLINE, || {
+    eventually("the keys are reported as out of sync", || {
         let status = nodes[1].convoke(&["cluster", "status"]).stdout;
         let is_reported = status.contains("UNHEALTHY:   this node's keys have not matched");
         is_reported.then_some(()).ok_or(status)
@@ -120,7 +120,7 @@ fn a_cluster_becomes_ready_when_its_last_holder_has_crashed_and_is_removed() {
     let network = Network::new(3);
     let (mut nodes, _) = beside_an_unreachable_holder(&network, 3);
     nodes[0].kill();
-    nodes[1].wait_for_state(&nodes[0].name, "failed", DEADLINE);
+    nodes[1].wait_for_state(&nodes[0].name, "failed");
     let removed = nodes[1].convoke(&["cluster", "force-leave", &nodes[0].name]);
     removed.expect_code(0);
     expect_ready_and_empty(&nodes[1..]);

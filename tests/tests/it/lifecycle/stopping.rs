@@ -8,8 +8,8 @@ use convoke_tests::{Api, Network, eventually};
 use rustix::process::Signal;
 
 use super::{
-    DEADLINE, Keys, Stop, block_rpc, delivered_or_missed, form, lifecycle, list, none_of, send,
-    unblock_rpc, wait_for_keys, wait_until_settled,
+    Keys, Stop, block_rpc, delivered_or_missed, form, lifecycle, list, none_of, send, unblock_rpc,
+    wait_for_keys, wait_until_settled,
 };
 
 #[test]
@@ -25,7 +25,7 @@ fn what_a_stopping_node_acknowledges_reaches_the_others() {
         let [events, writes] = client.join().unwrap();
         let events = Vec::from_iter(events.iter().map(String::as_str));
         for (node, feed) in nodes.iter().zip(&feeds) {
-            eventually("the events and writes have arrived", DEADLINE, || {
+            eventually("the events and writes have arrived", || {
                 delivered_or_missed(&feed.events(), &nodes[2].name, &events)?;
                 let keys = list(node, "")?;
                 let lost = writes.iter().filter(|key| !keys.contains_key(*key));
@@ -42,7 +42,7 @@ fn what_a_stopping_node_acknowledges_reaches_the_others() {
 fn a_draining_node_refuses_new_work_until_a_member_has_its_writes_and_events() {
     let network = Network::new(2);
     let mut nodes = form(&network, 2, |_, launch| {
-        launch.env("CONVOKE_NODE_DRAIN_TIMEOUT", "80s")
+        launch.env("CONVOKE_NODE_DRAIN_TIMEOUT", "1h")
     });
     let feed = nodes[0].api().follow("/v1/events?filter=user");
     let api = nodes[1].api();
@@ -50,7 +50,7 @@ fn a_draining_node_refuses_new_work_until_a_member_has_its_writes_and_events() {
     send(&api, "PUT /v1/kv/early", "1");
     send(&api, "POST /v1/user-events/early", "1");
     nodes[1].signal(Signal::TERM);
-    eventually("the node drains", DEADLINE, || {
+    eventually("the node drains", || {
         let status = lifecycle(&nodes[1]);
         (status["phase"] == "draining")
             .then_some(())
@@ -70,10 +70,10 @@ fn a_draining_node_refuses_new_work_until_a_member_has_its_writes_and_events() {
     }
 
     unblock_rpc(&network, 1);
-    assert_eq!(nodes[1].wait_until_ended(DEADLINE), Some(0));
+    assert_eq!(nodes[1].wait_until_ended(), Some(0));
     assert!(!nodes[1].log().contains("abandoned"), "{}", nodes[1].log());
     wait_for_keys(&nodes[..1], &Keys::from([("early".into(), "1".into())]));
-    eventually("the event has arrived", DEADLINE, || {
+    eventually("the event has arrived", || {
         delivered_or_missed(&feed.events(), &nodes[1].name, &["1"])
     });
 }

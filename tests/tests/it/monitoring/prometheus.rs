@@ -3,7 +3,6 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
-use std::time::Duration;
 
 use convoke_tests::{Host, Network, curl, eventually};
 use serde_json::Value;
@@ -11,7 +10,6 @@ use serde_json::Value;
 use super::supplied;
 
 const ADDRESS: &str = "127.0.0.1:9090";
-const PATIENCE: Duration = Duration::from_secs(120);
 
 pub(super) struct Prometheus {
     host: Host,
@@ -58,7 +56,7 @@ impl Prometheus {
             format!("http://{ADDRESS}/api/v1/query"),
             format!("query={query}"),
         );
-        eventually(query, PATIENCE, || {
+        eventually(query, || {
             let body = curl(&self.host, &[&url, "--data-urlencode", &form])?;
             let answer: Value = serde_json::from_str(&body).expect("Prometheus answers in JSON");
             let value = answer["data"]["result"][0]["value"][1].as_str();

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use convoke_tests::{Cut, Hosts, Launch, Network, Node, Status, eventually, throughout};
 
-use super::ground::{PATIENCE, names};
+use super::ground::names;
 
 /// Four times the mean time between two attempts at a lost member.
 const HEALS: Duration = Duration::from_secs(20);
@@ -19,7 +19,7 @@ fn check(seen: &Status, side: &Hosts, lost: &Hosts, quorum: bool) -> Result<(), 
     let partition = seen.cluster.partition.as_ref();
     let cut = partition.is_some_and(|found| found.kind == "cut" && found.unreachable == lost);
     let members = seen.running_nodes == own && seen.stopped_nodes == lost;
-    (members && cut && seen.cluster.has_quorum_if(quorum))
+    (members && cut && seen.cluster.quorum == quorum)
         .then_some(())
         .ok_or_else(|| format!("{seen:#?}"))
 }
@@ -37,7 +37,7 @@ fn without_autoheal_sides_wait_for_a_join_and_one_makes_all_one() {
             check(&node.status()?, &sides[side], &sides[1 - side], false)
         })
     };
-    eventually("both sides see the cut", PATIENCE, || apart(&nodes));
+    eventually("both sides see the cut", || apart(&nodes));
     // What was sent to the lost before they were found dead would arrive after all.
     throughout("nothing is under way any more", UNDER_WAY, || apart(&nodes));
     network.mend();
@@ -45,14 +45,12 @@ fn without_autoheal_sides_wait_for_a_join_and_one_makes_all_one() {
     // One that is started anew is back on its own side, and sees what it lacks as the others do.
     nodes[5].kill();
     nodes[5].restart();
-    eventually("the one that was started anew is back", PATIENCE, || {
-        apart(&nodes)
-    });
+    eventually("the one that was started anew is back", || apart(&nodes));
     throughout("they stay apart after that", UNDER_WAY, || apart(&nodes));
     nodes[0].join(&nodes[4].name);
-    Node::wait_until_one_within(&nodes.iter().collect::<Vec<_>>(), PATIENCE);
+    Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
     for node in &nodes {
-        eventually("it tells that the partition is healed", PATIENCE, || {
+        eventually("it tells that the partition is healed", || {
             let mut events = node.events();
             events.retain(|event| event.event == "partition_healed");
             let sides: Vec<_> = events.iter().map(|event| event.sides).collect();
@@ -79,12 +77,12 @@ fn without_autoheal_a_single_node_waits_as_well() {
                 .ok_or_else(|| format!("{seen:#?}"))
         })
     };
-    eventually("both give each other up", PATIENCE, apart);
+    eventually("both give each other up", apart);
     throughout("nothing is under way any more", UNDER_WAY, apart);
     network.mend();
     throughout("they stay apart", HEALS, apart);
     nodes[4].join(&nodes[0].name);
-    Node::wait_until_one_within(&nodes.iter().collect::<Vec<_>>(), PATIENCE);
+    Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
 }
 
 /// Discovery brings a newcomer to one of the sides, and makes them one as little as they do themselves.
@@ -111,7 +109,7 @@ fn without_autoheal_a_newcomer_whom_discovery_leads_to_both_sides_is_on_one() {
             .then_some(())
             .ok_or_else(|| format!("{seen:#?}"))
     };
-    eventually("both sides see the cut", PATIENCE, || two_sides(&nodes));
+    eventually("both sides see the cut", || two_sides(&nodes));
     throughout("nothing is under way any more", UNDER_WAY, || {
         two_sides(&nodes)
     });
@@ -124,7 +122,7 @@ fn without_autoheal_a_newcomer_whom_discovery_leads_to_both_sides_is_on_one() {
             .env("CONVOKE_CLUSTER_DISCOVERY_INTERVAL", "500ms");
         nodes.push(newcomer.start());
         let what = format!("newcomer {n} is on one of the sides");
-        eventually(&what, PATIENCE, || two_sides(&nodes));
+        eventually(&what, || two_sides(&nodes));
     }
     throughout("they stay apart", HEALS, || two_sides(&nodes));
 }
@@ -142,7 +140,7 @@ fn a_side_without_quorum_lets_newcomers_in_who_see_what_it_lacks() {
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
     let (most, few): (Hosts, Hosts) = (1..=3, 4..=5);
     network.cut(&Cut::sides(&[most.clone(), 4..=6]));
-    eventually("both sides see the cut", PATIENCE, || {
+    eventually("both sides see the cut", || {
         let (large, small) = nodes.split_at(3);
         let mut large = large.iter();
         large.try_for_each(|node| check(&node.status()?, &most, &few, true))?;
@@ -153,14 +151,14 @@ fn a_side_without_quorum_lets_newcomers_in_who_see_what_it_lacks() {
     newcomer.join(&nodes[4].name);
     nodes.push(newcomer);
     // Three of six are no majority.
-    eventually("all of them see the same", PATIENCE, || {
+    eventually("all of them see the same", || {
         let mut small = nodes[3..].iter();
         small.try_for_each(|node| check(&node.status()?, &(4..=6), &most, false))
     });
     network.mend();
-    Node::wait_until_one_within(&nodes.iter().collect::<Vec<_>>(), PATIENCE);
+    Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
     // Who reached nobody, or only heard of the others, counts those who answer it.
-    eventually("all have quorum again", PATIENCE, || {
+    eventually("all have quorum again", || {
         nodes.iter().try_for_each(|node| {
             let seen = node.status()?;
             (seen.cluster.quorum && seen.cluster.partition.is_none())
@@ -178,7 +176,7 @@ fn sides_that_removed_each_other_stay_apart_and_a_join_leads_from_one_to_the_oth
     let sides: [Hosts; 2] = [1..=3, 4..=5];
     network.cut(&Cut::sides(&sides));
     let (most, few) = nodes.split_at(3);
-    eventually("both sides see the cut", PATIENCE, || {
+    eventually("both sides see the cut", || {
         let mut most = most.iter();
         most.try_for_each(|node| check(&node.status()?, &sides[0], &sides[1], true))?;
         let mut few = few.iter();
@@ -203,7 +201,7 @@ fn sides_that_removed_each_other_stay_apart_and_a_join_leads_from_one_to_the_oth
     for node in few {
         node.join(&most[0].name);
     }
-    Node::wait_until_one_within(&nodes.iter().collect::<Vec<_>>(), PATIENCE);
+    Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
     for node in most {
         let ended = node.events_of("member_removed", &node.name);
         assert!(ended.is_empty(), "nobody expels {}: {ended:?}", node.name);

@@ -5,13 +5,7 @@ use std::time::{Duration, Instant};
 use convoke_tests::{Cut, Launch, eventually, throughout};
 
 use super::figures;
-use super::ground::{Ground, HEALED, HOSTS, PATIENCE, lasting, rounds};
-
-const AUTOCLEAN: Duration = Duration::from_secs(10);
-/// Whoever failed is forgotten everywhere within this time of its death …
-const FORGOTTEN: Duration = Duration::from_secs(15);
-/// … and a member everywhere within this time of its next start, as a rule.
-const BACK: Duration = Duration::from_secs(3);
+use super::ground::{Ground, HOSTS, lasting, rounds};
 
 /// Kills the last node, waits until all others have forgotten it, and for a while longer. Says how
 /// long they took.
@@ -26,7 +20,7 @@ fn kill_until_forgotten(ground: &mut Ground) -> Duration {
             unknown.then_some(()).ok_or_else(|| format!("{seen:#?}"))
         })
     };
-    eventually("all have forgotten it", PATIENCE + AUTOCLEAN, forgotten);
+    eventually("all have forgotten it", forgotten);
     let took = killed.elapsed();
     let rest = lasting(20, 60).saturating_sub(killed.elapsed());
     throughout("nothing brings it back", rest, forgotten);
@@ -39,10 +33,9 @@ fn return_as(ground: &mut Ground, what: &str, change: impl FnOnce(Launch) -> Lau
     let began = Instant::now();
     victim.restart_as(change);
     let took = ground.wait_until_one(began);
-    figures::expect(
+    figures::tell(
         &format!("back after it was forgotten, {what}: a member everywhere"),
         &[took],
-        BACK,
     );
 }
 
@@ -56,10 +49,9 @@ fn the_forgotten_come_back_with_any_clock() {
         return_as(&mut ground, what, |launch| launch.with_clock(offset));
         expect_offset(&ground, offset);
     }
-    figures::expect_each(
+    figures::tell(
         "autoclean of 10 s: forgotten everywhere, after the crash",
         &took,
-        FORGOTTEN,
     );
     let marks = ground.mark();
     throughout("it stays", Duration::from_secs(10), || {
@@ -81,23 +73,19 @@ fn one_that_was_cut_off_until_it_was_forgotten_comes_back() {
             .network
             .cut(&Cut::sides(&[1..=HOSTS - 1, HOSTS..=HOSTS]));
         for node in others {
-            node.wait_for_state(&lost.name, "unknown", PATIENCE);
+            node.wait_for_state(&lost.name, "unknown");
         }
         ground.network.mend();
         healed.push(ground.wait_until_one(Instant::now()));
     }
-    figures::expect(
-        "cut off until forgotten: one cluster again",
-        &healed,
-        HEALED,
-    );
+    figures::tell("cut off until forgotten: one cluster again", &healed);
 }
 
 /// The last node's clock is off indeed: by the times of its own events.
 fn expect_offset(ground: &Ground, offset_secs: i64) {
     let victim = ground.nodes.last().expect("twelve nodes");
     // It may be a member before whoever follows its events has heard of any.
-    let event = eventually("others joined since its start", PATIENCE, || {
+    let event = eventually("others joined since its start", || {
         victim.events().pop().ok_or_else(|| victim.log())
     });
     let at: jiff::Timestamp = event.at.parse().expect("RFC 3339");

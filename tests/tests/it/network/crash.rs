@@ -1,14 +1,11 @@
 //! Processes that die on hosts that live.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use convoke_tests::{Launch, Network, Status, eventually, throughout};
 
 use super::figures;
-use super::ground::{Ground, Marks, PATIENCE, lasting, long, names, rounds};
-
-/// By when all know of processes that were killed.
-const KNOWN: Duration = Duration::from_secs(2);
+use super::ground::{Ground, Marks, lasting, long, names, rounds};
 
 /// So patient with the silent that, on the slowest machine, only refusals can be what is acted on.
 /// Where figures are wanted: as it ships.
@@ -16,8 +13,7 @@ fn patient(launch: Launch) -> Launch {
     if long() {
         return launch;
     }
-    let launch = launch.env("CONVOKE_DETECTOR_SUSPICION_MIN", "120s");
-    launch.env("CONVOKE_DETECTOR_SUSPICION_MAX", "480s")
+    launch.tolerating_silence()
 }
 
 /// Asserts that the first eight have failed these since, each once, and by the refusal of its port:
@@ -46,11 +42,11 @@ fn four_killed_at_once_are_a_crash_and_no_partition() {
         let (living, dead) = (names(1..=8), names(9..=12));
         let never_a_partition = |seen: &Status| {
             assert!(
-                seen.cluster.partition.is_none() && seen.cluster.has_quorum_if(true),
+                seen.cluster.partition.is_none() && seen.cluster.quorum,
                 "{seen:#?}"
             );
         };
-        eventually("the four are failed everywhere", PATIENCE, || {
+        eventually("the four are failed everywhere", || {
             ground.nodes[..8].iter().try_for_each(|node| {
                 let seen = node.status()?;
                 never_a_partition(&seen);
@@ -73,5 +69,5 @@ fn four_killed_at_once_are_a_crash_and_no_partition() {
         ground.expect_no_partition(&(1..=8), &marks);
         ground.expect_none_failed_among(&(1..=8), &marks);
     }
-    figures::expect("four of twelve killed: known to all", &known, KNOWN);
+    figures::tell("four of twelve killed: known to all", &known);
 }

@@ -6,7 +6,7 @@ use std::time::Instant;
 use convoke_tests::{Node, eventually};
 use serde_json::Value;
 
-use super::ground::{Ground, HOSTS, PATIENCE};
+use super::ground::{Ground, HOSTS};
 use crate::security::{read, replace};
 
 /// The node's working directory, in which it finds `convoke.toml`.
@@ -26,22 +26,17 @@ fn secret(node: &Node) -> String {
 fn roll_out(ground: &Ground, change: impl Fn(&Node, &Path), is_done: impl Fn(&Value) -> bool) {
     for half in ground.nodes.chunks(ground.nodes.len() / 2) {
         half.iter().for_each(|node| change(node, &home(node)));
-        eventually(
-            "every member answers, and these have changed",
-            PATIENCE,
-            || {
-                let listed = ground.nodes[0].convoke(&["credentials", "--json"]).stdout;
-                let members: Vec<Value> =
-                    serde_json::from_str(&listed).map_err(|_| listed.clone())?;
-                let is_right = |member: &Value| {
-                    let has_changed = half.iter().any(|node| member["name"] == node.name);
-                    member["error"].is_null() && (!has_changed || is_done(&member["credentials"]))
-                };
-                (members.len() == ground.nodes.len() && members.iter().all(is_right))
-                    .then_some(())
-                    .ok_or(listed)
-            },
-        );
+        eventually("every member answers, and these have changed", || {
+            let listed = ground.nodes[0].convoke(&["credentials", "--json"]).stdout;
+            let members: Vec<Value> = serde_json::from_str(&listed).map_err(|_| listed.clone())?;
+            let is_right = |member: &Value| {
+                let has_changed = half.iter().any(|node| member["name"] == node.name);
+                member["error"].is_null() && (!has_changed || is_done(&member["credentials"]))
+            };
+            (members.len() == ground.nodes.len() && members.iter().all(is_right))
+                .then_some(())
+                .ok_or(listed)
+        });
     }
 }
 
@@ -64,7 +59,7 @@ fn a_secret_rotation_a_move_to_pki_and_a_ca_rotation_under_loss_fail_nobody() {
     // The last node leads a rotation, and is killed when the first has switched.
     let leader = ground.nodes.last_mut().unwrap();
     let request = leader.convoke_in_background(&["secret", "rotate"]);
-    eventually("a member has switched", PATIENCE, || {
+    eventually("a member has switched", || {
         let text = secret(&ground.nodes[0]);
         (!text.starts_with(&original))
             .then_some(())

@@ -8,13 +8,6 @@ pub(crate) use convoke_tests::{lasting, long};
 
 /// So many hosts there are.
 pub(crate) const HOSTS: u8 = 12;
-/// The end of patience, on the slowest machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(40);
-
-/// After the network's return all are one cluster within this time, as a rule.
-pub(crate) const HEALED: Duration = Duration::from_secs(2);
-/// The nodes of a side come to their verdict within this time of each other.
-pub(crate) const SPREAD: Duration = Duration::from_secs(2);
 
 /// How often a scenario is played.
 pub(crate) fn rounds() -> usize {
@@ -44,26 +37,47 @@ impl Ground {
     pub(crate) fn start_as(change: impl Fn(Launch) -> Launch) -> Self {
         let network = Network::new(HOSTS);
         let nodes = network.start_cluster_as(change);
-        Self { nodes, network }
+        let ground = Self { nodes, network };
+        ground.wait_for_full_speed();
+        ground
     }
 
     pub(crate) fn on(&self, hosts: &Hosts) -> impl Iterator<Item = &Node> {
         hosts.clone().map(|n| &self.nodes[usize::from(n) - 1])
     }
 
-    /// Waits until all are one cluster again, which has quorum and sees no partition, and says how
-    /// long after `since` that was.
+    /// Waits until all are one cluster again, with quorum and no partition, and returns how long after
+    /// `since` that was. Then waits until no node is slowed, as after the start.
     #[track_caller]
     pub(crate) fn wait_until_one(&self, since: Instant) -> Duration {
-        Node::wait_until_one_within(&self.nodes.iter().collect::<Vec<_>>(), PATIENCE);
-        for node in &self.nodes {
-            eventually("no partition stands any more", PATIENCE, || {
-                let seen = node.status()?;
-                let over = seen.cluster.partition.is_none() && seen.cluster.quorum;
-                over.then_some(()).ok_or_else(|| format!("{seen:#?}"))
-            });
+        eventually("the cluster is whole", || self.check_whole());
+        let took = since.elapsed();
+        self.wait_for_full_speed();
+        took
+    }
+
+    /// Checks that all are alive in one cluster, with quorum and no partition.
+    pub(crate) fn check_whole(&self) -> Result<(), String> {
+        let views = Node::check_one(&Vec::from_iter(&self.nodes))?;
+        let is_whole = |seen: &Status| seen.cluster.quorum && seen.cluster.partition.is_none();
+        match views.iter().find(|seen| !is_whole(seen)) {
+            Some(seen) => Err(format!("{seen:#?}")),
+            None => Ok(()),
         }
-        since.elapsed()
+    }
+
+    /// The handshakes of twelve nodes can overload a small machine for a moment, and a slowed node
+    /// withholds quorum in a partition. So a scenario begins only when no node is slowed.
+    #[track_caller]
+    fn wait_for_full_speed(&self) {
+        eventually("no node is slowed", || {
+            self.nodes.iter().try_for_each(|node| {
+                match node.metric("convoke_overload_slowdown")? {
+                    1 => Ok(()),
+                    factor => Err(format!("{} is slowed by {factor}", node.name)),
+                }
+            })
+        });
     }
 
     /// Waits until `check` finds nothing wrong with what each node of each side shows. Says when the
@@ -76,7 +90,7 @@ impl Ground {
         check: impl Fn(&Status, &Hosts) -> Result<(), String>,
     ) -> (Duration, Duration) {
         let mut found: BTreeMap<u8, Duration> = BTreeMap::new();
-        eventually("every node has the right verdict", PATIENCE, || {
+        eventually("every node has the right verdict", || {
             let mut wrong = Ok(());
             for side in sides {
                 for (n, node) in side.clone().zip(self.on(side)) {
@@ -101,7 +115,7 @@ impl Ground {
         (last.unwrap_or_default(), spread.unwrap_or_default())
     }
 
-    /// Watches for so long that `check` finds nothing wrong with what each node of each side shows.
+    /// Asserts `check` on every node of each side for `span`, and at least five seconds.
     #[track_caller]
     pub(crate) fn watch_verdicts(
         &self,
@@ -109,6 +123,7 @@ impl Ground {
         span: Duration,
         check: impl Fn(&Status, &Hosts) -> Result<(), String>,
     ) {
+        let span = span.max(Duration::from_secs(5));
         throughout("the verdicts stand while the cut lasts", span, || {
             sides.iter().try_for_each(|side| {
                 let mut nodes = self.on(side);
@@ -154,9 +169,7 @@ impl Ground {
         for (n, mut events) in self.each_since(marks, hosts) {
             let node = &self.nodes[usize::from(n) - 1];
             node.wait_for_log(&["partition detected"]);
-            let log = node.wait_for_log(&["partition healed"]);
-            // A slowed node withholds quorum on the majority side too.
-            let may_withhold = hosts.len() > lost && !long() && log.contains("overload detected");
+            node.wait_for_log(&["partition healed"]);
             events.retain(|event| event.event.starts_with("partition_"));
             let of = |event: &str| {
                 let event = event.to_owned();
@@ -176,7 +189,7 @@ impl Ground {
                         && detected
                             .share
                             .is_some_and(|found| (found - share).abs() < 0.01)
-                        && (detected.quorum == Some(hosts.len() > lost) || may_withhold)
+                        && detected.quorum == Some(hosts.len() > lost)
                         && began < moment(Some(&detected.at))
                         && (-100..publish_ms_max).contains(&(stood - lasted))
                         && healed.sides == Some(sides)
@@ -193,7 +206,7 @@ impl Ground {
         for side in sides {
             for (n, node) in side.clone().zip(self.on(side)) {
                 let what = format!("no partition stands for {}", node.name);
-                let events = eventually(&what, PATIENCE, || {
+                let events = eventually(&what, || {
                     let mut events = self.since(marks, n);
                     events.retain(|event| event.event.starts_with("partition_"));
                     let last = events.last().map(|event| event.event.as_str());
@@ -224,7 +237,7 @@ impl Ground {
     pub(crate) fn expect_castaway(&self, hosts: &Hosts, marks: &Marks) {
         for n in hosts.clone() {
             let what = format!("{} tells that one was cut off", Network::name(n));
-            eventually(&what, PATIENCE, || {
+            eventually(&what, || {
                 let mut events = self.since(marks, n);
                 events.retain(|event| event.event.starts_with("partition_"));
                 let seen: Vec<_> = events.iter().map(|e| (e.event.as_str(), e.sides)).collect();

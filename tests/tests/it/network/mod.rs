@@ -1,9 +1,8 @@
 //! Twelve hosts on a network that is cut, loses packets and comes back: real processes, real
 //! sockets, real packets that are dropped.
 //!
-//! The tests have deadlines that any machine keeps. What they measure on the way is told as
-//! figures; with `TESTS_LONG=1` everything lasts as long, and is repeated as often, as figures that
-//! mean something take.
+//! These tests assert outcomes and only report times. `TESTS_LONG=1` makes the faults longer and
+//! repeats them. The simulator's `thousand` scenarios assert the latency of the same faults.
 
 mod apart;
 mod autoclean;

@@ -5,14 +5,14 @@ use std::time::Instant;
 use convoke_tests::{Cut, Hosts, Status};
 
 use super::figures;
-use super::ground::{Ground, HEALED, HOSTS, SPREAD, lasting, names, rounds};
+use super::ground::{Ground, HOSTS, lasting, names, rounds};
 
 const LAST: u8 = HOSTS;
 
 /// What the others must show of the last host, which they don't hear or which doesn't hear them.
 fn check_others(seen: &Status) -> Result<(), String> {
     let lost = seen.stopped_nodes == names([LAST]) && seen.running_nodes == names(1..LAST);
-    (lost && seen.cluster.has_quorum_if(true))
+    (lost && seen.cluster.quorum)
         .then_some(())
         .ok_or_else(|| format!("{} shows {seen:#?}", seen.local))
 }
@@ -54,8 +54,8 @@ fn play_single(what: &str, cut: &Cut, kind: &str) {
         ground.expect_castaway(&others, &marks);
     }
     figures::tell(&format!("{what}: the right verdict everywhere"), &noticed);
-    figures::expect_each(&format!("{what}: nodes of a side apart"), &apart, SPREAD);
-    figures::expect(&format!("{what}: one cluster again"), &healed, HEALED);
+    figures::tell(&format!("{what}: nodes of a side apart"), &apart);
+    figures::tell(&format!("{what}: one cluster again"), &healed);
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn play_sides(what: &str, sides: &[Hosts; 2]) {
         let partition = seen.cluster.partition.as_ref();
         let partition = partition.filter(|partition| partition.kind == kind);
         let unreachable = partition.map(|partition| &partition.unreachable);
-        let quorum = seen.cluster.has_quorum_if(own.len() > lost.len());
+        let quorum = seen.cluster.quorum == (own.len() > lost.len());
         let right = members && quorum && unreachable == Some(&lost);
         right.then_some(()).ok_or_else(|| format!("{seen:#?}"))
     };
@@ -112,8 +112,8 @@ fn play_sides(what: &str, sides: &[Hosts; 2]) {
         }
     }
     figures::tell(&format!("{what}: the right verdict everywhere"), &noticed);
-    figures::expect_each(&format!("{what}: nodes of a side apart"), &apart, SPREAD);
-    figures::expect(&format!("{what}: one cluster again"), &healed, HEALED);
+    figures::tell(&format!("{what}: nodes of a side apart"), &apart);
+    figures::tell(&format!("{what}: one cluster again"), &healed);
 }
 
 #[test]

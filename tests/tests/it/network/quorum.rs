@@ -2,7 +2,7 @@
 
 use convoke_tests::{Cut, Hosts, Launch, Network, Node, eventually};
 
-use super::ground::{PATIENCE, start_last_first};
+use super::ground::start_last_first;
 
 /// What the hosts of a half count by, each in its turn: `cluster.quorum` and `cluster.quorum_tie`.
 const RULES: [(&str, &str); 4] = [
@@ -57,7 +57,7 @@ fn each_rule_says_which_side_has_quorum_in_status_events_and_readiness() {
             let side = side.expect("it is on a side");
             has_quorum(rule(host), side.len(), side.contains(&8))
         };
-        eventually("each shows what its rule says", PATIENCE, || {
+        eventually("each shows what its rule says", || {
             (1..=8).try_for_each(|host| {
                 let seen = nodes[usize::from(host) - 1].status()?;
                 let cut = seen.cluster.partition.is_some();
@@ -66,8 +66,8 @@ fn each_rule_says_which_side_has_quorum_in_status_events_and_readiness() {
             })
         });
         network.mend();
-        Node::wait_until_one_within(&nodes.iter().collect::<Vec<_>>(), PATIENCE);
-        eventually("all have quorum again", PATIENCE, || {
+        Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
+        eventually("all have quorum again", || {
             (1..=8).try_for_each(|host| shows(host, true))
         });
         for (host, (node, mark)) in (1..).zip(nodes.iter().zip(marks)) {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use convoke_tests::{Cut, Hosts, Launch, Network, Node, eventually, throughout};
 
-use super::ground::{PATIENCE, start_last_first};
+use super::ground::start_last_first;
 
 const SIDES: [Hosts; 2] = [1..=3, 4..=5];
 /// For so long a side that is restarted while it is cut off can't see the cut; and longer.
@@ -29,8 +29,8 @@ fn count(node: &Node, event: &str) -> usize {
 
 /// Waits until all are one cluster, with quorum, and nobody is down.
 fn wait_until_up(nodes: &[Node]) {
-    Node::wait_until_one_within(&nodes.iter().collect::<Vec<_>>(), PATIENCE);
-    eventually("all are up", PATIENCE, || {
+    Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
+    eventually("all are up", || {
         nodes.iter().try_for_each(|node| {
             let seen = node.status()?;
             let up = seen.cluster.quorum && seen.cluster.down.is_none();
@@ -44,7 +44,7 @@ fn the_smaller_side_is_down_until_the_network_is_whole() {
     let (nodes, network) = start(|launch| launch);
     let (kept, lost) = nodes.split_at(3);
     network.cut(&Cut::sides(&SIDES));
-    eventually("the smaller side is down", PATIENCE, || {
+    eventually("the smaller side is down", || {
         lost.iter().try_for_each(|node| {
             let seen = node.status()?;
             let down = seen.cluster.down.as_ref();
@@ -72,7 +72,7 @@ fn a_side_that_gives_up_can_end_with_a_code_of_its_own_and_comes_back_when_it_is
     let (mut nodes, network) = start(|launch| launch.env("CONVOKE_CLUSTER_ON_DOWN", "exit"));
     network.cut(&Cut::sides(&SIDES));
     for node in &mut nodes[3..] {
-        assert_eq!(node.wait_until_ended(PATIENCE), Some(DOWNED));
+        assert_eq!(node.wait_until_ended(), Some(DOWNED));
         let log = node.log();
         assert!(log.contains("downed by cluster.split_brain"), "{log}");
     }
@@ -81,7 +81,7 @@ fn a_side_that_gives_up_can_end_with_a_code_of_its_own_and_comes_back_when_it_is
     assert!(!nodes[3].view().cluster.quorum, "{:#?}", nodes[3].view());
     for node in &nodes[..3] {
         let seen = node.view();
-        let goes_on = seen.cluster.has_quorum_if(true) && seen.cluster.down.is_none();
+        let goes_on = seen.cluster.quorum && seen.cluster.down.is_none();
         assert!(goes_on && count(node, "downed") == 0, "{seen:#?}");
     }
     network.mend();
@@ -130,7 +130,7 @@ fn each_policy_downs_the_side_that_it_says() {
                 .ok_or_else(|| format!("{}: {seen:#?}", policy(host)))
         })
     };
-    eventually("each has decided by its policy", PATIENCE, right);
+    eventually("each has decided by its policy", right);
     throughout("nobody else does", Duration::from_secs(3), right);
     network.mend();
     wait_until_up(&nodes);
@@ -157,9 +157,9 @@ fn a_side_that_gave_up_is_down_after_a_restart_too() {
             down.then_some(()).ok_or_else(|| format!("{seen:#?}"))
         })
     };
-    eventually("the larger side is down", PATIENCE, || all_down(&nodes));
+    eventually("the larger side is down", || all_down(&nodes));
     // They say so at once, and remember it as soon as their disks allow.
-    eventually("their disks know", PATIENCE, || {
+    eventually("their disks know", || {
         lost.into_iter().try_for_each(|host| {
             let file = nodes[host].data_dir().join("state.json");
             let state = std::fs::read_to_string(file).map_err(|error| error.to_string())?;
@@ -174,7 +174,7 @@ fn a_side_that_gave_up_is_down_after_a_restart_too() {
         nodes[host].restart();
     }
     throughout("it stays down", UNSEEN, || all_down(&nodes));
-    eventually("it sees whom it lacks", PATIENCE, || {
+    eventually("it sees whom it lacks", || {
         lost.into_iter().try_for_each(|host| {
             let seen = nodes[host].status()?;
             let partition = seen.cluster.partition.as_ref();

@@ -3,13 +3,9 @@
 //! `convoke` commands run as printed. The test does the shell's job control, and replaces `sleep`
 //! with the condition that the reader is waiting for. Any other command fails the test.
 
-use std::time::Duration;
-
 use convoke_tests::{Fleet, Host, Node, run};
 
 use super::{read, repository};
-
-const DEADLINE: Duration = Duration::from_secs(30);
 
 #[test]
 fn the_tour_runs_as_printed() {
@@ -68,7 +64,7 @@ impl Shell {
         let name = self.job(job).name.clone();
         self.job(job).kill();
         for peer in self.jobs.iter().filter(|peer| peer.name != name) {
-            peer.wait_for_state(&name, "failed", DEADLINE);
+            peer.wait_for_state(&name, "failed");
         }
     }
 

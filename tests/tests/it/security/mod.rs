@@ -9,12 +9,9 @@ mod systemd;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::time::Duration;
 
 use convoke_tests::{Fleet, Launch, Node, Run, eventually, run};
 use serde_json::Value;
-
-const DEADLINE: Duration = Duration::from_secs(60);
 
 /// What a node says that it presents and accepts.
 pub(crate) fn credentials(node: &Node) -> Value {
@@ -28,7 +25,7 @@ pub(crate) fn credentials(node: &Node) -> Value {
 
 #[track_caller]
 pub(crate) fn wait_for_credentials(node: &Node, holds: impl Fn(&Value) -> bool) {
-    eventually("the credentials have changed", DEADLINE, || {
+    eventually("the credentials have changed", || {
         let found = credentials(node);
         holds(&found)
             .then_some(())
@@ -37,7 +34,7 @@ pub(crate) fn wait_for_credentials(node: &Node, holds: impl Fn(&Value) -> bool) 
 }
 
 fn metric(node: &Node, name: &str) -> f64 {
-    let page = convoke_tests::web::Request::get("/metrics")
+    let page = convoke_tests::http::Request::get("/metrics")
         .send(node.http_address())
         .body;
     let value = page

@@ -9,7 +9,7 @@ use std::process::Command;
 
 use convoke_tests::{Fleet, Launch, Node, run};
 
-use super::{DEADLINE, convoke, in_pki_mode};
+use super::{convoke, in_pki_mode};
 
 const FUNCTIONS: &str = r#"
     set -e; umask 077
@@ -94,8 +94,8 @@ fn openssl_certificates_work_until_their_intermediate_is_revoked() {
 
     shell(&fleet, "revoke middle ca/ca");
     nodes[0].wait_for_log(&["its certificate is revoked"]);
-    nodes[0].wait_for_state(&three, "failed", DEADLINE);
-    nodes[0].wait_for_state(&two, "alive", DEADLINE);
+    nodes[0].wait_for_state(&three, "failed");
+    nodes[0].wait_for_state(&two, "alive");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use convoke_tests::{Fleet, Host, Node};
 
-use super::{DEADLINE, convoke, in_pki_mode, metric, read, replace, wait_for_credentials};
+use super::{convoke, in_pki_mode, metric, read, replace, wait_for_credentials};
 
 fn fleet_with_certificates(nodes: u8) -> Fleet {
     let fleet = Fleet::new();
@@ -31,7 +31,7 @@ fn a_revoked_member_loses_its_connections_and_returns_with_a_new_certificate() {
     member.wait_for_log(&[&revoked.name, "its certificate is revoked"]);
     revoked.wait_for_log(&["refused this node's certificate, which is revoked"]);
     member.convoke(&call).expect_code(1);
-    member.wait_for_state(&revoked.name, "failed", DEADLINE);
+    member.wait_for_state(&revoked.name, "failed");
     assert!(metric(member, "connections_revoked_total") >= 1.0);
     for (from, to) in [(member, revoked), (revoked, member)] {
         let diagnosis = from.convoke(&["diagnose", &to.name]);
@@ -47,7 +47,7 @@ fn a_revoked_member_loses_its_connections_and_returns_with_a_new_certificate() {
         .expect_code(1)
         .expect_complaint(&["already exists", "--force"]);
     convoke(&fleet, &format!("{} --force", issue.join(" ")));
-    Node::wait_until_one_within(&nodes.each_ref(), DEADLINE);
+    Node::wait_until_one(&nodes.each_ref());
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn an_expiring_certificate_is_announced_and_then_cut_off() {
     member.wait_for_log(&[&expiring.name, "its certificate has expired"]);
     expiring.wait_for_log(&["refused this node's certificate, which has expired"]);
     expiring.wait_for_log(&["this node's certificate has expired"]);
-    member.wait_for_state(&expiring.name, "failed", DEADLINE);
+    member.wait_for_state(&expiring.name, "failed");
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn multicast_discovery_works_across_two_cas() {
     let files = ["ca", "next"].map(|ca| fleet.folder().join(ca).join("ca.pem"));
     let bundle = files.each_ref().map(read).concat();
     files.iter().for_each(|file| replace(file, &bundle));
-    Node::wait_until_one_within(&nodes.each_ref(), DEADLINE);
+    Node::wait_until_one(&nodes.each_ref());
 }
 
 #[test]
@@ -147,7 +147,7 @@ fn force_leave_is_refused_on_a_node_that_is_not_listed() {
     refused
         .expect_code(1)
         .expect_complaint(&["may not force-leave", "convoke1@*"]);
-    admin.wait_for_state(&other.name, "alive", DEADLINE);
+    admin.wait_for_state(&other.name, "alive");
     admin
         .convoke(&["cluster", "force-leave", &other.name])
         .expect_code(0);

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use convoke_tests::{Fleet, Node, eventually, run};
 use serde_json::{Value, json};
 
-use super::{DEADLINE, convoke, credentials, read, replace, wait_for_credentials};
+use super::{convoke, credentials, read, replace, wait_for_credentials};
 
 /// Nodes that each have their own copy of the secret, and the paths of the copies.
 fn cluster<const N: usize>(fleet: &Fleet, autoclean: &str) -> ([Node; N], [PathBuf; N]) {
@@ -84,7 +84,7 @@ fn a_failed_member_blocks_the_rotation_and_force_locks_it_out() {
     nodes[2].kill();
     nodes[..2]
         .iter()
-        .for_each(|node| node.wait_for_state(&nodes[2].name, "failed", DEADLINE));
+        .for_each(|node| node.wait_for_state(&nodes[2].name, "failed"));
     let blocked = nodes[0].convoke(&["secret", "rotate"]);
     blocked
         .expect_code(1)
@@ -106,12 +106,12 @@ fn a_failed_member_blocks_the_rotation_and_force_locks_it_out() {
     );
     nodes[2].wait_for_log(&["refused", "secret"]);
     replace(&files[2], read(&files[0]));
-    Node::wait_until_one_within(&nodes.each_ref(), DEADLINE);
+    Node::wait_until_one(&nodes.each_ref());
 }
 
 /// Rotates the secret as soon as that is possible. Returns who is locked out, and whether reaped.
 fn locked_out(leader: &Node) -> Value {
-    let rotation: Value = eventually("the rotation succeeds", DEADLINE, || {
+    let rotation: Value = eventually("the rotation succeeds", || {
         let run = leader.convoke(&["secret", "rotate", "--json"]);
         match run.code {
             Some(0) => Ok(run.stdout.parse().expect("JSON")),
@@ -125,7 +125,7 @@ fn locked_out(leader: &Node) -> Value {
 }
 
 fn wait_until_reaped(nodes: &[Node], name: &str) {
-    eventually("the member is reaped", DEADLINE, || {
+    eventually("the member is reaped", || {
         let lists = |node: &&Node| node.view().members.iter().any(|it| it.name == name);
         nodes
             .iter()
@@ -171,7 +171,7 @@ fn reaped_members_are_named_across_restarts_until_they_are_removed() {
     nodes[2]
         .convoke(&["cluster", "force-leave", &killed])
         .expect_code(0);
-    eventually("the removal has spread", DEADLINE, || {
+    eventually("the removal has spread", || {
         let found = locked_out(&nodes[1]);
         (found == json!([[stopped, true]]))
             .then_some(())
@@ -186,7 +186,7 @@ fn reaped_members_are_named_across_restarts_until_they_are_removed() {
     nodes[3].wait_for_log(&["refused", "secret"]);
     assert!(nodes[3].ready().is_err());
     replace(&files[3], read(&files[0]));
-    Node::wait_until_one_within(&Vec::from_iter(&nodes[..4]), DEADLINE);
+    Node::wait_until_one(&Vec::from_iter(&nodes[..4]));
     assert_eq!(locked_out(&nodes[0]), json!([]));
 }
 
@@ -202,7 +202,7 @@ fn three_edits_of_the_file_rotate_the_secret_while_nodes_lag_behind() {
             wait_for_credentials(node, |found| found["secrets"] != before["secrets"]);
             // A diagnosis opens a new connection and ends with a reset probe.
             for [from, to] in [[0, 1], [1, 0]] {
-                eventually("the diagnosis passes", DEADLINE, || {
+                eventually("the diagnosis passes", || {
                     let run = nodes[from].convoke(&["diagnose", &nodes[to].name]);
                     (run.code == Some(0)).then_some(()).ok_or(run.stdout)
                 });

@@ -4,7 +4,7 @@ use std::fs;
 
 use convoke_tests::{Fleet, artifact, eventually};
 
-use super::{Background, DEADLINE, cluster, output, quick, wait_for_output, wait_for_text};
+use super::{Background, cluster, output, quick, wait_for_output, wait_for_text};
 
 /// Writes a shell script that runs in the fleet's folder, and returns the command for it.
 pub(super) fn script(fleet: &Fleet, name: &str, text: &str) -> String {
@@ -85,7 +85,7 @@ fn a_slow_handler_is_killed_with_its_children_and_the_next_event_runs() {
     wait_for_text(&fleet.folder().join("next"), "done");
     node.wait_for_log(&["killed after 2.0s"]);
     node.wait_for_log(&["cannot run /no/such/program"]);
-    eventually("the child has ended", DEADLINE, || {
+    eventually("the child has ended", || {
         let stat = fs::read_to_string(format!("/proc/{}/stat", pid.trim())).unwrap_or_default();
         (stat.is_empty() || stat.contains(") Z "))
             .then_some(())

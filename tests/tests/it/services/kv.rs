@@ -5,7 +5,7 @@ use std::fs;
 use convoke_tests::{Cut, Fleet, Network, Node};
 use serde_json::json;
 
-use super::{Background, DEADLINE, cluster, json, output, quick, wait_for_output, wait_for_text};
+use super::{Background, cluster, json, output, quick, wait_for_output, wait_for_text};
 
 #[test]
 fn keys_are_written_read_listed_watched_and_deleted() {
@@ -141,7 +141,7 @@ fn writes_on_both_sides_of_a_cut_merge_and_the_overwritten_value_is_reported() {
     output(left, &["kv", "put", "both", "earlier"]);
     output(left, &["kv", "put", "left", "1"]);
     everywhere(&nodes[..2], "both = earlier\ndoomed = 1\nleft = 1\n");
-    right.wait_for_state(&left.name, "failed", DEADLINE);
+    right.wait_for_state(&left.name, "failed");
     output(right, &["kv", "put", "both", "later"]);
     output(right, &["kv", "delete", "doomed"]);
     network.mend();

@@ -10,12 +10,9 @@ mod tags;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
-use std::time::Duration;
 
 use convoke_tests::{Fleet, Launch, Node, eventually};
 use serde_json::Value;
-
-const DEADLINE: Duration = Duration::from_secs(40);
 
 fn quick(launch: Launch) -> Launch {
     launch.args(&["--set", "detector.profile=local"])
@@ -45,7 +42,7 @@ fn json(node: &Node, args: &[&str]) -> Value {
 /// Waits until a command prints exactly this.
 #[track_caller]
 fn wait_for_output(node: &Node, args: &[&str], expected: &str) {
-    eventually(&format!("{args:?} prints {expected:?}"), DEADLINE, || {
+    eventually(&format!("{args:?} prints {expected:?}"), || {
         let run = node.convoke(args);
         (run.stdout == expected)
             .then_some(())
@@ -56,18 +53,14 @@ fn wait_for_output(node: &Node, args: &[&str], expected: &str) {
 /// Waits until a file contains a text, and returns the whole file.
 #[track_caller]
 fn wait_for_text(path: &Path, expected: &str) -> String {
-    eventually(
-        &format!("{} has {expected:?}", path.display()),
-        DEADLINE,
-        || {
-            let text = fs::read_to_string(path).unwrap_or_default();
-            if text.contains(expected) {
-                Ok(text)
-            } else {
-                Err(text)
-            }
-        },
-    )
+    eventually(&format!("{} has {expected:?}", path.display()), || {
+        let text = fs::read_to_string(path).unwrap_or_default();
+        if text.contains(expected) {
+            Ok(text)
+        } else {
+            Err(text)
+        }
+    })
 }
 
 /// A streaming command, killed when dropped.
@@ -90,7 +83,7 @@ impl Background {
 
     /// Sends the event `ready` until the command has printed that word.
     fn wait_until_subscribed(&self, sender: &Node) {
-        eventually("the stream is open", DEADLINE, || {
+        eventually("the stream is open", || {
             output(sender, &["event", "ready", "ready"]);
             let text = fs::read_to_string(&self.output).unwrap_or_default();
             text.contains("ready").then_some(()).ok_or(text)

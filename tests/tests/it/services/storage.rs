@@ -2,15 +2,15 @@
 
 use std::fs;
 
-use convoke_tests::web::Request;
+use convoke_tests::http::Request;
 use convoke_tests::{Disk, Fleet, Node, eventually};
 
-use super::{DEADLINE, cluster, json, output, wait_for_output};
+use super::{cluster, json, output, wait_for_output};
 
 /// Waits until every report names the file, or none does.
 #[track_caller]
 fn wait_for_problem(node: &Node, file: Option<&str>) {
-    eventually(&format!("the problem is {file:?}"), DEADLINE, || {
+    eventually(&format!("the problem is {file:?}"), || {
         let [ready, status] = [&["health"][..], &["cluster", "status"]].map(|it| node.convoke(it));
         let document = node.convoke(&["cluster", "status", "--json"]).stdout;
         let document: serde_json::Value = serde_json::from_str(&document).expect("JSON");
@@ -84,7 +84,7 @@ fn a_node_with_a_hung_disk_stops() {
         .convoke(&["kv", "put", "key", "value"])
         .expect_code(1);
     nodes[0].signal(rustix::process::Signal::TERM);
-    assert_eq!(nodes[0].wait_until_ended(DEADLINE), Some(0));
+    assert_eq!(nodes[0].wait_until_ended(), Some(0));
     wait_for_output(&nodes[1], &["kv", "get", "key"], "value");
 }
 
@@ -119,8 +119,8 @@ fn a_node_recovers_from_each_empty_or_damaged_file() {
                 );
             }
             assert!(!status.contains("HTTP is off"), "{status}");
-            Node::wait_until_one_within(&nodes.iter().collect::<Vec<_>>(), DEADLINE);
-            eventually("the node is ready", DEADLINE, || nodes[0].ready());
+            Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
+            eventually("the node is ready", || nodes[0].ready());
             wait_for_output(&nodes[0], &["kv", "get", "key"], "value");
         }
     }

@@ -7,7 +7,7 @@ use convoke_tests::{Fleet, Node, artifact, eventually};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::handlers::script;
-use super::{Background, DEADLINE, output, wait_for_text};
+use super::{Background, output, wait_for_text};
 
 /// Shell code that waits for the file `go`, or for the end of the test.
 const WAIT: &str = r#"while [ ! -e go ] && [ -d "$PWD" ]; do sleep 0.05; done"#;
@@ -41,7 +41,7 @@ fn is_running(pid: &str) -> bool {
 
 #[track_caller]
 fn wait_until_ended(pids: &str) {
-    eventually("the processes have ended", DEADLINE, || {
+    eventually("the processes have ended", || {
         let running = pids.split_whitespace().find(|pid| is_running(pid));
         running.map_or(Ok(()), |pid| Err(format!("{pid} of {pids} runs")))
     });
@@ -143,7 +143,7 @@ fn a_detached_handler_stops_its_agent_and_runs_to_its_end() {
         &["--set", "handlers.timeout=10m"],
     );
     node.convoke(&["event", "upgrade"]);
-    assert_eq!(node.wait_until_ended(DEADLINE), Some(0));
+    assert_eq!(node.wait_until_ended(), Some(0));
     wait_for_line(&fleet, "finished");
     let log = node.wait_for_log(&["failed: exit status: 3: why"]);
     assert!(!log.contains("abandoned"), "{log}");
@@ -177,7 +177,7 @@ fn a_stop_finishes_the_runs_and_queues() {
     node.signal(Signal::TERM);
     node.wait_for_log(&["leaving the cluster"]);
     release(&fleet);
-    assert_eq!(node.wait_until_ended(DEADLINE), Some(0));
+    assert_eq!(node.wait_until_ended(), Some(0));
     assert_eq!(
         fs::read_to_string(fleet.folder().join("log")).unwrap(),
         "abc"
@@ -200,7 +200,7 @@ fn a_stop_reports_the_runs_and_queues_that_it_abandons() {
         output(&node, &["event", "queued"]);
     }
     node.signal(Signal::TERM);
-    assert_eq!(node.wait_until_ended(DEADLINE), Some(0));
+    assert_eq!(node.wait_until_ended(), Some(0));
     node.wait_for_log(&["WARN", "abandoned and killed", "slow"]);
     node.wait_for_log(&["WARN", "abandoned", "queued, with 2 more"]);
     let log = node.wait_for_log(&["WARN", "abandoned 4 handler runs"]);
@@ -257,7 +257,7 @@ fn process_1_leaves_no_zombies() {
     };
     let query =
         |name| fleet.convoke(&["--node", &fleet.name(1), "query", name, "--timeout", "40s"]);
-    eventually("the agent serves", DEADLINE, || {
+    eventually("the agent serves", || {
         let run = query("job");
         run.stdout
             .contains("1 of 1")
@@ -270,7 +270,7 @@ fn process_1_leaves_no_zombies() {
     let orphaned = query("orphan");
     assert!(orphaned.stdout.contains("supervisor"), "{orphaned:?}");
     let agent = &children(&container.child.id().to_string())[0];
-    eventually("the agent has no children", DEADLINE, || {
+    eventually("the agent has no children", || {
         let left = children(agent);
         left.is_empty().then_some(()).ok_or(format!("{left:?}"))
     });

@@ -7,7 +7,7 @@ use std::time::Duration;
 use convoke_tests::{Fleet, Node, eventually, throughout};
 use serde_json::Value;
 
-use super::{DEADLINE, json, launch, released_binary, start_joined, wait_until_healthy};
+use super::{json, launch, released_binary, start_joined, wait_until_healthy};
 
 const HANDLER: &str = r#"user:log,query:log,call:log=sh -c 'echo "$CONVOKE_EVENT $(cat) on $CONVOKE_NODE_NAME" | tee -a runs'"#;
 
@@ -117,7 +117,7 @@ fn calls_in_both_directions_survive_a_rotation_step_of_the_current_version() {
     let calls = pairs.map(|(from, to)| {
         from.convoke_in_background(&["call", &to.name, "hold", "--timeout", "5m"])
     });
-    eventually("both handlers run", DEADLINE, || {
+    eventually("both handlers run", || {
         let held = std::fs::read_to_string(file("held")).unwrap_or_default();
         (held.len() == 2).then_some(()).ok_or(held)
     });
@@ -143,7 +143,7 @@ fn put(node: &Node, keys: &mut BTreeMap<String, String>, key: &str) {
 }
 
 fn wait_for_keys(node: &Node, expected: &BTreeMap<String, String>) {
-    eventually(&format!("{} has the keys", node.name), DEADLINE, || {
+    eventually(&format!("{} has the keys", node.name), || {
         let run = node.convoke(&["kv", "list", "--json"]);
         let entries: Vec<Value> = serde_json::from_str(&run.stdout).map_err(|_| run.stderr)?;
         let text = |value: &Value| value.as_str().expect("text").to_owned();
@@ -167,7 +167,7 @@ fn assert_messages_arrive(fleet: &Fleet, sender: &Node, nodes: &[Node], payload:
         let call = sender.convoke(&["call", &node.name, "log", payload, "--timeout", "40s"]);
         let line = |kind| format!("{kind} {payload} on {}\n", node.name);
         assert_eq!(call.expect_code(0).stdout, line("call"));
-        eventually("each handler ran once", DEADLINE, || {
+        eventually("each handler ran once", || {
             let runs = crate::security::read(fleet.folder().join("runs"));
             let counts =
                 ["user_event", "query", "call"].map(|kind| runs.matches(&line(kind)).count());

@@ -3,9 +3,7 @@
 use convoke_tests::{Fleet, Node, eventually};
 use serde_json::Value;
 
-use super::{
-    DEADLINE, assert_no_failure, json, released_binary, start_cluster, wait_until_healthy,
-};
+use super::{assert_no_failure, json, released_binary, start_cluster, wait_until_healthy};
 
 #[test]
 #[ignore = "needs TESTS_RELEASED_BINARY=$(tests/released-binary 0.1.0)"]
@@ -29,7 +27,7 @@ fn released_nodes_stay_healthy_and_are_reported_as_without_services() {
             .expect_complaint(&["do not support", &old_names.join(", ")]);
     }
     let wait_for_key = |node: &Node| {
-        eventually("the key has arrived", DEADLINE, || {
+        eventually("the key has arrived", || {
             let run = node.convoke(&["kv", "get", "key"]);
             (run.stdout == "value").then_some(()).ok_or(run.stderr)
         });

@@ -5,8 +5,7 @@ use std::time::Duration;
 use convoke_tests::{Disk, Fleet, Launch, Node, eventually};
 
 use super::support::{
-    PATIENCE, expect_no_lapse, keep_majority, serves, short_timers, wait, wait_until_settled,
-    with_seeds,
+    expect_no_lapse, keep_majority, serves, short_timers, wait, wait_until_settled, with_seeds,
 };
 
 fn safe_to_stop(node: &Node) -> Result<(), String> {
@@ -15,11 +14,9 @@ fn safe_to_stop(node: &Node) -> Result<(), String> {
 }
 
 fn wait_until_unsafe_to_stop(node: &Node, words: &str) {
-    eventually("stopping is refused", PATIENCE, || {
-        match safe_to_stop(node) {
-            Err(text) if text.contains(words) => Ok(()),
-            other => Err(format!("{other:?}")),
-        }
+    eventually("stopping is refused", || match safe_to_stop(node) {
+        Err(text) if text.contains(words) => Ok(()),
+        other => Err(format!("{other:?}")),
     });
 }
 
@@ -82,7 +79,7 @@ fn a_voter_stops_just_after_another_returned_with_an_empty_disk() {
     nodes[1].terminate();
     std::fs::remove_dir_all(nodes[1].data_dir()).unwrap();
     nodes[1].restart();
-    eventually("it may stop", PATIENCE, || safe_to_stop(&nodes[2]));
+    eventually("it may stop", || safe_to_stop(&nodes[2]));
     assert_eq!(nodes[2].terminate().0, Some(0));
     wait("the others vote it out", &nodes[..2], |status| {
         serves(status) && status.cluster.voting.voters == 2
@@ -97,7 +94,7 @@ fn one_of_two_nodes_stops_on_slow_disks() {
     let mut nodes = Node::start_all((1..=2).map(launch));
     wait_until_settled(&nodes);
     assert_eq!(nodes[0].view().cluster.voting.margin, Some(0));
-    eventually("either may stop", PATIENCE, || safe_to_stop(&nodes[1]));
+    eventually("either may stop", || safe_to_stop(&nodes[1]));
     disk.slow(Duration::from_millis(500));
     assert_eq!(nodes[1].terminate().0, Some(0));
     wait("the other is the only voter", &nodes[..1], |status| {
@@ -128,7 +125,7 @@ fn the_healthy_nodes_restart_beside_a_failing_disk() {
     wait("the margin returns", &nodes, |status| {
         status.cluster.voting.margin == Some(1)
     });
-    eventually("a node may stop", PATIENCE, || safe_to_stop(&nodes[1]));
+    eventually("a node may stop", || safe_to_stop(&nodes[1]));
 }
 
 #[test]
@@ -139,7 +136,7 @@ fn a_rolling_restart_takes_no_vote() {
     wait_until_settled(&nodes);
     let epoch = nodes[0].view().cluster.voting.epoch;
     for node in 0..3 {
-        eventually("it may stop", PATIENCE, || safe_to_stop(&nodes[node]));
+        eventually("it may stop", || safe_to_stop(&nodes[node]));
         nodes[node].terminate();
         wait_until_unsafe_to_stop(&nodes[(node + 1) % 3], &nodes[node].name);
         nodes[node].restart();
@@ -154,11 +151,11 @@ fn a_rolling_restart_takes_no_vote() {
 fn the_only_holder_of_a_key_is_not_safe_to_stop() {
     let fleet = Fleet::new();
     let nodes = Node::start_all((1..=2).map(|n| fleet.launch(n)));
-    eventually("it holds nothing", PATIENCE, || safe_to_stop(&nodes[0]));
+    eventually("it holds nothing", || safe_to_stop(&nodes[0]));
     nodes[0].convoke(&["kv", "put", "a", "1"]).expect_code(0);
     wait_until_unsafe_to_stop(&nodes[0], "keys");
     nodes[1].join(&nodes[0].name);
-    eventually("the key is copied", PATIENCE, || safe_to_stop(&nodes[0]));
+    eventually("the key is copied", || safe_to_stop(&nodes[0]));
 }
 
 #[test]

@@ -3,8 +3,8 @@
 use convoke_tests::{Cut, Launch, Network, Node};
 
 use super::support::{
-    PATIENCE, all, is_down, keep_majority, lacks_quorum, observe, reaping, serves, short_timers,
-    wait, wait_until_settled,
+    all, is_down, keep_majority, lacks_quorum, observe, reaping, serves, short_timers, wait,
+    wait_until_settled,
 };
 
 fn start(hosts: u8, configure: fn(Launch) -> Launch) -> (Network, Vec<Node>) {
@@ -94,7 +94,7 @@ fn restarting_the_oldest_node_does_not_down_the_side_that_won() {
     wait("the side without the oldest is down", losers, is_down);
     assert_eq!(winners[0].terminate().0, Some(0));
     winners[0].restart();
-    Node::wait_until_one_within(&winners.iter().collect::<Vec<_>>(), PATIENCE);
+    Node::wait_until_one(&winners.iter().collect::<Vec<_>>());
     observe("the same side stays up", || {
         all(winners, serves).and(all(losers, is_down))
     });

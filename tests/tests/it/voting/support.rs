@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use convoke_tests::{Fleet, Launch, Node, Status, eventually, throughout};
 
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 /// Longer than `stable_after` and `autoclean` together.
 const OBSERVATION: Duration = Duration::from_secs(8);
 
@@ -61,7 +60,7 @@ pub(crate) fn all(nodes: &[Node], holds: impl Fn(&Status) -> bool) -> Result<(),
 }
 
 pub(crate) fn wait(what: &str, nodes: &[Node], holds: impl Fn(&Status) -> bool) {
-    eventually(what, PATIENCE, || all(nodes, &holds));
+    eventually(what, || all(nodes, &holds));
 }
 
 pub(crate) fn observe(what: &str, probe: impl FnMut() -> Result<(), String>) {
@@ -86,23 +85,19 @@ pub(crate) fn wait_until_settled(nodes: &[Node]) {
 
 /// Waits until `/readyz` and both forms of `cluster status` explain the missing quorum in these words.
 pub(crate) fn wait_for_explanation(node: &Node, words: &[&str]) {
-    eventually(
-        &format!("{} reports {words:?}", node.name),
-        PATIENCE,
-        || {
-            let has_words = |text: String| {
-                words
-                    .iter()
-                    .all(|word| text.contains(word))
-                    .then_some(())
-                    .ok_or(text)
-            };
-            match node.ready() {
-                Err(text) if text.contains("503") && text.contains("no quorum") => has_words(text)?,
-                other => return Err(format!("{other:?}")),
-            }
-            has_words(node.convoke(&["cluster", "status"]).stdout)?;
-            has_words(node.convoke(&["cluster", "status", "--json"]).stdout)
-        },
-    );
+    eventually(&format!("{} reports {words:?}", node.name), || {
+        let has_words = |text: String| {
+            words
+                .iter()
+                .all(|word| text.contains(word))
+                .then_some(())
+                .ok_or(text)
+        };
+        match node.ready() {
+            Err(text) if text.contains("503") && text.contains("no quorum") => has_words(text)?,
+            other => return Err(format!("{other:?}")),
+        }
+        has_words(node.convoke(&["cluster", "status"]).stdout)?;
+        has_words(node.convoke(&["cluster", "status", "--json"]).stdout)
+    });
 }

@@ -8,7 +8,7 @@ use convoke_discovery::{Seed, Strategy, Watch, WatchOptions, watch};
 use convoke_tests::server::{Etcd, Relay};
 use convoke_tests::{Fleet, eventually};
 
-use super::{Found, PATIENCE, at, me, options, seed};
+use super::{Found, at, me, options, seed};
 
 const FOLDER: &str = "convokecl/fleet/nodes";
 
@@ -22,7 +22,7 @@ fn with_1000_keys(fleet: &Fleet) -> Etcd {
 }
 
 fn expect_seeds(watch: &Watch, count: usize, including: &Seed) {
-    eventually(&format!("{count} seeds with {including}"), PATIENCE, || {
+    eventually(&format!("{count} seeds with {including}"), || {
         let pass = watch.status().last.ok_or("no pass yet")?;
         let seeds = pass.outcome.map_err(|error| error.to_string())?.seeds;
         (seeds.len() == count && seeds.contains(including))
@@ -50,7 +50,7 @@ async fn the_watch_replaces_polling_and_follows_a_new_address_and_a_new_etcd() {
         Box::pin(async {})
     });
     expect_seeds(&watch, 1001, &seed(1));
-    eventually("changes arrive without a list", PATIENCE * 3, || {
+    eventually("changes arrive without a list", || {
         let (before, key) = (relay.bytes(), format!("{FOLDER}/new@10.2.0.1"));
         etcd.ctl(&["put", &key, r#"{"address":"10.0.0.2:4370"}"#]);
         expect_seeds(&watch, 1002, &seed(2));

@@ -33,7 +33,7 @@ use convoke_tests::{Cut, Disk, Feed, Network, Node, eventually, rounds};
 use self::client::{Client, PREFIX};
 use self::schedule::{NODES, Restart, Schedule, Step};
 use super::{
-    DEADLINE, Keys, Stop, delivered_or_missed, fill, form, holds, list, none_of, wait_until_ready,
+    Keys, Stop, delivered_or_missed, fill, form, holds, list, none_of, wait_until_ready,
     wait_until_settled, wipe,
 };
 
@@ -318,7 +318,7 @@ impl History<'_> {
     }
 
     fn wait_for<T>(&self, what: &str, probe: impl FnMut() -> Result<T, String>) -> T {
-        eventually(&format!("seed {}: {what}", self.seed), DEADLINE, probe)
+        eventually(&format!("seed {}: {what}", self.seed), probe)
     }
 
     #[track_caller]

@@ -3,7 +3,7 @@
 use convoke_tests::{Fleet, Launch, Node, eventually};
 
 use super::shell;
-use crate::security::{DEADLINE, check, credentials, expect_clean, in_pki_mode, metric};
+use crate::security::{check, credentials, expect_clean, in_pki_mode, metric};
 
 /// Node 1 is from the intermediate `middle`, and node 2 from `issuer`. `$peer` is node 2.
 fn prepare(issuer: &str) -> (Fleet, impl Fn(&Fleet, &str)) {
@@ -37,7 +37,7 @@ fn expect_cut_off(issuer: &str, script: &str) -> (Fleet, Node) {
     peer.join(&member.name);
     change(&fleet, script);
     member.wait_for_log(&[&peer.name, "its certificate is revoked"]);
-    member.wait_for_state(&peer.name, "failed", DEADLINE);
+    member.wait_for_state(&peer.name, "failed");
     assert_eq!(credentials(&member)["revoked"], 1);
     assert_eq!(metric(&member, "crls_ineffective"), 0.0);
     check(&in_pki_mode(&fleet, 1, "ca")).expect_code(0);
@@ -98,7 +98,7 @@ fn a_list_that_cannot_take_effect_is_reported_until_it_is_corrected() {
     let (member, peer) = (launch.clone().start(), without_crl(&fleet, 2).start());
     peer.join(&member.name);
     let wait_for_metric = |wanted| {
-        eventually("the metric follows the files", DEADLINE, || {
+        eventually("the metric follows the files", || {
             let found = metric(&member, "crls_ineffective");
             (found == wanted).then_some(()).ok_or(member.log())
         });

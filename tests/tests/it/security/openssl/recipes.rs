@@ -6,7 +6,7 @@ use convoke_tests::{Fleet, Launch, Node, eventually, run};
 use k8s_openapi::api::core::v1::Volume;
 
 use super::{named, shell};
-use crate::security::{DEADLINE, credentials, expect_clean, read, replace, wait_for_credentials};
+use crate::security::{credentials, expect_clean, read, replace, wait_for_credentials};
 
 /// The code blocks of one language in a section of the page.
 fn blocks(section: &str, language: &str) -> Vec<String> {
@@ -50,7 +50,7 @@ fn port_offset(node: &Node) -> u16 {
 
 fn expect_revoked([member, peer]: &[Node; 2]) {
     member.wait_for_log(&[&peer.name, "its certificate is revoked"]);
-    member.wait_for_state(&peer.name, "failed", DEADLINE);
+    member.wait_for_state(&peer.name, "failed");
 }
 
 /// An empty subject, a PKCS#1 key of mode 0440, and renewal by swapping a symbolic link.
@@ -127,7 +127,7 @@ fn vault_issues_renews_and_revokes() {
         shell.args(["-ec", script]).current_dir(directory);
         run(shell.envs(environment.clone()).env("NODE", fleet.name(n)))
     };
-    eventually("Vault is ready", DEADLINE, || {
+    eventually("Vault is ready", || {
         let listed = on_node(1, "vault secrets list");
         (listed.code == Some(0)).then_some(()).ok_or(listed.stderr)
     });
