@@ -17,11 +17,11 @@ use crate::wait::TIMEOUT;
 /// fleet and all its nodes are dropped.
 #[derive(Clone, Debug)]
 pub struct Fleet {
-    ground: Arc<Ground>,
+    resources: Arc<Resources>,
 }
 
 #[derive(Debug)]
-struct Ground {
+struct Resources {
     folder: TempDir,
     block: Block,
 }
@@ -37,7 +37,7 @@ impl Fleet {
         let folder = folder.expect("the temporary folder is writable");
         std::fs::create_dir(folder.path().join("run")).expect("a fresh folder is writable");
         Self {
-            ground: Arc::new(Ground {
+            resources: Arc::new(Resources {
                 folder,
                 block: Block::reserve(),
             }),
@@ -46,7 +46,7 @@ impl Fleet {
 
     /// Where everything of this fleet lies.
     pub fn folder(&self) -> &Path {
-        self.ground.folder.path()
+        self.resources.folder.path()
     }
 
     /// Makes the secret, which otherwise the first node does that starts.
@@ -61,12 +61,12 @@ impl Fleet {
 
     /// The name of node `n`, `convoke<n>@<its address>`: 1 to 250.
     pub fn name(&self, n: u8) -> String {
-        format!("convoke{n}@{}", self.ground.block.address(n))
+        format!("convoke{n}@{}", self.resources.block.address(n))
     }
 
     /// The `n`-th address of the fleet.
     pub fn address(&self, n: u8) -> std::net::Ipv4Addr {
-        self.ground.block.address(n)
+        self.resources.block.address(n)
     }
 
     /// Node `n`, to be started.
@@ -98,11 +98,7 @@ impl Fleet {
     /// Starts nodes `1..=n`, and joins all others to the first.
     pub fn start_cluster(&self, n: u8) -> Vec<Node> {
         let nodes: Vec<Node> = (1..=n).map(|n| self.start(n)).collect();
-        for node in &nodes[1..] {
-            node.join(&nodes[0].name);
-        }
-        Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
-        Node::wait_until_voters(&nodes);
+        Node::form_cluster(&nodes);
         nodes
     }
 

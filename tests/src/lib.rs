@@ -6,7 +6,7 @@
 //! over their control socket and through the `convoke` command, as an operator would.
 //!
 //! A [`Network`] is many machines: hosts of their own, joined by a bridge that cuts and loses what
-//! a test tells it to. A [`Disk`] makes the flushes of a node slow, hang or fail.
+//! a test tells it to, and [`cluster`] has twelve nodes on one. A [`Disk`] makes the flushes of a node slow, hang or fail.
 //!
 //! What discovery asks is started by [`server`]; what every strategy is put through is
 //! [`discovering`].
@@ -16,6 +16,7 @@
 
 mod api;
 mod block;
+pub mod cluster;
 mod curl;
 mod cut;
 pub mod discovering;

@@ -141,11 +141,7 @@ impl Network {
     pub fn start_cluster_as(&self, change: impl Fn(Launch) -> Launch) -> Vec<Node> {
         let launches = self.numbered().map(|(n, _)| change(self.launch(n)));
         let nodes = Node::start_all(launches);
-        for node in &nodes[1..] {
-            node.join(&nodes[0].name);
-        }
-        Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
-        Node::wait_until_voters(&nodes);
+        Node::form_cluster(&nodes);
         nodes
     }
 

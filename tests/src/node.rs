@@ -327,6 +327,16 @@ impl Node {
         }
     }
 
+    /// Joins all others to the first, and waits until they are one cluster of voters.
+    #[track_caller]
+    pub fn form_cluster(nodes: &[Self]) {
+        for node in &nodes[1..] {
+            node.join(&nodes[0].name);
+        }
+        Self::wait_until_one(&Vec::from_iter(nodes));
+        Self::wait_until_voters(nodes);
+    }
+
     /// Waits until each of these nodes counts all of them as voters. The vote follows the joins.
     pub fn wait_until_voters(nodes: &[Self]) {
         for node in nodes {

@@ -6,12 +6,16 @@
 use std::fmt;
 use std::time::Duration;
 
+use convoke_tests::Node;
+
 /// Pools, tables and code are in memory after this much of a run, and after so long at the latest.
 const WARM_UP_SHARE: u32 = 3;
 const WARM_UP_MAX: Duration = Duration::from_secs(5 * 60);
 /// So much more a warm process may hold, however long it runs: its journal of 4,096 events, which
 /// takes hours to fill, is up to 3 MiB, and the rest is the allocator's.
 const GROWTH_MAX: u64 = 4 << 20;
+/// Memory is flat where a node holds no more than it held, half of that, and this.
+const ALLOWANCE: u64 = 4 << 20;
 
 /// When the first look is taken in a run of this length.
 pub(crate) fn warm_up(length: Duration) -> Duration {
@@ -48,6 +52,41 @@ impl fmt::Display for Growth {
             f,
             "{host}: from {from:.1} to {to:.1} MiB over {minutes:.1} minutes, {slope:+.0} KiB a minute"
         )
+    }
+}
+
+/// What the nodes hold, in bytes.
+#[derive(Clone, Copy)]
+pub(crate) struct Memory {
+    median: u64,
+    most: u64,
+}
+
+impl Memory {
+    pub(crate) fn of(nodes: &[Node]) -> Self {
+        let mut resident: Vec<u64> = nodes.iter().map(Node::resident).collect();
+        resident.sort_unstable();
+        Self {
+            median: resident[resident.len() / 2],
+            most: *resident.last().expect("twelve nodes"),
+        }
+    }
+
+    /// Whether it has not grown.
+    pub(crate) fn check_flat(&self, before: &Self) -> Result<(), String> {
+        let limit = |before: u64| before + before / 2 + ALLOWANCE;
+        if self.median > limit(before.median) || self.most > limit(before.most) {
+            return Err(format!("memory has grown from {before} to {self}"));
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for Memory {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mib = |bytes: u64| bytes as f64 / f64::from(1 << 20);
+        let (median, most) = (mib(self.median), mib(self.most));
+        write!(f, "{median:.1} MiB a node (median), {most:.1} MiB (most)")
     }
 }
 

@@ -1,7 +1,7 @@
 //! The soak: random cuts, losses, kills, restarts, pauses, leaves and joins on twelve hosts, and
 //! then a quiet time in which all must be well again.
 
-mod ground;
+mod driver;
 mod growth;
 mod schedule;
 
@@ -10,10 +10,11 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Parser;
+use convoke_tests::cluster::HOSTS;
 
-use ground::Ground;
-use growth::Growth;
-use schedule::{HOSTS, STEADY, Schedule, Step};
+use driver::Driver;
+use growth::{Growth, Memory};
+use schedule::{STEADY, Schedule, Step};
 
 /// Runs twelve nodes on hosts of their own through random cuts, losses, kills, restarts, pauses,
 /// leaves and joins, and demands at the end that they are one cluster, that nobody crashed, and
@@ -59,29 +60,29 @@ fn main() -> ExitCode {
 
 /// Errors: what is not as it must be.
 fn soak(schedule: &Schedule, length: Duration, out: &mut impl Write) -> Result<(), String> {
-    let mut ground = Ground::new();
-    let before = ground.memory();
+    let mut driver = Driver::new();
+    let before = Memory::of(&driver.ground.nodes);
     let _ = writeln!(out, "{HOSTS} nodes, one cluster; resident: {before}");
     let began = Instant::now();
     let warm_up = growth::warm_up(length);
     let cold = schedule.0.partition_point(|(at, _)| *at < warm_up);
     let (first, rest) = schedule.0.split_at(cold);
-    play(&mut ground, first, began, warm_up, out)?;
+    play(&mut driver, first, began, warm_up, out)?;
     let warm_at = Instant::now();
-    let warm = STEADY.map(|host| (host, ground.resident(host)));
-    play(&mut ground, rest, began, length, out)?;
-    let took = ground.mend()?;
+    let warm = STEADY.map(|host| (host, driver.ground.node(host).resident()));
+    play(&mut driver, rest, began, length, out)?;
+    let took = driver.mend()?;
     let _ = writeln!(out, "all mended; one cluster after {took:.2?}");
-    ground.watch_quiet()?;
-    ground.check_processes()?;
-    ground.check_logs()?;
-    let after = ground.memory();
+    driver.watch_quiet()?;
+    driver.check_processes()?;
+    driver.check_logs()?;
+    let after = Memory::of(&driver.ground.nodes);
     let _ = writeln!(out, "resident: {before} before, {after} after");
     let over = warm_at.elapsed();
     let grown = warm.map(|(host, from)| Growth {
         host,
         from,
-        to: ground.resident(host),
+        to: driver.ground.node(host).resident(),
         over,
     });
     for growth in &grown {
@@ -89,14 +90,14 @@ fn soak(schedule: &Schedule, length: Duration, out: &mut impl Write) -> Result<(
     }
     after.check_flat(&before)?;
     grown.iter().try_for_each(Growth::check)?;
-    let (steps, dropped) = (schedule.0.len(), ground.dropped());
+    let (steps, dropped) = (schedule.0.len(), driver.ground.network.dropped());
     let _ = writeln!(out, "{steps} steps, {dropped} packets dropped: all is well");
     Ok(())
 }
 
 /// Does these steps, and waits until so long after the beginning.
 fn play(
-    ground: &mut Ground,
+    driver: &mut Driver,
     steps: &[(Duration, Step)],
     began: Instant,
     until: Duration,
@@ -105,8 +106,8 @@ fn play(
     for (at, step) in steps {
         std::thread::sleep(at.saturating_sub(began.elapsed()));
         let _ = writeln!(out, "{:8.3} s  {step}", began.elapsed().as_secs_f64());
-        ground.apply(step);
-        ground.check_processes()?;
+        driver.apply(step);
+        driver.check_processes()?;
     }
     std::thread::sleep(until.saturating_sub(began.elapsed()));
     Ok(())

@@ -5,10 +5,9 @@ use std::fmt;
 use std::time::Duration;
 
 use convoke_tests::Cut;
+use convoke_tests::cluster::HOSTS;
 use fastrand::Rng;
 
-/// So many hosts there are.
-pub(crate) const HOSTS: u8 = 12;
 /// The first goes its own way at no time: who left joins it again.
 const ANCHOR: u8 = 1;
 /// Their processes live from the beginning to the end, so that a leak has time to show: where

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use convoke_tests::{Cut, Hosts, Launch, Network, Node, Status, eventually, throughout};
 
-use super::ground::names;
+use convoke_tests::cluster::names;
 
 /// Four times the mean time between two attempts at a lost member.
 const HEALS: Duration = Duration::from_secs(20);
@@ -91,11 +91,7 @@ fn without_autoheal_a_newcomer_whom_discovery_leads_to_both_sides_is_on_one() {
     let by_hand = |launch: Launch| launch.env("CONVOKE_CLUSTER_AUTOHEAL", "false");
     let network = Network::new(7);
     let mut nodes = Node::start_all((1..=4).map(|n| by_hand(network.launch(n))));
-    for node in &nodes[1..] {
-        node.join(&nodes[0].name);
-    }
-    Node::wait_until_voters(&nodes);
-    Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
+    Node::form_cluster(&nodes);
     let sides: [Hosts; 2] = [1..=2, 3..=4];
     network.cut(&Cut::sides(&sides));
     let two_sides = |nodes: &[Node]| {
@@ -133,11 +129,7 @@ fn without_autoheal_a_newcomer_whom_discovery_leads_to_both_sides_is_on_one() {
 fn a_side_without_quorum_lets_newcomers_in_who_see_what_it_lacks() {
     let network = Network::new(6);
     let mut nodes = Node::start_all((1..=5).map(|n| network.launch(n)));
-    for node in &nodes[1..] {
-        node.join(&nodes[0].name);
-    }
-    Node::wait_until_voters(&nodes);
-    Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
+    Node::form_cluster(&nodes);
     let (most, few): (Hosts, Hosts) = (1..=3, 4..=5);
     network.cut(&Cut::sides(&[most.clone(), 4..=6]));
     eventually("both sides see the cut", || {

@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use convoke_tests::{Cut, Launch, eventually, throughout};
 
 use super::figures;
-use super::ground::{Ground, HOSTS, lasting, rounds};
+use convoke_tests::cluster::{Ground, HOSTS, rounds};
+use convoke_tests::lasting;
 
 /// Kills the last node, waits until all others have forgotten it, and for a while longer. Says how
 /// long they took.

@@ -5,7 +5,8 @@ use std::time::Instant;
 use convoke_tests::{Launch, Network, Status, eventually, throughout};
 
 use super::figures;
-use super::ground::{Ground, Marks, lasting, long, names, rounds};
+use convoke_tests::cluster::{Ground, Marks, names, rounds};
+use convoke_tests::{lasting, long};
 
 /// So patient with the silent that, on the slowest machine, only refusals can be what is acted on.
 /// Where figures are wanted: as it ships.

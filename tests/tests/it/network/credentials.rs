@@ -6,8 +6,8 @@ use std::time::Instant;
 use convoke_tests::{Node, eventually};
 use serde_json::Value;
 
-use super::ground::{Ground, HOSTS};
 use crate::security::{read, replace};
+use convoke_tests::cluster::{Ground, HOSTS};
 
 /// The node's working directory, in which it finds `convoke.toml`.
 fn home(node: &Node) -> PathBuf {

@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 use convoke_tests::{Cut, Launch, Network, throughout};
 
 use super::figures;
-use super::ground::{Ground, HOSTS, Marks, lasting, rounds};
 use super::splits;
+use convoke_tests::cluster::{Ground, HOSTS, Marks, rounds};
+use convoke_tests::lasting;
 
 /// Asserts that nobody was suspected of anything anywhere since.
 fn expect_no_suspicion(ground: &Ground, marks: &Marks) {

@@ -9,7 +9,6 @@ mod autoclean;
 mod crash;
 mod credentials;
 mod forging;
-mod ground;
 mod links;
 mod loss;
 mod one_way;

@@ -5,7 +5,8 @@ use std::time::Instant;
 use convoke_tests::{Cut, Hosts, Status};
 
 use super::figures;
-use super::ground::{Ground, HOSTS, lasting, names, rounds};
+use convoke_tests::cluster::{Ground, HOSTS, names, rounds};
+use convoke_tests::lasting;
 
 const LAST: u8 = HOSTS;
 

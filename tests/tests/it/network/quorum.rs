@@ -2,7 +2,7 @@
 
 use convoke_tests::{Cut, Hosts, Launch, Network, Node, eventually};
 
-use super::ground::start_last_first;
+use convoke_tests::cluster::start_last_first;
 
 /// What the hosts of a half count by, each in its turn: `cluster.quorum` and `cluster.quorum_tie`.
 const RULES: [(&str, &str); 4] = [

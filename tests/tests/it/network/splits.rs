@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use convoke_tests::{Cut, Hosts, Status};
 
 use super::figures;
-use super::ground::{Ground, HOSTS, Marks, long, names};
+use convoke_tests::cluster::{Ground, HOSTS, Marks, names};
+use convoke_tests::long;
 
 /// What a node of a side of `side` must say once it has noticed.
 pub(crate) fn check(seen: &Status, side: &Hosts) -> Result<(), String> {

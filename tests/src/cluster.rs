@@ -1,40 +1,43 @@
-//! What all scenarios share: twelve nodes, and how long things last.
+//! The twelve-node cluster of the network tests and the soak, and assertions on its events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use convoke_tests::{Event, Hosts, Launch, Network, Node, Status, eventually, throughout};
-pub(crate) use convoke_tests::{lasting, long};
+use crate::{Event, Hosts, Launch, Network, Node, Status, eventually, long, throughout};
 
 /// So many hosts there are.
-pub(crate) const HOSTS: u8 = 12;
+pub const HOSTS: u8 = 12;
 
 /// How often a scenario is played.
-pub(crate) fn rounds() -> usize {
-    convoke_tests::rounds(1, 5)
+pub fn rounds() -> usize {
+    crate::rounds(1, 5)
 }
 
 /// The names of the nodes on these hosts, sorted.
-pub(crate) fn names(hosts: impl IntoIterator<Item = u8>) -> Vec<String> {
+pub fn names(hosts: impl IntoIterator<Item = u8>) -> Vec<String> {
     let mut names: Vec<String> = hosts.into_iter().map(Network::name).collect();
     names.sort_unstable();
     names
 }
 
 /// Twelve nodes, one cluster, and the network between them.
-pub(crate) struct Ground {
-    // Dropped first: nobody is left to say goodbye to.
-    pub(crate) nodes: Vec<Node>,
-    pub(crate) network: Network,
+#[derive(Debug)]
+pub struct Ground {
+    /// The nodes, in the order of their hosts. They are dropped before the network.
+    pub nodes: Vec<Node>,
+    /// The hosts and their bridge.
+    pub network: Network,
 }
 
 impl Ground {
-    pub(crate) fn new() -> Self {
+    /// Starts the cluster with the default settings.
+    #[expect(clippy::new_without_default, reason = "it starts processes")]
+    pub fn new() -> Self {
         Self::start_as(|launch| launch)
     }
 
     /// With every node started as `change` says.
-    pub(crate) fn start_as(change: impl Fn(Launch) -> Launch) -> Self {
+    pub fn start_as(change: impl Fn(Launch) -> Launch) -> Self {
         let network = Network::new(HOSTS);
         let nodes = network.start_cluster_as(change);
         let ground = Self { nodes, network };
@@ -42,14 +45,20 @@ impl Ground {
         ground
     }
 
-    pub(crate) fn on(&self, hosts: &Hosts) -> impl Iterator<Item = &Node> {
+    /// The node on host `n`.
+    pub fn node(&mut self, n: u8) -> &mut Node {
+        &mut self.nodes[usize::from(n) - 1]
+    }
+
+    /// The nodes on these hosts.
+    pub fn on(&self, hosts: &Hosts) -> impl Iterator<Item = &Node> {
         hosts.clone().map(|n| &self.nodes[usize::from(n) - 1])
     }
 
     /// Waits until all are one cluster again, with quorum and no partition, and returns how long after
     /// `since` that was. Then waits until no node is slowed, as after the start.
     #[track_caller]
-    pub(crate) fn wait_until_one(&self, since: Instant) -> Duration {
+    pub fn wait_until_one(&self, since: Instant) -> Duration {
         eventually("the cluster is whole", || self.check_whole());
         let took = since.elapsed();
         self.wait_for_full_speed();
@@ -57,7 +66,7 @@ impl Ground {
     }
 
     /// Checks that all are alive in one cluster, with quorum and no partition.
-    pub(crate) fn check_whole(&self) -> Result<(), String> {
+    pub fn check_whole(&self) -> Result<(), String> {
         let views = Node::check_one(&Vec::from_iter(&self.nodes))?;
         let is_whole = |seen: &Status| seen.cluster.quorum && seen.cluster.partition.is_none();
         match views.iter().find(|seen| !is_whole(seen)) {
@@ -83,7 +92,7 @@ impl Ground {
     /// Waits until `check` finds nothing wrong with what each node of each side shows. Says when the
     /// last one had it right, and how far from each other the nodes of one side were.
     #[track_caller]
-    pub(crate) fn wait_for_verdicts(
+    pub fn wait_for_verdicts(
         &self,
         sides: &[Hosts],
         since: Instant,
@@ -117,7 +126,7 @@ impl Ground {
 
     /// Asserts `check` on every node of each side for `span`, and at least five seconds.
     #[track_caller]
-    pub(crate) fn watch_verdicts(
+    pub fn watch_verdicts(
         &self,
         sides: &[Hosts],
         span: Duration,
@@ -133,7 +142,7 @@ impl Ground {
     }
 
     /// What has happened so far, on every node.
-    pub(crate) fn mark(&self) -> Marks {
+    pub fn mark(&self) -> Marks {
         let all = self.each_since(&Marks(vec![0; self.nodes.len()]), &(1..=HOSTS));
         let last = all
             .iter()
@@ -142,7 +151,7 @@ impl Ground {
     }
 
     /// The events of each host since `marks`, read in parallel: a read waits for its stream to idle.
-    pub(crate) fn each_since(&self, marks: &Marks, hosts: &Hosts) -> Vec<(u8, Vec<Event>)> {
+    pub fn each_since(&self, marks: &Marks, hosts: &Hosts) -> Vec<(u8, Vec<Event>)> {
         std::thread::scope(|scope| {
             let read = |n| scope.spawn(move || (n, self.since(marks, n)));
             let readers: Vec<_> = hosts.clone().map(read).collect();
@@ -154,7 +163,7 @@ impl Ground {
     }
 
     /// What happened on node `n` since.
-    pub(crate) fn since(&self, marks: &Marks, n: u8) -> Vec<Event> {
+    pub fn since(&self, marks: &Marks, n: u8) -> Vec<Event> {
         let place = usize::from(n) - 1;
         self.nodes[place].events_since(marks.0[place])
     }
@@ -162,7 +171,7 @@ impl Ground {
     /// Asserts that each of these nodes saw a partition since, last of this kind, in which so many of
     /// all were lost, and once that it was healed: that the network had fallen into so many sides.
     #[track_caller]
-    pub(crate) fn expect_healed(&self, hosts: &Hosts, marks: &Marks, kind: &str, sides: usize) {
+    pub fn expect_healed(&self, hosts: &Hosts, marks: &Marks, kind: &str, sides: usize) {
         let lost = usize::from(HOSTS) - hosts.len();
         // An event gets its time when it is published, which a busy machine delays.
         let publish_ms_max = if long() { 100 } else { 2000 };
@@ -202,7 +211,7 @@ impl Ground {
     /// Waits until no node holds that a partition stands. Whatever the nodes of a side have told of since
     /// took nobody of their own side away, and was healed before the next one began.
     #[track_caller]
-    pub(crate) fn expect_each_healed(&self, sides: &[Hosts], marks: &Marks) {
+    pub fn expect_each_healed(&self, sides: &[Hosts], marks: &Marks) {
         for side in sides {
             for (n, node) in side.clone().zip(self.on(side)) {
                 let what = format!("no partition stands for {}", node.name);
@@ -224,7 +233,7 @@ impl Ground {
 
     /// Asserts that none of these nodes saw a partition since.
     #[track_caller]
-    pub(crate) fn expect_no_partition(&self, hosts: &Hosts, marks: &Marks) {
+    pub fn expect_no_partition(&self, hosts: &Hosts, marks: &Marks) {
         for (n, mut events) in self.each_since(marks, hosts) {
             events.retain(|event| event.event.starts_with("partition_"));
             assert!(events.is_empty(), "{} saw {events:#?}", Network::name(n));
@@ -234,7 +243,7 @@ impl Ground {
     /// Waits until each of these nodes has told, once, that a partition was healed, and of none that
     /// came: that a single one was cut off shows when it is back.
     #[track_caller]
-    pub(crate) fn expect_castaway(&self, hosts: &Hosts, marks: &Marks) {
+    pub fn expect_castaway(&self, hosts: &Hosts, marks: &Marks) {
         for n in hosts.clone() {
             let what = format!("{} tells that one was cut off", Network::name(n));
             eventually(&what, || {
@@ -249,7 +258,7 @@ impl Ground {
 
     /// Asserts that none of these nodes has found one of them failed, or has taken it for gone.
     #[track_caller]
-    pub(crate) fn expect_none_failed_among(&self, hosts: &Hosts, marks: &Marks) {
+    pub fn expect_none_failed_among(&self, hosts: &Hosts, marks: &Marks) {
         const ENDS: [&str; 4] = [
             "member_failed",
             "member_left",
@@ -266,10 +275,11 @@ impl Ground {
 }
 
 /// A moment in the events of every node.
-pub(crate) struct Marks(Vec<u64>);
+#[derive(Debug)]
+pub struct Marks(Vec<u64>);
 
 /// One cluster of these nodes, in which the last one is the oldest.
-pub(crate) fn start_last_first(mut launches: Vec<Launch>) -> Vec<Node> {
+pub fn start_last_first(mut launches: Vec<Launch>) -> Vec<Node> {
     let oldest = launches.pop().expect("there are some").start();
     let mut nodes = Node::start_all(launches.into_iter());
     nodes.push(oldest);
