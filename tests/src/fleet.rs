@@ -11,6 +11,7 @@ use crate::block::Block;
 use crate::host::Host;
 use crate::node::Node;
 use crate::program::{Run, binary, run};
+use crate::server::Issued;
 use crate::wait::TIMEOUT;
 
 /// A machine of its own for nodes to run on. Its folder and addresses are free again when the
@@ -233,6 +234,12 @@ impl Launch {
         self.preload(&library)
             .env("FAKETIME", format!("{offset_secs:+}s"))
             .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
+    }
+
+    /// Serves HTTPS with this certificate.
+    pub fn with_https(self, issued: &Issued) -> Self {
+        self.env("CONVOKE_HTTP_CERT", issued.certificate.to_string_lossy())
+            .env("CONVOKE_HTTP_KEY", issued.key.to_string_lossy())
     }
 
     /// Adds a library to `LD_PRELOAD`.

@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::fleet::Launch;
-use crate::http;
 use crate::program::{Run, run};
 use crate::status::{Event, Status};
 use crate::wait::eventually;
@@ -160,18 +159,18 @@ impl Node {
 
     /// The cluster as it sees it, over its control socket.
     pub fn status(&self) -> Result<Status, String> {
-        let body = http::get(&self.data_dir().join("control.sock"), "/v1/status")?;
+        let body = self.api().get("/v1/status")?;
         serde_json::from_str(&body).map_err(|error| format!("{error} in {body}"))
     }
 
     /// Whether it is ready to serve, as a load balancer asks; else why not.
     pub fn ready(&self) -> Result<(), String> {
-        http::get(&self.data_dir().join("control.sock"), "/readyz").map(drop)
+        self.api().get("/readyz").map(drop)
     }
 
     /// The value of a metric without labels.
     pub fn metric(&self, name: &str) -> Result<u64, String> {
-        let body = http::get(&self.data_dir().join("control.sock"), "/metrics")?;
+        let body = self.api().get("/metrics")?;
         let value = |line: &str| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok();
         body.lines()
             .find_map(value)
@@ -194,10 +193,7 @@ impl Node {
     /// Every event after the one of this number.
     #[track_caller]
     pub fn events_since(&self, seq: u64) -> Vec<Event> {
-        let socket = self.data_dir().join("control.sock");
-        let quiet = Duration::from_millis(300);
-        let header = format!("Last-Event-ID: {seq}\r\n");
-        let stream = http::get_until_quiet(&socket, "/v1/events", &header, quiet);
+        let stream = self.api().backlog(seq);
         let stream = stream.unwrap_or_else(|error| panic!("{}: {error}", self.name));
         let lines = stream.lines().filter_map(|line| line.strip_prefix("data:"));
         let parse =

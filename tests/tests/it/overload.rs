@@ -1,7 +1,5 @@
 //! Agents that are starved of CPU or bandwidth slow down, and then recover by themselves.
 
-use std::io::{Read, Write};
-use std::os::unix::net::UnixStream;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -108,13 +106,7 @@ fn expect_recovery(nodes: &[Node]) {
 
 /// The sum of a metric over its labels.
 fn metric(node: &Node, name: &str) -> Result<f64, String> {
-    let fetch = || {
-        let mut stream = UnixStream::connect(node.data_dir().join("control.sock"))?;
-        stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n")?;
-        let mut text = String::new();
-        stream.read_to_string(&mut text).map(|_| text)
-    };
-    let text = fetch().map_err(|error| error.to_string())?;
+    let text = node.api().get("/metrics")?;
     let samples = text
         .lines()
         .filter(|line| line.split([' ', '{']).next() == Some(name));

@@ -1,10 +1,10 @@
 //! Replays the `http.json` files, sessions with the released binaries, on the control socket of a
 //! real node. In those files, `$1` to `$3` stand for node names; only the first two nodes run.
 
-use std::io::{BufRead, BufReader, Read, Write, read_to_string};
-use std::os::unix::net::UnixStream;
+use std::io::{BufRead, read_to_string};
 use std::time::Instant;
 
+use convoke_tests::http::Request;
 use convoke_tests::{Fleet, Node, TIMEOUT, eventually};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -71,11 +71,11 @@ fn replay_session(session: &str) {
 #[test]
 fn the_event_stream_keeps_its_framing_and_fields() {
     let nodes = Fleet::new().start_cluster(2);
-    let stream = send(&nodes[0], "GET /v1/events", "Last-Event-ID: 0", "");
-    let mut lines = BufReader::new(stream).lines().map(Result::unwrap);
-    let mut block = || -> Vec<_> { lines.by_ref().take_while(|line| !line.is_empty()).collect() };
-    let (head, frame) = (block(), block());
-    assert!(head.contains(&"content-type: text/event-stream".into()));
+    let request = Request::get("/v1/events").header("Last-Event-ID", "0");
+    let (head, stream) = nodes[0].api().open(&request).unwrap();
+    assert_eq!(head.header("content-type"), Some("text/event-stream"));
+    let lines = stream.lines().map(Result::unwrap);
+    let frame: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
     let field = |name| frame.iter().find_map(|line| line.strip_prefix(name));
     let event = serde_json::from_str(field("data: ").unwrap()).unwrap();
     let seq: u64 = field("id: ").unwrap().parse().unwrap();
@@ -91,14 +91,12 @@ fn replay(node: &Node, exchange: &Exchange) -> Result<(), String> {
         .unwrap_or_default();
     let header = exchange.header.as_deref();
     let header = header.unwrap_or("Content-Type: application/json");
-    let mut stream = BufReader::new(send(node, &exchange.request, header, &body));
-    let lines = stream.by_ref().lines().map_while(Result::ok);
-    let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
-    let status = exchange.status.to_string();
-    let content_type = format!("content-type: {}", exchange.content_type);
-    let found = head.first().and_then(|line| line.split(' ').nth(1));
-    if found != Some(&status) || !head.contains(&content_type) {
-        return Err(format!("expected {status}, {content_type}: {head:?}"));
+    let (name, value) = header.split_once(": ").expect("a name and a value");
+    let request = Request::new(&exchange.request, body).header(name, value);
+    let (head, stream) = node.api().open(&request)?;
+    let expected = (exchange.status, Some(exchange.content_type.as_str()));
+    if (head.status, head.header("content-type")) != expected {
+        return Err(format!("expected {expected:?}: {head:?}"));
     }
     if let Some(command) = &exchange.meanwhile {
         node.convoke(&command.split(' ').collect::<Vec<_>>());
@@ -123,19 +121,4 @@ fn check_events(stream: impl BufRead, expected: &Value) -> Result<(), String> {
         }
     }
     shape::check(&json!(events), expected)
-}
-
-/// Uses HTTP/1.0, so the response is not chunked.
-fn send(node: &Node, request: &str, header: &str, body: &str) -> UnixStream {
-    let length = body.len();
-    let text = format!("{request} HTTP/1.0\r\n{header}\r\nContent-Length: {length}\r\n\r\n{body}");
-    let socket = node.data_dir().join("control.sock");
-    let mut stream = UnixStream::connect(socket).expect("the node is running");
-    stream
-        .set_read_timeout(Some(TIMEOUT))
-        .expect("the timeout is not zero");
-    stream
-        .write_all(text.as_bytes())
-        .expect("the node reads requests");
-    stream
 }

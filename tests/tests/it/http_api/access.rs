@@ -100,7 +100,7 @@ fn only_trusted_hosts_and_origins_are_accepted() {
     let mut preflight = Request::get("/v1/cluster/leave")
         .header("Origin", "http://other.example")
         .header("Access-Control-Request-Headers", "x-convoke-dashboard");
-    preflight.method = "OPTIONS";
+    preflight.method = "OPTIONS".into();
     let refusal = preflight.send(api.address);
     assert_eq!(refusal.status, 403);
     assert_eq!(refusal.header("access-control-allow-origin"), None);

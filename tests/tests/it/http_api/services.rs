@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 
 use super::contract::Api;
 
-pub(super) fn request(method: &'static str, path: &str, body: &str, node: &Node) -> Request {
+pub(super) fn request(method: &str, path: &str, body: &str, node: &Node) -> Request {
     let mut request = Request::post(path, body).token(&node.http_token());
-    request.method = method;
+    request.method = method.into();
     request
 }
 
@@ -83,7 +83,7 @@ fn bad_requests_and_weak_tokens_are_refused() {
     }
     for method in ["PUT", "DELETE"] {
         let mut write = Request::post("/v1/kv/key", "");
-        write.method = method;
+        write.method = method.into();
         api.expect_problem(401, "missing-token", &write);
         api.expect_problem(
             403,
