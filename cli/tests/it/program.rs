@@ -144,33 +144,6 @@ fn assert_plain(message: &str) {
 }
 
 #[test]
-fn two_nodes_find_each_other_by_command_and_part_again() {
-    let home = Home::new();
-    let (first, mut second) = (home.start("a", ""), home.start("b", ""));
-    let address = first.line("gossip").trim_end_matches(" (udp)");
-    let (out, _) = home.expect(0, &format!("--node b cluster join {address}"));
-    let line = "Cluster status: running_nodes: [a@127.0.0.1, b@127.0.0.1], stopped_nodes: []";
-    assert_eq!(out, format!("Join the cluster successfully.\n{line}\n"));
-    let (out, _) = home.expect(0, "--node a cluster status --wait-size 2 --wait-converged");
-    assert!(out.starts_with(line), "{out}");
-    let (_, err) = home.expect(1, &format!("--node b cluster join {address}"));
-    assert_eq!(err, "convoke: already in the cluster\n");
-    let out = await_text(&["a@127.0.0.1", "b@127.0.0.1"], || {
-        home.expect(0, "--node a members --state alive").0
-    });
-    assert_eq!(out.lines().count(), 3, "{out}");
-    let (out, _) = home.expect(0, "--node b cluster leave");
-    let alone = "Cluster status: running_nodes: [b@127.0.0.1], stopped_nodes: []";
-    assert_eq!(out, format!("Leave the cluster successfully.\n{alone}\n"));
-    let (_, err) = home.expect(1, "--node b cluster leave");
-    assert_eq!(err, "convoke: not in a cluster\n");
-    home.expect(0, "--node a cluster status --wait-size 1");
-    assert_eq!(second.terminate(), 0);
-    let (_, err) = home.expect(3, "--node b cluster status");
-    assert!(err.contains("running nodes: a@127.0.0.1"), "{err}");
-}
-
-#[test]
 fn seeds_bring_nodes_together_and_a_leave_stops_that_and_says_so() {
     let home = Home::new();
     let first = home.start("a", NOBODY);
@@ -296,35 +269,29 @@ fn a_configuration_read_again_says_what_waits_and_a_lost_seed_is_told_once() {
 }
 
 #[test]
-fn a_node_removes_others_and_ignores_itself() {
+fn commands_take_short_names_and_addresses_and_filter_members() {
     let home = Home::new();
-    let (first, _second) = (home.start("a", ""), home.start("b", "--tag zone=x"));
+    let (first, mut second) = (home.start("a", ""), home.start("b", "--tag zone=x"));
     let address = first.line("gossip").trim_end_matches(" (udp)");
-    assert_eq!(
-        home.expect(0, &format!("--node a cluster join {address}"))
-            .0,
-        "Ignore.\n"
-    );
-    assert_eq!(
-        home.expect(0, "--node a cluster force-leave a").0,
-        "Ignore.\n"
-    );
-    let (_, err) = home.expect(1, "--node a cluster force-leave c@127.0.0.1");
-    assert_eq!(err, "convoke: c@127.0.0.1 is not in the cluster\n");
     home.expect(0, &format!("--node b cluster join {address}"));
-    home.expect(0, "--node a cluster status --wait-size 2");
+    let (out, _) = home.expect(0, "--node a cluster status --wait-size 2 --wait-converged");
+    let line = "Cluster status: running_nodes: [a@127.0.0.1, b@127.0.0.1], stopped_nodes: []";
+    assert!(out.starts_with(line), "{out}");
+    let out = await_text(&["a@127.0.0.1", "b@127.0.0.1"], || {
+        home.expect(0, "--node a members --state alive").0
+    });
+    assert_eq!(out.lines().count(), 3, "{out}");
     let (out, _) = home.expect(0, "--node a members --tag zone=x --json");
     assert!(
         out.contains("\"b@127.0.0.1\"") && !out.contains("\"a@127.0.0.1\""),
         "{out}"
     );
-    let (out, _) = home.expect(0, "--node a cluster force-leave b@127.0.0.1");
-    let alone = "Cluster status: running_nodes: [a@127.0.0.1], stopped_nodes: []";
-    assert_eq!(
-        out,
-        format!("Remove the node from cluster successfully.\n{alone}\n")
-    );
-    home.expect(0, "--node b cluster status --wait-size 1");
+    let (out, _) = home.expect(0, "--node a cluster force-leave a");
+    assert_eq!(out, "Ignore.\n");
+    assert_eq!(second.terminate(), 0);
+    home.expect(0, "--node a cluster status --wait-size 1");
+    let (_, err) = home.expect(3, "--node b cluster status");
+    assert!(err.contains("running nodes: a@127.0.0.1"), "{err}");
 }
 
 #[test]
@@ -510,94 +477,6 @@ fn the_control_socket_serves_the_api_to_its_owner_alone() {
         answer.contains("id: 1\n") && answer.contains("event: "),
         "{answer}"
     );
-}
-
-#[test]
-fn what_is_wrong_with_a_start_is_one_sentence_and_code_78() {
-    let home = Home::new();
-    fs::write(home.path("bad.toml"), "[node]\nnmae = \"a@127.0.0.1\"\n").expect("ours");
-    fs::write(home.path("file"), "").expect("ours");
-    fs::write(home.path("weak"), "00".repeat(32)).expect("ours");
-    fs::set_permissions(home.path("weak"), fs::Permissions::from_mode(0o600)).expect("ours");
-    fs::write(home.path("open"), "01".repeat(32)).expect("ours");
-    fs::set_permissions(home.path("open"), fs::Permissions::from_mode(0o644)).expect("ours");
-    let taken = UdpSocket::bind("127.0.0.1:0").expect("a free port");
-    let taken = taken.local_addr().expect("bound");
-    let cases = [
-        (
-            "--config bad.toml".to_owned(),
-            "bad.toml:2:1: node.nmae: unknown key: did you mean node.name?",
-        ),
-        (
-            "--config missing.toml".to_owned(),
-            "missing.toml: cannot read the configuration file",
-        ),
-        (
-            "--node-name a@b@c".to_owned(),
-            "flag --node-name: node.name: expected a node name",
-        ),
-        (
-            "--node-name n1000@127.0.0.1".to_owned(),
-            "node.listen and node.rpc_listen",
-        ),
-        (format!("--listen {taken}"), "is in use"),
-        (
-            format!("--listen 127.0.0.1:0 --rpc-listen {taken}"),
-            "is in use",
-        ),
-        (
-            "--listen 127.0.0.1:0 --data-dir file".to_owned(),
-            "node.data_dir",
-        ),
-        ("--secret-file weak".to_owned(), "too weak"),
-        ("--secret-file open".to_owned(), "chmod 600"),
-        (
-            "--discovery manual --seed a@127.0.0.1".to_owned(),
-            "flag --discovery: cluster.discovery: manual discovery does not use seeds",
-        ),
-        ("--discovery static".to_owned(), "set cluster.static.seeds"),
-        ("--seed ,".to_owned(), "set cluster.static.seeds"),
-        (
-            "--set detector.probe_interval=9999999999999h".to_owned(),
-            "is out of range",
-        ),
-        ("--config /dev/zero".to_owned(), "is not a regular file"),
-        (
-            "--discovery etcd --set cluster.etcd.username=u".to_owned(),
-            "cluster.etcd.username and password must be set together",
-        ),
-        (
-            "--set detector.fanout=0".to_owned(),
-            "detector.fanout: 0 is out of range",
-        ),
-    ];
-    for (arguments, expected) in cases {
-        let (out, err) = home.expect(78, &format!("start {arguments}"));
-        assert_plain(&err);
-        assert!(err.contains(expected), "{arguments}: {err}");
-        assert_eq!(out, "", "{arguments}");
-    }
-    let output = home
-        .command("start")
-        .env("CONVOKE_NODE_NMAE", "a")
-        .output()
-        .expect("built");
-    assert_eq!(output.status.code(), Some(78));
-    assert!(text(&output.stderr).contains("did you mean CONVOKE_NODE_NAME?"));
-}
-
-#[test]
-fn a_data_directory_belongs_to_one_node_and_one_process() {
-    let home = Home::new();
-    let mut node = home.start("a", "--data-dir d");
-    let ports = "--listen 127.0.0.1:0 --rpc-listen 127.0.0.1:0";
-    let (_, err) = home.expect(78, &format!("start --node-name a --data-dir d {ports}"));
-    assert_plain(&err);
-    assert!(err.contains("in use"), "{err}");
-    assert_eq!(node.terminate(), 0);
-    let (_, err) = home.expect(78, &format!("start --node-name b --data-dir d {ports}"));
-    assert_plain(&err);
-    assert!(err.contains("a@127.0.0.1"), "{err}");
 }
 
 #[test]

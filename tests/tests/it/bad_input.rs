@@ -4,14 +4,15 @@ use std::path::{Path, PathBuf};
 
 use convoke_tests::{Fleet, Run};
 
-/// A configuration error, told in a few lines that hold all of these words.
+/// A configuration error: one line with all of these words, and nothing of the program's insides.
 #[track_caller]
 fn expect_refusal(run: &Run, words: &[&str]) {
     run.expect_code(78).expect_complaint(words);
-    assert!(
-        run.stderr.lines().count() <= 8,
-        "one clear sentence, and a place at most: {run:#?}"
-    );
+    let is_one_line = run.stderr.starts_with("convoke: ") && run.stderr.lines().count() == 1;
+    assert!(is_one_line && run.stdout.is_empty(), "{run:#?}");
+    for inside in ["Err(", "stack backtrace", "StartError"] {
+        assert!(!run.stderr.contains(inside), "{run:#?}");
+    }
 }
 
 fn write(fleet: &Fleet, name: &str, text: &str) -> PathBuf {
@@ -27,7 +28,7 @@ fn a_malformed_configuration_is_refused_with_file_and_line() {
         (
             "unknown key",
             "[node]\n\nnmae = \"convoke1@127.0.0.1\"\n",
-            &["3", "nmae", "name"],
+            &[".toml:3:1: node.nmae: unknown key: did you mean node.name?"],
         ),
         (
             "unknown table",
@@ -69,7 +70,10 @@ fn a_missing_configuration_file_is_refused() {
         .launch(1)
         .args(&["--config", "/no/such/convoke.toml"])
         .run_to_end();
-    expect_refusal(&started, &["/no/such/convoke.toml"]);
+    expect_refusal(
+        &started,
+        &["/no/such/convoke.toml: cannot read the configuration file"],
+    );
 }
 
 #[test]
@@ -79,12 +83,44 @@ fn an_unknown_or_senseless_variable_is_refused() {
         .launch(1)
         .env("CONVOKE_CLUSTER_NMAE", "x")
         .run_to_end();
-    expect_refusal(&unknown, &["CONVOKE_CLUSTER_NMAE", "CONVOKE_CLUSTER_NAME"]);
+    expect_refusal(
+        &unknown,
+        &["CONVOKE_CLUSTER_NMAE", "did you mean CONVOKE_CLUSTER_NAME?"],
+    );
     let senseless = fleet
         .launch(1)
         .env("CONVOKE_CLUSTER_AUTOHEAL", "perhaps")
         .run_to_end();
     expect_refusal(&senseless, &["CONVOKE_CLUSTER_AUTOHEAL", "true"]);
+}
+
+#[test]
+fn flags_that_conflict_or_are_out_of_range_are_refused() {
+    let fleet = Fleet::new();
+    for (flags, reason) in [
+        (
+            "--discovery manual --seed a@127.0.0.1",
+            "flag --discovery: cluster.discovery: manual discovery does not use seeds",
+        ),
+        ("--discovery static", "set cluster.static.seeds"),
+        ("--seed ,", "set cluster.static.seeds"),
+        (
+            "--set detector.probe_interval=9999999999999h",
+            "is out of range",
+        ),
+        (
+            "--set detector.fanout=0",
+            "detector.fanout: 0 is out of range",
+        ),
+        ("--config /dev/zero", "is not a regular file"),
+        (
+            "--discovery etcd --set cluster.etcd.username=u",
+            "cluster.etcd.username and password must be set together",
+        ),
+    ] {
+        let launch = fleet.launch(1).args(&Vec::from_iter(flags.split(' ')));
+        expect_refusal(&launch.run_to_end(), &[reason]);
+    }
 }
 
 #[test]
@@ -109,7 +145,8 @@ fn a_bad_name_is_refused() {
         "convoke1@10.0.0.256",
         "a@b@c",
     ] {
-        expect_refusal(&fleet.launch_named(name).run_to_end(), &["name", name]);
+        let words = ["flag --node-name: node.name: expected a node name", name];
+        expect_refusal(&fleet.launch_named(name).run_to_end(), &words);
     }
     let by_variable = fleet
         .command(&["start"])
@@ -123,7 +160,7 @@ fn an_offset_over_999_is_refused_unless_the_ports_are_explicit() {
     let fleet = Fleet::new();
     let name = format!("convoke1000@{}", fleet.address(1));
     let refused = fleet.launch_named(&name).run_to_end();
-    expect_refusal(&refused, &[&name, "999", "node.listen", "node.rpc_listen"]);
+    expect_refusal(&refused, &[&name, "999", "node.listen and node.rpc_listen"]);
 
     let explicit = fleet
         .launch_named(&name)
@@ -161,6 +198,8 @@ fn a_taken_port_is_refused() {
         &configured.run_to_end(),
         &[&format!("{}:5372", fleet.address(2)), "is in use"],
     );
+    let listen = ["--listen", &format!("{}:5372", fleet.address(2))];
+    expect_refusal(&fleet.launch(2).args(&listen).run_to_end(), &["is in use"]);
     let gave_way = fleet.start(2);
     gave_way.wait_for_log(&["5372"]);
     let shown = gave_way.convoke(&["cluster", "status"]);
@@ -195,7 +234,10 @@ fn an_unwritable_data_directory_is_refused() {
     let launch = fleet
         .launch(1)
         .env("CONVOKE_NODE_DATA_DIR", under_a_file.display().to_string());
-    expect_refusal(&launch.run_to_end(), &[&under_a_file.display().to_string()]);
+    expect_refusal(
+        &launch.run_to_end(),
+        &["node.data_dir", &under_a_file.display().to_string()],
+    );
     let read_only = fleet.launch(1).run_to_end_on_disk("ro,size=64k", "true");
     expect_refusal(&read_only, &["/disk/data", "read-only"]);
 }
@@ -326,11 +368,11 @@ fn a_weak_or_readable_secret_is_refused() {
         .expect("a secret")
         .to_owned();
     let cases = [
-        ("short", "abcdef", 0o600),
-        ("zeros", &"0".repeat(64), 0o600),
-        ("open", &good, 0o644),
+        ("short", "abcdef", 0o600, "secret"),
+        ("zeros", &"0".repeat(64), 0o600, "too weak"),
+        ("open", &good, 0o644, "chmod 600"),
     ];
-    for (what, text, mode) in cases {
+    for (what, text, mode, reason) in cases {
         let file = write(&fleet, what, text);
         let mode = std::fs::Permissions::from_mode(mode);
         std::fs::set_permissions(&file, mode).expect("the file is ours");
@@ -338,6 +380,6 @@ fn a_weak_or_readable_secret_is_refused() {
             .launch(1)
             .env("CONVOKE_SECURITY_SECRET_FILE", file.display().to_string())
             .run_to_end();
-        expect_refusal(&refused, &[&file.display().to_string()]);
+        expect_refusal(&refused, &[&file.display().to_string(), reason]);
     }
 }

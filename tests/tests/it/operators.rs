@@ -12,12 +12,17 @@ fn expect_lines(run: &Run, first: &str, running: &[&str], stopped: &[&str]) {
         running.join(", "),
         stopped.join(", ")
     );
-    let lines: Vec<&str> = run.stdout.lines().collect();
-    assert_eq!(lines.first(), Some(&first), "{run:#?}");
-    assert!(
-        lines.contains(&status.as_str()),
-        "no line {status:?} in {run:#?}"
-    );
+    // Only a node with discovery has more to say.
+    let lines = run
+        .stdout
+        .lines()
+        .filter(|line| !line.starts_with("Discovery ("));
+    assert!(lines.eq([first, &status]), "no {status:?} in {run:#?}");
+}
+
+#[track_caller]
+fn expect_refusal(run: &Run, reason: &str) {
+    assert_eq!(run.expect_code(1).stderr, format!("convoke: {reason}\n"));
 }
 
 /// Waits until none of these knows `name` any more, neither as running nor as stopped.
@@ -114,9 +119,9 @@ fn a_joiner_is_untouched_when_the_target_cannot_be_reached() {
 fn joining_itself_is_ignored() {
     let fleet = Fleet::new();
     let node = fleet.start(1);
-    let joined = node.convoke(&["cluster", "join", &node.name]);
-    joined.expect_code(0);
-    assert_eq!(joined.stdout.lines().next(), Some("Ignore."), "{joined:?}");
+    for target in [&node.name, &node.view().members[0].address] {
+        assert_eq!(node.join(target).stdout, "Ignore.\n");
+    }
     node.expect_alone();
 }
 
@@ -126,9 +131,7 @@ fn joining_a_member_of_the_own_cluster_is_refused() {
     let members = fleet.start_cluster(3);
     let before = members[0].view();
     let again = members[0].convoke(&["cluster", "join", &members[2].name]);
-    again
-        .expect_code(1)
-        .expect_complaint(&["already in the cluster"]);
+    expect_refusal(&again, "already in the cluster");
     assert_eq!(members[0].view().cluster.id, before.cluster.id);
 }
 
@@ -202,6 +205,8 @@ fn a_leaver_is_seen_as_left_and_goes_on_alone() {
         other.wait_for_state(&nodes[2].name, "left");
     }
     nodes[2].expect_alone();
+    let again = nodes[2].convoke(&["cluster", "leave"]);
+    expect_refusal(&again, "not in a cluster");
     assert_ne!(
         nodes[2].view().cluster.id,
         before.cluster.id,
@@ -230,9 +235,7 @@ fn leaving_alone_is_refused() {
     let fleet = Fleet::new();
     let node = fleet.start(1);
     let before = node.view();
-    node.convoke(&["cluster", "leave"])
-        .expect_code(1)
-        .expect_complaint(&["not in a cluster"]);
+    expect_refusal(&node.convoke(&["cluster", "leave"]), "not in a cluster");
     assert_eq!(node.view().cluster.id, before.cluster.id);
 }
 
@@ -333,15 +336,9 @@ fn removing_an_unknown_node_is_refused_and_removing_itself_is_ignored() {
     let before = members[0].view();
     let unknown = fleet.name(77);
     let refused = members[0].convoke(&["cluster", "force-leave", &unknown]);
-    refused
-        .expect_code(1)
-        .expect_complaint(&["not in the cluster", &unknown]);
+    expect_refusal(&refused, &format!("{unknown} is not in the cluster"));
     let ignored = members[0].convoke(&["cluster", "force-leave", &members[0].name]);
-    assert_eq!(
-        ignored.expect_code(0).stdout.lines().next(),
-        Some("Ignore."),
-        "{ignored:?}"
-    );
+    assert_eq!(ignored.expect_code(0).stdout, "Ignore.\n");
     assert_eq!(
         members[0].view().cluster.fingerprint,
         before.cluster.fingerprint
