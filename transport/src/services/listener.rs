@@ -85,7 +85,8 @@ struct Queue<T> {
 
 /// An item that counts against its feed's budget until every queue has released it.
 struct Published<T> {
-    item: Result<T, Missed>,
+    /// The mutex keeps `Listener<T>` `Send` for a `T` that is not `Sync`.
+    item: Mutex<Result<T, Missed>>,
     /// `T` is `Clone` wherever it is published, but `Listener<T>` has no such bound.
     copy: fn(&Result<T, Missed>) -> Result<T, Missed>,
     sequence: u64,
@@ -114,7 +115,7 @@ impl<T> Queue<T> {
             return Some(Err(Missed::Lagged(std::mem::take(&mut self.dropped))));
         };
         self.bytes -= published.bytes;
-        Some((published.copy)(&published.item))
+        Some((published.copy)(&lock(&published.item)))
     }
 
     fn push(&mut self, published: &Arc<Published<T>>) {
@@ -208,7 +209,7 @@ impl<T: Clone> Feed<T> {
         let charged = bytes + matching.len() * SLOT_BYTES;
         self.bytes.fetch_add(charged, Ordering::Relaxed);
         let published = Arc::new(Published {
-            item: item.cloned().map_err(Missed::clone),
+            item: Mutex::new(item.cloned().map_err(Missed::clone)),
             copy: Clone::clone,
             sequence: subscribers.published,
             bytes,
