@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use convoke_core::Config;
+
 use crate::{Event, Hosts, Launch, Network, Node, Status, eventually, long, throughout};
 
 /// So many hosts there are.
@@ -40,9 +42,7 @@ impl Ground {
     pub fn start_as(change: impl Fn(Launch) -> Launch) -> Self {
         let network = Network::new(HOSTS);
         let nodes = network.start_cluster_as(change);
-        let ground = Self { nodes, network };
-        ground.wait_for_full_speed();
-        ground
+        Self { nodes, network }
     }
 
     /// The node on host `n`.
@@ -56,13 +56,11 @@ impl Ground {
     }
 
     /// Waits until all are one cluster again, with quorum and no partition, and returns how long after
-    /// `since` that was. Then waits until no node is slowed, as after the start.
+    /// `since` that was.
     #[track_caller]
     pub fn wait_until_one(&self, since: Instant) -> Duration {
         eventually("the cluster is whole", || self.check_whole());
-        let took = since.elapsed();
-        self.wait_for_full_speed();
-        took
+        since.elapsed()
     }
 
     /// Checks that all are alive in one cluster, with quorum and no partition.
@@ -75,17 +73,23 @@ impl Ground {
         }
     }
 
-    /// The handshakes of twelve nodes can overload a small machine for a moment, and a slowed node
-    /// withholds quorum in a partition. So a scenario begins only when no node is slowed.
+    /// Waits until no node has been slowed for `quorum_overlap_max`. Within that time a node withholds
+    /// quorum when several members fail, and a boot or a merge can overload a small machine.
     #[track_caller]
-    fn wait_for_full_speed(&self) {
-        eventually("no node is slowed", || {
-            self.nodes.iter().try_for_each(|node| {
-                match node.metric("convoke_overload_slowdown")? {
-                    1 => Ok(()),
-                    factor => Err(format!("{} is slowed by {factor}", node.name)),
-                }
-            })
+    pub fn wait_until_not_overloaded(&self) {
+        let window = Config::lan().quorum_overlap_max();
+        let episodes = |node: &Node| node.log().matches("overload detected").count();
+        let (mut counted, mut since) = (0, None);
+        eventually("no node was overloaded recently", || {
+            let began: usize = self.nodes.iter().map(episodes).sum();
+            let slowdown = |node: &Node| node.metric("convoke_overload_slowdown");
+            if began > counted || self.nodes.iter().any(|node| slowdown(node) != Ok(1)) {
+                (counted, since) = (began, Some(Instant::now()));
+            }
+            match since.map(|since| since.elapsed()) {
+                Some(calm) if calm < window => Err(format!("one was, {calm:?} ago")),
+                _ => Ok(()),
+            }
         });
     }
 

@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use convoke_tests::{Cut, Hosts, Launch, Network, Node, Status, eventually, throughout};
-
 use convoke_tests::cluster::names;
+use convoke_tests::{Cut, Hosts, Launch, Network, Node, Status, eventually, throughout};
 
 /// Four times the mean time between two attempts at a lost member.
 const HEALS: Duration = Duration::from_secs(20);

@@ -2,11 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use convoke_tests::{Cut, Launch, eventually, throughout};
-
-use super::figures;
 use convoke_tests::cluster::{Ground, HOSTS, rounds};
-use convoke_tests::lasting;
+use convoke_tests::{Cut, Launch, eventually, figures, lasting, throughout};
 
 /// Kills the last node, waits until all others have forgotten it, and for a while longer. Says how
 /// long they took.

@@ -2,20 +2,8 @@
 
 use std::time::Instant;
 
-use convoke_tests::{Launch, Network, Status, eventually, throughout};
-
-use super::figures;
 use convoke_tests::cluster::{Ground, Marks, names, rounds};
-use convoke_tests::{lasting, long};
-
-/// So patient with the silent that, on the slowest machine, only refusals can be what is acted on.
-/// Where figures are wanted: as it ships.
-fn patient(launch: Launch) -> Launch {
-    if long() {
-        return launch;
-    }
-    launch.tolerating_silence()
-}
+use convoke_tests::{Network, Status, eventually, figures, lasting, throughout};
 
 /// Asserts that the first eight have failed these since, each once, and by the refusal of its port:
 /// that is what tells a crash from a cut.
@@ -32,9 +20,10 @@ fn expect_refused(ground: &Ground, marks: &Marks, dead: &[String]) {
 
 #[test]
 fn four_killed_at_once_are_a_crash_and_no_partition() {
-    let mut ground = Ground::start_as(patient);
+    let mut ground = Ground::new();
     let mut known = Vec::new();
     for _ in 0..rounds() {
+        ground.wait_until_not_overloaded();
         let marks = ground.mark();
         for node in &mut ground.nodes[8..] {
             node.kill();

@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use convoke_tests::cluster::{Ground, HOSTS};
 use convoke_tests::{Node, eventually};
 use serde_json::Value;
 
 use crate::security::{read, replace};
-use convoke_tests::cluster::{Ground, HOSTS};
 
 /// The node's working directory, in which it finds `convoke.toml`.
 fn home(node: &Node) -> PathBuf {

@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use convoke_tests::cluster::{Ground, HOSTS};
 use convoke_tests::{Launch, rounds, throughout};
 
 use super::loss::fails_nobody;
-use convoke_tests::cluster::{Ground, HOSTS};
 
 /// Shorter than the pauses that are tolerated, 3 s, and longer than it takes to be failed by refusals.
 const PAUSE: Duration = Duration::from_secs(2);

@@ -2,12 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use convoke_tests::{Cut, Launch, Network, throughout};
-
-use super::figures;
-use super::splits;
 use convoke_tests::cluster::{Ground, HOSTS, Marks, rounds};
-use convoke_tests::lasting;
+use convoke_tests::{Cut, Launch, Network, figures, lasting, throughout};
+
+use super::splits;
 
 /// Asserts that nobody was suspected of anything anywhere since.
 fn expect_no_suspicion(ground: &Ground, marks: &Marks) {

@@ -2,10 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use convoke_tests::throughout;
-
 use convoke_tests::cluster::{Ground, HOSTS};
-use convoke_tests::lasting;
+use convoke_tests::{lasting, throughout};
 
 /// A suspicion that the loss raised ends within its maximum, 12 s.
 const AFTERMATH: Duration = Duration::from_secs(13);

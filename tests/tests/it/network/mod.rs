@@ -15,5 +15,3 @@ mod one_way;
 mod quorum;
 mod split_brain;
 mod splits;
-
-use convoke_tests::figures;

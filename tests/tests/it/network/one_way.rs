@@ -2,11 +2,10 @@
 
 use std::time::Instant;
 
-use convoke_tests::{Cut, Hosts, Status};
-
-use super::figures;
 use convoke_tests::cluster::{Ground, HOSTS, names, rounds};
-use convoke_tests::lasting;
+use convoke_tests::{Cut, Hosts, Status, figures, lasting};
+
+use super::splits::is_majority;
 
 const LAST: u8 = HOSTS;
 
@@ -40,6 +39,7 @@ fn play_single(what: &str, cut: &Cut, kind: &str) {
     };
     let (mut noticed, mut apart, mut healed) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..rounds() {
+        ground.wait_until_not_overloaded();
         let marks = ground.mark();
         ground.network.cut(cut);
         let began = Instant::now();
@@ -91,12 +91,15 @@ fn play_sides(what: &str, sides: &[Hosts; 2]) {
         let partition = seen.cluster.partition.as_ref();
         let partition = partition.filter(|partition| partition.kind == kind);
         let unreachable = partition.map(|partition| &partition.unreachable);
-        let quorum = seen.cluster.quorum == (own.len() > lost.len());
+        let quorum = seen.cluster.quorum == is_majority(side);
         let right = members && quorum && unreachable == Some(&lost);
         right.then_some(()).ok_or_else(|| format!("{seen:#?}"))
     };
     let (mut noticed, mut apart, mut healed) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..rounds() {
+        if sides.iter().any(is_majority) {
+            ground.wait_until_not_overloaded();
+        }
         let marks = ground.mark();
         ground.network.cut(&Cut::one_way(&sides[0], &sides[1]));
         let began = Instant::now();

@@ -1,8 +1,7 @@
 //! Which side may go on, by each of the rules. They are each node's own, so that one cut shows them all.
 
-use convoke_tests::{Cut, Hosts, Launch, Network, Node, eventually};
-
 use convoke_tests::cluster::start_last_first;
+use convoke_tests::{Cut, Hosts, Launch, Network, Node, eventually};
 
 /// What the hosts of a half count by, each in its turn: `cluster.quorum` and `cluster.quorum_tie`.
 const RULES: [(&str, &str); 4] = [

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use convoke_tests::{Cut, Hosts, Launch, Network, Node, eventually, throughout};
-
 use convoke_tests::cluster::start_last_first;
+use convoke_tests::{Cut, Hosts, Launch, Network, Node, eventually, throughout};
 
 const SIDES: [Hosts; 2] = [1..=3, 4..=5];
 /// For so long a side that is restarted while it is cut off can't see the cut; and longer.

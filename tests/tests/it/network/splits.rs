@@ -2,11 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use convoke_tests::{Cut, Hosts, Status};
-
-use super::figures;
 use convoke_tests::cluster::{Ground, HOSTS, Marks, names};
-use convoke_tests::long;
+use convoke_tests::{Cut, Hosts, Status, figures, long};
 
 /// What a node of a side of `side` must say once it has noticed.
 pub(crate) fn check(seen: &Status, side: &Hosts) -> Result<(), String> {
@@ -14,7 +11,7 @@ pub(crate) fn check(seen: &Status, side: &Hosts) -> Result<(), String> {
     let own = names(side.clone());
     let alone = own.len() == 1;
     let members = alone || (seen.running_nodes == own && seen.stopped_nodes == lost);
-    let quorum = seen.cluster.quorum == (own.len() * 2 > usize::from(HOSTS));
+    let quorum = seen.cluster.quorum == is_majority(side);
     let partition = match &seen.cluster.partition {
         Some(partition) if alone => partition.kind == "isolated",
         Some(partition) => partition.kind == "cut" && partition.unreachable == lost,
@@ -26,6 +23,10 @@ pub(crate) fn check(seen: &Status, side: &Hosts) -> Result<(), String> {
     } else {
         Err(format!("{} of {side:?} shows {seen:#?}", seen.local))
     }
+}
+
+pub(crate) fn is_majority(side: &Hosts) -> bool {
+    side.len() * 2 > usize::from(HOSTS)
 }
 
 /// Whether this side speaks of a partition: a single silent member is a failure.
@@ -52,6 +53,9 @@ fn play(what: &str, sides: &[Hosts], spans: &[u64]) {
     let ground = Ground::new();
     let (mut noticed, mut apart, mut healed) = (Vec::new(), Vec::new(), Vec::new());
     for span in spans {
+        if sides.iter().any(is_majority) {
+            ground.wait_until_not_overloaded();
+        }
         let marks = ground.mark();
         ground.network.cut(&Cut::sides(sides));
         let began = Instant::now();
