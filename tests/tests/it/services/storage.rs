@@ -35,15 +35,19 @@ fn wait_for_problem(node: &Node, file: Option<&str>) {
 fn each_file_shows_the_problem_until_it_ends(spoil: fn(&Disk)) {
     let (fleet, disk) = (Fleet::new(), Disk::new());
     let node = fleet.launch(1).on_disk(&disk).start();
-    let mut peer = fleet.start(2);
-    node.join(&peer.name);
-    Node::wait_until_one(&[&node, &peer]);
-    peer.terminate();
+    let peer = fleet.name(2);
+    // The status names one file, and a change of members rewrites state.json seconds later. So it is last.
     for (file, write) in [
-        ("state.json", &["cluster", "force-leave", &peer.name][..]),
-        ("kv.log", &["kv", "put", "key", "value"]),
+        ("kv.log", &["kv", "put", "key", "value"][..]),
         ("tags.json", &["tags", "set", "a=1"]),
+        ("state.json", &["cluster", "force-leave", &peer]),
     ] {
+        if file == "state.json" {
+            let mut peer = fleet.start(2);
+            peer.join(&node.name);
+            Node::wait_until_one(&[&node, &peer]);
+            peer.terminate();
+        }
         wait_for_problem(&node, None);
         let logged = node.log().len();
         spoil(&disk);
