@@ -2,10 +2,10 @@
 
 use convoke_core::message::{Failed, Message, Rumor};
 use convoke_core::output::PartitionKind;
-use convoke_core::{Event, Instant};
+use convoke_core::{Config, Event, Instant};
 
 use super::World;
-use super::{group, ms, s};
+use super::{group, ms, s, settled};
 use convoke_core::sim::Health;
 
 /// Cuts a world into groups until each side holds itself alone.
@@ -56,6 +56,26 @@ fn halves_that_were_apart_for_a_minute_are_one_again_in_seconds() {
                 "{size}: n{number} tells of the heal"
             );
         }
+    }
+}
+
+/// The first contact comes from a random reconnection attempt, and a small cluster makes few.
+#[test]
+fn small_clusters_usually_merge_within_a_second_and_at_the_latest_after_one_round_of_attempts() {
+    let round = Config::lan().heal_interval * 3 / 2;
+    for size in [4, 8, 12] {
+        let mut took: [_; 21] = std::array::from_fn(|seed| {
+            let mut world = settled(seed as u64, size, Config::lan());
+            world
+                .network
+                .cut_into(&[group(0, size / 2), group(size / 2, size)]);
+            world.run_for(s(60));
+            world.network.mend();
+            let took = world.run_until(round, World::is_converged);
+            took.unwrap_or_else(|| panic!("{size}, seed {seed}: {}", world.describe()))
+        });
+        took.sort_unstable();
+        assert!(took[10] < s(1), "{size}: {took:?}");
     }
 }
 

@@ -326,7 +326,7 @@ fn nodes_that_discovery_brings_together_form_one_cluster() {
         }
     }
     world
-        .run_until(s(15), World::is_converged)
+        .run_until(s(5), World::is_converged)
         .unwrap_or_else(|| panic!("{}", world.describe()));
     world.run_for(s(15));
     assert!(world.is_converged(), "{}", world.describe());

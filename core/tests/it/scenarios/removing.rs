@@ -113,7 +113,7 @@ fn one_that_was_removed_while_it_was_down_learns_it_when_it_returns() {
     let since = world.now;
     let before = world.nodes[5].memory.membership.cluster;
     world.start(5);
-    let told = world.run_until(s(15), |w| was_removed(w, 5));
+    let told = world.run_until(s(10), |w| was_removed(w, 5));
     assert!(told.is_some(), "{}", world.describe());
     world.run_for(s(20));
     assert_eq!(world.nodes[5].engine().size(), 1);

@@ -16,7 +16,7 @@ fn a_crash_and_a_restart_are_seen_as_failed_and_joined() {
         .run_until(s(20), |w| w.all_hold(4, Health::Failed))
         .expect("it is found dead");
     world.start(4);
-    let back = world.run_until(s(5), World::is_converged);
+    let back = world.run_until(s(2), World::is_converged);
     assert!(back.is_some(), "{}", world.describe());
     world.run_for(s(10));
     let after = world.nodes[4].engine().profile().life;
@@ -85,6 +85,23 @@ fn a_restart_that_is_faster_than_the_detector_is_never_failed() {
         world.run_for(s(20));
         assert_eq!(world.count("failed", since), 0, "down for {down:?}");
         assert!(world.is_converged(), "{}", world.describe());
+    }
+}
+
+#[test]
+fn a_killed_node_that_starts_again_is_known_in_its_new_incarnation_within_two_seconds() {
+    for seed in 0..12 {
+        let mut world = World::cluster(seed, 8);
+        let down = ms(1 << (seed % 10));
+        world.kill(7);
+        world.run_for(down);
+        world.start(7);
+        let (id, life) = (world.nodes[7].id(), world.nodes[7].engine().profile().life);
+        let known = world.run_until(s(2) - down, |w| {
+            let mut held = (0..7).map(|n| w.nodes[n].engine().member(id));
+            w.is_converged() && held.all(|it| it.is_some_and(|it| it.profile.life >= life))
+        });
+        assert!(known.is_some(), "seed {seed}: {}", world.describe());
     }
 }
 
