@@ -11,16 +11,18 @@ use crate::block::Block;
 use crate::host::Host;
 use crate::node::Node;
 use crate::program::{Run, binary, run};
+use crate::server::Issued;
+use crate::wait::TIMEOUT;
 
 /// A machine of its own for nodes to run on. Its folder and addresses are free again when the
 /// fleet and all its nodes are dropped.
 #[derive(Clone, Debug)]
 pub struct Fleet {
-    ground: Arc<Ground>,
+    resources: Arc<Resources>,
 }
 
 #[derive(Debug)]
-struct Ground {
+struct Resources {
     folder: TempDir,
     block: Block,
 }
@@ -36,7 +38,7 @@ impl Fleet {
         let folder = folder.expect("the temporary folder is writable");
         std::fs::create_dir(folder.path().join("run")).expect("a fresh folder is writable");
         Self {
-            ground: Arc::new(Ground {
+            resources: Arc::new(Resources {
                 folder,
                 block: Block::reserve(),
             }),
@@ -45,7 +47,7 @@ impl Fleet {
 
     /// Where everything of this fleet lies.
     pub fn folder(&self) -> &Path {
-        self.ground.folder.path()
+        self.resources.folder.path()
     }
 
     /// Makes the secret, which otherwise the first node does that starts.
@@ -60,12 +62,12 @@ impl Fleet {
 
     /// The name of node `n`, `convoke<n>@<its address>`: 1 to 250.
     pub fn name(&self, n: u8) -> String {
-        format!("convoke{n}@{}", self.ground.block.address(n))
+        format!("convoke{n}@{}", self.resources.block.address(n))
     }
 
     /// The `n`-th address of the fleet.
     pub fn address(&self, n: u8) -> std::net::Ipv4Addr {
-        self.ground.block.address(n)
+        self.resources.block.address(n)
     }
 
     /// Node `n`, to be started.
@@ -97,11 +99,7 @@ impl Fleet {
     /// Starts nodes `1..=n`, and joins all others to the first.
     pub fn start_cluster(&self, n: u8) -> Vec<Node> {
         let nodes: Vec<Node> = (1..=n).map(|n| self.start(n)).collect();
-        for node in &nodes[1..] {
-            node.join(&nodes[0].name);
-        }
-        Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
-        Node::wait_until_voters(&nodes);
+        Node::form_cluster(&nodes);
         nodes
     }
 
@@ -211,6 +209,14 @@ impl Launch {
             .env("CONVOKE_DETECTOR_PROBE_TIMEOUT_MAX", "1s")
     }
 
+    /// Sets the suspicion timeout above [`TIMEOUT`], so that silence alone fails no member during a wait.
+    #[must_use]
+    pub fn tolerating_silence(self) -> Self {
+        let timeouts = |count| format!("{}s", (TIMEOUT * count).as_secs());
+        self.env("CONVOKE_DETECTOR_SUSPICION_MIN", timeouts(2))
+            .env("CONVOKE_DETECTOR_SUSPICION_MAX", timeouts(8))
+    }
+
     /// With its wall clock off by this much; its monotonic one is right, as on a host with a wrong
     /// clock.
     ///
@@ -228,6 +234,12 @@ impl Launch {
         self.preload(&library)
             .env("FAKETIME", format!("{offset_secs:+}s"))
             .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
+    }
+
+    /// Serves HTTPS with this certificate.
+    pub fn with_https(self, issued: &Issued) -> Self {
+        self.env("CONVOKE_HTTP_CERT", issued.certificate.to_string_lossy())
+            .env("CONVOKE_HTTP_KEY", issued.key.to_string_lossy())
     }
 
     /// Adds a library to `LD_PRELOAD`.

@@ -6,16 +6,17 @@
 //! over their control socket and through the `convoke` command, as an operator would.
 //!
 //! A [`Network`] is many machines: hosts of their own, joined by a bridge that cuts and loses what
-//! a test tells it to. A [`Disk`] makes the flushes of a node slow, hang or fail.
+//! a test tells it to, and [`cluster`] has twelve nodes on one. A [`Disk`] makes the flushes of a node slow, hang or fail.
 //!
 //! What discovery asks is started by [`server`]; what every strategy is put through is
 //! [`discovering`].
 //!
-//! Nothing here sleeps for luck: [`eventually`] waits for a condition with a deadline, and
+//! Nothing here sleeps for luck: [`eventually`] waits for a condition until [`TIMEOUT`], and
 //! [`throughout`] watches that a condition holds for a while.
 
 mod api;
 mod block;
+pub mod cluster;
 mod curl;
 mod cut;
 pub mod discovering;
@@ -23,7 +24,7 @@ mod disk;
 pub mod figures;
 mod fleet;
 mod host;
-mod http;
+pub mod http;
 mod long;
 mod namespace;
 mod network;
@@ -32,9 +33,8 @@ mod program;
 pub mod server;
 mod status;
 mod wait;
-pub mod web;
 
-pub use api::{Api, Feed, Reply};
+pub use api::{Api, Feed};
 pub use curl::curl;
 pub use cut::{Cut, Hosts};
 pub use disk::Disk;
@@ -45,4 +45,4 @@ pub use network::Network;
 pub use node::Node;
 pub use program::{Run, artifact, run, run_within, without_package_variables};
 pub use status::{Cluster, Down, Event, Member, Status};
-pub use wait::{deadline, eventually, throughout};
+pub use wait::{TIMEOUT, eventually, throughout};

@@ -1,7 +1,5 @@
 //! Agents that are starved of CPU or bandwidth slow down, and then recover by themselves.
 
-use std::io::{Read, Write};
-use std::os::unix::net::UnixStream;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -9,7 +7,6 @@ use convoke_tests::{Fleet, Network, Node, eventually};
 
 const AGENTS: u8 = 12;
 const STARVATION: Duration = Duration::from_secs(30);
-const PATIENCE: Duration = Duration::from_secs(240);
 /// How long an agent runs before the next one gets the CPU.
 const TIME_SLICE: Duration = Duration::from_millis(100);
 /// The number of probes over which the packets of the whole cluster are counted.
@@ -47,7 +44,7 @@ fn a_cluster_slows_down_on_congested_links_and_recovers() {
     let nodes = network.start_cluster();
     network.congested(|| {
         sleep(STARVATION);
-        eventually("most agents slow down", PATIENCE, || {
+        eventually("most agents slow down", || {
             let is_slowed = |node: &&Node| node.log().contains("overload detected");
             let slowed = nodes.iter().filter(is_slowed).count();
             (slowed * 2 > nodes.len())
@@ -72,9 +69,9 @@ fn a_cluster_recovers_from_bandwidth_starvation() {
 }
 
 fn expect_recovery(nodes: &[Node]) {
-    Node::wait_until_one_within(&nodes.iter().collect::<Vec<_>>(), PATIENCE);
+    Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
     for node in nodes {
-        eventually("the node is ready, at full speed", PATIENCE, || {
+        eventually("the node is ready, at full speed", || {
             node.ready()?;
             let slowdown = metric(node, "convoke_overload_slowdown")?;
             (slowdown == 1.0)
@@ -94,8 +91,8 @@ fn expect_recovery(nodes: &[Node]) {
             total("convoke_sent_packets_total")?,
         ))
     };
-    let mut before = eventually("the metrics are served", PATIENCE, counts);
-    eventually("the cluster sends little but probes", PATIENCE, || {
+    let mut before = eventually("the metrics are served", counts);
+    eventually("the cluster sends little but probes", || {
         let now = counts()?;
         let (probes, packets) = (now.0 - before.0, now.1 - before.1);
         if probes >= PROBES {
@@ -109,13 +106,7 @@ fn expect_recovery(nodes: &[Node]) {
 
 /// The sum of a metric over its labels.
 fn metric(node: &Node, name: &str) -> Result<f64, String> {
-    let fetch = || {
-        let mut stream = UnixStream::connect(node.data_dir().join("control.sock"))?;
-        stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n")?;
-        let mut text = String::new();
-        stream.read_to_string(&mut text).map(|_| text)
-    };
-    let text = fetch().map_err(|error| error.to_string())?;
+    let text = node.api().get("/metrics")?;
     let samples = text
         .lines()
         .filter(|line| line.split([' ', '{']).next() == Some(name));

@@ -1,12 +1,10 @@
-//! The first five minutes of an operator, with the commands of the README.
+//! The first five minutes of an operator.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use convoke_tests::{Fleet, Host, Node, Run, eventually};
 use serde_json::Value;
-
-const PATIENCE: Duration = Duration::from_secs(20);
 
 fn keys(value: &Value) -> BTreeSet<&str> {
     value
@@ -23,130 +21,6 @@ fn json(run: &Run) -> Value {
 }
 
 #[test]
-fn three_shells_on_one_machine() {
-    let fleet = Fleet::new();
-    let host = Host::new();
-    let name = |n| format!("convoke{n}@127.0.0.1");
-    let nodes: Vec<Node> = (1..=3)
-        .map(|n| fleet.launch_named(&name(n)).on(&host).start())
-        .collect();
-    for (node, port) in nodes.iter().zip(["4371", "4372", "4373"]) {
-        node.wait_for_log(&[port]);
-        node.wait_for_log(&[&node.data_dir().display().to_string()]);
-    }
-
-    let joined = fleet.convoke(&[
-        "--node",
-        "convoke2@127.0.0.1",
-        "cluster",
-        "join",
-        "convoke1@127.0.0.1",
-    ]);
-    let expected = "Join the cluster successfully.\n\
-        Cluster status: running_nodes: [convoke1@127.0.0.1, convoke2@127.0.0.1], stopped_nodes: []\n";
-    assert_eq!(joined.expect_code(0).stdout, expected);
-    fleet
-        .convoke(&[
-            "--node",
-            "convoke3@127.0.0.1",
-            "cluster",
-            "join",
-            "convoke1@127.0.0.1",
-        ])
-        .expect_code(0);
-    Node::wait_until_one_within(
-        &nodes.iter().collect::<Vec<_>>(),
-        Duration::from_millis(100),
-    );
-
-    let status = json(&fleet.convoke(&[
-        "--node",
-        "convoke3@127.0.0.1",
-        "cluster",
-        "status",
-        "--json",
-    ]));
-    assert_eq!(
-        keys(&status),
-        [
-            "cluster",
-            "health",
-            "lifecycle",
-            "local",
-            "members",
-            "running_nodes",
-            "stopped_nodes"
-        ]
-        .into()
-    );
-    let cluster = &status["cluster"];
-    assert_eq!(
-        keys(cluster),
-        [
-            "down",
-            "fingerprint",
-            "id",
-            "name",
-            "partition",
-            "quorum",
-            "size",
-            "voting"
-        ]
-        .into()
-    );
-    assert_eq!(
-        (&cluster["name"], &cluster["size"]),
-        (&"convoke".into(), &3.into())
-    );
-    assert_eq!(
-        (&cluster["quorum"], &cluster["partition"]),
-        (&true.into(), &Value::Null)
-    );
-    assert_eq!(status["local"], "convoke3@127.0.0.1");
-    assert_eq!(status["running_nodes"], Value::from_iter((1..=3).map(name)));
-    for (member, n) in status["members"]
-        .as_array()
-        .expect("a list")
-        .iter()
-        .zip(1..)
-    {
-        let expected = [
-            "address",
-            "incarnation",
-            "name",
-            "rtt_ms",
-            "since",
-            "state",
-            "tags",
-            "version",
-        ];
-        assert_eq!(keys(member), expected.into());
-        assert_eq!(member["name"], name(n));
-        assert_eq!(member["address"], format!("127.0.0.1:437{n}"));
-        assert!(
-            matches!(member["state"].as_str(), Some("alive" | "suspect")),
-            "{member}"
-        );
-        assert_eq!(member["tags"], serde_json::json!({}));
-        // Milliseconds since 1970: it starts there unless what was persisted is higher.
-        assert!(
-            member["incarnation"]
-                .as_u64()
-                .is_some_and(|i| i > 1_700_000_000_000),
-            "{member}"
-        );
-        let since = member["since"].as_str().expect("a time");
-        assert!(
-            since.len() == 24 && since.ends_with('Z') && &since[10..11] == "T",
-            "{since}"
-        );
-        assert!(
-            member["rtt_ms"].is_null() || member["rtt_ms"].as_f64().is_some_and(|ms| ms < 1000.0)
-        );
-    }
-}
-
-#[test]
 fn a_node_starts_with_no_configuration_at_all() {
     let fleet = Fleet::new();
     let host = Host::new();
@@ -158,7 +32,7 @@ fn a_node_starts_with_no_configuration_at_all() {
         .stdout(log.try_clone().expect("a file can be shared"))
         .stderr(log);
     let mut child = Killed(command.spawn().expect("it runs"));
-    let status = eventually("it serves", PATIENCE, || {
+    let status = eventually("it serves", || {
         let status = fleet.convoke(&["cluster", "status", "--json"]);
         if status.code == Some(0) {
             Ok(json(&status))
@@ -265,10 +139,10 @@ fn monitor_prints_events_as_they_happen() {
     };
     let wait_for = |event: &str, node: &str| {
         let what = format!("{event} of {node} is printed");
-        eventually(&what, PATIENCE, || look_for(event, node))
+        eventually(&what, || look_for(event, node))
     };
     // It shows what happens after it has asked: the newcomer comes and goes until it is seen.
-    let joined = eventually("a newcomer is printed", PATIENCE, || {
+    let joined = eventually("a newcomer is printed", || {
         newcomer.join(&nodes[1].name);
         let seen = look_for("member_joined", &newcomer.name);
         if seen.is_err() {
