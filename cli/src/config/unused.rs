@@ -5,16 +5,21 @@ use convoke_core::config::QuorumRule;
 use super::choice::{AddressType, Choice, Discovery, PortMapping, RecordType, SplitBrain};
 use super::error::Problem;
 use super::http::Listen;
-use super::{Effective, Settings, differing};
+use super::{Effective, Origin, Settings, differing};
 
-/// A key that is set to its default value gets no warning.
+/// A key that is set to its default value, or only by a profile, gets no warning.
 pub(super) fn warnings(effective: &Effective) -> Vec<Problem> {
     let changed = differing(&effective.settings, &Settings::default());
     let warning = |path| {
         let message = format!("has no effect {}", reason(path, &effective.settings)?);
         Some(Problem::of_key(effective.origin(path), path, message))
     };
-    changed.into_iter().filter_map(warning).collect()
+    let is_set = |path: &&str| !matches!(effective.origin(path), Origin::Follows(_));
+    changed
+        .into_iter()
+        .filter(is_set)
+        .filter_map(warning)
+        .collect()
 }
 
 /// Why a key is unused, to follow "has no effect".
