@@ -286,7 +286,7 @@ pub(crate) struct StartArgs {
     /// Node name, as name@host; the host defaults to 127.0.0.1 [default: convoke@127.0.0.1]
     #[arg(long, value_name = "NAME")]
     pub(crate) node_name: Option<String>,
-    /// Discovery strategy: manual, static, mcast, dns, etcd or k8s
+    /// Discovery strategy: manual, static, mcast, dns, etcd, k8s or exec
     #[arg(long, value_name = "S")]
     pub(crate) discovery: Option<String>,
     /// Name, host or address of a seed node (repeatable; implies --discovery static)

@@ -15,7 +15,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 pub(crate) use dispatch::{Dispatcher, Report};
-pub(crate) use program::Program;
+pub(crate) use program::{Input, Program};
 
 use crate::events::EventFilter;
 

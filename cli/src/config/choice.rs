@@ -76,6 +76,7 @@ pub(crate) enum Discovery {
     Dns,
     Etcd,
     K8s,
+    Exec,
 }
 
 impl Choice for Discovery {
@@ -86,6 +87,7 @@ impl Choice for Discovery {
         ("dns", Self::Dns),
         ("etcd", Self::Etcd),
         ("k8s", Self::K8s),
+        ("exec", Self::Exec),
     ];
 }
 

@@ -142,7 +142,7 @@ fn cluster() -> Vec<Key> {
         key(
             "cluster.discovery",
             |s| &mut s.cluster.discovery,
-            "Strategy for finding nodes to join: manual, static, mcast, dns, etcd or k8s.",
+            "Strategy for finding nodes to join: manual, static, mcast, dns, etcd, k8s or exec.",
         ),
         key(
             "cluster.discovery_interval",
@@ -244,6 +244,10 @@ fn strategies() -> Vec<Key> {
         key("cluster.k8s.address_type", |s| &mut s.cluster.k8s.address_type, "Form of the discovered node names: ip for <app_name>@10.1.2.3, dns for <app_name>@10-1-2-3.<namespace>.<suffix>, or hostname for <app_name>@<hostname>.<service_name>.<namespace>.<suffix>."),
         key("cluster.k8s.app_name", |s| &mut s.cluster.k8s.app_name, "Name part (before the @) shared by all nodes. It also determines their port offset."),
         key("cluster.k8s.suffix", |s| &mut s.cluster.k8s.suffix, "Domain suffix of the node names, typically pod.cluster.local for address_type dns and svc.cluster.local for hostname. If empty, the host is just the pod's IP address or hostname, respectively."),
+        key("cluster.exec.command", |s| &mut s.cluster.exec.command, "Program that prints seeds, with its arguments; required for exec discovery. It is split into words with shell quoting, but no shell runs it.")
+            .example("\"/usr/local/bin/list-seeds --env prod\""),
+        key("cluster.exec.port", |s| &mut s.cluster.exec.port, "Gossip port for the addresses that are printed without one.").within(1, 65_535),
+        key("cluster.exec.timeout", |s| &mut s.cluster.exec.timeout, "Time after which the program and its child processes are killed.").within(10, 600 * SECOND),
     ]
 }
 

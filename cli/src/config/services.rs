@@ -2,7 +2,7 @@
 
 use super::key::{Key, key};
 use super::value::{Parse, Raw};
-use crate::handlers::Handler;
+use crate::handlers::{Handler, Program};
 
 const HANDLERS_MAX: usize = 64;
 
@@ -20,6 +20,20 @@ pub(super) fn keys() -> Vec<Key> {
         key("handlers.concurrency", |s| &mut s.handler_limits.concurrency, "Handler processes that run at a time. Each handler takes its events one at a time.")
             .within(1, 256),
     ]
+}
+
+impl Parse for Program {
+    fn expects() -> String {
+        "a command such as \"/usr/local/bin/program --flag\"".into()
+    }
+
+    fn parse(raw: &Raw) -> Result<Self, String> {
+        String::parse(raw)?.parse()
+    }
+
+    fn print(&self) -> String {
+        self.to_string().print()
+    }
 }
 
 /// Unlike other lists, this one is not split at commas, which filters and commands contain.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use convoke::services::ServicesConfig;
 use convoke::{Bootstrap, Interface};
 use convoke_core::config::Tuning;
+use convoke_core::name::GOSSIP_PORT_BASE;
 use convoke_core::{Config as EngineConfig, NodeName};
 use convoke_discovery::etcd::{EtcdOptions, Server};
 use convoke_discovery::k8s::{self, K8sOptions};
@@ -18,7 +19,7 @@ use super::http::Http;
 use super::kinds::{ApiServer, Autoclean, ClusterName, Hidden, LogLevel, Suffix, Tag};
 use super::security::Security;
 use super::services::HandlerList;
-use crate::handlers::Limits;
+use crate::handlers::{Limits, Program};
 use crate::logging::LogFormat;
 use crate::target::Target;
 
@@ -75,6 +76,7 @@ pub(crate) struct Cluster {
     pub(crate) dns: Dns,
     pub(crate) etcd: Etcd,
     pub(crate) k8s: K8s,
+    pub(crate) exec: Exec,
 }
 
 #[derive(Clone, Debug)]
@@ -114,6 +116,13 @@ pub(crate) struct K8s {
     pub(crate) address_type: AddressType,
     pub(crate) app_name: String,
     pub(crate) suffix: Suffix,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Exec {
+    pub(crate) command: Option<Program>,
+    pub(crate) port: u16,
+    pub(crate) timeout: Duration,
 }
 
 #[derive(Clone, Debug)]
@@ -182,6 +191,11 @@ impl Default for Cluster {
             dns: Dns::default(),
             etcd: Etcd::default(),
             k8s: K8s::default(),
+            exec: Exec {
+                command: None,
+                port: GOSSIP_PORT_BASE,
+                timeout: Duration::from_secs(20),
+            },
         }
     }
 }

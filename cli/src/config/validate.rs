@@ -140,6 +140,10 @@ fn contradictions(settings: &Settings) -> Vec<Finding> {
     match settings.cluster.discovery {
         Discovery::Etcd => found.extend(etcd(&settings.cluster.etcd)),
         Discovery::K8s => found.extend(k8s(settings)),
+        Discovery::Exec if settings.cluster.exec.command.is_none() => {
+            let message = "required by the exec strategy: set it to a program that prints seeds";
+            found.push(("cluster.exec.command", message.into()));
+        }
         _ => {}
     }
     found.extend(mcast(settings));

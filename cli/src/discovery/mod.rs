@@ -1,6 +1,7 @@
 //! The discovery of a node at run time: the strategy that the configuration chose, and whether it
 //! is asked.
 
+mod exec;
 mod seeds;
 mod standing;
 mod strategy;
@@ -9,6 +10,7 @@ use std::sync::Arc;
 
 use convoke::Node;
 use convoke_discovery::{Seed, Strategy, WatchOptions};
+use tokio_util::sync::CancellationToken;
 
 use self::seeds::Seeds;
 use crate::config::{self, Settings};
@@ -24,19 +26,25 @@ pub(crate) struct Discovery {
     /// What the static strategy reads.
     list: Option<Arc<Seeds>>,
     attached: convoke::discovery::Discovery,
+    stopping: CancellationToken,
 }
 
 impl Discovery {
     /// Starts to ask the configured strategy, unless the node left its cluster earlier.
     pub(crate) fn start(node: &Node, settings: &Settings) -> Self {
-        let chosen = strategy::choose(node, settings);
+        let stopping = CancellationToken::new();
+        let chosen = strategy::choose(node, settings, &stopping);
         let enabled = settings.cluster.discovery != config::Discovery::Manual;
         let interval = settings.cluster.discovery_interval;
-        let options = WatchOptions {
+        let mut options = WatchOptions {
             interval,
             enabled,
             ..WatchOptions::default()
         };
+        if settings.cluster.discovery == config::Discovery::Exec {
+            // The program's own limit comes first, and gives the better error.
+            options.timeout += settings.cluster.exec.timeout;
+        }
         let attached = node.discover_with(chosen.strategy.clone(), options);
         Self {
             node: node.clone(),
@@ -44,6 +52,7 @@ impl Discovery {
             asked: chosen.strategy,
             list: chosen.list,
             attached,
+            stopping,
         }
     }
 
@@ -173,6 +182,7 @@ impl Discovery {
 
     /// Asks no more, and has the source forget this node.
     pub(crate) async fn end(&self) {
+        self.stopping.cancel();
         self.attached.watch().shutdown().await;
     }
 

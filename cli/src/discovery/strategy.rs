@@ -6,7 +6,9 @@ use convoke::Node;
 use convoke_discovery::etcd::{ClientFiles, Credentials, Etcd, EtcdOptions, TlsFiles};
 use convoke_discovery::k8s::K8s;
 use convoke_discovery::{BeaconKey, Dns, Manual, Mcast, Me, Strategy};
+use tokio_util::sync::CancellationToken;
 
+use super::exec::Exec;
 use super::seeds::Seeds;
 use crate::config::{self, Hidden, Settings, settings};
 
@@ -17,7 +19,7 @@ pub(super) struct Chosen {
 }
 
 /// Builds the configured strategy. Nothing is asked yet.
-pub(super) fn choose(node: &Node, settings: &Settings) -> Chosen {
+pub(super) fn choose(node: &Node, settings: &Settings, stopping: &CancellationToken) -> Chosen {
     let me = &node.discovery_identity();
     let strategy: Arc<dyn Strategy> = match settings.cluster.discovery {
         config::Discovery::Static => {
@@ -31,6 +33,7 @@ pub(super) fn choose(node: &Node, settings: &Settings) -> Chosen {
         config::Discovery::Dns => Arc::new(dns(settings)),
         config::Discovery::Etcd => Arc::new(etcd(&settings.cluster.etcd, me)),
         config::Discovery::K8s => Arc::new(K8s::new(settings.cluster.k8s.options())),
+        config::Discovery::Exec => Arc::new(Exec::new(&settings.cluster.exec, stopping.clone())),
         config::Discovery::Manual => Arc::new(Manual),
     };
     Chosen {

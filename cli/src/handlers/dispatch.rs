@@ -235,7 +235,7 @@ impl Runner {
             _ => format!("{}\n", serde_json::json!(event)).into_bytes(),
         };
         Input {
-            environment,
+            environment: Vec::from_iter(environment.into_iter().map(|(k, v)| (k.into(), v))),
             stdin,
             timeout: self.timeout,
             is_detached: handler.is_detached,

@@ -1,4 +1,5 @@
-//! Runs a handler's program once, under a [supervisor](super::supervisor).
+//! Runs a program once, for a handler or for discovery, under a
+//! [supervisor](super::supervisor).
 
 use std::fmt;
 use std::io::{self, PipeReader, PipeWriter};
@@ -23,19 +24,24 @@ pub(crate) struct Program {
 }
 
 /// What one run is given.
-pub(super) struct Input {
-    pub(super) environment: Vec<(&'static str, String)>,
-    pub(super) stdin: Vec<u8>,
+pub(crate) struct Input {
+    pub(crate) environment: Vec<(String, String)>,
+    pub(crate) stdin: Vec<u8>,
     /// Output is cut to one byte more than this, so that the excess is noticed.
-    pub(super) output_bytes_max: usize,
-    pub(super) timeout: Duration,
-    pub(super) is_detached: bool,
+    pub(crate) output_bytes_max: usize,
+    pub(crate) timeout: Duration,
+    pub(crate) is_detached: bool,
 }
 
 impl Program {
+    /// The first word.
+    pub(crate) fn name(&self) -> &str {
+        &self.words[0]
+    }
+
     /// Returns the standard output, or why the run failed. The program and its descendants are killed
     /// at the time limit and, unless it is detached, when the future is dropped or this process ends.
-    pub(super) async fn run(&self, input: Input, started: impl Fn()) -> Result<Vec<u8>, String> {
+    pub(crate) async fn run(&self, input: Input, started: impl Fn()) -> Result<Vec<u8>, String> {
         let mut socket = start_supervisor(&input)
             .map_err(|error| format!("cannot start its supervisor process: {error}"))?;
         let job = Job {

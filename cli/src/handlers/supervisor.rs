@@ -30,7 +30,7 @@ use crate::logging;
 /// The only argument of a supervisor. It is not a command for users.
 pub(crate) const ARGUMENT: &str = "supervise-handler";
 /// How much of the standard error is kept for the report of a failure.
-const STDERR_BYTES_MAX: usize = 512;
+const STDERR_BYTES_MAX: usize = 1024;
 /// How long output still counts after the exit. A background job may keep the pipes open.
 const OUTPUT_LINGER: Duration = Duration::from_millis(100);
 

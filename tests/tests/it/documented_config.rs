@@ -40,7 +40,7 @@ fn every_example_is_accepted_and_every_strategy_has_one() {
             .and_then(|cluster| cluster.get("discovery")?.as_str());
         strategies.extend(strategy.map(str::to_owned));
     }
-    for strategy in ["dns", "etcd", "k8s", "mcast", "static"] {
+    for strategy in ["dns", "etcd", "exec", "k8s", "mcast", "static"] {
         assert!(strategies.contains(strategy), "no example for {strategy}");
     }
 }

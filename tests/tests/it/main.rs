@@ -10,6 +10,7 @@ mod deploy;
 mod diagnose;
 mod discovery_dns;
 mod discovery_etcd;
+mod discovery_exec;
 mod discovery_k8s;
 mod discovery_mcast;
 mod discovery_static;

@@ -1,0 +1,95 @@
+//! The exec strategy: a program prints the seeds.
+
+use std::fs;
+use std::time::Duration;
+
+use convoke_tests::discovering::{die_and_find_each_other_again, start_at_once};
+use convoke_tests::{Fleet, Launch, Node, eventually};
+
+const WAIT: Duration = Duration::from_secs(40);
+
+fn launch(fleet: &Fleet, n: u8, command: &str) -> Launch {
+    let launch = fleet.launch(n).args(&["--discovery", "exec"]);
+    launch.env("CONVOKE_CLUSTER_EXEC_COMMAND", command)
+}
+
+#[track_caller]
+fn wait_for_status(node: &Node, text: &str) -> String {
+    eventually(&format!("the status has {text:?}"), WAIT, || {
+        let status = node.convoke(&["cluster", "status"]).stdout;
+        status.contains(text).then(|| status.clone()).ok_or(status)
+    })
+}
+
+#[test]
+fn nodes_form_a_cluster_from_printed_addresses() {
+    let fleet = Fleet::new();
+    let command = format!("echo {} {}", fleet.address(9), fleet.address(1));
+    let launches = (1..=3).map(|n| launch(&fleet, n, &command));
+    let launches = launches.map(|it| it.env("CONVOKE_CLUSTER_EXEC_PORT", "4371"));
+    let mut nodes = start_at_once(launches.collect());
+    die_and_find_each_other_again(&mut nodes);
+}
+
+#[test]
+fn failures_show_in_the_status_until_the_program_works() {
+    let fleet = Fleet::new();
+    let cases = [
+        ("/no/such/program", "cannot run /no/such/program"),
+        (
+            "sh -c 'echo denied >&2; exit 3' hunter2",
+            "exit status: 3: denied",
+        ),
+        ("echo $HOME", "printed \"$HOME\""),
+        ("head -c 2000000 /dev/zero", "printed more than"),
+        ("cat seeds", "seeds: No such file"),
+    ];
+    let nodes = (1..).zip(cases).map(|(n, (command, reason))| {
+        let node = launch(&fleet, n, command).start();
+        let status = wait_for_status(&node, reason);
+        assert!(
+            status.contains("FAILING") && !status.contains("hunter2"),
+            "{status}"
+        );
+        assert_eq!(node.metric("convoke_discovery_failing"), Ok(1));
+        node
+    });
+    let nodes: Vec<_> = nodes.collect();
+    fs::write(fleet.folder().join("seeds"), fleet.name(1)).unwrap();
+    Node::wait_until_one_within(&[&nodes[0], &nodes[4]], WAIT);
+    assert_eq!(nodes[4].metric("convoke_discovery_failing"), Ok(0));
+
+    let unset = launch(&fleet, 9, "").run_to_end();
+    unset
+        .expect_code(78)
+        .expect_complaint(&["cluster.exec.command"]);
+}
+
+#[test]
+fn a_hanging_program_ends_at_its_time_limit_or_with_the_agent() {
+    let fleet = Fleet::new();
+    for (n, timeout) in [(1, "2s"), (2, "10m"), (3, "10m")] {
+        let command = format!("sh -c 'sleep 900 & echo $! >> pid{n}; wait'");
+        let launch = launch(&fleet, n, &command);
+        let mut node = launch.env("CONVOKE_CLUSTER_EXEC_TIMEOUT", timeout).start();
+        let pid = eventually("the program runs", WAIT, || {
+            let pids = fs::read_to_string(fleet.folder().join(format!("pid{n}")));
+            let pids = pids.unwrap_or_default();
+            pids.split_once('\n')
+                .map(|(first, _)| first.to_owned())
+                .ok_or(pids.clone())
+        });
+        match n {
+            1 => drop(wait_for_status(&node, "killed after 2.0s")),
+            2 => assert_eq!(node.terminate().0, Some(0)),
+            _ => node.kill(),
+        }
+        assert!(!node.log().contains("timed out"), "{}", node.log());
+        eventually("its child has ended", WAIT, || {
+            let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+            (stat.is_empty() || stat.contains(") Z "))
+                .then_some(())
+                .ok_or(stat)
+        });
+    }
+}
