@@ -271,11 +271,11 @@ pub(crate) enum ConfigCommand {
     Show(Box<StartArgs>),
     /// Print a commented configuration template with the default values
     Default,
-    /// Convert the node and cluster settings of an EMQX 4 or 5 configuration file
+    /// Convert a configuration of Serf, or the node and cluster settings of EMQX 4 or 5
     ///
     /// Prints TOML to stdout, and lists the settings that were not carried over on stderr.
     Import {
-        /// The EMQX file, such as emqx.conf
+        /// Serf's JSON file or configuration directory, or an EMQX file such as emqx.conf
         file: PathBuf,
     },
 }
@@ -331,7 +331,8 @@ pub(crate) struct StartArgs {
     pub(crate) tags: Vec<String>,
     /// Program to run on events, queries or calls, such as user:deploy=./deploy.sh (repeatable)
     ///
-    /// With the prefix detached:, a run continues when the agent stops.
+    /// With the prefix detached:, a run continues when the agent stops. With the prefix serf:, the
+    /// filter and the script are as in Serf.
     #[arg(long = "handler", value_name = "FILTER=COMMAND")]
     pub(crate) handlers: Vec<String>,
     /// Set any configuration key (repeatable; separate list items with commas)

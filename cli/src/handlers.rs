@@ -1,33 +1,68 @@
 //! Event handlers: programs that run on membership events, user events, queries and calls.
 //!
 //! The agent runs the configured ones, and `monitor --exec` runs one in the client. A program is
-//! started without a shell, and gets the event only through its environment and standard input.
+//! started without a shell, unless it is in Serf's style, and gets the event only through its
+//! environment and standard input.
 
 pub(crate) mod configured;
 mod descendants;
 mod dispatch;
 mod ledger;
 mod program;
+mod serf;
 pub(crate) mod supervisor;
 
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-pub(crate) use dispatch::{Dispatcher, Report};
+pub(crate) use dispatch::{Dispatcher, Local, Report};
 pub(crate) use program::{Input, Program};
 
 use crate::events::EventFilter;
 
 const DETACHED: &str = "detached:";
+const SERF: &str = "serf:";
 
-/// `[detached:][FILTER=]COMMAND`.
+/// `[detached:][serf:][FILTER=]COMMAND`.
 #[derive(Clone, Debug)]
 pub(crate) struct Handler {
     pub(crate) filter: EventFilter,
     pub(crate) program: Program,
     /// Whether a run continues after the process that started it has ended.
     pub(crate) is_detached: bool,
+    pub(crate) style: Style,
+}
+
+/// Whose conventions a handler follows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Style {
+    Convoke,
+    /// With the filter as it was written.
+    Serf(String),
+}
+
+impl Handler {
+    fn is_serf(&self) -> bool {
+        self.style != Style::Convoke
+    }
+
+    /// As in Serf, the first `=` ends the filter.
+    fn of_serf(text: &str, is_detached: bool) -> Result<Self, String> {
+        let (filter, script) = text.split_once('=').unwrap_or(("", text));
+        let filter = Some(filter.trim())
+            .filter(|it| !it.is_empty())
+            .unwrap_or("*");
+        if script.trim().is_empty() {
+            return Err("the command is empty".into());
+        }
+        Ok(Self {
+            filter: serf::filter(filter)?,
+            program: Program::shell(script.trim()),
+            is_detached,
+            style: Style::Serf(filter.to_owned()),
+        })
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -53,6 +88,9 @@ impl FromStr for Handler {
     fn from_str(text: &str) -> Result<Self, String> {
         let detached = text.trim_start().strip_prefix(DETACHED);
         let text = detached.map_or(text, str::trim_start);
+        if let Some(text) = text.trim_start().strip_prefix(SERF) {
+            return Self::of_serf(text, detached.is_some());
+        }
         // In `/bin/notify --to=ops`, what precedes the `=` is not a filter.
         let is_filter = |prefix: &str| {
             !prefix.starts_with(['/', '.', '"', '\''])
@@ -64,6 +102,7 @@ impl FromStr for Handler {
             filter: filter.parse()?,
             program: command.parse()?,
             is_detached: detached.is_some(),
+            style: Style::Convoke,
         })
     }
 }
@@ -71,7 +110,10 @@ impl FromStr for Handler {
 impl fmt::Display for Handler {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let detached = if self.is_detached { DETACHED } else { "" };
-        write!(f, "{detached}{}={}", self.filter, self.program)
+        match &self.style {
+            Style::Convoke => write!(f, "{detached}{}={}", self.filter, self.program),
+            Style::Serf(filter) => write!(f, "{detached}{SERF}{filter}={}", self.program),
+        }
     }
 }
 
@@ -86,6 +128,11 @@ mod tests {
             ("/bin/notify --to=ops", "*=/bin/notify --to=ops"),
             ("detached:user:up=x", "detached:user:up=x"),
             ("detached: /bin/x --y=z", "detached:*=/bin/x --y=z"),
+            ("serf:a.sh | b", "serf:*=a.sh | b"),
+            (
+                "detached:serf:member-join,user:a=b=c",
+                "detached:serf:member-join,user:a=b=c",
+            ),
             ("user:detached=x", "user:detached=x"),
             ("notify --to=ops", "*=notify --to=ops"),
             (
@@ -98,6 +145,8 @@ mod tests {
         for (text, expected) in [
             ("member_faild=x", "member_failed"),
             ("user=", "empty"),
+            ("serf:user= ", "empty"),
+            ("serf:member_joined=x", "member-join"),
             ("user=x 'y", "quote"),
             ("call=x", "call:NAME"),
             ("user:=x", "name"),

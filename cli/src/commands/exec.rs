@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use super::payload;
 use crate::args::MonitorArgs;
 use crate::client::{Channel, Client, Url};
-use crate::handlers::{Dispatcher, Handler, Limits, Program, Report};
+use crate::handlers::{Dispatcher, Handler, Limits, Local, Program, Report, Style};
 use crate::logging;
 use crate::model::EventObject;
 use crate::model::services::QUERY;
@@ -25,6 +25,7 @@ impl Exec {
             filter: args.filter.clone(),
             program: program.clone(),
             is_detached: args.detached,
+            style: Style::Convoke,
         };
         let limits = Limits {
             timeout: args.timeout,
@@ -35,7 +36,7 @@ impl Exec {
         let report: Report = Box::new(report);
         Self {
             client: client.clone(),
-            dispatcher: Dispatcher::new(&[handler], limits, node, report),
+            dispatcher: Dispatcher::new(&[handler], limits, Local::Client(node), report),
         }
     }
 

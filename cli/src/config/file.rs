@@ -80,6 +80,10 @@ impl Document {
         &self.path
     }
 
+    pub(super) fn text(&self) -> &str {
+        &self.text
+    }
+
     /// The entries of the file in the given syntax.
     pub(super) fn parse(
         &self,

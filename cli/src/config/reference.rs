@@ -22,7 +22,7 @@ on the command line.
 | `convoke config default` | Print a commented template |
 | `convoke config check FILE` | [Report](#checking) what a start would refuse or warn of |
 | `convoke config show` | Print the effective value and the source of every key |
-| `convoke config import FILE` | [Convert an EMQX 4 or 5 file](emqx.md) |
+| `convoke config import FILE` | Convert a configuration of [Serf](serf.md#configuration) or [EMQX](emqx.md) |
 
 ## Precedence
 

@@ -14,7 +14,7 @@ pub(super) fn keys() -> Vec<Key> {
             .within(1 << 10, 256 << 20),
         key("events.repair_window", |s| &mut s.services.event_window, "How long user events are kept for members that missed them. Use the same value on all nodes.")
             .within(1000, 3_600_000),
-        key("handlers.run", |s| &mut s.handlers, "Programs to run on events, queries and calls, each as \"FILTER=COMMAND\", such as \"user:deploy=/usr/local/bin/deploy\". No shell is involved. With the prefix `detached:`, a run continues when the agent stops. In a variable, put each on its own line."),
+        key("handlers.run", |s| &mut s.handlers, "Programs to run on events, queries and calls, each as \"FILTER=COMMAND\", such as \"user:deploy=/usr/local/bin/deploy\". No shell is involved. With the prefix `detached:`, a run continues when the agent stops. With the prefix `serf:`, the filter and the script are as in Serf. In a variable, put each on its own line."),
         key("handlers.timeout", |s| &mut s.handler_limits.timeout, "Time after which a handler and its child processes are killed.")
             .within(10, 86_400_000),
         key("handlers.concurrency", |s| &mut s.handler_limits.concurrency, "Handler processes that run at a time. Each handler takes its events one at a time.")

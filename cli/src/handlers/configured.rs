@@ -8,7 +8,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{debug, warn};
 
-use super::{Dispatcher, Handler, Limits};
+use super::{Dispatcher, Handler, Limits, Local, serf};
 use crate::events::EventFilter;
 use crate::events::feed::{self, Item, Queries};
 use crate::events::journal::Journal;
@@ -69,8 +69,8 @@ pub(crate) fn start(
     // From the first event, because a restarted node may have met members already.
     let journal = journal.read_after(Some(0));
     let mut items = feed::merged(node, journal, EventFilter::all(), Queries::Answer);
-    let name = Some(node.name().clone());
-    let dispatcher = Arc::new(Dispatcher::new(handlers, limits, name, Box::new(log)));
+    let local = Local::Agent(node.clone());
+    let dispatcher = Arc::new(Dispatcher::new(handlers, limits, local, Box::new(log)));
     for name in handlers.iter().flat_map(|handler| handler.filter.calls()) {
         let (dispatcher, handler_name) = (dispatcher.clone(), name.to_owned());
         let serve = move |call| serve_call(dispatcher.clone(), handler_name.clone(), call);
@@ -78,15 +78,21 @@ pub(crate) fn start(
             .expect("a filter's names are checked when it is parsed");
     }
     let (catch_up, mut waiting) = mpsc::channel::<oneshot::Sender<()>>(1);
-    let target = dispatcher.clone();
+    let (target, node) = (dispatcher.clone(), node.clone());
+    let mut members = (handlers.iter().any(Handler::is_serf)).then(serf::Members::default);
+    let mut own_events = Box::pin(serf::own_events(&node));
     let reader = tokio::spawn(async move {
         loop {
             tokio::select! {
                 biased;
-                item = items.next() => match item {
-                    Some(item) => dispatch(&target, item),
-                    None => return,
-                },
+                Some(event) = own_events.next(), if members.is_some() => target.notify_serf(event),
+                item = items.next() => {
+                    let Some(item) = item else { return };
+                    if let Some(event) = members.as_mut().and_then(|it| it.complete(&item.event, &node.view())) {
+                        target.notify_serf(event);
+                    }
+                    dispatch(&target, item);
+                }
                 Some(caught_up) = waiting.recv() => {
                     let _ = caught_up.send(());
                 }

@@ -1,11 +1,13 @@
 //! Decides when handlers run.
 //!
-//! Each handler takes its events one at a time, in order. Queries and calls do not wait behind them.
+//! Each handler takes its events one at a time, in order. Those in Serf's style share one queue,
+//! because Serf never runs two scripts at once. Queries and calls do not wait behind events.
 //! All runs share one concurrency limit, and both kinds of backlog are bounded.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use convoke::Node;
 use convoke::services::{CALL_BYTES_MAX, PAYLOAD_BYTES_MAX};
 use convoke_core::NodeName;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
@@ -15,7 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::ledger::{Ledger, Run, Ticket};
 use super::program::Input;
-use super::{Handler, Limits};
+use super::{Handler, Limits, serf};
 use crate::model::EventObject;
 use crate::model::services::{CALL, QUERY, USER_EVENT, USER_EVENTS_MISSED};
 
@@ -38,34 +40,39 @@ pub(crate) struct Dispatcher {
     ledger: Ledger,
 }
 
+/// The node that a `convoke` command in a handler should talk to.
+pub(crate) enum Local {
+    Agent(Node),
+    /// `None` for a remote node.
+    Client(Option<NodeName>),
+}
+
 struct Lane {
     handler: Arc<Handler>,
+    queue: Arc<Queue>,
+}
+
+struct Queue {
     backlog: mpsc::Sender<Ticket>,
     _worker: AbortOnDropHandle<()>,
 }
 
 struct Runner {
-    /// The node that a `convoke` command in a handler should talk to.
-    node: Option<NodeName>,
+    local: Local,
     timeout: Duration,
     running: Semaphore,
     report: Report,
 }
 
 impl Dispatcher {
-    pub(crate) fn new(
-        handlers: &[Handler],
-        limits: Limits,
-        node: Option<NodeName>,
-        report: Report,
-    ) -> Self {
+    pub(crate) fn new(handlers: &[Handler], limits: Limits, local: Local, report: Report) -> Self {
         let runner = Arc::new(Runner {
-            node,
+            local,
             timeout: limits.timeout,
             running: Semaphore::new(limits.concurrency),
             report,
         });
-        let lane = |handler: &Handler| {
+        let queue = || {
             let (backlog, mut tickets) = mpsc::channel(BACKLOG_MAX);
             let runner = runner.clone();
             let worker = tokio::spawn(async move {
@@ -73,11 +80,16 @@ impl Dispatcher {
                     let _ = runner.run(ticket, None).await;
                 }
             });
-            Lane {
-                handler: Arc::new(handler.clone()),
-                backlog,
-                _worker: AbortOnDropHandle::new(worker),
-            }
+            let _worker = AbortOnDropHandle::new(worker);
+            Arc::new(Queue { backlog, _worker })
+        };
+        let mut shared = None;
+        let lane = |handler: &Handler| Lane {
+            handler: Arc::new(handler.clone()),
+            queue: match handler.is_serf() {
+                true => shared.get_or_insert_with(queue).clone(),
+                false => queue(),
+            },
         };
         Self {
             lanes: handlers.iter().map(lane).collect(),
@@ -92,10 +104,19 @@ impl Dispatcher {
         if ["missed", USER_EVENTS_MISSED].contains(&event.event.as_str()) {
             return;
         }
+        self.enqueue(event, |handler| !handler.is_serf());
+    }
+
+    /// The same for the handlers in Serf's style, which need the member's address and tags.
+    pub(super) fn notify_serf(&self, event: EventObject) {
+        self.enqueue(event, Handler::is_serf);
+    }
+
+    fn enqueue(&self, event: EventObject, has_style: fn(&Handler) -> bool) {
         let event = Arc::new(event);
-        for lane in self.matching(&event) {
+        for lane in self.matching(&event).filter(|it| has_style(&it.handler)) {
             let ticket = self.ledger.open(&lane.handler, &event);
-            if lane.backlog.try_send(ticket).is_err() {
+            if lane.queue.backlog.try_send(ticket).is_err() {
                 let reason = format!("skipped, because {BACKLOG_MAX} events are already waiting");
                 (self.runner.report)(&lane.handler, &event, Err(&reason));
             }
@@ -204,7 +225,11 @@ impl Runner {
             let _turn = (before(deadline, self.running.acquire()).await).ok_or(
                 "not started by the sender's deadline, because the concurrency limit was reached",
             )?;
-            let run = (handler.program).run(self.input(handler, event), || ticket.started());
+            let program = match handler.is_serf() {
+                true => &serf::program(&handler.program, event),
+                false => &handler.program,
+            };
+            let run = program.run(self.input(handler, event), || ticket.started());
             (before(deadline.filter(|_| !handler.is_detached), run).await)
                 .ok_or("killed at the sender's deadline")?
         };
@@ -229,13 +254,25 @@ impl Runner {
             ("CONVOKE_EVENT_NODE", show(&detail.node).unwrap_or_default()),
             ("CONVOKE_EVENT_SEQUENCE", sequence.unwrap_or_default()),
         ];
-        environment.extend(show(&self.node).map(|node| ("CONVOKE_NODE_NAME", node)));
+        let local = match &self.local {
+            Local::Agent(node) => Some(node.name().to_string()),
+            Local::Client(name) => show(name),
+        };
+        environment.extend(local.map(|node| ("CONVOKE_NODE_NAME", node)));
+        let environment = environment.into_iter();
+        let mut environment: Vec<_> = environment
+            .map(|(name, value)| (name.into(), value))
+            .collect();
+        if let (true, Local::Agent(node)) = (handler.is_serf(), &self.local) {
+            environment.extend(serf::environment(event, node));
+        }
         let stdin = match kind {
+            _ if handler.is_serf() => serf::stdin(event),
             USER_EVENT | QUERY | CALL => detail.payload.to_vec(),
             _ => format!("{}\n", serde_json::json!(event)).into_bytes(),
         };
         Input {
-            environment: Vec::from_iter(environment.into_iter().map(|(k, v)| (k.into(), v))),
+            environment,
             stdin,
             timeout: self.timeout,
             is_detached: handler.is_detached,

@@ -34,6 +34,14 @@ pub(crate) struct Input {
 }
 
 impl Program {
+    /// A script for `/bin/sh`.
+    pub(super) fn shell(script: &str) -> Self {
+        Self {
+            text: script.to_owned(),
+            words: ["/bin/sh", "-c", script].map(Into::into).into(),
+        }
+    }
+
     /// The first word.
     pub(crate) fn name(&self) -> &str {
         &self.words[0]

@@ -1,5 +1,7 @@
 //! Converts the node and cluster settings of an EMQX 4 or 5 file to a Convoke configuration.
+//! `serf` does the same for a configuration of Serf.
 
+mod serf;
 mod source;
 
 use std::collections::BTreeMap;
@@ -11,6 +13,7 @@ use convoke::excerpt;
 use self::source::{Open, Setting, Source, is_within};
 use super::error::{ConfigError, Problem};
 use super::file::Document;
+use super::key::Key;
 use super::syntax::hocon::NULL;
 use super::value::{parse_duration, show_duration, unquote};
 use super::{Origin, Parse, Raw, Settings, emqx, key, unused};
@@ -33,13 +36,19 @@ pub(crate) struct Imported {
 /// When the file cannot be read or parsed, or has no node or cluster settings.
 pub(crate) fn import(file: &Path) -> Result<Imported, ConfigError> {
     let open: Open = |file| file.is_file().then(|| Document::open(file));
-    convert(&Document::open(file)?, open)
+    if file.is_dir() {
+        return serf::convert_directory(file);
+    }
+    match Document::open(file)? {
+        document if serf::is_serf(&document) => serf::convert(&[document]),
+        document => convert(&document, open),
+    }
 }
 
 pub(super) fn convert(document: &Document, open: Open) -> Result<Imported, ConfigError> {
     let source = Source::read(document, open)?;
     if source.settings.is_empty() {
-        let message = "found no node or cluster settings: specify EMQX's emqx.conf or cluster.conf";
+        let message = "found no node or cluster settings: specify EMQX's emqx.conf or cluster.conf, or Serf's JSON";
         let mut error = ConfigError::of(Origin::file(document.path()), message.into());
         error.problems.extend(source.missing_includes);
         return Err(error);
@@ -61,21 +70,9 @@ pub(super) fn convert(document: &Document, open: Open) -> Result<Imported, Confi
         }
     }
     conversion.add_emqx_defaults();
-    conversion.drop_unused();
-    conversion
-        .skipped
-        .sort_by_key(|problem| problem.origin.order());
-
-    let toml = conversion.toml();
-    let mut skipped: Vec<_> = conversion.skipped.iter().map(Problem::to_string).collect();
-    skipped.extend(summarize(&source.other_sections));
-    let output = Path::new("output");
-    let incomplete = super::check(output, &Document::new(output, toml.clone())).err();
-    Ok(Imported {
-        toml,
-        skipped,
-        incomplete,
-    })
+    let mut imported = conversion.finish("EMQX");
+    imported.skipped.extend(summarize(&source.other_sections));
+    Ok(imported)
 }
 
 #[derive(Default)]
@@ -104,15 +101,18 @@ impl Conversion {
                 key.path
             ));
         }
-        let raw = translate(key.path, raw);
+        self.assign(key, &translate(key.path, raw), origin)
+    }
+
+    fn assign(&mut self, key: &Key, raw: &Raw, origin: &Origin) -> Result<(), String> {
         let mut settings = self.settings.clone();
-        super::assign(key, &raw, &mut settings)?;
+        super::assign(key, raw, &mut settings)?;
         let field = (key.field)(&mut settings);
-        if let Some(super::Caveat::Ambiguous(message)) = field.caveat(&raw) {
+        if let Some(super::Caveat::Ambiguous(message)) = field.caveat(raw) {
             return Err(message);
         }
         let value = match key.path {
-            "cluster.etcd.password" => String::parse(&raw)?.print(),
+            "cluster.etcd.password" => String::parse(raw)?.print(),
             _ => field.show().unwrap_or_default(),
         };
         self.values.insert(key.path, (value, origin.clone()));
@@ -142,6 +142,18 @@ impl Conversion {
         }
     }
 
+    /// `product` is what the settings come from.
+    fn finish(mut self, product: &str) -> Imported {
+        self.drop_unused();
+        self.skipped.sort_by_key(|problem| problem.origin.order());
+        let (toml, output) = (self.toml(product), Path::new("output"));
+        Imported {
+            skipped: self.skipped.iter().map(Problem::to_string).collect(),
+            incomplete: super::check(output, &Document::new(output, toml.clone())).err(),
+            toml,
+        }
+    }
+
     fn drop_unused(&mut self) {
         for (path, (value, origin)) in std::mem::take(&mut self.values) {
             match unused::reason(path, &self.settings) {
@@ -155,7 +167,7 @@ impl Conversion {
         self.skipped.push(Problem::of_key(origin, path, reason));
     }
 
-    fn toml(&self) -> String {
+    fn toml(&self, product: &str) -> String {
         let mut text = String::new();
         let mut current = "";
         for key in key::all() {
@@ -168,7 +180,7 @@ impl Conversion {
                 current = table;
             }
             text += &match origin {
-                Origin::Default => format!("{name} = {value}  # implied by EMQX\n"),
+                Origin::Default => format!("{name} = {value}  # implied by {product}\n"),
                 _ => format!("{name} = {value}\n"),
             };
         }

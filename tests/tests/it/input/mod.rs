@@ -8,6 +8,7 @@ mod hocon;
 mod import;
 mod preflight;
 mod secrets;
+mod serf;
 mod targets;
 
 use std::time::Duration;

@@ -3,6 +3,7 @@
 mod handlers;
 mod kv;
 mod messaging;
+mod serf;
 mod storage;
 mod supervision;
 mod tags;

@@ -1,0 +1,97 @@
+//! `convoke config import` of Serf's JSON.
+
+use convoke_tests::Fleet;
+use toml::toml;
+
+use super::import::{converted, import};
+use super::write;
+
+#[test]
+fn a_file_is_converted_and_the_rest_is_listed() {
+    let imported = import(
+        r#"{
+        "node_name": "ip-10-0-0-1234.example.org", "role": "web", "Profile": "wan",
+        "tags": {"zone": "a,b", "caf\u00e9": "\"x\"", "count": 3, "role": "old"},
+        "bind": "0.0.0.0:7946", "advertise": "192.0.2.1:7000", "log_level": "ERR",
+        "start_join": ["192.0.2.2:7946", "two/[2001:db8::2]:7946", "a b"],
+        "retry_join": ["192.0.2.2", "three.example.org:7000"], "retry_interval": "1m30s",
+        "reconnect_timeout": "24h", "discover": "shop", "interface": "",
+        "event_handlers": ["all.sh | logger", "member-join,user:a=X=1 b.sh", "joined=c.sh"],
+        "encrypt_key": "do-not-print", "rpc_auth": "do-not-print", "typo": "do-not-print",
+        "leave_on_terminate": true, "mdns": {"disable_ipv6": true}
+    }"#,
+    );
+    let expected = toml! {
+        [node]
+        name = "convoke@ip-10-0-0-1234.example.org"
+        listen = "0.0.0.0"
+        advertise = "192.0.2.1:7000"
+        tags = ["café=\"x\"", "zone=a,b", "role=web"]
+        [cluster]
+        name = "shop"
+        discovery = "static"
+        discovery_interval = "1m 30s"
+        autoclean = "24h"
+        static.seeds = ["192.0.2.2:4370", "three.example.org:7000", "[2001:db8::2]:4370"]
+        [handlers]
+        run = ["serf:*=all.sh | logger", "serf:member-join,user:a=X=1 b.sh"]
+        [log]
+        level = "error"
+        [detector]
+        profile = "wan"
+    };
+    assert_eq!(converted(&imported), expected);
+    imported.expect_complaint(&[
+        "encrypt_key: not copied",
+        "rpc_auth",
+        "typo: not a key",
+        "leave_on_terminate",
+        "mdns: no equivalent",
+        "tags: expected strings",
+        "start_join: ",
+        "unknown Serf event \"joined\"",
+        "discover: a node has one strategy",
+    ]);
+}
+
+#[test]
+fn a_directory_is_merged_as_serf_does() {
+    let fleet = Fleet::new();
+    std::fs::create_dir(fleet.folder().join("serf")).unwrap();
+    let import = || fleet.convoke(&["config", "import", "serf"]);
+    import().expect_code(78).expect_complaint(&[".json"]);
+    let file = |tags, name| {
+        format!(r#"{{"tags": {tags}, "discover": "{name}", "event_handlers": ["{name}"]}}"#)
+    };
+    write(
+        &fleet,
+        "serf/1.json",
+        file(r#"{"a": "1", "b": "1"}"#, "one"),
+    );
+    write(&fleet, "serf/2.json", file(r#"{"b": "2"}"#, "two"));
+    write(&fleet, "serf/notes.txt", "not JSON");
+    let expected = toml! {
+        node = { listen = "0.0.0.0", tags = ["a=1", "b=2"] }
+        cluster = { name = "two", discovery = "mcast" }
+        handlers.run = ["serf:*=one", "serf:*=two"]
+    };
+    let imported = import();
+    assert_eq!(
+        converted(imported.expect_complaint(&["--node-name"])),
+        expected
+    );
+}
+
+#[test]
+fn broken_json_is_refused_at_its_place_and_emqx_json_stays_emqx() {
+    let broken = import("{\"node_name\": \"a\",\n\"encrypt_key\": \"do-not-print\",}");
+    broken
+        .expect_code(78)
+        .expect_complaint(&["invalid JSON", "line 2"]);
+    assert!(!broken.stderr.contains("do-not-print"));
+    let emqx = import(r#"{"node": {"name": "app@192.0.2.1", "role": "core"}}"#);
+    assert_eq!(
+        converted(&emqx)["node"]["name"].as_str(),
+        Some("app@192.0.2.1")
+    );
+}
