@@ -20,6 +20,7 @@ use self::credentials::Credentials;
 use crate::api::{Api, Service};
 use crate::config::{self, Effective, OnDown, Parse as _, Settings, Sources};
 use crate::discovery::Discovery;
+use crate::dns;
 use crate::environment::Environment;
 use crate::epmd::Epmd;
 use crate::events::journal::Journal;
@@ -101,6 +102,7 @@ struct Agent {
     epmd: Option<Arc<Epmd>>,
     credentials: Credentials,
     api: Api,
+    _dns: Option<dns::Server>,
     journal: JoinHandle<()>,
     handlers: handlers::configured::Handlers,
     drain_timeout: Duration,
@@ -114,6 +116,10 @@ impl Agent {
         let data_dir = data_dir.unwrap_or_else(|| places.data_dir(&settings.node.name));
         refuse_namesake(&places, &settings.node.name, &data_dir).await?;
         let credentials = Credentials::prepare(settings, true)?;
+        let dns = match settings.dns.address(&settings.node.name) {
+            Some(address) => Some(dns::Sockets::bind(address).await?),
+            None => None,
+        };
         let epmd = Epmd::of(settings, &Environment::of_process())?;
         let options = settings.options(
             credentials.security(settings),
@@ -134,11 +140,14 @@ impl Agent {
         let (node, log, journal, handlers) = subscribed.await??;
         let discovery = Arc::new(Discovery::start(&node, settings));
         let details = Arc::new(Details {
+            dns: dns.as_ref().map(|sockets| sockets.address),
             kv_total_bytes_max: Some(settings.services.kv_bytes_max),
             kv_value_bytes_max: Some(settings.services.value_bytes_max),
             ..details(&node, &data_dir, &discovery, epmd.as_deref())
         });
-        let service = Service::new(node.clone(), log, discovery.clone(), epmd.clone(), details);
+        let dns = dns.map(|sockets| dns::Server::start(sockets, &node, &settings.dns));
+        let mut service = Service::new(node.clone(), log, discovery.clone(), epmd.clone(), details);
+        service.dns = dns.as_ref().map(|server| server.metrics.clone());
         let api = match Api::start(service, &settings.http, &places) {
             Ok(api) => api,
             Err(error) => {
@@ -153,6 +162,7 @@ impl Agent {
             epmd,
             credentials,
             api,
+            _dns: dns,
             journal,
             handlers,
             drain_timeout: settings.services.drain_timeout,
@@ -328,6 +338,7 @@ pub(crate) fn details(
         rpc: node.rpc_address(),
         http: None,
         https: false,
+        dns: None,
         discovery: discovery.state(),
         epmd: epmd.and_then(Epmd::state),
         warnings: node.warnings().to_vec(),

@@ -16,6 +16,7 @@ mod compatibility;
 mod config;
 mod dashboard;
 mod discovery;
+mod dns;
 mod encoding;
 mod environment;
 mod epmd;
@@ -40,6 +41,9 @@ mod token;
 use std::process::ExitCode;
 
 use clap::Parser;
+
+#[doc(hidden)]
+pub use dns::LoneZone;
 
 /// Carries out the command line of this process. The exit code is that of the contract: 0 done,
 /// 1 refused or failed, 2 usage, 3 no node, 4 timed out, 75 a temporary failure at start, 78 a

@@ -127,6 +127,10 @@ pub(crate) struct Details {
     /// Whether that address serves HTTPS.
     #[serde(default)]
     pub(crate) https: bool,
+    /// The address of the DNS interface; absent if that is off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub(crate) dns: Option<SocketAddr>,
     pub(crate) discovery: DiscoveryState,
     /// Its registration; null where it is not in epmd mode.
     pub(crate) epmd: Option<EpmdState>,

@@ -43,8 +43,10 @@ fn rows(agent: &Agent, effective: &Effective) -> Vec<(&'static str, String)> {
     };
     let cluster = format!("{} ({})", view.cluster_name(), view.cluster_id());
     let file = effective.file.as_deref();
+    let domain = &effective.settings.dns.domain.0;
+    rows.push(("http", agent.api.http_summary().to_owned()));
+    rows.extend((details.dns).map(|at| ("dns", format!("{at} (udp and tcp, domain {domain})"))));
     rows.extend([
-        ("http", agent.api.http_summary().to_owned()),
         ("data directory", path(&details.data_dir)),
         ("control socket", path(agent.api.socket())),
         ("cluster", cluster),

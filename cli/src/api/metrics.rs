@@ -1,33 +1,36 @@
-//! The body of `GET /metrics`: the library's metrics, and those of discovery, HTTPS, logging and the process.
+//! The body of `GET /metrics`: the library's metrics, and those of discovery, HTTPS, DNS, logging and the process.
 
 mod process;
 
-use convoke::Node;
 pub(crate) use convoke::metrics::CONTENT_TYPE;
 use convoke::metrics::NodeCollector;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 
+use super::service::Service;
 use super::tls::Tls;
 use crate::discovery::Discovery;
 use crate::logging;
 
 /// Does not wait for the engine, so a stalled node can still be scraped.
-pub(crate) fn render(node: &Node, discovery: &Discovery, tls: Option<&Tls>) -> String {
+pub(crate) fn render(service: &Service) -> String {
     let mut registry = Registry::default();
-    registry.register_collector(Box::new(NodeCollector::new(node)));
+    registry.register_collector(Box::new(NodeCollector::new(&service.node)));
     register_discovery(
         registry.sub_registry_with_prefix("convoke_discovery"),
-        discovery,
+        &service.discovery,
     );
     registry.register(
         "convoke_log_lines_dropped",
         "Log lines dropped because the log's reader was too slow",
         ConstCounter::new(logging::dropped_lines()),
     );
-    if let Some(tls) = tls {
+    if let Some(tls) = &service.tls {
         register_https(registry.sub_registry_with_prefix("convoke_https"), tls);
+    }
+    if let Some(dns) = &service.dns {
+        dns.register(registry.sub_registry_with_prefix("convoke_dns"));
     }
     process::register(&mut registry);
     convoke::metrics::encode(&registry).expect("the agent's metrics always encode")

@@ -10,6 +10,7 @@ use super::directory::Directory;
 use super::limits::StreamLimits;
 use super::tls::Tls;
 use crate::discovery::Discovery;
+use crate::dns;
 use crate::epmd::Epmd;
 use crate::events::feed::HeldQueries;
 use crate::events::journal::Journal;
@@ -27,6 +28,8 @@ pub(crate) struct Service {
     pub(super) details: Arc<Details>,
     /// Present if the TCP listener serves HTTPS.
     pub(super) tls: Option<Arc<Tls>>,
+    /// Present if the DNS interface is on.
+    pub(crate) dns: Option<dns::Metrics>,
     pub(super) directory: Arc<Directory>,
     pub(super) streams: StreamLimits,
     pub(super) rotation: watch::Sender<Rotation>,
@@ -50,6 +53,7 @@ impl Service {
             epmd,
             details,
             tls: None,
+            dns: None,
             directory: Arc::default(),
             streams: StreamLimits::default(),
             rotation: watch::Sender::default(),

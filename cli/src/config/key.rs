@@ -77,6 +77,7 @@ pub(crate) fn all() -> &'static [Key] {
             strategies(),
             super::security::keys(),
             super::http::keys(),
+            super::dns::keys(),
             super::services::keys(),
             log(),
             super::detector::keys(),

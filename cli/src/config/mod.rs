@@ -7,6 +7,7 @@
 mod addresses;
 mod choice;
 mod detector;
+pub(crate) mod dns;
 mod emqx;
 mod env;
 mod error;

@@ -38,6 +38,7 @@ pub(crate) struct Settings {
     /// The engine's numbers. `cluster.*` keys set some of them too.
     pub(crate) engine: EngineConfig,
     pub(crate) http: Http,
+    pub(crate) dns: super::dns::Dns,
     pub(crate) services: ServicesConfig,
     pub(crate) handlers: HandlerList,
     pub(crate) handler_limits: Limits,
@@ -142,6 +143,7 @@ impl Default for Settings {
             tuning: Tuning::default(),
             engine: EngineConfig::lan(),
             http: Http::default(),
+            dns: super::dns::Dns::default(),
             services: ServicesConfig::default(),
             handlers: HandlerList::default(),
             handler_limits: Limits::default(),

@@ -59,6 +59,9 @@ pub(super) fn reason(path: &str, settings: &Settings) -> Option<String> {
         {
             "while http.listen is \"off\""
         }
+        "dns.domain" | "dns.ttl" if settings.dns.listen == Listen::Off => {
+            "while dns.listen is \"off\""
+        }
         "cluster.dns.app" if cluster.dns.record_type == RecordType::Srv => "with SRV records",
         "cluster.k8s.suffix" if cluster.k8s.address_type == AddressType::Ip => {
             "while cluster.k8s.address_type is \"ip\""

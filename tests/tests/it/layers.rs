@@ -70,7 +70,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
             &["handlers"],
             &["config"],
             &["discovery", "exit", "member_filter"],
-            &["args", "epmd"],
+            &["args", "dns", "epmd"],
             &["api", "client"],
             &["agent", "key_backup"],
             &["commands", "fuzzing"],

@@ -14,6 +14,7 @@ mod discovery_exec;
 mod discovery_k8s;
 mod discovery_mcast;
 mod discovery_static;
+mod dns_interface;
 mod documented_config;
 mod epmd;
 mod failure;

@@ -1,0 +1,72 @@
+//! The `[dns]` table, which configures the DNS interface.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use convoke_core::NodeName;
+
+use super::http::{HostName, Listen};
+use super::key::{Key, key};
+use super::value::{Parse, Raw};
+
+/// The port at offset 0.
+const PORT_BASE: u16 = 8600;
+/// Leaves room for members' names, and keeps each of its labels valid.
+const DOMAIN_BYTES_MAX: usize = 63;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Dns {
+    pub(crate) listen: Listen,
+    pub(crate) domain: Domain,
+    pub(crate) ttl: Duration,
+}
+
+pub(super) fn keys() -> Vec<Key> {
+    vec![
+        key("dns.listen", |s| &mut s.dns.listen, "UDP and TCP bind address for the DNS interface, which lists the running members to anyone who can reach it. Without a port, 8600 + offset is used."),
+        key("dns.domain", |s| &mut s.dns.domain, "Domain that the DNS interface answers for."),
+        key("dns.ttl", |s| &mut s.dns.ttl, "How long clients may cache answers, including negative ones. Rounded down to whole seconds.")
+            .within(0, 86_400_000),
+    ]
+}
+
+impl Default for Dns {
+    fn default() -> Self {
+        Self {
+            listen: Listen::Off,
+            domain: Domain("convoke".into()),
+            ttl: Duration::ZERO,
+        }
+    }
+}
+
+impl Dns {
+    /// The address to bind for this node, or `None` if the interface is off.
+    pub(crate) fn address(&self, name: &NodeName) -> Option<SocketAddr> {
+        match self.listen {
+            Listen::Off => None,
+            Listen::Ip(ip) => Some((ip, PORT_BASE + name.port_offset().unwrap_or(0)).into()),
+            Listen::Address(address) => Some(address),
+        }
+    }
+}
+
+/// A DNS name in lower case, without a trailing dot.
+#[derive(Clone, Debug)]
+pub(crate) struct Domain(pub(crate) String);
+
+impl Parse for Domain {
+    fn expects() -> String {
+        format!("a domain of up to {DOMAIN_BYTES_MAX} characters, such as \"prod.internal\"")
+    }
+
+    fn parse(raw: &Raw) -> Result<Self, String> {
+        let HostName(name) = HostName::parse(raw)?;
+        let is_valid = name.len() <= DOMAIN_BYTES_MAX && !name.split('.').any(str::is_empty);
+        is_valid.then_some(Self(name)).ok_or_else(String::new)
+    }
+
+    fn print(&self) -> String {
+        self.0.print()
+    }
+}

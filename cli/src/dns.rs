@@ -1,0 +1,71 @@
+//! The DNS interface: an authoritative, read-only server for the names of the running members.
+//!
+//! `names` says which records a member has, `zone` indexes them, `message` is the wire format,
+//! `responder` answers from the node's view, and `sockets` carries the bytes.
+
+mod message;
+mod metrics;
+mod names;
+mod responder;
+mod sockets;
+mod zone;
+
+use std::sync::Arc;
+
+use convoke::{MemberView, Node, View};
+use tokio_util::task::AbortOnDropHandle;
+
+use self::message::{Request, Transport};
+pub(crate) use self::metrics::Metrics;
+use self::responder::Responder;
+pub(crate) use self::sockets::Sockets;
+use self::zone::Zone;
+use crate::config::dns::Dns;
+
+/// Serves until it is dropped.
+pub(crate) struct Server {
+    pub(crate) metrics: Metrics,
+    _tasks: [AbortOnDropHandle<()>; 2],
+}
+
+impl Server {
+    pub(crate) fn start(sockets: Sockets, node: &Node, settings: &Dns) -> Self {
+        let (zone, metrics) = (Zone::new(settings, node.name()), Metrics::default());
+        let responder = Responder::new(node.clone(), zone, metrics.clone());
+        Self {
+            metrics,
+            _tasks: sockets.serve(&Arc::new(responder)),
+        }
+    }
+}
+
+/// A zone without a node or sockets, for the benchmark. Not part of the API.
+pub struct LoneZone(Zone);
+
+impl LoneZone {
+    /// The zone of this view, with the default settings.
+    pub fn new(view: &View) -> Self {
+        let mut zone = Self(Zone::new(&Dns::default(), view.local()));
+        zone.update(view);
+        zone
+    }
+
+    /// Applies what has changed since the last view.
+    pub fn update(&mut self, view: &View) {
+        self.0.update(running(view).map(MemberView::profile));
+    }
+
+    /// The response to a valid query over TCP.
+    pub fn respond(&mut self, query: &[u8]) -> Option<Vec<u8>> {
+        let request = Request::parse(query, Transport::Tcp)?;
+        let answer = self.0.answer(request.question().ok()?);
+        Some(request.respond(&answer).ok()?.bytes)
+    }
+}
+
+fn running(view: &View) -> impl Iterator<Item = &MemberView> {
+    view.members().filter(|member| member.state.is_running())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,103 @@
+//! The names and records of one member. `docs/dns.md` states these rules for users.
+
+use std::net::IpAddr;
+
+use convoke::Profile;
+use convoke_core::NodeName;
+use hickory_proto::rr::Name;
+
+const LABEL_BYTES_MAX: usize = 63;
+/// The names directly under the domain, which exist even if there is nothing below them.
+pub(super) const BRANCHES: [&str; 4] = ["members", "node", "tag", "_tcp"];
+
+/// A name under the domain, in lower case: its labels from right to left, each after its length.
+/// The names below a name therefore begin with it, and follow it in a sorted map.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Key(Vec<u8>);
+
+impl Key {
+    /// Takes the labels from left to right, as they are written.
+    pub(super) fn new(labels: impl DoubleEndedIterator<Item = impl AsRef<[u8]>>) -> Self {
+        labels.rfold(Self::default(), |key, label| key.child(label))
+    }
+
+    fn child(mut self, label: impl AsRef<[u8]>) -> Self {
+        let label = label.as_ref();
+        self.0.push(u8::try_from(label.len()).unwrap_or(u8::MAX));
+        self.0.extend(label.iter().map(u8::to_ascii_lowercase));
+        self
+    }
+
+    /// Whether `other` is this name or one below it.
+    pub(super) fn covers(&self, other: &Self) -> bool {
+        other.0.starts_with(&self.0)
+    }
+}
+
+/// The content of a record.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(super) enum Data {
+    Address(IpAddr),
+    /// A port of the member with this name and address.
+    Service(u16, NodeName, IpAddr),
+}
+
+/// Every record of a member.
+pub(super) fn records(member: &Profile, domain: &Name) -> Vec<(Key, Data)> {
+    let ip = member.address.ip().to_canonical();
+    let branch = |label: &str| Key::default().child(label);
+    let tags = member
+        .tags
+        .iter()
+        .filter_map(|(key, value)| Some(branch("tag").child(label(key)?).child(label(value)?)));
+    let tags: Vec<_> = tags.collect();
+    let own = key(&host(&member.name, domain), domain).into_iter();
+    let addressed = own.chain([branch("members")]).chain(tags.iter().cloned());
+    let mut records: Vec<_> = addressed.map(|key| (key, Data::Address(ip))).collect();
+    for (service, port) in member.tags.iter().filter_map(service) {
+        let parents = [Key::default()].into_iter().chain(tags.iter().cloned());
+        records.extend(parents.map(|parent| {
+            let data = Data::Service(port, member.name.clone(), ip);
+            (parent.child("_tcp").child(&service), data)
+        }));
+    }
+    records
+}
+
+/// The member's own name: `app.10.0.0.1.node.DOMAIN` for `app@10.0.0.1`. Its id replaces a node name
+/// that is too long, or that has capitals and so could differ from another in case alone.
+pub(super) fn host(member: &NodeName, domain: &Name) -> Name {
+    let is_exact = !member.as_str().contains(|c: char| c.is_ascii_uppercase());
+    let labels: Option<Vec<_>> = member.as_str().split(['@', '.']).map(label).collect();
+    let name = (labels.filter(|_| is_exact)).and_then(|labels| under_node(labels, domain));
+    name.or_else(|| under_node([member.id().to_string()], domain))
+        .expect("the configuration limits the length of the domain")
+}
+
+/// `None` if the name is outside the domain.
+pub(super) fn key(name: &Name, domain: &Name) -> Option<Key> {
+    let depth = name.iter().len().checked_sub(domain.iter().len())?;
+    (domain.zone_of(name)).then(|| Key::new(name.iter().take(depth)))
+}
+
+fn under_node(labels: impl IntoIterator<Item = String>, domain: &Name) -> Option<Name> {
+    let labels = labels.into_iter().chain(["node".to_owned()]);
+    let name = Name::from_labels(labels.map(String::into_bytes)).ok()?;
+    name.append_domain(domain).ok()
+}
+
+/// `_http` and 80 for the tag `http_port=80`.
+fn service((key, value): (&String, &String)) -> Option<(String, u16)> {
+    let key = key.to_ascii_lowercase();
+    let name = key.strip_suffix("_port").filter(|name| !name.is_empty())?;
+    let port = value.parse().ok().filter(|port| *port != 0)?;
+    Some((label(&format!("_{name}"))?, port))
+}
+
+/// Replaces ASCII punctuation by `-`. Text in other scripts has no label, because replacing its
+/// characters would merge unrelated values.
+fn label(text: &str) -> Option<String> {
+    let is_replaced = |c: char| !c.is_ascii_alphanumeric() && c != '_';
+    (text.is_ascii() && (1..=LABEL_BYTES_MAX).contains(&text.len()))
+        .then(|| text.replace(is_replaced, "-"))
+}

@@ -1,0 +1,105 @@
+//! Answers queries from the node's current view.
+//!
+//! The zone follows the view when a query arrives, so an agent that nobody asks does no work.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use convoke::{Health, MemberView, Node, Phase, View};
+use hickory_proto::op::{Query, ResponseCode};
+
+use super::message::{Answer, Request, Transport};
+use super::metrics::Metrics;
+use super::running;
+use super::zone::Zone;
+
+/// An update reads the whole member list. The next one waits this many times as long as it took, so
+/// that a large cluster that keeps changing does not occupy the thread.
+const UPDATE_PAUSE_FACTOR: u32 = 4;
+const UPDATE_PAUSE_MAX: Duration = Duration::from_secs(1);
+
+pub(super) struct Responder {
+    node: Node,
+    /// Shared by the sockets' tasks. The protocol task never takes this lock.
+    state: Mutex<State>,
+    pub(super) metrics: Metrics,
+}
+
+struct State {
+    zone: Zone,
+    /// The view that the zone reflects.
+    view: Option<Arc<View>>,
+    next_update: Instant,
+}
+
+impl Responder {
+    pub(super) fn new(node: Node, zone: Zone, metrics: Metrics) -> Self {
+        let state = Mutex::new(State {
+            zone,
+            view: None,
+            next_update: Instant::now(),
+        });
+        Self {
+            node,
+            state,
+            metrics,
+        }
+    }
+
+    /// The response to a message, if it gets one. Cancel safe.
+    pub(super) async fn respond(&self, message: &[u8], transport: Transport) -> Option<Vec<u8>> {
+        let Some(request) = Request::parse(message, transport) else {
+            self.metrics.dropped.inc();
+            return None;
+        };
+        let answer = match request.question() {
+            Ok(question) => self.answer(question).await,
+            Err(code) => Answer::empty(code),
+        };
+        let response = request.respond(&answer).inspect_err(|error| {
+            self.metrics.dropped.inc();
+            tracing::debug!(%error, "cannot encode a DNS response");
+        });
+        let response = response.ok()?;
+        self.metrics.count_response(answer.code);
+        self.metrics.limited.inc_by(answer.is_limited.into());
+        self.metrics.truncated.inc_by(response.is_truncated.into());
+        Some(response.bytes)
+    }
+
+    async fn answer(&self, question: &Query) -> Answer {
+        let Some(key) = self.state().zone.key(question.name()) else {
+            return Answer::empty(ResponseCode::Refused);
+        };
+        match self.current() {
+            Some(mut state) => state.zone.answer_from(&key, question),
+            None => Answer::empty(ResponseCode::ServFail),
+        }
+    }
+
+    /// `None` while the view cannot be trusted. A node that has not found its cluster yet lists only
+    /// itself, and a load balancer would drop every other server.
+    fn current(&self) -> Option<MutexGuard<'_, State>> {
+        let (view, mut state, began) = (self.node.view(), self.state(), Instant::now());
+        let has_started = match self.node.lifecycle().phase {
+            Phase::Starting => false,
+            // The stop may have come while it was starting.
+            Phase::Draining => view.quorum() || state.view.is_some(),
+            _ => true,
+        };
+        if !has_started || self.node.health() != Health::Running || view.down().is_some() {
+            return None;
+        }
+        let is_same = state.view.as_ref().is_some_and(|it| Arc::ptr_eq(it, &view));
+        if !is_same && began >= state.next_update {
+            state.zone.update(running(&view).map(MemberView::profile));
+            let pause = (began.elapsed() * UPDATE_PAUSE_FACTOR).min(UPDATE_PAUSE_MAX);
+            (state.view, state.next_update) = (Some(view), Instant::now() + pause);
+        }
+        Some(state)
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

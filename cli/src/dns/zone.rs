@@ -1,0 +1,187 @@
+//! An index of the running members' records, so that a query does not scan the member list.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, HashMap};
+use std::hash::{BuildHasher as _, RandomState};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use convoke::Profile;
+use convoke_core::{NodeId, NodeName};
+use hickory_proto::op::{Query, ResponseCode};
+use hickory_proto::rr::rdata::{NS, SOA, SRV};
+use hickory_proto::rr::{Name, RData, Record, RecordType};
+
+use super::message::Answer;
+use super::names::{self, BRANCHES, Data, Key};
+use crate::config::dns::Dns;
+
+/// Records in one answer. A larger set is cut to its first ones.
+pub(super) const RECORDS_MAX: usize = 128;
+/// The types of a member's records, in the order that a query for ANY tries them.
+const TYPES: [RecordType; 3] = [RecordType::A, RecordType::AAAA, RecordType::SRV];
+
+/// The records of one name and type, each with the number of its sources.
+///
+/// They are sorted by a hash that is random for each process. An agent thus keeps giving the same
+/// part of a large set, which a load balancer needs, and different agents give different parts.
+type Set = BTreeMap<(u64, Data), usize>;
+
+pub(super) struct Zone {
+    domain: Name,
+    /// The local member, as the zone's name server.
+    server: Name,
+    ttl: u32,
+    members: HashMap<NodeId, Arc<Profile>>,
+    /// One set for each of [`TYPES`], not all of them empty.
+    sets: BTreeMap<Key, [Set; 3]>,
+    hasher: RandomState,
+    queries: u64,
+}
+
+impl Zone {
+    pub(super) fn new(settings: &Dns, local: &NodeName) -> Self {
+        let domain = Name::from_labels(settings.domain.0.split('.').map(str::as_bytes));
+        let domain = domain.expect("the domain was checked when it was parsed");
+        Self {
+            server: names::host(local, &domain),
+            domain,
+            ttl: u32::try_from(settings.ttl.as_secs()).unwrap_or(0),
+            members: HashMap::new(),
+            sets: BTreeMap::new(),
+            hasher: RandomState::new(),
+            queries: 0,
+        }
+    }
+
+    /// Makes these the members. Only those that differ are indexed again.
+    pub(super) fn update<'a>(&mut self, running: impl Iterator<Item = &'a Arc<Profile>>) {
+        let room = HashMap::with_capacity(self.members.len());
+        let mut previous = std::mem::replace(&mut self.members, room);
+        for member in running {
+            let known = previous.remove(&member.id());
+            if !known.as_ref().is_some_and(|it| Arc::ptr_eq(it, member)) {
+                known.iter().for_each(|known| self.remove(known));
+                self.insert(member);
+            }
+            self.members.insert(member.id(), member.clone());
+        }
+        previous.values().for_each(|gone| self.remove(gone));
+    }
+
+    fn insert(&mut self, member: &Profile) {
+        for (key, data) in names::records(member, &self.domain) {
+            let set = &mut self.sets.entry(key).or_default()[type_index(&data)];
+            *set.entry((self.hasher.hash_one(&data), data)).or_default() += 1;
+        }
+    }
+
+    fn remove(&mut self, member: &Profile) {
+        for (key, data) in names::records(member, &self.domain) {
+            let sets = self.sets.get_mut(&key).expect("it was inserted");
+            let set = &mut sets[type_index(&data)];
+            if let Entry::Occupied(mut sources) = set.entry((self.hasher.hash_one(&data), data)) {
+                *sources.get_mut() -= 1;
+                if *sources.get() == 0 {
+                    sources.remove();
+                }
+            }
+            if sets.iter().all(Set::is_empty) {
+                self.sets.remove(&key);
+            }
+        }
+    }
+
+    /// The name's place in the zone, or `None` if it is outside.
+    pub(super) fn key(&self, name: &Name) -> Option<Key> {
+        names::key(name, &self.domain)
+    }
+
+    pub(super) fn answer(&mut self, question: &Query) -> Answer {
+        match self.key(question.name()) {
+            Some(key) => self.answer_from(&key, question),
+            None => Answer::empty(ResponseCode::Refused),
+        }
+    }
+
+    /// Answers with the records of `key`, under the name that was asked, in the letter case it had.
+    pub(super) fn answer_from(&mut self, key: &Key, question: &Query) -> Answer {
+        let (name, wanted) = (question.name(), question.query_type());
+        let mut answer = Answer::empty(ResponseCode::NoError);
+        if *key == Key::default() {
+            let data = match wanted {
+                RecordType::SOA | RecordType::ANY => Some(self.soa()),
+                RecordType::NS => Some(RData::NS(NS(self.server.clone()))),
+                _ => None,
+            };
+            answer.records.extend(data.map(|it| self.record(name, it)));
+        }
+        self.queries += 1;
+        // One set is enough for ANY (RFC 8482).
+        let sets = TYPES.iter().zip(self.sets.get(key).into_iter().flatten());
+        let mut sets = sets.filter(|(kind, _)| [**kind, RecordType::ANY].contains(&wanted));
+        if let Some((_, set)) = sets.find(|(_, set)| !set.is_empty()) {
+            self.add(set, name, &mut answer);
+        }
+        if answer.records.is_empty() {
+            answer.authority = Some(self.record(&self.domain, self.soa()));
+            if !self.exists(key) {
+                answer.code = ResponseCode::NXDomain;
+            }
+        }
+        answer
+    }
+
+    fn add(&self, set: &Set, name: &Name, answer: &mut Answer) {
+        answer.is_limited = set.len() > RECORDS_MAX;
+        let mut hosts = Vec::new();
+        for (_, data) in set.keys().take(RECORDS_MAX) {
+            let data = match data {
+                Data::Address(ip) => RData::from(*ip),
+                Data::Service(port, member, ip) => {
+                    let host = names::host(member, &self.domain);
+                    // Two tags that differ only in case can give a member two ports.
+                    if !hosts.contains(&member.id()) {
+                        hosts.push(member.id());
+                        answer.additionals.push(self.record(&host, (*ip).into()));
+                    }
+                    // HAProxy sends no traffic to a weight of 0.
+                    RData::SRV(SRV::new(1, 1, *port, host))
+                }
+            };
+            answer.records.push(self.record(name, data));
+        }
+        // Most clients take the first address, but choose among SRV records by themselves.
+        if answer.additionals.is_empty() {
+            let first = self.hasher.hash_one(self.queries) as usize % answer.records.len();
+            answer.records.rotate_left(first);
+        }
+    }
+
+    /// A name with nothing but names below it exists too (RFC 8020).
+    fn exists(&self, key: &Key) -> bool {
+        let next = self.sets.range(key..).next();
+        next.is_some_and(|(next, _)| key.covers(next))
+            || (BRANCHES.iter()).any(|branch| key.covers(&Key::new([branch].into_iter())))
+    }
+
+    /// There are no secondaries, so only the last field matters: the TTL of negative answers.
+    fn soa(&self) -> RData {
+        let (server, mailbox) = (self.server.clone(), self.domain.prepend_label("hostmaster"));
+        let mailbox = mailbox.expect("the configuration limits the length of the domain");
+        RData::SOA(SOA::new(server, mailbox, 1, 3600, 600, 86_400, self.ttl))
+    }
+
+    fn record(&self, name: &Name, data: RData) -> Record {
+        Record::from_rdata(name.clone(), self.ttl, data)
+    }
+}
+
+/// The place in [`TYPES`].
+fn type_index(data: &Data) -> usize {
+    match data {
+        Data::Address(IpAddr::V4(_)) => 0,
+        Data::Address(IpAddr::V6(_)) => 1,
+        Data::Service(..) => 2,
+    }
+}
