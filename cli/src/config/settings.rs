@@ -7,6 +7,7 @@ use std::time::Duration;
 use convoke::services::ServicesConfig;
 use convoke::{Bootstrap, Interface};
 use convoke_core::config::Tuning;
+use convoke_core::name::GOSSIP_PORT_BASE;
 use convoke_core::{Config as EngineConfig, NodeName};
 use convoke_discovery::etcd::{EtcdOptions, Server};
 use convoke_discovery::k8s::{self, K8sOptions};
@@ -18,7 +19,7 @@ use super::http::Http;
 use super::kinds::{ApiServer, Autoclean, ClusterName, Hidden, LogLevel, Suffix, Tag};
 use super::security::Security;
 use super::services::HandlerList;
-use crate::handlers::Limits;
+use crate::handlers::{Limits, Program};
 use crate::logging::LogFormat;
 use crate::target::Target;
 
@@ -37,6 +38,7 @@ pub(crate) struct Settings {
     /// The engine's numbers. `cluster.*` keys set some of them too.
     pub(crate) engine: EngineConfig,
     pub(crate) http: Http,
+    pub(crate) dns: super::dns::Dns,
     pub(crate) services: ServicesConfig,
     pub(crate) handlers: HandlerList,
     pub(crate) handler_limits: Limits,
@@ -75,6 +77,7 @@ pub(crate) struct Cluster {
     pub(crate) dns: Dns,
     pub(crate) etcd: Etcd,
     pub(crate) k8s: K8s,
+    pub(crate) exec: Exec,
 }
 
 #[derive(Clone, Debug)]
@@ -117,6 +120,13 @@ pub(crate) struct K8s {
 }
 
 #[derive(Clone, Debug)]
+pub(crate) struct Exec {
+    pub(crate) command: Option<Program>,
+    pub(crate) port: u16,
+    pub(crate) timeout: Duration,
+}
+
+#[derive(Clone, Debug)]
 pub(crate) struct Log {
     pub(crate) level: LogLevel,
     pub(crate) format: LogFormat,
@@ -133,6 +143,7 @@ impl Default for Settings {
             tuning: Tuning::default(),
             engine: EngineConfig::lan(),
             http: Http::default(),
+            dns: super::dns::Dns::default(),
             services: ServicesConfig::default(),
             handlers: HandlerList::default(),
             handler_limits: Limits::default(),
@@ -182,6 +193,11 @@ impl Default for Cluster {
             dns: Dns::default(),
             etcd: Etcd::default(),
             k8s: K8s::default(),
+            exec: Exec {
+                command: None,
+                port: GOSSIP_PORT_BASE,
+                timeout: Duration::from_secs(20),
+            },
         }
     }
 }

@@ -7,14 +7,17 @@ use convoke::discovery::SeedList;
 use convoke_discovery::etcd::{ClientFiles, Credentials, Etcd, EtcdOptions, TlsFiles};
 use convoke_discovery::k8s::K8s;
 use convoke_discovery::{BeaconKey, Dns, Manual, Mcast, Me, Strategy};
+use tokio_util::sync::CancellationToken;
 
 use super::counts_seeds;
+use super::exec::Exec;
 use crate::config::{self, Hidden, Settings, settings};
 
 /// Builds the configured strategy. Nothing is asked yet. A static one is also returned as a list.
 pub(super) fn choose(
     node: &Node,
     settings: &Settings,
+    stopping: &CancellationToken,
 ) -> (Arc<dyn Strategy>, Option<Arc<SeedList>>) {
     let me = &node.discovery_identity();
     let strategy: Arc<dyn Strategy> = match settings.cluster.discovery {
@@ -27,6 +30,7 @@ pub(super) fn choose(
         config::Discovery::Dns => Arc::new(dns(settings)),
         config::Discovery::Etcd => Arc::new(etcd(&settings.cluster.etcd, me)),
         config::Discovery::K8s => Arc::new(K8s::new(settings.cluster.k8s.options())),
+        config::Discovery::Exec => Arc::new(Exec::new(&settings.cluster.exec, stopping.clone())),
         config::Discovery::Manual => Arc::new(Manual),
     };
     (strategy, None)
