@@ -3,12 +3,13 @@
 use std::net::IpAddr;
 
 use convoke::Profile;
+use convoke::elections::ElectionName;
 use convoke_core::NodeName;
 use hickory_proto::rr::Name;
 
 const LABEL_BYTES_MAX: usize = 63;
 /// The names directly under the domain, which exist even if there is nothing below them.
-pub(super) const BRANCHES: [&str; 4] = ["members", "node", "tag", "_tcp"];
+pub(super) const BRANCHES: [&str; 5] = ["leader", "members", "node", "tag", "_tcp"];
 
 /// A name under the domain, in lower case: its labels from right to left, each after its length.
 /// The names below a name therefore begin with it, and follow it in a sorted map.
@@ -26,6 +27,15 @@ impl Key {
         self.0.push(u8::try_from(label.len()).unwrap_or(u8::MAX));
         self.0.extend(label.iter().map(u8::to_ascii_lowercase));
         self
+    }
+
+    /// The election in `NAME.leader`.
+    pub(super) fn election(&self) -> Option<ElectionName> {
+        let (&length, label) = self.0.strip_prefix(b"\x06leader")?.split_first()?;
+        let label = str::from_utf8(label)
+            .ok()
+            .filter(|it| it.len() == usize::from(length))?;
+        label.parse().ok()
     }
 
     /// Whether `other` is this name or one below it.

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use convoke::{Health, MemberView, Node, Phase, View};
 use hickory_proto::op::{Query, ResponseCode};
+use tokio::time::timeout;
 
 use super::message::{Answer, Request, Transport};
 use super::metrics::Metrics;
@@ -17,6 +18,8 @@ use super::zone::Zone;
 /// that a large cluster that keeps changing does not occupy the thread.
 const UPDATE_PAUSE_FACTOR: u32 = 4;
 const UPDATE_PAUSE_MAX: Duration = Duration::from_secs(1);
+/// How long a query waits for a voter to name a leader. Resolvers retry after a second or more.
+const LEADER_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(super) struct Responder {
     node: Node,
@@ -68,9 +71,16 @@ impl Responder {
     }
 
     async fn answer(&self, question: &Query) -> Answer {
-        let Some(key) = self.state().zone.key(question.name()) else {
+        let Some(mut key) = self.state().zone.key(question.name()) else {
             return Answer::empty(ResponseCode::Refused);
         };
+        if let Some(election) = key.election() {
+            let Ok(Ok(leader)) = timeout(LEADER_TIMEOUT, self.node.leader(&election)).await else {
+                return Answer::empty(ResponseCode::ServFail);
+            };
+            let holder = leader.and_then(|leader| self.state().zone.key_of(&leader.holder));
+            key = holder.unwrap_or(key);
+        }
         match self.current() {
             Some(mut state) => state.zone.answer_from(&key, question),
             None => Answer::empty(ResponseCode::ServFail),

@@ -97,6 +97,11 @@ impl Zone {
         names::key(name, &self.domain)
     }
 
+    /// The place of a member's own name.
+    pub(super) fn key_of(&self, member: &NodeName) -> Option<Key> {
+        self.key(&names::host(member, &self.domain))
+    }
+
     pub(super) fn answer(&mut self, question: &Query) -> Answer {
         match self.key(question.name()) {
             Some(key) => self.answer_from(&key, question),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream, UdpSocket};
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use convoke_tests::server::Haproxy;
@@ -141,6 +141,28 @@ fn dig_and_haproxy_follow_a_join_a_drain_and_a_crash() {
     node.restart();
     second.convoke(&["tags", "set", "role=web"]).expect_code(0);
     expect(&[1, 2, 4], &[2, 4]);
+}
+
+#[test]
+fn the_name_of_an_election_follows_its_holder() {
+    let fleet = Fleet::new();
+    let first = server(&fleet).start();
+    let mut others = [2, 3].map(|n| fleet.launch(n).start());
+    others.iter().for_each(|node| node.join(&first.name));
+    wait_for_output(&fleet, "job.leader.convoke", &["NXDOMAIN"]);
+    for (n, node) in (2..).zip(&others) {
+        // The command ends when its input is closed.
+        let mut lead = node.command(&["lead", "job", "--", "cat"]);
+        let mut lead = lead.stdin(Stdio::piped()).spawn().unwrap();
+        wait_for_records(&fleet, "Job.Leader.convoke", &[n], |n| {
+            fleet.address(n).to_string()
+        });
+        wait_for_output(&fleet, "a.job.leader.convoke", &["NXDOMAIN"]);
+        assert!(lead.wait().unwrap().success());
+    }
+    wait_for_output(&fleet, "job.leader.convoke", &["NXDOMAIN"]);
+    others.iter_mut().for_each(Node::kill);
+    wait_for_output(&fleet, "job.leader.convoke", &["SERVFAIL"]);
 }
 
 #[test]
