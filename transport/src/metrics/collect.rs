@@ -5,6 +5,7 @@ use std::fmt;
 use convoke_core::output::PartitionKind;
 
 use super::writer::Writer;
+use crate::elections::{CandidacyState, Elections};
 use crate::health::Health;
 use crate::node::Node;
 use crate::services::{Lifecycle, Phase};
@@ -41,6 +42,7 @@ pub(super) fn all(node: Option<&Node>, out: &mut Writer<'_>) -> fmt::Result {
     lifecycle(&node.lifecycle(), out)?;
     membership(&view, &stats, out)?;
     quorum(&view, out)?;
+    elections(&node.elections(), out)?;
     protocol(&stats, out)?;
     transport(&stats, out)?;
     services(&stats.services, out)?;
@@ -60,6 +62,37 @@ fn lifecycle(lifecycle: &Lifecycle, out: &mut Writer<'_>) -> fmt::Result {
         "kv_out_of_sync",
         "1 if the keys have not matched those of any member for 30 s",
         lifecycle.out_of_sync.is_some().into(),
+    )
+}
+
+/// The labelled series exist only while their election has a leader or a local campaign.
+fn elections(elections: &Elections, out: &mut Writer<'_>) -> fmt::Result {
+    let tokens = Vec::from_iter(
+        elections
+            .leaders
+            .iter()
+            .map(|it| (it.name.as_str(), it.token)),
+    );
+    out.gauge(
+        "leaders",
+        "Elections known to have a leader",
+        tokens.len() as u64,
+    )?;
+    out.gauges(
+        "election_token",
+        "The fencing token of the leader",
+        "election",
+        &tokens,
+    )?;
+    let campaigns = Vec::from_iter(elections.campaigns.iter().map(|it| {
+        let leads = matches!(it.state, CandidacyState::Leading { .. });
+        (it.name.as_str(), u64::from(leads))
+    }));
+    out.gauges(
+        "election_leading",
+        "1 if this node leads, and 0 while it campaigns",
+        "election",
+        &campaigns,
     )
 }
 
