@@ -23,6 +23,7 @@ use crate::discovery::Discovery;
 use crate::environment::Environment;
 use crate::epmd::Epmd;
 use crate::events::journal::Journal;
+use crate::events::leaders;
 use crate::exit::{Code, Exit};
 use crate::handlers;
 use crate::logging::{self, LevelHandle};
@@ -128,6 +129,7 @@ impl Agent {
             // The node's one thread cannot deliver an event before the handlers have subscribed.
             let _main = main.enter();
             let (log, journal) = Journal::keep(notices);
+            leaders::log(&node);
             let handlers = handlers::configured::start(&node, &log, &configured, limits);
             anyhow::Ok((node, log, journal, handlers))
         });

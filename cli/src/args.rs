@@ -1,6 +1,7 @@
 //! The command line.
 
 mod demo;
+mod elections;
 mod hints;
 mod operate;
 mod security;
@@ -17,6 +18,7 @@ use crate::config::{Flag, Parse as _, Tag, cli_duration, cli_name};
 use crate::member_filter::NamePattern;
 use crate::target::Target;
 pub(crate) use demo::DemoArgs;
+pub(crate) use elections::{LeadArgs, LeaderArgs};
 pub(crate) use hints::{print_usage_error, suggest_group};
 pub(crate) use operate::{HealthArgs, RemoteArgs, StopArgs};
 pub(crate) use security::{CaArgs, CaCommand, RotateArgs};
@@ -85,6 +87,14 @@ pub(crate) enum Command {
     Call(CallArgs),
     /// Print the members that own a key, by consistent hashing
     Owner(OwnerArgs),
+    /// Run a command on one member at a time, while this node leads an election
+    ///
+    /// Waits until this node leads, and runs COMMAND with CONVOKE_FENCING_TOKEN set. If the lease cannot
+    /// be renewed, ends the command's process group in time (SIGTERM, then SIGKILL) and campaigns
+    /// again. When the command exits by itself, resigns and exits with its code.
+    Lead(LeadArgs),
+    /// Print the holder and fencing token of an election; exits 1 if it has no leader
+    Leader(LeaderArgs),
     /// Show members and events live in the terminal
     Top,
     /// Explain the state of NODE: who suspected it, which probes failed, and when

@@ -3,5 +3,6 @@
 pub(crate) mod feed;
 mod filter;
 pub(crate) mod journal;
+pub(crate) mod leaders;
 
 pub(crate) use filter::EventFilter;

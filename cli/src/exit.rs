@@ -64,6 +64,27 @@ impl fmt::Display for Exit {
 
 impl Error for Exit {}
 
+/// The exit code of another program, which is passed on without a message.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Status(u8);
+
+impl Status {
+    pub(crate) fn result(code: u8) -> anyhow::Result<()> {
+        match code {
+            0 => Ok(()),
+            _ => Err(Self(code).into()),
+        }
+    }
+}
+
+impl fmt::Display for Status {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "exit code {}", self.0)
+    }
+}
+
+impl Error for Status {}
+
 impl From<ConfigError> for Exit {
     fn from(error: ConfigError) -> Self {
         Self::new(Code::Configuration, error.to_string())
@@ -76,6 +97,9 @@ pub(crate) fn report(result: anyhow::Result<()>) -> ExitCode {
     let Err(error) = result else {
         return ExitCode::SUCCESS;
     };
+    if let Some(Status(code)) = error.downcast_ref() {
+        return ExitCode::from(*code);
+    }
     if is_closed_pipe(&error) {
         return ExitCode::SUCCESS;
     }

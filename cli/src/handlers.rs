@@ -14,8 +14,9 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+pub(crate) use descendants::Descendants;
 pub(crate) use dispatch::{Dispatcher, Report};
-pub(crate) use program::Program;
+pub(crate) use program::{Program, this_program};
 
 use crate::events::EventFilter;
 

@@ -41,14 +41,18 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
+use self::commands::lead;
+
 /// Carries out the command line of this process. The exit code is that of the contract: 0 done,
 /// 1 refused or failed, 2 usage, 3 no node, 4 timed out, 75 a temporary failure at start, 78 a
 /// configuration error at start, 79 downed by `cluster.split_brain`.
 pub fn run() -> ExitCode {
     let _flush = logging::FlushOnExit;
     // Not a subcommand, so that it stays out of help, completions and suggestions.
-    if (std::env::args_os().nth(1)).is_some_and(|word| word == handlers::supervisor::ARGUMENT) {
-        return exit::report(handlers::supervisor::main());
+    match std::env::args_os().nth(1).unwrap_or_default().to_str() {
+        Some(handlers::supervisor::ARGUMENT) => return exit::report(handlers::supervisor::main()),
+        Some(lead::supervisor::ARGUMENT) => return exit::report(lead::supervisor::main()),
+        _ => {}
     }
     match args::Cli::try_parse() {
         Ok(cli) => exit::report(commands::run(cli)),

@@ -3,6 +3,7 @@
 
 pub(crate) mod credentials;
 pub(crate) mod diagnosis;
+pub(crate) mod elections;
 pub(crate) mod health;
 pub(crate) mod lifecycle;
 pub(crate) mod problem;
@@ -25,6 +26,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use self::elections::Leader;
 use self::health::Health;
 use self::lifecycle::Lifecycle;
 use self::services::PayloadFields;
@@ -47,6 +49,9 @@ pub(crate) struct Status {
     /// Absent before version 0.1.2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) lifecycle: Option<Lifecycle>,
+    /// The leaders that the node knows of without asking a voter. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) leaders: Vec<Leader>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -314,7 +319,7 @@ pub(crate) struct Detail {
     pub(crate) all: Option<usize>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) count: Option<u64>,
-    /// Of a user event or a query.
+    /// Of a user event, a query or an election.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) name: Option<String>,
     /// The position of a user event, or of the first missed one, among those of its sender's process.
@@ -328,6 +333,9 @@ pub(crate) struct Detail {
     /// Identifies a query in `POST /v1/replies/{id}`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) id: Option<u64>,
+    /// The fencing token of a leader.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) token: Option<u64>,
 }
 
 impl Status {
@@ -342,6 +350,7 @@ impl Status {
             members: Member::all(node, &view),
             health: Some(health),
             lifecycle: Some(Lifecycle::of(node)),
+            leaders: Leader::all(&node.elections().leaders),
         }
     }
 }
@@ -430,6 +439,16 @@ impl EventObject {
                 since: notice.since.map(rfc3339),
                 ..detail
             },
+        }
+    }
+
+    /// An event that happens now and is not in the journal.
+    pub(crate) fn unnumbered(kind: &str, detail: Detail) -> Self {
+        Self {
+            at: rfc3339(SystemTime::now()),
+            seq: 0,
+            event: kind.to_owned(),
+            detail,
         }
     }
 

@@ -4,6 +4,7 @@
 //! who may call what, and `routes` leads to the `handlers`. The JSON types are in `crate::model`.
 
 mod access;
+mod campaigns;
 pub(crate) mod check;
 mod connections;
 mod control;

@@ -7,7 +7,7 @@ use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 use utoipa::openapi::{Content, Ref, RefOr, Response};
 
 use super::handlers::{
-    cluster, credentials, events, kv, members, messaging, monitoring, node, probes, tags,
+    cluster, credentials, elections, events, kv, members, messaging, monitoring, node, probes, tags,
 };
 use crate::model::problem::{self, Problem};
 
@@ -39,6 +39,12 @@ const COMMON_ERRORS: [(&str, &str); 5] = [
         credentials::credentials,
         credentials::rotate,
         credentials::rotation,
+        elections::campaign,
+        elections::get_leader,
+        elections::list_leaders,
+        elections::renew,
+        elections::resign,
+        elections::watch_leaders,
         events::events,
         kv::delete_key,
         kv::get_key,

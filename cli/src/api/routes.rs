@@ -13,7 +13,7 @@ use axum::routing::{get, post};
 
 use super::access::{PROXY_HEADERS, Policy, authorize};
 use super::handlers::{
-    cluster, credentials, events, kv, members, messaging, monitoring, node, probes, tags,
+    cluster, credentials, elections, events, kv, members, messaging, monitoring, node, probes, tags,
 };
 use super::service::Service;
 use super::{limits, openapi};
@@ -73,6 +73,15 @@ fn guarded_routes(service: Service, extra: Router) -> Router {
         .route("/v1/queries/{name}", post(messaging::send_query))
         .route("/v1/replies/{id}", post(messaging::reply))
         .route("/v1/calls/{name}/{handler}", post(messaging::call))
+        .route("/v1/elections", get(elections::list_leaders))
+        .route("/v1/elections-watch", get(elections::watch_leaders))
+        .route("/v1/elections/{election}", get(elections::get_leader))
+        .route(
+            "/v1/elections/{election}/campaign",
+            post(elections::campaign),
+        )
+        .route("/v1/elections/{election}/renew", post(elections::renew))
+        .route("/v1/elections/{election}/resign", post(elections::resign))
         .route("/v1/diagnose", post(cluster::diagnose))
         .route("/v1/cluster/fingerprints", get(cluster::fingerprints))
         .route("/v1/cluster/join", post(cluster::join))

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use convoke::Node;
 use tokio::sync::{Notify, watch};
 
+use super::campaigns::Campaigns;
 use super::directory::Directory;
 use super::limits::StreamLimits;
 use super::tls::Tls;
@@ -31,6 +32,7 @@ pub(crate) struct Service {
     pub(super) streams: StreamLimits,
     pub(super) rotation: watch::Sender<Rotation>,
     pub(super) held_queries: Arc<HeldQueries>,
+    pub(super) campaigns: Campaigns,
     stop: Arc<Notify>,
     changes: Arc<AtomicUsize>,
 }
@@ -54,6 +56,7 @@ impl Service {
             streams: StreamLimits::default(),
             rotation: watch::Sender::default(),
             held_queries: Arc::default(),
+            campaigns: Campaigns::default(),
             stop: Arc::default(),
             changes: Arc::default(),
         }

@@ -19,7 +19,7 @@ pub(crate) struct MonitorArgs {
     /// Print one JSON object per line
     #[arg(long, conflicts_with = "exec")]
     pub(crate) json: bool,
-    /// Comma-separated: *, membership, an event such as member_failed, user:NAME or query:NAME
+    /// Comma-separated: *, membership, an event such as member_failed, leader:NAME, user:NAME or query:NAME
     ///
     /// With --json, the default is membership.
     #[arg(long, value_name = "FILTER", default_value = "*", default_value_if("json", "true", "membership"), value_parser = EventFilter::for_stream)]

@@ -11,6 +11,8 @@ mod exec;
 mod health;
 mod join;
 mod kv;
+pub(crate) mod lead;
+mod leader;
 mod members;
 mod messaging;
 mod monitor;
@@ -83,6 +85,8 @@ pub(crate) fn run(cli: Cli) -> anyhow::Result<()> {
         Command::Query(args) => one_thread()?.block_on(messaging::query(&args, &wanted, out)),
         Command::Call(args) => one_thread()?.block_on(messaging::call(&args, &wanted, out)),
         Command::Owner(args) => one_thread()?.block_on(tags::owner(&args, &wanted, out)),
+        Command::Lead(args) => one_thread()?.block_on(lead::run(&args, &wanted)),
+        Command::Leader(args) => one_thread()?.block_on(leader::run(&args, &wanted, out)),
         Command::Diagnose(args) => one_thread()?.block_on(diagnose::run(&args, &wanted, out)),
         Command::Why(args) => one_thread()?.block_on(why::run(&args, &wanted, out)),
         Command::Secret(command) => secret::run(&command, &wanted, out),

@@ -192,6 +192,11 @@ pub(super) fn human(event: &EventObject) -> String {
     match &event.detail {
         Detail {
             name: Some(name),
+            token: Some(token),
+            ..
+        } => line += &format!("  {name}  token {token}"),
+        Detail {
+            name: Some(name),
             payload,
             ..
         } => {

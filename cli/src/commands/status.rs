@@ -11,6 +11,7 @@ use crate::args::StatusArgs;
 use crate::client::{Channel, NoResponse};
 use crate::escape;
 use crate::exit::{Code, Exit};
+use crate::model::elections::Leader;
 use crate::model::health::Health;
 use crate::model::voting::Voting;
 use crate::model::{Details, DiscoveryState, Fingerprints, Status, Trouble};
@@ -83,6 +84,14 @@ fn print(out: &mut dyn Write, status: &Status, details: &Details) -> anyhow::Res
     write_discovery(&details.discovery, out)?;
     if let Some(voting) = &cluster.voting {
         write_voting(voting, out)?;
+    }
+    for Leader {
+        name,
+        holder,
+        token,
+    } in &status.leaders
+    {
+        writeln!(out, "Leader:      {name}: {holder}, token {token}")?;
     }
     if let Some(partition) = &cluster.partition {
         let (kind, since, share) = (&partition.kind, &partition.since, partition.share * 100.0);
@@ -290,6 +299,7 @@ mod tests {
             members: Vec::new(),
             health: None,
             lifecycle: None,
+            leaders: Vec::new(),
         }
     }
 

@@ -13,9 +13,9 @@ use crate::environment::Environment;
 const PREFIX: &str = "CONVOKE_";
 /// The variable that names the configuration file.
 pub(super) const CONFIG: &str = "CONVOKE_CONFIG";
-/// Variables of the commands that connect to a node, and those that event handlers inherit. They are
-/// not configuration keys.
-const CLIENT: [&str; 7] = [
+/// Variables of the commands that connect to a node, and those that event handlers and the command of
+/// `lead` inherit. They are not configuration keys.
+const CLIENT: [&str; 9] = [
     "CONVOKE_URL",
     "CONVOKE_TOKEN",
     "CONVOKE_CA_FILE",
@@ -23,6 +23,8 @@ const CLIENT: [&str; 7] = [
     "CONVOKE_EVENT_NAME",
     "CONVOKE_EVENT_NODE",
     "CONVOKE_EVENT_SEQUENCE",
+    "CONVOKE_ELECTION",
+    "CONVOKE_FENCING_TOKEN",
 ];
 /// Turns epmd mode on.
 const EPMD: &str = "WITH_EPMD";

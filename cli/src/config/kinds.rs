@@ -293,3 +293,12 @@ pub(crate) fn cli_duration(text: &str) -> Result<Duration, String> {
         .or_else(|| parse_duration(text))
         .ok_or_else(|| format!("expected {}", Duration::expects()))
 }
+
+/// The lease of an election, from a flag or a parameter.
+pub(crate) fn cli_lease(text: &str) -> Result<Duration, String> {
+    use convoke::elections::{ElectionError, LEASE_MAX, LEASE_MIN};
+    match cli_duration(text)? {
+        lease if (LEASE_MIN..=LEASE_MAX).contains(&lease) => Ok(lease),
+        lease => Err(ElectionError::Lease(lease).to_string()),
+    }
+}

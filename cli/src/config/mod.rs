@@ -36,7 +36,7 @@ pub(crate) use choice::{Choice, Discovery, OnDown, PortMapping};
 pub(crate) use error::{ConfigError, Problem, nearest};
 pub(crate) use import::import;
 pub(crate) use key::is_reloadable;
-pub(crate) use kinds::{Hidden, Tag, cli_duration, cli_name};
+pub(crate) use kinds::{Hidden, Tag, cli_duration, cli_lease, cli_name};
 pub(crate) use origin::Origin;
 pub(crate) use settings::Settings;
 pub(crate) use template::{show, template};

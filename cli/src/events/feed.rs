@@ -1,10 +1,9 @@
-//! Merges membership events, user events and queries into one stream, for clients and handlers.
+//! Merges membership events, changes of leaders, user events and queries into one stream, for clients and handlers.
 
 use std::collections::BTreeMap;
 use std::future::ready;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::SystemTime;
 
 use convoke::services::{IncomingQuery, Missed, ObservedQuery};
 use convoke::{Call, Node, UserEvent};
@@ -16,7 +15,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::EventFilter;
 use super::journal::Reader;
 use crate::model::services::{CALL, PayloadFields, QUERY, USER_EVENT, USER_EVENTS_MISSED};
-use crate::model::{Detail, EventObject, rfc3339};
+use crate::model::{Detail, EventObject};
 
 /// Queries that wait for one client's reply. Further ones fail. As many may wait to be read.
 const HELD_MAX: usize = 256;
@@ -52,6 +51,10 @@ pub(crate) fn merged(
         Some((Item { event, query: None }, journal))
     });
     let mut streams = vec![membership.boxed()];
+    if filter.has_leaders() {
+        let changes = super::leaders::changes(node, filter.names_leaders());
+        streams.push(changes.map(|event| Item { event, query: None }).boxed());
+    }
     if filter.has_user_events() {
         let events = node.user_events().map(|received| Item {
             event: received.map_or_else(of_missed, |event| of_user_event(&event)),
@@ -195,7 +198,7 @@ impl EventObject {
             name: Some(name),
             ..of_request(&call.payload, call.deadline)
         };
-        unnumbered(CALL, detail)
+        Self::unnumbered(CALL, detail)
     }
 }
 
@@ -207,7 +210,7 @@ fn of_user_event(event: &UserEvent) -> EventObject {
         payload: PayloadFields::new(&event.payload),
         ..Detail::default()
     };
-    unnumbered(USER_EVENT, detail)
+    EventObject::unnumbered(USER_EVENT, detail)
 }
 
 fn of_query(query: ObservedQuery) -> EventObject {
@@ -216,7 +219,7 @@ fn of_query(query: ObservedQuery) -> EventObject {
         name: Some(query.name.to_string()),
         ..of_request(&query.payload, query.deadline)
     };
-    unnumbered(QUERY, detail)
+    EventObject::unnumbered(QUERY, detail)
 }
 
 fn of_request(payload: &[u8], deadline: Instant) -> Detail {
@@ -235,19 +238,10 @@ fn of_missed(missed: Missed) -> EventObject {
         Missed::Gap(gap) => {
             detail.count = Some(gap.last - gap.first + 1);
             (detail.node, detail.sequence) = (Some(gap.sender), Some(gap.first));
-            return unnumbered(USER_EVENTS_MISSED, detail);
+            return EventObject::unnumbered(USER_EVENTS_MISSED, detail);
         }
         Missed::Lagged(count) => detail.count = Some(count),
         _ => {}
     }
-    unnumbered("missed", detail)
-}
-
-fn unnumbered(kind: &str, detail: Detail) -> EventObject {
-    EventObject {
-        at: rfc3339(SystemTime::now()),
-        seq: 0,
-        event: kind.to_owned(),
-        detail,
-    }
+    EventObject::unnumbered("missed", detail)
 }

@@ -8,6 +8,7 @@ use convoke_core::services::check_name;
 use wildmatch::WildMatch;
 
 use crate::model::EventObject;
+use crate::model::elections::{LEADER_ELECTED, LEADER_ENDED};
 use crate::model::services::{CALL, QUERY, USER_EVENT, USER_EVENTS_MISSED};
 
 const TERMS_MAX: usize = 32;
@@ -23,14 +24,19 @@ enum Term {
     /// Every membership, partition and quorum event.
     Membership,
     Kind(&'static str),
+    Leader(WildMatch),
     User(WildMatch),
     Query(WildMatch),
     Call(String),
 }
 
 impl EventFilter {
-    pub(crate) fn all() -> Self {
-        Self(vec![Term::All])
+    /// Everything but calls, on behalf of readers with these filters.
+    pub(crate) fn all_for<'a>(mut filters: impl Iterator<Item = &'a Self>) -> Self {
+        let leaders = filters
+            .any(Self::names_leaders)
+            .then(|| Term::Leader(WildMatch::new("*")));
+        Self([Term::All].into_iter().chain(leaders).collect())
     }
 
     pub(crate) fn membership() -> Self {
@@ -52,12 +58,33 @@ impl EventFilter {
             (Term::Call(wanted), kind) => kind == CALL && wanted == name,
             (_, CALL) => false,
             (Term::All, _) | (Term::User(_), USER_EVENTS_MISSED) | (_, "missed") => true,
-            (Term::User(pattern), USER_EVENT) | (Term::Query(pattern), QUERY) => {
-                pattern.matches(name)
-            }
-            (Term::Membership, kind) => ![USER_EVENT, USER_EVENTS_MISSED, QUERY].contains(&kind),
+            (Term::User(pattern), USER_EVENT)
+            | (Term::Query(pattern), QUERY)
+            | (Term::Leader(pattern), LEADER_ELECTED | LEADER_ENDED) => pattern.matches(name),
+            (Term::Membership, kind) => ![
+                USER_EVENT,
+                USER_EVENTS_MISSED,
+                QUERY,
+                LEADER_ELECTED,
+                LEADER_ENDED,
+            ]
+            .contains(&kind),
             (Term::Kind(wanted), kind) => *wanted == kind,
-            (Term::User(_) | Term::Query(_), _) => false,
+            (Term::Leader(_) | Term::User(_) | Term::Query(_), _) => false,
+        })
+    }
+
+    pub(super) fn has_leaders(&self) -> bool {
+        self.names_leaders() || self.0.iter().any(|term| matches!(term, Term::All))
+    }
+
+    /// Whether it asks for changes of leaders other than by `*`.
+    pub(super) fn names_leaders(&self) -> bool {
+        (self.0.iter()).any(|term| {
+            matches!(
+                term,
+                Term::Leader(_) | Term::Kind(LEADER_ELECTED | LEADER_ENDED)
+            )
         })
     }
 
@@ -110,17 +137,19 @@ fn parse_term(text: &str) -> Result<Term, String> {
     let kinds: Vec<_> = EventCounts::default()
         .iter()
         .map(|(kind, _)| kind)
+        .chain([LEADER_ELECTED, LEADER_ENDED])
         .collect();
     let known = kinds.iter().find(|known| **known == kind.replace('-', "_"));
     match (kind, name, known) {
         ("*", None, _) => Ok(Term::All),
         ("membership", None, _) => Ok(Term::Membership),
+        ("leader", ..) => Ok(Term::Leader(pattern)),
         ("user", ..) => Ok(Term::User(pattern)),
         ("query", ..) => Ok(Term::Query(pattern)),
         ("call", Some(name), _) if !name.contains(['*', '?']) => Ok(Term::Call(name.into())),
         (_, None, Some(kind)) => Ok(Term::Kind(kind)),
         _ => Err(format!(
-            "unknown event filter {text:?}: use *, membership, user[:NAME], query[:NAME], call:NAME (without wildcards) or one of {}",
+            "unknown event filter {text:?}: use *, membership, leader[:NAME], user[:NAME], query[:NAME], call:NAME (without wildcards) or one of {}",
             kinds.join(", ")
         )),
     }
@@ -132,6 +161,7 @@ impl fmt::Display for EventFilter {
             Term::All => "*".into(),
             Term::Membership => "membership".into(),
             Term::Kind(kind) => (*kind).to_owned(),
+            Term::Leader(pattern) => format!("leader:{pattern}"),
             Term::User(pattern) => format!("user:{pattern}"),
             Term::Query(pattern) => format!("query:{pattern}"),
             Term::Call(name) => format!("call:{name}"),

@@ -68,7 +68,8 @@ pub(crate) fn start(
     }
     // From the first event, because a restarted node may have met members already.
     let journal = journal.read_after(Some(0));
-    let mut items = feed::merged(node, journal, EventFilter::all(), Queries::Answer);
+    let filter = EventFilter::all_for(handlers.iter().map(|handler| &handler.filter));
+    let mut items = feed::merged(node, journal, filter, Queries::Answer);
     let name = Some(node.name().clone());
     let dispatcher = Arc::new(Dispatcher::new(handlers, limits, name, Box::new(log)));
     for name in handlers.iter().flat_map(|handler| handler.filter.calls()) {

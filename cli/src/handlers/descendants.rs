@@ -1,4 +1,4 @@
-//! A handler's process and everything that it starts, as its supervisor sees them.
+//! The process of a handler or of `lead`'s command, and everything that it starts, as its supervisor sees them.
 //!
 //! On Linux the supervisor is a subreaper: a process whose parent ends becomes its child. It signals
 //! only its own unreaped children and their groups, so a reused process id is never hit.
@@ -11,7 +11,7 @@ use std::process::{Child, Command, ExitStatus};
 use rustix::process::{self, Pid, Signal, WaitId, WaitIdOptions, WaitOptions};
 use tokio::signal::unix::{self, SignalKind};
 
-pub(super) struct Descendants {
+pub(crate) struct Descendants {
     leader: Pid,
     leader_status: Option<ExitStatus>,
     exits: unix::Signal,
@@ -20,7 +20,7 @@ pub(super) struct Descendants {
 
 impl Descendants {
     /// Starts a command that leads its own process group. Do not wait on the child.
-    pub(super) fn spawn(command: &mut Command) -> io::Result<(Self, Child)> {
+    pub(crate) fn spawn(command: &mut Command) -> io::Result<(Self, Child)> {
         adopt_orphans();
         let exits = unix::signal(SignalKind::child())?;
         let child = command.spawn()?;
@@ -33,12 +33,12 @@ impl Descendants {
         Ok((descendants, child))
     }
 
-    pub(super) fn leader(&self) -> i32 {
+    pub(crate) fn leader(&self) -> i32 {
         self.leader.as_raw_nonzero().get()
     }
 
     /// Cancel safe.
-    pub(super) async fn leader_exited(&mut self) -> ExitStatus {
+    pub(crate) async fn leader_exited(&mut self) -> ExitStatus {
         loop {
             self.reap();
             if let Some(status) = self.leader_status {
@@ -58,20 +58,40 @@ impl Descendants {
         }
     }
 
+    /// Like [`Self::ended`], but does not wait for daemons. Cancel safe.
+    pub(crate) async fn ended_except_daemons(&mut self) {
+        while self.reap() && (has_child(WaitId::Pgid(Some(self.leader))) || jobs().next().is_some())
+        {
+            if self.is_killed {
+                self.kill();
+            }
+            self.exits.recv().await;
+        }
+    }
+
+    /// The signal that has stopped the leader since the last call.
+    pub(crate) fn take_stop(&self) -> Option<Signal> {
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG;
+        let status = process::waitid(WaitId::Pid(self.leader), options).ok()??;
+        Signal::from_named_raw(status.stopping_signal()?)
+    }
+
+    pub(crate) fn signal_group(&self, signal: Signal) {
+        // Without a subreaper, the group may have members that are not children.
+        if !cfg!(target_os = "linux") || has_child(WaitId::Pgid(Some(self.leader))) {
+            // An error means that the group has ended, or belongs to another user.
+            let _ = process::kill_process_group(self.leader, signal);
+        }
+    }
+
     /// Kills all but daemons, which have a session of their own. Those in other process groups are
     /// reached by [`Self::ended`], one generation at a time.
-    pub(super) fn kill(&mut self) {
+    pub(crate) fn kill(&mut self) {
         self.is_killed = true;
-        // Errors mean that a process has ended, or belongs to another user.
-        if has_child(WaitId::Pgid(Some(self.leader))) {
-            let _ = process::kill_process_group(self.leader, Signal::KILL);
-        }
-        let processes = std::fs::read_dir("/proc").into_iter().flatten().flatten();
-        let ids = processes.filter_map(|it| Pid::from_raw(it.file_name().to_str()?.parse().ok()?));
-        for id in ids.filter(|id| has_child(WaitId::Pid(*id))) {
-            if session(id.as_raw_nonzero()) == session("self") {
-                let _ = process::kill_process(id, Signal::KILL);
-            }
+        self.signal_group(Signal::KILL);
+        for id in jobs() {
+            // An error means that it has ended, or belongs to another user.
+            let _ = process::kill_process(id, Signal::KILL);
         }
     }
 
@@ -88,6 +108,14 @@ impl Descendants {
             }
         }
     }
+}
+
+/// The children in this session.
+fn jobs() -> impl Iterator<Item = Pid> {
+    let table = has_child(WaitId::All).then(|| std::fs::read_dir("/proc").ok());
+    let processes = table.flatten().into_iter().flatten().flatten();
+    let ids = processes.filter_map(|it| Pid::from_raw(it.file_name().to_str()?.parse().ok()?));
+    ids.filter(|id| has_child(WaitId::Pid(*id)) && session(id.as_raw_nonzero()) == session("self"))
 }
 
 fn has_child(id: WaitId<'_>) -> bool {

@@ -87,7 +87,7 @@ fn start_supervisor(input: &Input) -> io::Result<UnixStream> {
 }
 
 /// The link in `/proc` still leads to this version after an upgrade has replaced the file.
-fn this_program() -> io::Result<PathBuf> {
+pub(crate) fn this_program() -> io::Result<PathBuf> {
     match Path::new("/proc/self/exe") {
         link if link.exists() => Ok(link.into()),
         _ => std::env::current_exe(),

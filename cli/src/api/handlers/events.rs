@@ -22,11 +22,11 @@ use crate::model::problem::Problem;
 /// Interval between comments on a stream without events.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
-/// Stream membership events, user events and queries
+/// Stream membership events, changes of leaders, user events and queries
 #[utoipa::path(get, path = "/v1/events",
     params(
         ("Last-Event-ID" = Option<u64>, Header, description = "Resume membership events after this `seq`; 0 replays all that are retained"),
-        ("filter" = Option<String>, Query, description = "Comma-separated: `*`, `membership` (the default), an event kind, `user[:NAME]` or `query[:NAME]`"),
+        ("filter" = Option<String>, Query, description = "Comma-separated: `*`, `membership` (the default), an event kind, `leader[:NAME]`, `user[:NAME]` or `query[:NAME]`"),
         ("reply" = Option<bool>, Query, description = "Give each query an `id`, and make its sender wait for `POST /v1/replies/{id}`. Needs the operator token"),
     ),
     responses(

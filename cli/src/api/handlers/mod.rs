@@ -2,6 +2,7 @@
 
 pub(super) mod cluster;
 pub(super) mod credentials;
+pub(super) mod elections;
 pub(super) mod events;
 mod extract;
 mod key_listing;

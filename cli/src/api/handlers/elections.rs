@@ -1,0 +1,195 @@
+//! Leader elections.
+
+use axum::extract::State;
+use axum::http::{StatusCode, Uri};
+use axum::response::Response;
+use axum::response::sse::Event;
+use axum::{Extension, Json};
+use convoke::elections::{ElectionError, ElectionName, LEASE_DEFAULT};
+use futures_util::stream::{self, StreamExt as _};
+
+use super::Answer;
+use super::extract::Segments;
+use super::parameters::Parameters;
+use crate::api::access::Caller;
+use crate::api::service::Service;
+use crate::config::cli_lease;
+use crate::model::elections::{CampaignEvent, Leader, Leaders, Renewal};
+use crate::model::problem::Problem;
+
+/// List the leaders of all elections, sorted by name
+#[utoipa::path(get, path = "/v1/elections", responses(
+    (status = 200, description = "The leaders, which may be out of date by one lease", body = Vec<Leader>),
+    (status = 503, description = "The node has no quorum, or reaches no voter"),
+))]
+pub(in crate::api) async fn list_leaders(
+    State(service): State<Service>,
+    uri: Uri,
+) -> Answer<Vec<Leader>> {
+    Parameters::only(&uri, &[])?;
+    Ok(Json(Leader::all(&service.node.leaders().await?)))
+}
+
+/// Get the leader of an election
+#[utoipa::path(get, path = "/v1/elections/{election}", params(("election" = String, Path)), responses(
+    (status = 200, description = "The leader, which may be out of date by one lease", body = Leader),
+    (status = 404, description = "The election has no leader"),
+    (status = 503, description = "The node has no quorum, or reaches no voter"),
+))]
+pub(in crate::api) async fn get_leader(
+    State(service): State<Service>,
+    Segments(name): Segments<String>,
+    uri: Uri,
+) -> Answer<Leader> {
+    Parameters::only(&uri, &[])?;
+    let leader = service
+        .node
+        .leader(&election(&name)?)
+        .await?
+        .ok_or_else(|| {
+            Problem::new(
+                StatusCode::NOT_FOUND,
+                "no-leader",
+                format!("{name} has no leader"),
+            )
+        })?;
+    Ok(Json(Leader::of(&leader)))
+}
+
+/// Stream the leaders of all elections, now and after every change
+#[utoipa::path(get, path = "/v1/elections-watch", responses(
+    (status = 200, description = "Server-sent events; the schema describes each `data` field",
+        body = Leaders, content_type = "text/event-stream"),
+    (status = 429, description = "Too many streams are open"),
+))]
+pub(in crate::api) async fn watch_leaders(
+    State(service): State<Service>,
+    Extension(caller): Extension<Caller>,
+    uri: Uri,
+) -> Result<Response, Problem> {
+    Parameters::only(&uri, &[])?;
+    let permit = service.streams.acquire(caller.role)?;
+    // Waits for a voter's first answer. Without one, the first item says that it is incomplete.
+    let _ = service.node.leaders().await;
+    let mut last = None;
+    let changes = service
+        .node
+        .observe_elections()
+        .filter_map(move |elections| {
+            let leaders = Leaders::of(&elections);
+            let has_changed = last.replace(leaders.clone()).as_ref() != Some(&leaders);
+            std::future::ready(has_changed.then(|| (Event::default(), leaders)))
+        });
+    Ok(super::events::respond(changes, permit))
+}
+
+/// Campaign in an election, and stream the progress
+///
+/// Closing the stream before the first renewal withdraws the campaign.
+#[utoipa::path(post, path = "/v1/elections/{election}/campaign",
+    params(
+        ("election" = String, Path, description = "1 to 63 characters of a-z, 0-9, `-` and `_`"),
+        ("lease" = Option<String>, Query, description = "From `1s` to `60s`; default `5s`"),
+    ),
+    responses(
+        (status = 200, description = "Server-sent events; the schema describes each `data` field",
+            body = CampaignEvent, content_type = "text/event-stream"),
+        (status = 409, description = "The node's settings or a member's version rule out elections"),
+        (status = 429, description = "Too many streams or campaigns are open"),
+        (status = 503, description = "The node is draining, leaving its cluster or stopped"),
+    ),
+)]
+pub(in crate::api) async fn campaign(
+    State(service): State<Service>,
+    Extension(caller): Extension<Caller>,
+    Segments(name): Segments<String>,
+    uri: Uri,
+) -> Result<Response, Problem> {
+    let (name, parameters) = (election(&name)?, Parameters::only(&uri, &["lease"])?);
+    let lease = parameters.one("lease", cli_lease)?.unwrap_or(LEASE_DEFAULT);
+    let permit = service.streams.acquire(caller.role)?;
+    let mut updates = service.campaigns.start(service.node.clone(), name, lease);
+    let first = updates.recv().await.ok_or(ElectionError::Stopped)??;
+    let events = stream::unfold((Some(first), Some(updates)), |(first, updates)| async {
+        let mut updates = updates?;
+        let event = match first {
+            Some(event) => event,
+            None => updates
+                .recv()
+                .await?
+                .unwrap_or_else(|error| CampaignEvent::Refused {
+                    reason: error.to_string(),
+                }),
+        };
+        let is_last = matches!(event, CampaignEvent::Lost { .. });
+        Some((
+            (Event::default(), event),
+            (None, (!is_last).then_some(updates)),
+        ))
+    });
+    Ok(super::events::respond(events, permit))
+}
+
+/// Get a promise of the time that a lease has left
+///
+/// Count it from before the request was sent. The node releases the lease when it has run out.
+#[utoipa::path(post, path = "/v1/elections/{election}/renew",
+    params(("election" = String, Path), ("token" = u64, Query, description = "From the `elected` event")),
+    responses(
+        (status = 200, description = "No other client leads for this long", body = Renewal),
+        (status = 409, description = "This node does not hold that grant"),
+    ),
+)]
+pub(in crate::api) async fn renew(
+    State(service): State<Service>,
+    Segments(name): Segments<String>,
+    uri: Uri,
+) -> Answer<Renewal> {
+    let grant = grant(&name, &uri)?;
+    let remaining = service.campaigns.renew(&grant).await.ok_or_else(|| {
+        let detail = format!("this node does not lead {name} with token {}", grant.1);
+        Problem::new(StatusCode::CONFLICT, "not-leader", detail)
+    })?;
+    let remaining_ms = remaining.as_millis() as u64;
+    Ok(Json(Renewal { remaining_ms }))
+}
+
+/// Release a lease, after its work has stopped
+#[utoipa::path(post, path = "/v1/elections/{election}/resign",
+    params(("election" = String, Path), ("token" = u64, Query, description = "From the `elected` event")),
+    responses((status = 204, description = "This node no longer holds that grant, and a successor may start at once")),
+)]
+pub(in crate::api) async fn resign(
+    State(service): State<Service>,
+    Segments(name): Segments<String>,
+    uri: Uri,
+) -> Result<StatusCode, Problem> {
+    service.campaigns.resign(&grant(&name, &uri)?).await;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+fn election(name: &str) -> Result<ElectionName, Problem> {
+    name.parse().map_err(Problem::malformed)
+}
+
+fn grant(name: &str, uri: &Uri) -> Result<(ElectionName, u64), Problem> {
+    let token = Parameters::only(uri, &["token"])?.one("token", str::parse)?;
+    let missing =
+        || Problem::malformed("the parameter token is missing: pass that of the elected event");
+    Ok((election(name)?, token.ok_or_else(missing)?))
+}
+
+impl From<ElectionError> for Problem {
+    fn from(error: ElectionError) -> Self {
+        let (status, slug) = match error {
+            ElectionError::Lease(_) => return Self::malformed(error),
+            ElectionError::Stopped => return Self::stopped(&error.to_string()),
+            ElectionError::TooMany => (StatusCode::TOO_MANY_REQUESTS, "busy"),
+            ElectionError::Draining => (StatusCode::SERVICE_UNAVAILABLE, "draining"),
+            ElectionError::Leaving => (StatusCode::SERVICE_UNAVAILABLE, "leaving"),
+            ElectionError::NoAnswer => (StatusCode::SERVICE_UNAVAILABLE, "leader-unknown"),
+            _ => (StatusCode::CONFLICT, "elections-refused"),
+        };
+        Self::new(status, slug, error.to_string())
+    }
+}

@@ -1,0 +1,140 @@
+//! The client's side of the campaign, renew and resign routes.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use convoke::elections::ElectionName;
+use futures_util::{Stream, stream};
+use hyper::Method;
+use tokio::time::{sleep, timeout};
+
+use super::system;
+use crate::args::LeadArgs;
+use crate::client::{Client, Url};
+use crate::commands::monitor::Events;
+use crate::exit::Exit;
+use crate::model::elections::{CampaignEvent, Renewal};
+
+/// Four of the intervals at which a node repeats `waiting`.
+const SILENCE_MAX: Duration = Duration::from_secs(20);
+/// Delay before a failed renewal is repeated.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Without a resignation, the successor only waits longer.
+const RESIGN_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A lease that the node holds for this process.
+pub(super) struct Grant {
+    pub(super) token: u64,
+    name: ElectionName,
+    client: Client,
+    events: Events,
+}
+
+pub(super) enum Update {
+    /// No other command leads before this [`system::now`].
+    Deadline(Duration),
+    /// The command must stop, for this reason.
+    Stop(String),
+}
+
+/// Runs one campaign, and passes each reason for waiting to `waiting`. Returns the grant and its
+/// first deadline.
+pub(super) async fn win(
+    client: Client,
+    args: &LeadArgs,
+    mut waiting: impl FnMut(&str),
+) -> anyhow::Result<(Grant, Duration)> {
+    let lease = format!("{}ms", args.lease.as_millis());
+    let url = route(&args.name, "campaign").with("lease", [lease]);
+    let mut events = Events::new(client.stream(Method::POST, &url, Vec::new()).await?);
+    let token = loop {
+        let event = timeout(SILENCE_MAX, next_event(&mut events, &client)).await;
+        match event
+            .ok()
+            .with_context(|| format!("{} does not respond", client.name()))??
+        {
+            CampaignEvent::Waiting { reason } => waiting(&reason),
+            CampaignEvent::Elected { token } => break token,
+            CampaignEvent::Refused { reason } | CampaignEvent::Lost { reason } => bail!(reason),
+            CampaignEvent::Renewed | CampaignEvent::StepDown { .. } => {}
+        }
+    };
+    let name = args.name.clone();
+    let grant = Grant {
+        token,
+        name,
+        client,
+        events,
+    };
+    let deadline = grant.renew().await?;
+    Ok((grant, deadline))
+}
+
+/// Whether the node has answered with an error that waiting does not cure.
+pub(super) fn is_refusal(error: &anyhow::Error) -> bool {
+    problem(error).is_some_and(|it| !["draining", "leaving", "stopped", "not-leader"].contains(&it))
+}
+
+impl Grant {
+    /// Renews whenever the node has, and ends when the lease is lost.
+    pub(super) fn updates(self) -> impl Stream<Item = Update> {
+        stream::unfold(Some(self), |grant| async {
+            let mut grant = grant?;
+            Some(match grant.next_update().await {
+                Ok(update) => (update, Some(grant)),
+                Err(error) => (Update::Stop(format!("{error:#}")), None),
+            })
+        })
+    }
+
+    /// Releases the lease when awaited, which is safe only after the command has ended.
+    pub(super) fn resignation(&self) -> impl Future<Output = ()> + use<> {
+        let (client, url) = (self.client.clone(), self.url("resign"));
+        async move {
+            let _ = timeout(
+                RESIGN_TIMEOUT,
+                client.post_bytes(&url, Vec::new(), Duration::ZERO),
+            )
+            .await;
+        }
+    }
+
+    async fn next_update(&mut self) -> anyhow::Result<Update> {
+        match next_event(&mut self.events, &self.client).await? {
+            CampaignEvent::StepDown { reason } => return Ok(Update::Stop(reason)),
+            CampaignEvent::Lost { reason } => bail!(reason),
+            _ => {}
+        }
+        loop {
+            match self.renew().await {
+                Err(error) if problem(&error).is_none() => sleep(RETRY_DELAY).await,
+                renewed => return renewed.map(Update::Deadline),
+            }
+        }
+    }
+
+    async fn renew(&self) -> anyhow::Result<Duration> {
+        let (url, sent) = (self.url("renew"), system::now());
+        let renewal: Renewal = self.client.json(Method::POST, &url, Vec::new()).await?;
+        Ok(sent + Duration::from_millis(renewal.remaining_ms))
+    }
+
+    fn url(&self, action: &str) -> Url {
+        route(&self.name, action).with("token", [self.token])
+    }
+}
+
+fn route(name: &ElectionName, action: &str) -> Url {
+    Url::new("/v1/elections", &[name.as_str(), action])
+}
+
+async fn next_event(events: &mut Events, client: &Client) -> anyhow::Result<CampaignEvent> {
+    let json = events.next().await?;
+    let json = json.with_context(|| format!("the connection to {} was closed", client.name()))?;
+    serde_json::from_str(&json)
+        .context("cannot parse an event: use the same convoke version as the node")
+}
+
+fn problem(error: &anyhow::Error) -> Option<&str> {
+    error.downcast_ref::<Exit>()?.problem.as_deref()
+}

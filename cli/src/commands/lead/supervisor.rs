@@ -1,0 +1,267 @@
+//! The parent of the command of `lead`, and the owner of its deadline.
+//!
+//! It is this program, started again with [`ARGUMENT`], the numbers of two inherited pipes and the
+//! command. Its standard streams are the command's. It ends the command before the last deadline
+//! that it was given, and at once when `lead` is gone.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io;
+use std::os::fd::{OwnedFd, RawFd};
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::process::{Command, ExitStatus};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use rustix::process::Signal;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
+use tokio::net::unix::pipe;
+
+use super::signals::Signals;
+use super::system::{self, Timer};
+use super::terminal::Terminal;
+use crate::handlers::Descendants;
+
+/// The first argument of a supervisor. It is not a command for users.
+pub(crate) const ARGUMENT: &str = "supervise-leader";
+
+/// From `lead`. Deadlines are values of [`system::now`].
+#[derive(Serialize, Deserialize)]
+pub(super) enum Order {
+    Start {
+        token: u64,
+        deadline: Duration,
+        lease: Duration,
+    },
+    Extend(Duration),
+    /// Sends SIGTERM. The command may take for as long as its deadline is extended.
+    Stop,
+    Signal(i32),
+}
+
+/// To `lead`.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Report {
+    /// The id of the command's process and process group.
+    Started(i32),
+    /// None of its processes runs any more.
+    Finished(Outcome),
+}
+
+/// How a run ended, with the exit code that a shell would report.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Outcome {
+    Exited(u8),
+    /// By [`Order::Stop`] or the deadline.
+    Stopped(u8),
+    NotRun {
+        code: u8,
+        reason: String,
+    },
+}
+
+/// One end of the two pipes, which carry lines of JSON.
+pub(super) struct Link {
+    input: Lines<BufReader<pipe::Receiver>>,
+    output: pipe::Sender,
+}
+
+impl Link {
+    pub(super) fn new(input: OwnedFd, output: OwnedFd) -> io::Result<Self> {
+        Ok(Self {
+            input: BufReader::new(pipe::Receiver::from_owned_fd(input)?).lines(),
+            output: pipe::Sender::from_owned_fd(output)?,
+        })
+    }
+
+    /// A failure means that the other process has ended, which [`Self::receive`] reports.
+    pub(super) async fn send(&mut self, message: &impl Serialize) {
+        let line = serde_json::to_string(message).expect("a message is plain data") + "\n";
+        let _ = self.output.write_all(line.as_bytes()).await;
+    }
+
+    /// `None` when the other process has ended. Cancel safe.
+    pub(super) async fn receive<T: DeserializeOwned>(&mut self) -> Option<T> {
+        serde_json::from_str(&self.input.next_line().await.ok()??).ok()
+    }
+}
+
+/// Supervises one run, in a process that was started with [`ARGUMENT`].
+pub(crate) fn main() -> anyhow::Result<()> {
+    let words = Vec::from_iter(std::env::args_os().skip(2));
+    let [input, output, program, arguments @ ..] = &words[..] else {
+        anyhow::bail!("{ARGUMENT} is internal: use `convoke lead`");
+    };
+    let supervised = crate::commands::one_thread()?.block_on(async {
+        let mut link = Link::new(inherit(input, false)?, inherit(output, true)?)?;
+        supervise(&mut link, Command::new(program).args(arguments)).await
+    });
+    supervised.context("cannot supervise the command")
+}
+
+/// Replaces an inherited pipe by a descriptor that the command does not inherit in turn.
+fn inherit(number: &OsString, is_output: bool) -> io::Result<OwnedFd> {
+    let number: RawFd = number.to_string_lossy().parse().map_err(io::Error::other)?;
+    let mut options = File::options();
+    let file = options
+        .read(!is_output)
+        .write(is_output)
+        .open(format!("/dev/fd/{number}"))?;
+    nix::unistd::close(number)?;
+    Ok(file.into())
+}
+
+async fn supervise(link: &mut Link, command: &mut Command) -> io::Result<()> {
+    // A signal for every `convoke` process must not leave the command unsupervised.
+    let _signals = Signals::listen()?;
+    let (timer, terminal) = (Timer::new()?, Terminal::open()?);
+    let Some(Order::Start {
+        token,
+        deadline,
+        lease,
+    }) = link.receive().await
+    else {
+        return Ok(());
+    };
+    let plan = Plan {
+        deadline,
+        lease,
+        is_stopping: false,
+        is_final: false,
+    };
+    command
+        .env("CONVOKE_FENCING_TOKEN", token.to_string())
+        .process_group(0);
+    let spawned = (system::now() < plan.terminate_at()).then(|| Descendants::spawn(command));
+    let outcome = match spawned {
+        None => Outcome::Stopped(super::status_after(Signal::TERM)),
+        Some(Err(error)) => Outcome::NotRun {
+            code: if error.kind() == io::ErrorKind::NotFound {
+                127
+            } else {
+                126
+            },
+            reason: format!("cannot run {}: {error}", command.get_program().display()),
+        },
+        Some(Ok((descendants, _))) => {
+            link.send(&Report::Started(descendants.leader())).await;
+            Run {
+                descendants,
+                plan,
+                timer,
+                terminal,
+            }
+            .finish(link)
+            .await
+        }
+    };
+    link.send(&Report::Finished(outcome)).await;
+    Ok(())
+}
+
+/// When the command gets which signal.
+struct Plan {
+    deadline: Duration,
+    lease: Duration,
+    /// SIGTERM has been sent.
+    is_stopping: bool,
+    /// The deadline is no longer extended.
+    is_final: bool,
+}
+
+impl Plan {
+    /// Renewals leave at least 0.57 leases, so one may be late by 0.32.
+    fn terminate_at(&self) -> Duration {
+        self.deadline.saturating_sub(self.lease / 4)
+    }
+
+    /// Leaves time for this process to be scheduled, and for the signal to take effect.
+    fn kill_at(&self) -> Duration {
+        self.deadline.saturating_sub(self.lease / 20)
+    }
+}
+
+struct Run {
+    descendants: Descendants,
+    plan: Plan,
+    timer: Timer,
+    terminal: Terminal,
+}
+
+impl Run {
+    async fn finish(mut self, link: &mut Link) -> Outcome {
+        let status = self.run_command(link).await;
+        // Also if `lead` has killed it for a supervisor that was frozen.
+        let was_stopped = self.plan.is_stopping || system::now() >= self.plan.deadline;
+        if status.is_some() {
+            self.end_background_jobs(link).await;
+        }
+        self.descendants.kill();
+        self.descendants.ended_except_daemons().await;
+        let status = self.descendants.leader_exited().await;
+        let signalled = || 128 + status.signal().unwrap_or_default();
+        let code = status.code().unwrap_or_else(signalled) as u8;
+        match was_stopped {
+            true => Outcome::Stopped(code),
+            false => Outcome::Exited(code),
+        }
+    }
+
+    /// Returns when the command's own process has exited, or `None` when it must be killed.
+    async fn run_command(&mut self, link: &mut Link) -> Option<ExitStatus> {
+        loop {
+            self.terminal.serve(&self.descendants);
+            let due = match self.plan.is_stopping {
+                true => self.plan.kill_at(),
+                false => self.plan.terminate_at(),
+            };
+            tokio::select! {
+                biased;
+                order = link.receive() => match order? {
+                    Order::Extend(deadline) if !self.plan.is_final => {
+                        self.plan.deadline = self.plan.deadline.max(deadline);
+                    }
+                    Order::Stop => self.terminate(),
+                    Order::Signal(number) => self.forward(number),
+                    Order::Start { .. } | Order::Extend(_) => {}
+                },
+                status = self.descendants.leader_exited() => return Some(status),
+                () = self.timer.sleep_until(Some(due)) => {
+                    if self.plan.is_stopping {
+                        return None;
+                    }
+                    self.plan.is_final = true;
+                    self.terminate();
+                }
+                () = self.terminal.changed() => {}
+            }
+        }
+    }
+
+    /// Gives the processes that the command has left behind a fifth of the lease to end.
+    async fn end_background_jobs(&mut self, link: &mut Link) {
+        self.terminate();
+        let limit = self.plan.kill_at().min(system::now() + self.plan.lease / 5);
+        tokio::select! {
+            () = self.descendants.ended_except_daemons() => {}
+            () = self.timer.sleep_until(Some(limit)) => {}
+            () = async { while link.receive::<Order>().await.is_some() {} } => {}
+        }
+    }
+
+    fn terminate(&mut self) {
+        if !std::mem::replace(&mut self.plan.is_stopping, true) {
+            self.forward(Signal::TERM.as_raw());
+        }
+    }
+
+    fn forward(&self, number: i32) {
+        if let Some(signal) = Signal::from_named_raw(number) {
+            self.descendants.signal_group(signal);
+            // A stopped process would not act on it.
+            self.descendants.signal_group(Signal::CONT);
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! What `lead` needs from the operating system: a clock that includes suspend and that all
+//! processes share, a timer on it, and the set of ignored signals.
+
+use std::time::Duration;
+
+use rustix::time::clock_gettime;
+
+pub(super) use self::imp::{Timer, ignored_signals};
+
+/// The time since an arbitrary start.
+pub(super) fn now() -> Duration {
+    Duration::try_from(clock_gettime(imp::CLOCK)).expect("the clock is not negative")
+}
+
+impl Timer {
+    /// Completes when [`now`] has reached `due`; without one, never. Cancel safe.
+    pub(super) async fn sleep_until(&mut self, due: Option<Duration>) {
+        let due = due.unwrap_or(Duration::MAX);
+        while let Some(left) = due.checked_sub(now()).filter(|left| !left.is_zero()) {
+            self.sleep_at_most(left.min(imp::SLEEP_MAX)).await;
+        }
+    }
+}
+
+#[cfg(target_os = "linux")]
+mod imp {
+    use std::io;
+    use std::time::Duration;
+
+    use rustix::time::{
+        ClockId, Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec,
+        timerfd_create, timerfd_settime,
+    };
+    use tokio::io::AsyncReadExt as _;
+    use tokio::net::unix::pipe;
+
+    pub(super) const CLOCK: ClockId = ClockId::Boottime;
+    pub(super) const SLEEP_MAX: Duration = Duration::from_secs(3600);
+
+    /// Unlike Tokio's timers, it fires as soon as a suspended host resumes.
+    pub(in crate::commands::lead) struct Timer(pipe::Receiver);
+
+    impl Timer {
+        pub(in crate::commands::lead) fn new() -> io::Result<Self> {
+            let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
+            let timer = timerfd_create(TimerfdClockId::Boottime, flags)?;
+            pipe::Receiver::from_owned_fd_unchecked(timer).map(Self)
+        }
+
+        pub(super) async fn sleep_at_most(&mut self, time: Duration) {
+            let once = Itimerspec {
+                it_interval: Timespec::default(),
+                it_value: time.try_into().expect("it is at most SLEEP_MAX"),
+            };
+            timerfd_settime(&self.0, TimerfdTimerFlags::empty(), &once)
+                .expect("the timer is valid");
+            let _ = self.0.read(&mut [0; 8]).await;
+        }
+    }
+
+    /// Bit `n - 1` is set if signal `n` is ignored.
+    pub(in crate::commands::lead) fn ignored_signals() -> u64 {
+        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+        let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+        mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())
+            .unwrap_or(0)
+    }
+}
+
+#[cfg(not(target_os = "linux"))]
+mod imp {
+    use std::io;
+    use std::time::Duration;
+
+    use rustix::time::ClockId;
+
+    /// On macOS it includes sleep.
+    pub(super) const CLOCK: ClockId = ClockId::Monotonic;
+    /// Tokio's timers do not, so the clock is read this often.
+    pub(super) const SLEEP_MAX: Duration = Duration::from_millis(50);
+
+    pub(in crate::commands::lead) struct Timer;
+
+    impl Timer {
+        pub(in crate::commands::lead) fn new() -> io::Result<Self> {
+            Ok(Self)
+        }
+
+        pub(super) async fn sleep_at_most(&mut self, time: Duration) {
+            tokio::time::sleep(time).await;
+        }
+    }
+
+    pub(in crate::commands::lead) fn ignored_signals() -> u64 {
+        0
+    }
+}
