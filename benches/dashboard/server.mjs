@@ -45,7 +45,7 @@ export async function serve(members) {
     const ok = (type) => response.writeHead(200, { "Content-Type": type });
     if (file) ok(TYPES[extname(file)]).end(readFileSync(new URL(file, ASSETS)));
     else if (json) ok("application/json").end(json);
-    else if (url === "/v1/events") streamEvents(ok("text/event-stream"), members);
+    else if (url?.startsWith("/v1/events")) streamEvents(ok("text/event-stream"), members);
     else response.writeHead(404).end();
   });
   await once(server.listen(0, "127.0.0.1").unref(), "listening");

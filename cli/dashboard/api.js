@@ -23,12 +23,15 @@
  * @property {{policy: string, present: number, all: number} | null} down
  * @property {{voters: number, unreachable: string[], reason: string | null}} voting
  *
+ * @typedef {{name: string, holder: string, token: number}} Leader
+ *
  * @typedef {object} Status
  * @property {Cluster} cluster
  * @property {string} local
  * @property {Member[]} members
  * @property {{reason: string | null, storage?: string | null, keys?: string | null}} health
  * @property {{phase: string, reason: string | null}} [lifecycle]
+ * @property {Leader[]} [leaders]
  *
  * @typedef {object} NodeDetails
  * @property {string} version
@@ -43,6 +46,8 @@
  * @property {number} [lasted_ms]
  * @property {string} [policy]
  * @property {number} [count]
+ * @property {string} [name]
+ * @property {number} [token]
  *
  * @typedef {object} Why
  * @property {{name: string, error: string | null}[]} asked
@@ -103,7 +108,7 @@ export async function post(path, token, body) {
  */
 export async function* events(token, session) {
   const options = { headers: { "Last-Event-ID": "0" }, signal: session.signal };
-  const { body } = await send("v1/events", token, options);
+  const { body } = await send("v1/events?filter=membership,leader", token, options);
   if (!body) return;
   const reader = body.pipeThrough(new TextDecoderStream()).getReader();
   let partial = "";

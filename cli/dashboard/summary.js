@@ -1,11 +1,11 @@
-// The header, the member counts and the footer.
+// The header, the member counts, the leaders and the footer.
 
 import { commandButton } from "./commands.js";
 import { html, render } from "./dom.js";
 import { STATES } from "./fleet.js";
-import { count, icon, printable } from "./format.js";
+import { count, icon, memberLink, printable } from "./format.js";
 
-/** @import { Cluster, NodeDetails, State, Status } from "./api.js" */
+/** @import { Cluster, Leader, NodeDetails, State, Status } from "./api.js" */
 
 /** @param {Status} status @param {NodeDetails} node */
 export function renderIdentity({ cluster, local, lifecycle }, { version, discovery }) {
@@ -61,4 +61,18 @@ export function renderCounts({ quorum, voting }, counts, filter) {
       ),
   );
   render("counts", ...cards, quorumCard);
+}
+
+/** The panel is hidden while it is empty. @param {Leader[]} leaders */
+export function renderLeaders(leaders) {
+  const entries = leaders.map(({ name, holder, token }) =>
+    html(
+      "p",
+      {},
+      html("b", {}, `${name} `),
+      memberLink(holder),
+      html("span", { class: "muted" }, ` token ${token}`),
+    ),
+  );
+  render("leaders", entries.length > 0 && html("h2", {}, "Leaders"), ...entries);
 }

@@ -33,6 +33,8 @@ const KINDS = {
   quorum_gained: () => ["alive", "Quorum gained"],
   downed: ({ policy }) => ["failed", `Downed by the ${policy} policy`],
   restored: () => ["alive", "No longer downed"],
+  leader_elected: ({ name }) => ["alive", `leads ${name}`],
+  leader_ended: ({ name }) => ["left", `no longer leads ${name}`],
   missed: (event) => ["left", `${count(event.count ?? 0)} events are no longer available`],
 };
 
