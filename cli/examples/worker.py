@@ -1,0 +1,153 @@
+#!/usr/bin/env python3
+"""A sharded service with one coordinator, built on the HTTP API of the local agent.
+
+    worker.py http://127.0.0.1:18083 DATA_DIR/http.token
+
+Each worker owns some of 16 shards, and one of them leads. SIGTERM hands both over.
+"""
+
+import http.client
+import json
+import signal
+import sys
+import threading
+import time
+import urllib.error
+import urllib.request
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+SHARDS = range(16)
+ELECTION = "/v1/elections/coordinator"
+FAILURES = (OSError, http.client.HTTPException)
+# Unlike time.monotonic() on Linux, this clock includes the time that the host is suspended.
+CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
+
+
+class Agent:
+    """A client of one agent."""
+
+    def __init__(self, url: str, token_file: Path) -> None:
+        self.url, self.token_file = url, token_file
+        self.opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+    def open(self, method: str, path: str, body: object = None) -> http.client.HTTPResponse:
+        headers = {
+            "Authorization": f"Bearer {self.token_file.read_text().strip()}",
+            "Content-Type": "application/json",
+        }
+        data = None if body is None else json.dumps(body).encode()
+        request = urllib.request.Request(self.url + path, data, headers, method=method)
+        # A stream without events has a comment every 15 s.
+        response: http.client.HTTPResponse = self.opener.open(request, timeout=45)
+        return response
+
+    def call(self, method: str, path: str, body: object = None) -> Any:
+        with self.open(method, path, body) as response:
+            return json.loads(response.read() or "null")
+
+
+def events(stream: http.client.HTTPResponse) -> Iterator[dict[str, Any]]:
+    """The objects of a stream of server-sent events."""
+    for line in stream:
+        if line.startswith(b"data:") and line.endswith(b"\n"):
+            yield json.loads(line.removeprefix(b"data:"))
+
+
+def say(line: str) -> None:
+    sys.stdout.write(line + "\n")
+    sys.stdout.flush()
+
+
+class Shards:
+    """The shards that this worker owns. Ownership is not a lock: two views may differ."""
+
+    def __init__(self, agent: Agent) -> None:
+        self.agent = agent
+        self.owned: list[int] | None = None
+        self.lock = threading.Lock()
+
+    def follow(self) -> None:
+        # Subscribes before it reads, so that no change falls between the two.
+        with self.agent.open("GET", "/v1/events") as stream:
+            self.update()
+            for _ in events(stream):
+                self.update()
+
+    def update(self) -> None:
+        def owners(shard: int) -> list[str]:
+            members = self.agent.call("GET", f"/v1/owners/shard/{shard}?tag=worker=on")
+            return [member["name"] for member in members]
+
+        with self.lock:
+            name = self.agent.call("GET", "/v1/node")["name"]
+            owned = [shard for shard in SHARDS if name in owners(shard)]
+            if owned != self.owned:
+                say(f"shards {owned}")
+            self.owned = owned
+
+    def drain(self) -> None:
+        """Gives the shards to the other workers, while the agent keeps running."""
+        self.agent.call("POST", "/v1/tags", {"delete": ["worker"]})
+        # A node has no event for a change of its own tags.
+        self.update()
+
+
+def coordinate(token: int) -> None:
+    """One step of the leader's work, well under a second. Send the token with each write."""
+    say(f"coordinating with token {token}")
+
+
+def lead(agent: Agent) -> None:
+    """Campaigns once, and does one step of work after each renewal."""
+    token = None
+    try:
+        with agent.open("POST", f"{ELECTION}/campaign?lease=5s") as stream:
+            for event in events(stream):
+                if event["event"] == "waiting":
+                    continue
+                if event["event"] not in ("elected", "renewed"):
+                    return
+                token = event.get("token", token)
+                sent = time.clock_gettime(CLOCK)
+                renewal = agent.call("POST", f"{ELECTION}/renew?token={token}")
+                deadline = sent + renewal["remaining_ms"] / 1000
+                if deadline - time.clock_gettime(CLOCK) > 1:
+                    coordinate(token)
+    finally:
+        # No work is in progress here. If this fails, the lease expires.
+        if token is not None:
+            with suppress(*FAILURES):
+                agent.call("POST", f"{ELECTION}/resign?token={token}")
+
+
+def repeat(work: Callable[[], None]) -> None:
+    """Starts over whenever a stream ends, as when the agent restarts."""
+    while True:
+        try:
+            work()
+        except urllib.error.HTTPError as error:
+            print(f"{error.url}: {error.read().decode()}", file=sys.stderr)
+        except FAILURES as error:
+            print(f"cannot reach the agent: {error}", file=sys.stderr)
+        time.sleep(1)
+
+
+def main() -> None:
+    if len(sys.argv) != 3:
+        sys.exit("usage: worker.py URL TOKEN_FILE")
+    agent = Agent(sys.argv[1], Path(sys.argv[2]))
+    shards = Shards(agent)
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+    agent.call("POST", "/v1/tags", {"set": {"worker": "on"}})
+    try:
+        threading.Thread(target=repeat, args=[shards.follow], daemon=True).start()
+        repeat(lambda: lead(agent))
+    finally:
+        shards.drain()
+
+
+if __name__ == "__main__":
+    main()
