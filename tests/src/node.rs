@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::Write;
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -219,11 +219,15 @@ impl Node {
         events
     }
 
+    /// The command `convoke --node <this> <args>`.
+    pub fn command(&self, args: &[&str]) -> Command {
+        self.launch
+            .command(&[&["--node", &self.name], args].concat())
+    }
+
     /// Runs `convoke --node <this> <args>` to its end.
     pub fn convoke(&self, args: &[&str]) -> Run {
-        let mut all = vec!["--node", &self.name];
-        all.extend(args);
-        run(&mut self.launch.command(&all))
+        run(&mut self.command(args))
     }
 
     /// Starts `convoke --node <this> <args>` with its output piped, and does not wait for it.

@@ -14,6 +14,7 @@ mod discovery_k8s;
 mod discovery_mcast;
 mod discovery_static;
 mod documented_config;
+mod elections;
 mod epmd;
 mod failure;
 mod forgetting;

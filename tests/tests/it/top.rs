@@ -7,11 +7,11 @@ use std::time::Duration;
 use convoke_tests::{Fleet, Node, eventually, run};
 
 /// A private tmux server, identified by its socket.
-struct Terminal(PathBuf);
+pub(crate) struct Terminal(PathBuf);
 
 impl Terminal {
     /// Runs `command`, then prints its exit code.
-    fn start(fleet: &Fleet, command: &Command) -> Self {
+    pub(crate) fn start(fleet: &Fleet, command: &Command) -> Self {
         let terminal = Self(fleet.folder().join("tmux"));
         let mut tmux = terminal.tmux(&["new-session", "-d", "-x", "80", "-y", "24"]);
         tmux.args(["sh", "-c", r#""$@"; echo "exit code $?"; read line"#, "sh"]);
@@ -31,12 +31,12 @@ impl Terminal {
         tmux
     }
 
-    fn press(&self, keys: &[&str]) {
+    pub(crate) fn press(&self, keys: &[&str]) {
         run(self.tmux(&["send-keys"]).args(keys)).expect_code(0);
     }
 
     /// Waits for `text`, and returns the screen.
-    fn shows(&self, text: &str) -> String {
+    pub(crate) fn shows(&self, text: &str) -> String {
         eventually(text, Duration::from_secs(60), || {
             let screen = run(&mut self.tmux(&["capture-pane", "-p"])).stdout;
             if screen.contains(text) {

@@ -55,6 +55,24 @@ fn the_page_shows_a_failing_disk_until_it_recovers() {
     page.lacks("#alerts .alert");
 }
 
+#[test]
+fn the_page_shows_a_leader_while_it_leads() {
+    let network = Network::new(1);
+    let node = network.launch(1).env("CONVOKE_CLUSTER_EXPECT", "1").start();
+    let page = &mut Browser::open(network.host(1), &format!("http://{}/", node.http_address()));
+    page.sees("#counts", "alive 1");
+    page.lacks("#leaders");
+    // The command ends when its input is closed.
+    let mut lead = node.command(&["lead", "billing", "--", "cat"]);
+    let mut lead = lead.stdin(std::process::Stdio::piped()).spawn().unwrap();
+    page.sees("#leaders", &format!("billing {} token", node.name));
+    page.sees("#timeline", &format!("{} leads billing", node.name));
+    page.audit();
+    assert!(lead.wait().unwrap().success());
+    page.sees("#timeline", "no longer leads billing");
+    page.lacks("#leaders");
+}
+
 fn use_the_keyboard(page: &mut Browser, url: &str) {
     page.press("/ I M G");
     page.sees("#matches", "2 of 5");

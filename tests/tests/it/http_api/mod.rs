@@ -3,6 +3,7 @@
 mod access;
 mod commands;
 mod contract;
+mod elections;
 mod https;
 mod limits;
 mod listening;

@@ -31,8 +31,10 @@ fn every_documented_operation_succeeds_and_matches_its_schema() {
         api.send(&Request::get("/v1/secret/rotation")).json()["state"] == "running"
     });
     super::services::exercise(&api, &node);
+    super::elections::exercise(&api, &node);
     for path in api.paths("get") {
         let path = path.replace("{name}", &other.name).replace("{key}", "key");
+        let path = path.replace("{election}", "held");
         let request = Request::get(&path).header("Last-Event-ID", "0");
         wait_for(&200, || api.send(&request).status);
     }

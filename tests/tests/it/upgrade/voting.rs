@@ -12,6 +12,21 @@ use crate::voting::support::{
 };
 
 #[test]
+fn a_campaign_is_refused_and_names_a_member_that_is_too_old() {
+    let (released, fleet) = (released_binary(), Fleet::new());
+    let nodes =
+        start_joined([launch(&fleet, 1, None), launch(&fleet, 2, Some(&released))].into_iter());
+    wait_until_settled(&nodes);
+    let lead = |node: &Node| fleet.convoke(&["--node", &node.name, "lead", "job", "--", "true"]);
+    lead(&nodes[0])
+        .expect_code(1)
+        .expect_complaint(&["upgrade", &nodes[1].name]);
+    lead(&nodes[1])
+        .expect_code(1)
+        .expect_complaint(&["a version without this command"]);
+}
+
+#[test]
 fn no_node_loses_quorum_during_an_upgrade_and_a_rollback() {
     let (released, fleet) = (released_binary(), Fleet::new());
     let mut nodes = start_joined((1..=3).map(|n| launch(&fleet, n, Some(&released))));

@@ -1,0 +1,192 @@
+//! What `lead` does while its processes are healthy, and what it refuses.
+
+use convoke_tests::{Fleet, run};
+use rustix::process::Signal;
+
+use super::{HOLD, Process, is_running, single, start_single};
+use crate::top::Terminal;
+
+#[test]
+fn lead_passes_on_the_exit_code_and_resigns() {
+    let (_fleet, node) = start_single();
+    // A lease that was not released would outlast the time limit of the next run.
+    let lead =
+        |words: &[&str]| node.convoke(&[&["lead", "job", "--lease", "60s", "--"], words].concat());
+    let script = r#"echo "$CONVOKE_ELECTION $CONVOKE_NODE_NAME $CONVOKE_FENCING_TOKEN"; exit 7"#;
+    let tokens = [(); 2].map(|()| {
+        let run = lead(&["sh", "-c", script]);
+        let token = run
+            .expect_code(7)
+            .stdout
+            .strip_prefix(&format!("job {} ", node.name));
+        token
+            .expect("only the command prints")
+            .trim()
+            .parse::<u64>()
+            .unwrap()
+    });
+    assert!(tokens[0] < tokens[1], "{tokens:?}");
+    lead(&["sh", "-c", "kill -KILL $$"]).expect_code(137);
+    lead(&["/no/such/program"])
+        .expect_code(127)
+        .expect_complaint(&["cannot run /no/such/program"]);
+    lead(&["/"]).expect_code(126);
+    let program = node.command(&[]).get_program().to_str().unwrap().to_owned();
+    let nested = lead(&[&program, "leader", "job"]);
+    assert!(
+        nested.expect_code(0).stdout.starts_with(&node.name),
+        "{nested:?}"
+    );
+    let inherited = run(std::process::Command::new("ls").arg("/proc/self/fd")).stdout;
+    assert_eq!(
+        lead(&["ls", "/proc/self/fd"]).expect_code(0).stdout,
+        inherited
+    );
+}
+
+#[test]
+fn bad_arguments_and_unsuitable_settings_are_refused_with_the_reason() {
+    let fleet = Fleet::new();
+    for (line, code, words) in [
+        ("lead Job -- true", 2, "use a-z"),
+        ("lead job --lease 500ms -- true", 2, "from 1s to 60s"),
+        ("lead job --lease 61s -- true", 2, "from 1s to 60s"),
+        ("lead job", 2, "COMMAND"),
+        ("leader a.b", 2, "use a-z"),
+        ("lead job -- true", 3, "no node is running"),
+    ] {
+        let args = Vec::from_iter(line.split(' '));
+        fleet
+            .convoke(&args)
+            .expect_code(code)
+            .expect_complaint(&[words]);
+    }
+    let node = single(fleet.launch(1))
+        .env("CONVOKE_CLUSTER_QUORUM", "none")
+        .start();
+    let refused = node.convoke(&["lead", "job", "--", "true"]);
+    refused.expect_code(1).expect_complaint(&["cluster.quorum"]);
+}
+
+#[test]
+fn a_node_that_was_not_meant_to_be_alone_waits_for_its_cluster() {
+    let fleet = Fleet::new();
+    let (node, other) = (fleet.start(1), fleet.start(2));
+    let lead = Process::lead(&node, "5s", HOLD);
+    lead.wait_for("waiting to lead job: this node is not in a cluster");
+    node.join(&other.name);
+    lead.number("token", 0);
+}
+
+#[test]
+fn signals_reach_the_command_and_end_a_lead_that_waits() {
+    let (_fleet, node) = start_single();
+    let script =
+        "trap 'echo got USR1' USR1; trap 'exit 5' TERM; echo ready; while :; do sleep 0.1; done";
+    let mut first = Process::lead(&node, "60s", script);
+    first.wait_for("ready");
+    let [mut second, third] = [(); 2].map(|()| {
+        let waiting = Process::lead(&node, "60s", HOLD);
+        waiting.wait_for("another client of this node leads");
+        waiting
+    });
+    second.signal(Signal::INT);
+    assert_eq!(second.exit_code(), Some(130));
+    first.signal(Signal::USR1);
+    first.wait_for("got USR1");
+    first.signal(Signal::TERM);
+    assert_eq!(first.exit_code(), Some(5));
+    third.number("token", 0);
+}
+
+#[test]
+fn a_signal_that_was_ignored_stays_ignored() {
+    let (_fleet, node) = start_single();
+    let lead = node.command(&[
+        "lead",
+        "job",
+        "--",
+        "sh",
+        "-c",
+        "kill -HUP $$; echo survived",
+    ]);
+    let mut nohup = std::process::Command::new("nohup");
+    nohup.arg(lead.get_program()).args(lead.get_args());
+    nohup.envs(
+        lead.get_envs()
+            .filter_map(|(key, value)| Some((key, value?))),
+    );
+    assert_eq!(run(&mut nohup).expect_code(0).stdout, "survived\n");
+}
+
+#[test]
+fn a_draining_agent_lets_the_command_finish_and_hands_over() {
+    let mut nodes = Fleet::new().start_cluster(3);
+    let script =
+        "trap 'sleep 1; echo finished; exit' TERM; echo pid $$; while :; do sleep 0.1; done";
+    let first = Process::lead(&nodes[0], "60s", script);
+    let command = first.number("pid", 0);
+    let second = Process::lead(&nodes[1], "5s", HOLD);
+    second.wait_for(&format!("waiting to lead job: {} leads", nodes[0].name));
+    nodes[0].signal(Signal::TERM);
+    second.number("token", 0);
+    assert!(
+        !is_running(command) && first.output().contains("finished"),
+        "{}",
+        first.output()
+    );
+    first.wait_for("no longer leading job: this node is draining");
+    assert_eq!(nodes[0].wait_until_ended(super::DEADLINE), Some(0));
+    assert!(
+        !nodes[0].log().contains("did not hand over"),
+        "{}",
+        nodes[0].log()
+    );
+
+    nodes[0].restart();
+    first.wait_for(&format!("waiting to lead job: {} leads", nodes[1].name));
+    second.signal(Signal::TERM);
+    first.number("pid", 1);
+}
+
+#[test]
+fn a_remote_lead_hands_over_when_its_node_leaves_the_cluster() {
+    let fleet = Fleet::new();
+    let nodes = fleet.start_cluster(3);
+    let url = format!("http://{}", nodes[0].http_address());
+    let remote = |token: String| {
+        let mut lead = fleet.command(&["--url", &url, "lead", "job", "--lease", "60s", "--"]);
+        lead.args(["sh", "-c", HOLD]).env("CONVOKE_TOKEN", token);
+        lead
+    };
+    run(&mut remote(nodes[0].http_read_token()))
+        .expect_code(1)
+        .expect_complaint(&["read-only"]);
+    let first = Process::start(&mut remote(nodes[0].http_token()));
+    let token = first.number("token", 0);
+    let second = Process::lead(&nodes[1], "5s", HOLD);
+    second.wait_for("waiting to lead job");
+    nodes[0].convoke(&["cluster", "leave"]).expect_code(0);
+    assert!(second.number("token", 0) > token);
+    first.wait_for("no longer leading job: this node is leaving");
+    first.wait_for("waiting to lead job: this node is not in a cluster");
+}
+
+#[test]
+fn in_tmux_the_command_gets_the_terminal_and_returns_it() {
+    let (fleet, node) = start_single();
+    let script = r#"echo ask; read -r one; echo "got $one"; stty -echo; read -r two; echo "got $two"; exit 3"#;
+    let terminal = Terminal::start(
+        &fleet,
+        &node.command(&["lead", "job", "--", "sh", "-c", script]),
+    );
+    terminal.shows("ask");
+    terminal.press(&["first", "Enter"]);
+    terminal.shows("got first");
+    terminal.press(&["C-z"]);
+    terminal.press(&["second", "Enter"]);
+    terminal.shows("got second");
+    terminal.shows("exit code 3");
+    terminal.press(&["echoed"]);
+    terminal.shows("echoed");
+}

@@ -1,0 +1,129 @@
+//! Leader elections: `lead`, `leader`, the routes, the events and the examples.
+
+mod commands;
+mod examples;
+mod history;
+mod observing;
+mod routes;
+mod supervision;
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use convoke_tests::{Fleet, Launch, Node, eventually};
+use rustix::process::{Pid, Signal, kill_process, test_kill_process};
+use tempfile::NamedTempFile;
+
+const DEADLINE: Duration = Duration::from_secs(60);
+/// Prints its token and its process id, and runs until it gets a signal.
+const HOLD: &str = r#"echo "token $CONVOKE_FENCING_TOKEN"; echo "pid $$"; exec sleep 600"#;
+
+/// A node that is a cluster by itself.
+fn single(launch: Launch) -> Launch {
+    launch.env("CONVOKE_CLUSTER_EXPECT", "1")
+}
+
+fn start_single() -> (Fleet, Node) {
+    let fleet = Fleet::new();
+    let node = single(fleet.launch(1)).start();
+    (fleet, node)
+}
+
+/// A background process whose two outputs go to one file. Dropping it kills it.
+struct Process {
+    child: Child,
+    output: NamedTempFile,
+}
+
+impl Process {
+    fn start(command: &mut Command) -> Self {
+        let output = NamedTempFile::new().expect("the temporary folder is writable");
+        let open = || {
+            File::options()
+                .append(true)
+                .open(&output)
+                .expect("it exists")
+        };
+        let child = command
+            .stdin(Stdio::null())
+            .stdout(open())
+            .stderr(open())
+            .spawn();
+        Self {
+            child: child.expect("the program starts"),
+            output,
+        }
+    }
+
+    /// `convoke lead job` with a shell script.
+    fn lead(node: &Node, lease: &str, script: &str) -> Self {
+        Self::start(&mut node.command(&["lead", "job", "--lease", lease, "--", "sh", "-c", script]))
+    }
+
+    fn output(&self) -> String {
+        fs::read_to_string(&self.output).expect("it prints text")
+    }
+
+    #[track_caller]
+    fn wait_for(&self, text: &str) {
+        eventually(&format!("it prints {text:?}"), DEADLINE, || {
+            let output = self.output();
+            output.contains(text).then_some(()).ok_or(output)
+        });
+    }
+
+    /// The number in the line `LABEL NUMBER` with this index among those of its label.
+    #[track_caller]
+    fn number(&self, label: &str, index: usize) -> u64 {
+        eventually(&format!("it prints {label} {index}"), DEADLINE, || {
+            let output = self.output();
+            let number = |line: &str| line.strip_prefix(label)?.trim().parse().ok();
+            let found = output.lines().filter_map(number).nth(index);
+            found.ok_or(output)
+        })
+    }
+
+    fn signal(&self, signal: Signal) {
+        kill_process(Pid::from_child(&self.child), signal).expect("the child is ours");
+    }
+
+    #[track_caller]
+    fn exit_code(&mut self) -> Option<i32> {
+        let status = eventually("it exits", DEADLINE, || {
+            let status = self.child.try_wait().expect("the child is ours");
+            status.ok_or_else(|| self.output())
+        });
+        status.code()
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.child.kill().and_then(|()| self.child.wait());
+    }
+}
+
+fn pid(number: u64) -> Pid {
+    Pid::from_raw(number as i32).expect("a process id")
+}
+
+/// A zombie does not run.
+fn is_running(number: u64) -> bool {
+    let stat = fs::read_to_string(format!("/proc/{number}/stat")).unwrap_or_default();
+    test_kill_process(pid(number)).is_ok() && !stat.contains(") Z ")
+}
+
+#[track_caller]
+fn wait_until_gone(number: u64) {
+    eventually(&format!("process {number} ends"), DEADLINE, || {
+        (!is_running(number)).then_some(()).ok_or("it runs".into())
+    });
+}
+
+fn example(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../cli/examples")
+        .join(name)
+}

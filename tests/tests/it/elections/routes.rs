@@ -1,0 +1,104 @@
+//! What the agent does for HTTP clients that stall or vanish.
+
+use std::io::{BufRead as _, BufReader};
+use std::net::TcpStream;
+use std::time::{Duration, Instant};
+
+use convoke_tests::Node;
+use convoke_tests::web::{Request, Response};
+use serde_json::Value;
+
+use super::start_single;
+
+/// Dropping it closes the connection.
+struct Campaign(BufReader<TcpStream>);
+
+impl Campaign {
+    fn start(node: &Node, lease: &str) -> Self {
+        let (response, stream) =
+            post(node, &format!("campaign?lease={lease}")).open(node.http_address());
+        assert_eq!(response.status, 200, "{response:?}");
+        Self(stream)
+    }
+
+    /// Skips to the next event of this kind.
+    #[track_caller]
+    fn expect(&mut self, kind: &str) -> Value {
+        let began = Instant::now();
+        let lines = (&mut self.0).lines().map_while(Result::ok);
+        let lines = lines.take_while(|_| began.elapsed() < Duration::from_secs(40));
+        let mut events = lines.filter_map(|line| line.strip_prefix("data:")?.parse::<Value>().ok());
+        events.find(|event| event["event"] == kind).expect(kind)
+    }
+
+    #[track_caller]
+    fn token(&mut self) -> u64 {
+        self.expect("elected")["token"].as_u64().expect("a token")
+    }
+}
+
+fn post(node: &Node, action: &str) -> Request {
+    Request::post(&format!("/v1/elections/job/{action}"), "").token(&node.http_token())
+}
+
+fn send(node: &Node, action: &str, token: u64) -> Response {
+    post(node, &format!("{action}?token={token}")).send(node.http_address())
+}
+
+#[test]
+fn a_promise_is_kept_to_a_client_that_vanishes_or_stalls() {
+    let (_fleet, node) = start_single();
+    for vanishes in [true, false] {
+        let mut first = Campaign::start(&node, "4s");
+        let (token, sent) = (first.token(), Instant::now());
+        let remaining = send(&node, "renew", token).json()["remaining_ms"]
+            .as_u64()
+            .unwrap();
+        assert!(remaining <= 3600, "{remaining}");
+        let stalled = (!vanishes).then_some(first);
+        let next = Campaign::start(&node, "4s").token();
+        assert!(sent.elapsed() >= Duration::from_millis(remaining) && next > token);
+        assert_eq!(send(&node, "renew", token).status, 409);
+        if let Some(mut first) = stalled {
+            assert_eq!(
+                first.expect("lost")["reason"],
+                "the client did not renew in time"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_candidate_that_has_vanished_or_stalls_does_not_hold_up_the_next() {
+    let (_fleet, node) = start_single();
+    let mut first = Campaign::start(&node, "60s");
+    let token = first.token();
+    assert_eq!(send(&node, "renew", token).status, 200);
+    let [vanished, mut stalled, mut next] =
+        ["60s", "3s", "60s"].map(|lease| Campaign::start(&node, lease));
+    drop(vanished);
+    assert_eq!(send(&node, "resign", token).status, 204);
+    let next = next.token();
+    stalled.expect("lost");
+    // A stale resignation does not end a newer grant.
+    assert_eq!(send(&node, "resign", token).status, 204);
+    assert_eq!(send(&node, "renew", next).status, 200);
+}
+
+#[test]
+fn a_draining_node_asks_for_a_handover_and_serves_it() {
+    let (_fleet, mut node) = start_single();
+    let mut leading = Campaign::start(&node, "30s");
+    let token = leading.token();
+    assert_eq!(send(&node, "renew", token).status, 200);
+    let mut waiting = Campaign::start(&node, "30s");
+    node.signal(rustix::process::Signal::TERM);
+    leading.expect("step_down");
+    assert_eq!(waiting.expect("refused")["reason"], "this node is draining");
+    let refused = post(&node, "campaign").send(node.http_address());
+    assert_eq!(refused.json()["type"], "urn:convoke:problem:draining");
+    assert_eq!(send(&node, "renew", token).status, 200);
+    let _unread = post(&node, &format!("resign?token={token}")).open(node.http_address());
+    assert_eq!(node.wait_until_ended(super::DEADLINE), Some(0));
+    assert!(!node.log().contains("did not hand over"), "{}", node.log());
+}

@@ -1,0 +1,112 @@
+//! The command ends in time, whichever of the processes around it is killed or frozen.
+
+use convoke_tests::{Fleet, Node};
+use rustix::process::{Signal, kill_process};
+
+use super::{Process, is_running, pid, start_single, wait_until_gone};
+
+/// Only SIGKILL ends it and its background job.
+const STUBBORN: &str =
+    r#"trap '' TERM; sleep 600 & echo "job $!"; echo "supervisor $PPID"; echo "pid $$"; wait"#;
+
+/// Applies a fault to the leader of three nodes. Its successor must find the first command gone.
+fn succeeds_after(fault: impl FnOnce(&mut Node, &Process)) -> (Vec<Node>, Process, Process) {
+    let mut nodes = Fleet::new().start_cluster(3);
+    let first = Process::lead(&nodes[0], "4s", STUBBORN);
+    let second = successor(&nodes[1], &first);
+    fault(&mut nodes[0], &first);
+    assert_eq!(second.number("running", 0), 0, "{}", first.output());
+    (nodes, first, second)
+}
+
+/// A waiting candidate whose command counts the processes of `first` that still run.
+fn successor(node: &Node, first: &Process) -> Process {
+    let (command, job) = (first.number("pid", 0), first.number("job", 0));
+    let count = format!("cat /proc/{command}/stat /proc/{job}/stat 2>/dev/null | grep -vc ') Z '");
+    let second = Process::lead(
+        node,
+        "4s",
+        &format!("echo running $({count}); exec sleep 600"),
+    );
+    second.wait_for("waiting to lead job");
+    second
+}
+
+#[test]
+fn when_the_agent_restarts_at_once_and_has_another_client() {
+    let (_fleet, mut node) = start_single();
+    let first = Process::lead(&node, "8s", STUBBORN);
+    let second = successor(&node, &first);
+    // Otherwise it might win again.
+    first.signal(Signal::TERM);
+    node.kill();
+    node.restart();
+    assert_eq!(second.number("running", 0), 0, "{}", first.output());
+}
+
+#[test]
+fn when_lead_is_killed() {
+    succeeds_after(|_, lead| lead.signal(Signal::KILL));
+}
+
+#[test]
+fn when_lead_is_frozen_and_it_campaigns_again_afterwards() {
+    let (_nodes, first, second) = succeeds_after(|_, lead| lead.signal(Signal::STOP));
+    first.signal(Signal::CONT);
+    first.wait_for("no longer leading job");
+    second.signal(Signal::TERM);
+    first.number("pid", 1);
+}
+
+#[test]
+fn when_the_agent_is_killed_and_lead_outlasts_its_restart() {
+    let (mut nodes, first, second) = succeeds_after(|node, _| node.kill());
+    nodes[0].restart();
+    second.signal(Signal::TERM);
+    first.number("pid", 1);
+}
+
+#[test]
+fn when_the_agent_is_frozen() {
+    let (nodes, first, second) = succeeds_after(|node, _| node.freeze());
+    first.wait_for("no longer leading job: the lease was not renewed in time");
+    nodes[0].thaw();
+    second.signal(Signal::TERM);
+    first.number("pid", 1);
+}
+
+#[test]
+fn when_the_supervisor_is_killed() {
+    let (_nodes, mut first, _) = succeeds_after(|_, lead| {
+        kill_process(pid(lead.number("supervisor", 0)), Signal::KILL).unwrap();
+    });
+    assert_eq!(first.exit_code(), Some(1));
+    first.wait_for("the supervisor process ended unexpectedly");
+}
+
+#[test]
+fn when_the_supervisor_and_the_agent_are_frozen() {
+    let (_fleet, node) = start_single();
+    let lead = Process::lead(&node, "4s", STUBBORN);
+    let (command, supervisor) = (lead.number("pid", 0), pid(lead.number("supervisor", 0)));
+    kill_process(supervisor, Signal::STOP).unwrap();
+    node.freeze();
+    wait_until_gone(command);
+    kill_process(supervisor, Signal::CONT).unwrap();
+    node.thaw();
+    lead.number("pid", 1);
+}
+
+#[test]
+fn background_jobs_end_before_lead_resigns_and_daemons_do_not() {
+    let (_fleet, node) = start_single();
+    let script = r#"trap '' TERM; sleep 600 & echo "job $!"
+        setsid sh -c 'echo "daemon $$"; exec sleep 120' &
+        until [ "$(cut -d' ' -f6 /proc/$!/stat)" = $! ]; do sleep 0.05; done"#;
+    let mut lead = Process::lead(&node, "5s", script);
+    assert_eq!(lead.exit_code(), Some(0));
+    assert!(!is_running(lead.number("job", 0)));
+    let daemon = lead.number("daemon", 0);
+    assert!(is_running(daemon));
+    kill_process(pid(daemon), Signal::KILL).unwrap();
+}
