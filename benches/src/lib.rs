@@ -1,7 +1,7 @@
 //! Convoke's benchmarks.
 //!
-//! [`convergence`], [`fleet`], [`capacity`], [`http`] and [`services`] measure real nodes on one
-//! shared harness. [`proof`] measures simulated clusters. [`crowd`], [`comparison`] and [`pair`] are
+//! [`convergence`], [`fleet`], [`capacity`], [`elections`], [`http`] and [`services`] measure real
+//! nodes on one shared harness. [`proof`] measures simulated clusters. [`crowd`], [`comparison`] and [`pair`] are
 //! the fixtures of the hot paths, whose [`instructions`] are also counted.
 
 pub mod capacity;
@@ -10,6 +10,7 @@ mod chitchat_config;
 pub mod comparison;
 pub mod convergence;
 pub mod crowd;
+pub mod elections;
 pub mod fleet;
 mod harness;
 pub mod http;

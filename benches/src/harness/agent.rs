@@ -157,13 +157,18 @@ impl Launcher {
 
     /// Runs a subcommand such as `members` against agent `number`, and returns its output.
     pub(crate) fn ask(&self, number: usize, args: &[&str]) -> anyhow::Result<String> {
-        let mut command = Command::new(&self.program);
-        self.isolate(&mut command, number).args(args);
-        let output = command.output()?;
+        let output = self.command(number, args).output()?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         let (args, errors) = (args.join(" "), String::from_utf8_lossy(&output.stderr));
         ensure!(output.status.success(), "`{args}` failed: {text}{errors}");
         Ok(text)
+    }
+
+    /// A subcommand against agent `number`.
+    pub(crate) fn command(&self, number: usize, args: &[&str]) -> Command {
+        let mut command = Command::new(&self.program);
+        self.isolate(&mut command, number).args(args);
+        command
     }
 
     fn home(&self, number: usize) -> PathBuf {

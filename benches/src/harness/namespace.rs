@@ -202,7 +202,8 @@ fn network() -> anyhow::Result<PathBuf> {
     fs::read_link("/proc/self/ns/net").context("cannot read /proc/self/ns/net")
 }
 
-fn execute(command: &mut Command, input: &str) -> anyhow::Result<()> {
+/// Runs a program to its end, and turns a failure into an error with its message.
+pub(crate) fn execute(command: &mut Command, input: &str) -> anyhow::Result<()> {
     command.stdin(Stdio::piped()).stdout(Stdio::null());
     let mut child = command.stderr(Stdio::piped()).spawn()?;
     let stdin = child.stdin.as_mut().expect("it is piped");
