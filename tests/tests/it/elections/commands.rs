@@ -3,18 +3,17 @@
 use convoke_tests::{Fleet, run};
 use rustix::process::Signal;
 
-use super::{HOLD, Process, is_running, single, start_single};
+use super::{HOLD, Process, is_running, single, start_single, without_expiry};
 use crate::top::Terminal;
 
 #[test]
 fn lead_passes_on_the_exit_code_and_resigns() {
     let (_fleet, node) = start_single();
-    // A lease that was not released would outlast the time limit of the next run.
     let lead =
         |words: &[&str]| node.convoke(&[&["lead", "job", "--lease", "60s", "--"], words].concat());
     let script = r#"echo "$CONVOKE_ELECTION $CONVOKE_NODE_NAME $CONVOKE_FENCING_TOKEN"; exit 7"#;
     let tokens = [(); 2].map(|()| {
-        let run = lead(&["sh", "-c", script]);
+        let run = without_expiry(|| lead(&["sh", "-c", script]));
         let token = run
             .expect_code(7)
             .stdout
@@ -96,7 +95,7 @@ fn signals_reach_the_command_and_end_a_lead_that_waits() {
     first.wait_for("got USR1");
     first.signal(Signal::TERM);
     assert_eq!(first.exit_code(), Some(5));
-    third.number("token", 0);
+    without_expiry(|| third.number("token", 0));
 }
 
 #[test]
@@ -129,7 +128,7 @@ fn a_draining_agent_lets_the_command_finish_and_hands_over() {
     let second = Process::lead(&nodes[1], "5s", HOLD);
     second.wait_for(&format!("waiting to lead job: {} leads", nodes[0].name));
     nodes[0].signal(Signal::TERM);
-    second.number("token", 0);
+    without_expiry(|| second.number("token", 0));
     assert!(
         !is_running(command) && first.output().contains("finished"),
         "{}",
@@ -167,7 +166,7 @@ fn a_remote_lead_hands_over_when_its_node_leaves_the_cluster() {
     let second = Process::lead(&nodes[1], "5s", HOLD);
     second.wait_for("waiting to lead job");
     nodes[0].convoke(&["cluster", "leave"]).expect_code(0);
-    assert!(second.number("token", 0) > token);
+    assert!(without_expiry(|| second.number("token", 0)) > token);
     first.wait_for("no longer leading job: this node is leaving");
     first.wait_for("waiting to lead job: this node is not in a cluster");
 }

@@ -10,7 +10,7 @@ mod supervision;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use convoke_tests::{Fleet, Launch, Node, eventually};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
@@ -103,6 +103,17 @@ impl Drop for Process {
     fn drop(&mut self) {
         let _ = self.child.kill().and_then(|()| self.child.wait());
     }
+}
+
+/// Runs a handover of a lease of 60 s. Without a release it would take two thirds of that at least.
+#[track_caller]
+fn without_expiry<T>(handover: impl FnOnce() -> T) -> T {
+    let (began, result) = (Instant::now(), handover());
+    assert!(
+        began.elapsed() < Duration::from_secs(39),
+        "the lease was not released"
+    );
+    result
 }
 
 fn pid(number: u64) -> Pid {

@@ -8,7 +8,7 @@ use convoke_tests::Node;
 use convoke_tests::web::{Request, Response};
 use serde_json::Value;
 
-use super::start_single;
+use super::{start_single, without_expiry};
 
 /// Dropping it closes the connection.
 struct Campaign(BufReader<TcpStream>);
@@ -78,7 +78,7 @@ fn a_candidate_that_has_vanished_or_stalls_does_not_hold_up_the_next() {
         ["60s", "3s", "60s"].map(|lease| Campaign::start(&node, lease));
     drop(vanished);
     assert_eq!(send(&node, "resign", token).status, 204);
-    let next = next.token();
+    let next = without_expiry(|| next.token());
     stalled.expect("lost");
     // A stale resignation does not end a newer grant.
     assert_eq!(send(&node, "resign", token).status, 204);
