@@ -16,8 +16,9 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+pub(crate) use descendants::Descendants;
 pub(crate) use dispatch::{Dispatcher, Local, Report};
-pub(crate) use program::{Input, Program};
+pub(crate) use program::{Input, Program, this_program};
 
 use crate::events::EventFilter;
 

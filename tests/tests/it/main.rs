@@ -16,6 +16,7 @@ mod discovery_mcast;
 mod discovery_static;
 mod dns_interface;
 mod documented_config;
+mod elections;
 mod epmd;
 mod failure;
 mod forgetting;
