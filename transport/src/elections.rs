@@ -26,7 +26,8 @@
 //! and have the store refuse one that is lower than the highest it has seen.
 //!
 //! Both assume that the cluster was formed once, that no quorum of the voters loses its data
-//! directories at the same time, and that no directory is restored from a backup.
+//! directories at the same time, that no directory is restored from a backup, and that no member
+//! runs version 0.1.0.
 
 mod campaigns;
 mod leadership;

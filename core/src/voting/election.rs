@@ -137,7 +137,7 @@ impl Election {
             false => election.on_basis_changed(fleet),
         }
         election.leases.may_stand_alone =
-            is_new && suffices && election.bootstrap != Bootstrap::Alone;
+            is_new && matches!(election.bootstrap, Bootstrap::Expect(..=1));
         election
     }
 

@@ -13,12 +13,15 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::leadership::{Leadership, Loss, Term};
 use crate::command::{Command, Reply};
-use crate::quic::input::Input;
 use crate::quic::shared::Shared;
 use crate::runtime::clock::Awake;
 
 /// The most campaigns of one node, including those that wait for another of their name.
 const QUEUED_MAX: u32 = 16 * ELECTIONS_MAX as u32;
+/// How often a leader checks whether the host was suspended, which stops all timers.
+const SUSPEND_CHECK: Duration = Duration::from_millis(200);
+/// How long a recall then waits for the engine to abandon the leases.
+const ABANDON_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Turn = tokio::sync::Mutex<()>;
 type Outcome = Result<Leadership, ElectionError>;
@@ -93,6 +96,7 @@ impl Campaigns {
         let has_waited = *self.overdue.borrow();
         if !has_waited && timeout(self.recall_timeout, ended()).await.is_err() {
             self.overdue.send_replace(true);
+            drop(timeout(ABANDON_TIMEOUT, ended()).await);
         }
     }
 
@@ -148,8 +152,10 @@ impl Task {
     async fn win(&mut self) -> Result<(u64, Instant, Awake), ElectionError> {
         loop {
             let awake = Awake::now();
-            let begun =
-                self.command(|reply| Command::Campaign(self.name.clone(), self.lease, reply));
+            let begun = self
+                .campaigns
+                .shared
+                .command(|reply| Command::Campaign(self.name.clone(), self.lease, reply));
             begun.await.ok_or(ElectionError::Stopped)??;
             let has_waited = |elections: &Arc<Elections>| {
                 !matches!(
@@ -197,7 +203,7 @@ impl Task {
                         }
                         _ = self.elections.changed() => continue,
                         _ = self.recall.changed() => continue,
-                        () = sleep_until(until) => continue,
+                        () = sleep_until(until.min(now + SUSPEND_CHECK)) => continue,
                     }
                 }
             };
@@ -221,17 +227,10 @@ impl Task {
     }
 
     async fn end(&self, release: bool) {
-        self.command(|reply| Command::EndCampaign(self.name.clone(), release, reply))
-            .await;
-    }
-
-    async fn command<T>(&self, command: impl FnOnce(Reply<T>) -> Command) -> Option<T> {
-        let (reply, outcome) = oneshot::channel();
         self.campaigns
             .shared
-            .submit(Input::Command(command(reply)))
+            .command(|reply| Command::EndCampaign(self.name.clone(), release, reply))
             .await;
-        outcome.await.ok()
     }
 }
 

@@ -54,8 +54,9 @@ impl Node {
     /// for good, hands its keys and events to another member, and lets queries and calls finish. It
     /// stays a member, and still serves reads.
     ///
-    /// Before that it ends its campaigns, and waits as long again for each [`Leadership`](crate::elections::Leadership)
-    /// guard to be dropped. A leader can thus finish its writes.
+    /// Before that phase it ends its campaigns, and waits up to the same timeout for each
+    /// [`Leadership`](crate::elections::Leadership) guard to be dropped, so that a leader can finish
+    /// its writes. If the future is dropped during that wait, call it again to begin the phase.
     ///
     /// Returns what was unfinished after
     /// [`drain_timeout`](crate::services::ServicesConfig::drain_timeout), which is also logged. Later

@@ -13,6 +13,7 @@ use crate::error::{ForceLeaveError, JoinError, LeaveError};
 use crate::peer::Peer;
 use crate::quic::input::Input;
 use crate::seeds::{Target, TargetError};
+use crate::view::MemberState;
 
 impl Node {
     /// Joins the cluster of `peer`, leaving the current cluster if there is one. The two clusters
@@ -70,9 +71,25 @@ impl Node {
     /// If the node is not in a cluster, another join or leave is in progress, or the node has
     /// stopped.
     pub async fn leave(&self) -> Result<(), LeaveError> {
-        let left = self
-            .change_cluster(|reply| Command::Leave(Departure::Leave, reply))
-            .await;
+        let ((reply, outcome), started) = (oneshot::channel(), &self.0.started);
+        let (shared, services) = (started.shared.clone(), started.services.clone());
+        // The leave of a node that is alone is refused, and must not end its leases.
+        let is_alone = self.view().size() + self.view().count(MemberState::Failed) <= 1;
+        let campaigns = started.campaigns.clone();
+        started.shared.tasks.spawn(async move {
+            if !is_alone {
+                campaigns.recall(Loss::Leaving).await;
+            }
+            services.before_change().await;
+            let left = shared
+                .command(|reply| Command::Leave(Departure::Leave, reply))
+                .await;
+            campaigns.reopen();
+            if let Some(left) = left {
+                let _ = reply.send(left);
+            }
+        });
+        let left = answer_or_end(outcome, self.closed()).await;
         left.ok_or(LeaveError::Stopped)??;
         self.0.started.services.flush().await;
         Ok(())
@@ -153,17 +170,9 @@ impl Node {
         let (reply, outcome) = oneshot::channel();
         let (command, started) = (Input::Command(command(reply)), &self.0.started);
         let (shared, services) = (started.shared.clone(), started.services.clone());
-        let is_leave = matches!(command, Input::Command(Command::Leave(..)));
-        let campaigns = is_leave.then(|| started.campaigns.clone());
         started.shared.tasks.spawn(async move {
-            if let Some(campaigns) = &campaigns {
-                campaigns.recall(Loss::Leaving).await;
-            }
             services.before_change().await;
             shared.submit(command).await;
-            if let Some(campaigns) = campaigns {
-                campaigns.reopen();
-            }
         });
         answer_or_end(outcome, self.closed()).await
     }

@@ -13,8 +13,9 @@ use convoke_core::voting::Elections;
 use convoke_core::{Instant, NodeName};
 use futures_util::future::Either;
 use tokio::sync::mpsc::error::TrySendError;
-use tokio::sync::{Notify, Semaphore, mpsc, watch};
+use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 
+use crate::command::{Command, Reply};
 use crate::credentials::keeper::Keeper;
 use crate::health::{Health, Heartbeat};
 use crate::identity::Identity;
@@ -164,6 +165,14 @@ impl Shared {
             }
             Ok(()) | Err(TrySendError::Closed(_)) => Either::Right(ready(())),
         }
+    }
+
+    /// Sends a command to the driver, and waits for its reply. Only for the node's own tasks: they
+    /// end with the driver, which may leave a command unanswered.
+    pub(crate) async fn command<T>(&self, command: impl FnOnce(Reply<T>) -> Command) -> Option<T> {
+        let (reply, outcome) = oneshot::channel();
+        self.submit(Input::Command(command(reply))).await;
+        outcome.await.ok()
     }
 
     /// Unacknowledged stream data, with each packet rounded up to a kilobyte.

@@ -181,6 +181,14 @@ async fn a_drain_does_not_wait_for_a_guard_forever() {
 }
 
 #[tokio::test]
+async fn a_refused_leave_ends_no_lease() {
+    let (_dir, node) = single(|_| {}).await;
+    let leadership = lead(&node, LEASE_MAX).await;
+    soon(node.leave()).await.unwrap_err();
+    assert!(leadership.is_valid());
+}
+
+#[tokio::test]
 async fn a_node_without_a_data_directory_is_refused() {
     let (_dir, node) = single(|options| options.data_dir = None).await;
     let refusal = node.campaign(&job(), LEASE_MAX).await.unwrap_err();

@@ -23,8 +23,6 @@ use crate::voting::message::{Body, Sender};
 #[derive(Debug, Default)]
 pub(super) struct Leases {
     grantor: Grantor,
-    /// The revision of the record that consents wait for.
-    revision: u64,
     /// A claim was refused for want of a token, so the voter set must be replaced.
     pub(super) needs_vote: bool,
     /// The node was configured to be a cluster of one, and has not moved since.
@@ -189,14 +187,8 @@ impl Election {
     /// Returns a refusal. A consent is sent once it is stored.
     fn on_request(&mut self, fleet: Fleet<'_>, from: &Contact, request: &Request) -> Option<Body> {
         let grantor = &mut self.leases.grantor;
-        let refusal = match grantor.on_request(fleet.now, &mut self.record, from, request) {
-            Ok(true) => {
-                self.leases.revision = self.outbox.on_record_changed();
-                return None;
-            }
-            Ok(false) => return None,
-            Err(refusal) => refusal,
-        };
+        let stored = (&mut self.record, &mut self.outbox);
+        let refusal = grantor.on_request(fleet.now, stored, from, request).err()?;
         if refusal == Refusal::Exhausted {
             self.leases.needs_vote = true;
             self.review_soon(fleet, true);
@@ -226,8 +218,8 @@ impl Election {
 
     /// The record has a new basis, which is stored as `revision`.
     pub(super) fn on_grantors_changed(&mut self, fleet: Fleet<'_>, revision: u64) {
-        (self.leases.revision, self.leases.needs_vote) = (revision, false);
-        self.leases.grantor.take_consents();
+        self.leases.needs_vote = false;
+        self.leases.grantor.on_set_changed(revision);
         for campaign in self.leases.campaigns.values_mut() {
             campaign.on_set_changed(fleet.now);
         }
@@ -260,20 +252,8 @@ impl Election {
         self.leases
             .grantor
             .expire(fleet.now, self.record.ledger_mut());
-        if self.outbox.is_stored(self.leases.revision) {
-            for (campaign, (to, serial)) in self.leases.grantor.take_consents() {
-                let refusal = None;
-                self.reply(
-                    fleet,
-                    &to,
-                    LeaseMessage::Answer {
-                        campaign,
-                        serial,
-                        refusal,
-                    }
-                    .into(),
-                );
-            }
+        for (to, consent) in self.leases.grantor.take_consents(&self.outbox) {
+            self.reply(fleet, &to, consent.into());
         }
         let leases = self.record.ledger().leases();
         for watcher in self.leases.watchers.poll(fleet.now, leases) {

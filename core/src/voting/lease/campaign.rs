@@ -230,7 +230,7 @@ impl Campaign {
         match &self.phase {
             Phase::Ended => None,
             Phase::Leading { until, .. } | Phase::Renewing { until, .. } if *until <= now => {
-                self.release(cx);
+                // No release: a user on another host may rely on the lease by a slower clock.
                 Some(Phase::Ended)
             }
             &Phase::Leading { until, renew_at } => (renew_at <= now).then(|| Phase::Renewing {

@@ -3,9 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::message::{from_millis, to_millis};
-use super::{ELECTIONS_MAX, ElectionName, Handover, LEASE_MAX, Lease, Ledger, Refusal, Request};
+use super::{
+    ELECTIONS_MAX, ElectionName, Handover, LEASE_MAX, Lease, LeaseMessage, Ledger, Refusal, Request,
+};
 use crate::message::Contact;
 use crate::time::Instant;
+use crate::voting::outbox::Outbox;
 use crate::voting::record::VoteRecord;
 
 /// The most releases that are remembered. Forgetting one can only delay the next grant.
@@ -14,32 +17,41 @@ const RELEASES_MAX: usize = 4 * ELECTIONS_MAX;
 #[derive(Debug, Default)]
 pub(in crate::voting) struct Grantor {
     /// By campaign.
-    expiries: BTreeMap<u64, Instant>,
+    backings: BTreeMap<u64, Backing>,
     /// When the leases that the ledger may lack have all expired.
     complete_at: Option<Instant>,
-    /// Consents that wait for the disk: the recipient and the serial number, by campaign.
-    unsent: BTreeMap<u64, (Contact, u32)>,
     /// The highest granted token of each name that its holder has given up.
     released: BTreeMap<ElectionName, u64>,
     /// The ledger has changes that may be stored late.
     is_dirty: bool,
 }
 
+#[derive(Debug, Default)]
+struct Backing {
+    until: Instant,
+    /// The revision of the record that lists the lease.
+    revision: u64,
+    /// A consent that waits for that revision: its recipient and serial number.
+    unsent: Option<(Contact, u32)>,
+}
+
 impl Grantor {
     /// Each stored lease may have been renewed just before the restart.
     pub(in crate::voting) fn new(now: Instant, ledger: &Ledger) -> Self {
-        let leases = ledger.leases().iter();
-        Self {
-            expiries: leases.map(|it| (it.campaign, now + it.term())).collect(),
+        let mut grantor = Self {
             complete_at: ledger.is_incomplete().then(|| now + LEASE_MAX),
             ..Self::default()
+        };
+        for lease in ledger.leases() {
+            grantor.extend(lease.campaign, now + lease.term());
         }
+        grantor
     }
 
     pub(in crate::voting) fn deadline(&self) -> Option<Instant> {
-        self.expiries
+        self.backings
             .values()
-            .copied()
+            .map(|it| it.until)
             .chain(self.complete_at)
             .min()
     }
@@ -48,15 +60,14 @@ impl Grantor {
         self.released.get(name).copied().unwrap_or(0)
     }
 
-    /// Decides on a request. Returns whether the record must be stored before the consent, which
-    /// [`Self::take_consents`] then yields.
+    /// Decides on a request. [`Self::take_consents`] yields a consent once it is stored.
     pub(in crate::voting) fn on_request(
         &mut self,
         now: Instant,
-        record: &mut VoteRecord,
+        (record, outbox): (&mut VoteRecord, &mut Outbox),
         from: &Contact,
         request: &Request,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<(), Refusal> {
         let lease = &request.lease;
         self.note_released(record.ledger_mut(), &lease.name, request.released);
         self.expire(now, record.ledger_mut());
@@ -66,10 +77,13 @@ impl Grantor {
         let is_listed = record.ledger().leases().contains(lease);
         let is_new = record.consent(lease)?;
         self.is_dirty |= !is_listed && !is_new;
-        self.extend(lease.campaign, now + lease.term());
-        let (_, serial) = (self.unsent.entry(lease.campaign)).or_insert((from.clone(), 0));
+        let backing = self.extend(lease.campaign, now + lease.term());
+        if is_new {
+            backing.revision = outbox.on_record_changed();
+        }
+        let (_, serial) = backing.unsent.get_or_insert((from.clone(), 0));
         *serial = request.serial.max(*serial);
-        Ok(is_new)
+        Ok(())
     }
 
     pub(in crate::voting) fn on_release(&mut self, ledger: &mut Ledger, lease: &Lease) {
@@ -91,15 +105,11 @@ impl Grantor {
 
     /// Stops backing the leases whose time has passed.
     pub(in crate::voting) fn expire(&mut self, now: Instant, ledger: &mut Ledger) {
-        let has_expired = |lease: &Lease| {
-            self.expiries
-                .get(&lease.campaign)
-                .is_none_or(|&at| at <= now)
-        };
-        self.is_dirty |= ledger.remove(has_expired);
+        let has_expired = |lease: &Lease| self.until(lease).is_none_or(|at| at <= now);
+        let has_changed = ledger.remove(has_expired);
+        self.is_dirty |= has_changed;
         let is_backed = |campaign: u64| ledger.leases().iter().any(|it| it.campaign == campaign);
-        self.expiries.retain(|&campaign, _| is_backed(campaign));
-        self.unsent.retain(|&campaign, _| is_backed(campaign));
+        self.backings.retain(|&campaign, _| is_backed(campaign));
         if self.complete_at.take_if(|at| *at <= now).is_some() {
             ledger.set_incomplete(false);
             self.is_dirty = true;
@@ -107,11 +117,11 @@ impl Grantor {
     }
 
     pub(in crate::voting) fn handover(&self, now: Instant, ledger: &Ledger) -> Handover {
-        let remaining = |at: Option<&Instant>| at.map_or(0, |at| to_millis(at.since(now)));
-        let with_time = |it: &Lease| (it.clone(), remaining(self.expiries.get(&it.campaign)));
+        let remaining = |at: Option<Instant>| at.map_or(0, |at| to_millis(at.since(now)));
+        let with_time = |it: &Lease| (it.clone(), remaining(self.until(it)));
         Handover {
             leases: ledger.leases().iter().map(with_time).collect(),
-            unknown_ms: remaining(self.complete_at.as_ref()),
+            unknown_ms: remaining(self.complete_at),
         }
     }
 
@@ -135,14 +145,43 @@ impl Grantor {
         }
     }
 
-    fn extend(&mut self, campaign: u64, until: Instant) {
-        let expiry = self.expiries.entry(campaign).or_default();
-        *expiry = until.max(*expiry);
+    fn until(&self, lease: &Lease) -> Option<Instant> {
+        self.backings.get(&lease.campaign).map(|it| it.until)
     }
 
-    /// The consents given since the last call, by campaign.
-    pub(in crate::voting) fn take_consents(&mut self) -> BTreeMap<u64, (Contact, u32)> {
-        std::mem::take(&mut self.unsent)
+    fn extend(&mut self, campaign: u64, until: Instant) -> &mut Backing {
+        let backing = self.backings.entry(campaign).or_default();
+        backing.until = until.max(backing.until);
+        backing
+    }
+
+    /// The record has another voter set, and lists every lease as of `revision`.
+    pub(in crate::voting) fn on_set_changed(&mut self, revision: u64) {
+        for backing in self.backings.values_mut() {
+            (backing.revision, backing.unsent) = (revision, None);
+        }
+    }
+
+    /// The consents that have reached the disk since the last call, with their recipients.
+    pub(in crate::voting) fn take_consents(
+        &mut self,
+        outbox: &Outbox,
+    ) -> Vec<(Contact, LeaseMessage)> {
+        let consents = self.backings.iter_mut().filter_map(|(&campaign, backing)| {
+            let (to, serial) = backing
+                .unsent
+                .take_if(|_| outbox.is_stored(backing.revision))?;
+            let refusal = None;
+            Some((
+                to,
+                LeaseMessage::Answer {
+                    campaign,
+                    serial,
+                    refusal,
+                },
+            ))
+        });
+        consents.collect()
     }
 
     /// Whether the ledger has changed in a way that needed no write at once.

@@ -73,7 +73,10 @@ impl Ledger {
             return Err(Refusal::Held);
         }
         let known = on_name().find(|it| (it.campaign, it.token) == (lease.campaign, lease.token));
-        let (is_new, granted) = (known.is_none(), known.is_some_and(|it| it.granted));
+        let granted = known.is_some_and(|it| it.granted);
+        // An inherited claim is listed although this voter has not stored its token.
+        let is_new =
+            known.is_none() || (!lease.granted && self.last_token(&lease.name) < lease.token);
         if is_new && !lease.granted {
             self.take_token(lease, range)?;
         }

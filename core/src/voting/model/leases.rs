@@ -48,6 +48,7 @@ enum Defect {
     RenewalIgnoresClaims,
     LateRenewalCounts,
     TokensNotStored,
+    InheritedTokenNotStored,
     LostRecordCounts,
 }
 
@@ -317,6 +318,13 @@ impl Search {
             Some(Defect::RenewalIgnoresClaims) if lease.granted => {
                 _ = record.ledger_mut().remove(|_| true)
             }
+            Some(Defect::InheritedTokenNotStored) if record.ledger().leases().contains(lease) => {
+                let intact = record
+                    .accepted()
+                    .is_none()
+                    .then(|| self.is_intact(node, &record))?;
+                return Some((self.records.id(record), intact));
+            }
             Some(Defect::TokensNotStored) => record.ledger_mut().forget_tokens(),
             _ => {}
         }
@@ -375,10 +383,14 @@ impl Search {
                 }
                 next.push(after);
             }
-            if let Some(chosen) = state.chosen.filter(|_| version < successor.version) {
+            // The set comes from its proposer, or from any node that has it.
+            let mut sources = state.voters.to_vec();
+            sources.retain(|&(other, _)| self.records[other].version() == successor.version);
+            sources.extend(state.chosen);
+            for source in sources.into_iter().filter(|_| version < successor.version) {
                 let adopted = self.edit(record, |record| record.adopt(successor.clone()));
                 let mut after = state;
-                after.voters[node] = self.merged(Some((adopted, backed)), chosen);
+                after.voters[node] = self.merged(Some((adopted, backed)), source);
                 next.push(after);
             }
             if self.bounds.may_lose >> node & 1 == 1 && !state.has_lost {
@@ -594,6 +606,11 @@ fn each_rule_of_leases_is_needed() {
         (Defect::NoHandover, plain, TwoLeaders),
         (Defect::RenewalIgnoresClaims, renewing, TwoLeaders),
         (Defect::LateRenewalCounts, renewing, TokenDidNotRise),
+        (
+            Defect::InheritedTokenNotStored,
+            bounds(0b001, 0b111),
+            TokenDidNotRise,
+        ),
         (Defect::TokensNotStored, plain, TokenDidNotRise),
         (
             Defect::LostRecordCounts,

@@ -6,7 +6,7 @@ use convoke_core::config::QuorumRule;
 use convoke_core::sim::Disk;
 use convoke_core::sim::chaos::quorum::{Weakness, elections};
 use convoke_core::voting::{
-    Bootstrap, CandidacyState, ELECTIONS_MAX, ElectionError, ElectionName, LEASE_DEFAULT,
+    Bootstrap, CandidacyState, ELECTIONS_MAX, ElectionError, ElectionName, LEASE_DEFAULT, Seed,
     VOTERS_MAX, WaitReason,
 };
 use convoke_core::{ClusterId, Config, Departure};
@@ -166,6 +166,7 @@ fn renewals_need_no_disk() {
     world.run_for(s(30));
     assert_eq!(writes(&world), before);
     (0..3).for_each(|node| world.set_disk(node, Disk::Full));
+    world.campaign(1, &name("other"), s(5)).unwrap();
     world.run_for(s(30));
     assert_orderly(&world, 1);
 }
@@ -176,8 +177,14 @@ fn a_node_leads_alone_only_if_it_expects_no_other() {
     let (unsure, single) = (world.add(), world.add_down());
     world.nodes[single].bootstrap = Bootstrap::Expect(1);
     campaign(&mut world, unsure);
+    let seed = world.add_down();
+    world.nodes[seed].bootstrap =
+        Bootstrap::Seeds(vec![Seed::Name(world.nodes[seed].name.clone())]);
+    world.start(seed);
+    campaign(&mut world, seed);
     world.run_for(s(10));
     assert!(waits_for(&world, unsure, WaitReason::Alone));
+    assert!(waits_for(&world, seed, WaitReason::Alone));
     for terms in 1..3 {
         world.start(single);
         campaign(&mut world, single);
