@@ -6,7 +6,6 @@ use convoke_discovery::{BoxFuture, DiscoverError, Seed, Strategy};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::settings;
-use crate::escape;
 use crate::handlers::{Input, Program};
 
 const OUTPUT_BYTES_MAX: usize = 1 << 20;
@@ -72,7 +71,7 @@ fn seeds(output: &[u8], port: u16) -> Result<Vec<Seed>, String> {
         word.parse().map(address).or_else(|_| word.parse()).map_err(|_| {
             format!(
                 "printed {}: expected IP addresses with optional ports, or node names, separated by white space",
-                escape::quoted(word)
+                convoke::excerpt::quoted(word)
             )
         })
     };

@@ -148,7 +148,9 @@ fn the_name_of_an_election_follows_its_holder() {
     let fleet = Fleet::new();
     let first = server(&fleet).start();
     let mut others = [2, 3].map(|n| fleet.launch(n).start());
-    others.iter().for_each(|node| node.join(&first.name));
+    for node in &others {
+        node.join(&first.name);
+    }
     wait_for_output(&fleet, "job.leader.convoke", &["NXDOMAIN"]);
     for (n, node) in (2..).zip(&others) {
         // The command ends when its input is closed.

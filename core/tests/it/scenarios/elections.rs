@@ -317,7 +317,7 @@ fn members_that_do_not_vote_campaign_and_observe() {
     campaign(&mut world, others[0]);
     await_term(&mut world, 1);
     world.tell(others[1], |engine, now| {
-        engine.observe_elections(now, s(20))
+        engine.observe_elections(now, s(20));
     });
     (0..200)
         .filter(|node| !others[..3].contains(node))
