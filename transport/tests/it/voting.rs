@@ -11,7 +11,7 @@ use convoke::discovery::{SeedList, WatchOptions};
 use convoke::seeds::Target;
 use convoke::{Bootstrap, MemberState, NoQuorum, Node, Options, Peer, Secret};
 
-pub async fn stored_fleet(size: usize, dir: &Path, secret: &Secret) -> Vec<Node> {
+pub(crate) async fn stored_fleet(size: usize, dir: &Path, secret: &Secret) -> Vec<Node> {
     let nodes = fleet(size, |options| {
         options.secret = secret.clone();
         options.data_dir = Some(dir.join(options.name.as_str()));
@@ -23,7 +23,7 @@ pub async fn stored_fleet(size: usize, dir: &Path, secret: &Secret) -> Vec<Node>
     nodes
 }
 
-pub async fn restart(node: &Node, dir: &Path, secret: &Secret) -> Node {
+pub(crate) async fn restart(node: &Node, dir: &Path, secret: &Secret) -> Node {
     node.closed().await;
     let name = node.name().as_str();
     let options = Options {

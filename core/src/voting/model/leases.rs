@@ -316,7 +316,7 @@ impl Search {
         }
         match self.bounds.defect {
             Some(Defect::RenewalIgnoresClaims) if lease.granted => {
-                _ = record.ledger_mut().remove(|_| true)
+                record.ledger_mut().remove(|_| true);
             }
             Some(Defect::InheritedTokenNotStored) if record.ledger().leases().contains(lease) => {
                 let intact = record
