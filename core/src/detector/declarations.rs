@@ -11,12 +11,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::decision::Decision;
 use super::observations::Observations;
-use super::peers::is_distrusted;
+use super::peers::{failure_quorum, is_distrusted};
 use super::suspects::Suspects;
+use crate::case::What;
 use crate::context::{Context, Timer};
 use crate::member::Life;
-use crate::message::{Failed, Rumor};
+use crate::message::{Contact, Failed, Rumor, Suspect};
 use crate::name::NodeId;
 use crate::time::Instant;
 
@@ -44,10 +46,16 @@ struct Pending {
     forwarded: bool,
 }
 
-/// What to do with a declaration that enters its grace period.
-pub(super) enum Held {
-    Duplicate,
-    Forward,
+/// What to do with a declaration that has just arrived.
+pub(super) enum Received {
+    Decided(Decision),
+    /// Count it as one report by its author.
+    Report {
+        suspect: Suspect,
+        by: NodeId,
+    },
+    /// Accept it only after a confirmation probe.
+    Verify(Failed),
     /// Probe the sender, and forward the declaration when it acks.
     ProbeSender,
 }
@@ -59,15 +67,99 @@ pub(super) enum Released {
 }
 
 impl Declarations {
-    /// Starts the grace period of a declaration.
-    pub(super) fn hold(
+    /// Handles a declaration that outranks the member's current state. `None` discards it.
+    pub(super) fn receive(
         &mut self,
         cx: &mut Context<'_>,
         seen: &Observations,
         suspects: &Suspects,
-        failed: &Failed,
+        failed: Failed,
         from: NodeId,
-    ) -> Held {
+    ) -> Option<Received> {
+        let Failed {
+            id,
+            life,
+            by,
+            refused,
+            ..
+        } = failed;
+        if is_distrusted(cx, by) || is_distrusted(cx, from) {
+            cx.stats.unbelieved += 1;
+            return None;
+        }
+        if !cx.roster.is_present(id) {
+            return Some(Received::Decided(Decision::Accept { failed, from }));
+        }
+        // An author that reaches few members may be at fault itself. Only observers check.
+        let author_cut_off = failed.doubtful && !seen.may_be_cut_off(cx);
+        if author_cut_off && !cx.rings().subjects().contains(&id) {
+            return None;
+        }
+        if author_cut_off
+            || failed.accusers < failure_quorum(cx)
+            || self.may_be_remote(cx, suspects, &[by, from])
+        {
+            let suspect = Suspect { id, life, refused };
+            return Some(Received::Report { suspect, by });
+        }
+        match refused {
+            true => Some(Received::Decided(Decision::Accept { failed, from })),
+            false => Some(self.hold(cx, seen, suspects, failed, from)),
+        }
+    }
+
+    /// Handles a full record that marks a live member as failed. It may describe the other side of
+    /// a partition, so it is accepted at once only if the local node suspects the member too.
+    pub(super) fn receive_record(
+        &mut self,
+        cx: &mut Context<'_>,
+        seen: &Observations,
+        suspects: &Suspects,
+        record: &Rumor,
+        sender: &Contact,
+    ) -> Option<Received> {
+        let (id, life, from) = (record.id(), record.standing().life, sender.id());
+        let refused = record.is_refused_record();
+        let mut failed = Failed {
+            doubtful: seen.may_be_cut_off(cx),
+            refused,
+            ..Failed::new(id, life, from, cx.config.verdict_quorum)
+        };
+        if self.is_pending(id, life) {
+            return Some(Received::Decided(Decision::Duplicate { failed, from }));
+        }
+        if let Some(suspicion) = suspects.reported_by(id, cx.me) {
+            // While sides merge, a stale record must not cut a new suspicion short.
+            if !refused && !suspicion.is_long(cx.now) && self.is_contested(cx.now) {
+                return None;
+            }
+            let what = What::Believed {
+                by: None,
+                via: Some(sender.name.clone()),
+                accusers: 0,
+                refused,
+            };
+            cx.record(id, life, what);
+            failed.by = cx.me;
+            failed.accusers = u8::try_from(suspicion.reporters().len()).unwrap_or(u8::MAX);
+            return Some(Received::Decided(Decision::Accept { failed, from }));
+        }
+        // In a mass failure this is probably a missed declaration, and each check would waste a dial.
+        if seen.is_mass_failure(cx.now) && !self.may_be_remote(cx, suspects, &[from]) {
+            return Some(self.hold(cx, seen, suspects, failed, from));
+        }
+        Some(Received::Verify(failed))
+    }
+
+    /// Starts the grace period of a declaration.
+    fn hold(
+        &mut self,
+        cx: &mut Context<'_>,
+        seen: &Observations,
+        suspects: &Suspects,
+        failed: Failed,
+        from: NodeId,
+    ) -> Received {
         let mut others = suspects.ids().chain(self.pending.keys().copied());
         let is_single = others.all(|other| other == failed.id) && !seen.are_many_failing(cx);
         // No declaration follows a partition sooner, so a sender that acked since is on this side.
@@ -78,20 +170,25 @@ impl Declarations {
         let held = self.pending.get(&failed.id);
         let held = held.filter(|held| held.failed.life >= failed.life);
         if held.is_some_and(|held| held.forwarded || !forwarded) {
-            return Held::Duplicate;
+            cx.stats.stale_rumors += 1;
+            return Received::Decided(Decision::Duplicate { failed, from });
         }
         let pending = Pending {
             failed: failed.clone(),
             from,
             forwarded,
         };
-        self.pending.insert(failed.id, pending);
+        let id = failed.id;
+        self.pending.insert(id, pending);
         let (wait, next) = match forwarded {
-            true => (grace_period(cx), Held::Forward),
-            false => (seen.paths.timeout(from, cx.config), Held::ProbeSender),
+            true => (
+                grace_period(cx),
+                Received::Decided(Decision::Forward { failed, from }),
+            ),
+            false => (seen.paths.timeout(from, cx.config), Received::ProbeSender),
         };
         cx.timers.end_slack(cx.now);
-        cx.timers.set(Timer::Grace(failed.id), cx.now + wait);
+        cx.timers.set(Timer::Grace(id), cx.now + wait);
         next
     }
 
@@ -150,19 +247,14 @@ impl Declarations {
     }
 
     /// Whether a declaration about this version or a later one is in its grace period.
-    pub(super) fn is_pending(&self, id: NodeId, life: Life) -> bool {
+    fn is_pending(&self, id: NodeId, life: Life) -> bool {
         let pending = self.pending.get(&id);
         pending.is_some_and(|pending| pending.failed.life >= life)
     }
 
     /// Whether one of these members just returned or is suspected. Its declarations may then
     /// describe the other side of a partition.
-    pub(super) fn may_be_remote(
-        &self,
-        cx: &Context<'_>,
-        suspects: &Suspects,
-        ids: &[NodeId],
-    ) -> bool {
+    fn may_be_remote(&self, cx: &Context<'_>, suspects: &Suspects, ids: &[NodeId]) -> bool {
         ids.iter().any(|id| {
             let returned = self.returned.get(id);
             returned.is_some_and(|&at| cx.now.since(at) < cx.config.bridge)

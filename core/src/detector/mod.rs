@@ -18,11 +18,13 @@
 
 mod awareness;
 mod confirm;
+mod decision;
 mod declarations;
 mod escalation;
 mod flaps;
 mod hints;
 mod history;
+mod investigations;
 mod observations;
 mod paths;
 mod peers;
@@ -48,48 +50,26 @@ use crate::message::{Ack, Contact, Failed, Ping, PingRequest, Rumor, SeqNo, Susp
 use crate::name::NodeId;
 use crate::output::Class;
 use crate::time::Instant;
-use confirm::{Confirmations, Reason};
-use declarations::{Declarations, Held, Released};
+pub(crate) use decision::Decision;
+use declarations::{Declarations, Received, Released};
 use hints::Hints;
+use investigations::Investigations;
 use observations::Observations;
 use probe::{Acked, Prober};
 pub(crate) use report::Report;
 use report::Source;
-use suspects::{Expiry, Suspects};
+use suspects::Suspects;
 
 /// Number of control pings that a suspected node sends, to learn whether anyone receives them.
 const CONTROL_PINGS_WHEN_SUSPECTED: usize = 3;
-/// Two failed probes within this many probe intervals start a scan.
-const SCAN_TRIGGER_INTERVALS: u32 = 3;
 
 #[derive(Debug)]
 pub(crate) struct Detector {
     seen: Observations,
     prober: Prober,
-    suspects: Suspects,
-    confirmations: Confirmations,
+    investigations: Investigations,
     declarations: Declarations,
     hints: Hints,
-}
-
-/// What the detector asks the engine to do.
-#[derive(Debug)]
-#[must_use]
-pub(crate) enum Decision {
-    /// Mark the member as suspected, then call [`Detector::on_marked`].
-    Suspect(Report),
-    /// Clear the member's suspect flag, then call [`Detector::start_queued`].
-    Clear(NodeId),
-    /// Merge and gossip a local declaration, then call [`Detector::start_queued`].
-    Fail(Failed),
-    /// Merge and gossip a declaration.
-    Accept { failed: Failed, from: NodeId },
-    /// Gossip a declaration without merging it yet.
-    Forward { failed: Failed, from: NodeId },
-    /// Merge a declaration that was forwarded earlier.
-    Commit { failed: Failed, from: NodeId },
-    /// Count a declaration as received again.
-    Duplicate { failed: Failed, from: NodeId },
 }
 
 impl Detector {
@@ -97,8 +77,7 @@ impl Detector {
         Self {
             seen: Observations::new(cx.config, cx.now),
             prober: Prober::new(cx.rng),
-            suspects: Suspects::default(),
-            confirmations: Confirmations::default(),
+            investigations: Investigations::default(),
             declarations: Declarations::default(),
             hints: Hints::default(),
         }
@@ -114,18 +93,22 @@ impl Detector {
     pub(crate) fn reset(&mut self) {
         self.seen.reset();
         self.prober.reset();
-        (self.suspects, self.confirmations, self.declarations) = Default::default();
+        (self.investigations, self.declarations) = Default::default();
         self.hints = Hints::default();
     }
 
     pub(crate) fn sweep(&mut self, cx: &mut Context<'_>) {
         self.seen.ports.sweep(cx.now);
-        self.suspects.sweep(cx);
+        self.investigations.sweep(cx);
         self.declarations.sweep(cx);
         self.start_queued(cx);
     }
 
     // ---- queries ----
+
+    fn suspects(&self) -> &Suspects {
+        self.investigations.suspects()
+    }
 
     /// The local health score. 0 is healthy.
     pub(crate) fn awareness(&self) -> u32 {
@@ -138,7 +121,7 @@ impl Detector {
     }
 
     pub(crate) fn suspect_count(&self) -> usize {
-        self.suspects.len()
+        self.suspects().len()
     }
 
     pub(crate) fn is_lossy(&self) -> bool {
@@ -152,12 +135,12 @@ impl Detector {
 
     /// Whether this member is a suspect, or a declaration about it is in its grace period.
     pub(crate) fn is_in_doubt(&self, id: NodeId) -> bool {
-        self.declarations.contains(id) || self.suspects.get(id).is_some()
+        self.declarations.contains(id) || self.suspects().get(id).is_some()
     }
 
     /// Whether a probe or confirmation probe of this member is in progress.
     pub(crate) fn is_checking(&self, id: NodeId) -> bool {
-        self.prober.is_probing(id) || self.confirmations.started(id).is_some()
+        self.prober.is_probing(id) || self.investigations.probe_started(id).is_some()
     }
 
     /// How long a ping to this node takes without queueing. An unknown one needs a handshake.
@@ -175,7 +158,7 @@ impl Detector {
 
     /// Whether a suspect kept sending without refuting, which suggests a one-way partition.
     pub(crate) fn spoke_without_refuting(&self, id: NodeId) -> bool {
-        let suspicion = self.suspects.get(id);
+        let suspicion = self.suspects().get(id);
         suspicion.is_some_and(suspicion::Suspicion::spoke_without_refuting)
     }
 
@@ -188,7 +171,7 @@ impl Detector {
 
     /// Pings a member without probing it. A suspect is asked to refute.
     pub(crate) fn ping(&self, cx: &mut Context<'_>, id: NodeId) {
-        cx.ping(id, Purpose::Contact, self.suspects.life(id));
+        cx.ping(id, Purpose::Contact, self.suspects().life(id));
     }
 
     pub(crate) fn check_port(&mut self, cx: &mut Context<'_>, id: NodeId) {
@@ -197,8 +180,7 @@ impl Detector {
 
     /// Starts as many queued confirmation probes as may run.
     pub(crate) fn start_queued(&mut self, cx: &mut Context<'_>) {
-        self.confirmations
-            .start_queued(cx, &mut self.seen, &mut self.suspects);
+        self.investigations.start_queued(cx, &mut self.seen);
     }
 
     /// Sets until when gossip shows a mass failure.
@@ -215,7 +197,8 @@ impl Detector {
         timer: Timer,
         bootstrap_end: Option<Instant>,
     ) -> Option<Decision> {
-        let (seen, suspects) = (&mut self.seen, &mut self.suspects);
+        let (seen, investigations) = (&mut self.seen, &mut self.investigations);
+        let suspects = investigations.suspects();
         match timer {
             Timer::Probe | Timer::RingsChanged => {
                 self.prober.on_timer(cx, seen, suspects, bootstrap_end);
@@ -224,90 +207,36 @@ impl Detector {
             Timer::RelayNack(seq) => relay::send_nack(cx, seq),
             Timer::ProbeStage(seq) => {
                 let report = self.prober.on_stage_timer(cx, seen, suspects, seq)?;
-                return self.report(cx, report);
+                let id = report.id;
+                let decision = investigations.on_report(cx, seen, report);
+                if decision.is_none() {
+                    self.prober
+                        .on_reported(cx, seen, investigations.suspects(), id);
+                }
+                return decision;
             }
             Timer::Hint(id) => {
                 let report = self.hints.on_timer(cx, seen, id)?;
-                return self.report(cx, report);
+                return investigations.on_report(cx, seen, report);
             }
-            Timer::Escalate(id) if suspects.reported_by(id, cx.me).is_some() => {
-                escalation::on_timer(cx, seen, id, suspects.get_mut(id)?);
+            Timer::Escalate(id) => investigations.on_escalation_timer(cx, seen, id),
+            Timer::Suspicion(id) => return investigations.on_suspicion_timeout(cx, seen, id),
+            Timer::Confirm(id) => {
+                let merging = self
+                    .declarations
+                    .is_contested(investigations.probe_started(id)?);
+                return investigations.on_confirm_timeout(cx, seen, id, merging);
             }
-            Timer::Suspicion(id) => return self.on_suspicion_timeout(cx, id),
-            Timer::Confirm(id) => return self.on_confirm_timeout(cx, id),
             Timer::Grace(id) => match self.declarations.release(cx, suspects, id)? {
                 Released::Apply { failed, from } => return Some(Decision::Commit { failed, from }),
                 Released::Verify(failed) => {
-                    self.confirmations
-                        .enqueue(cx, id, failed.life, failed.refused);
-                    self.start_queued(cx);
+                    investigations.verify(cx, &failed);
+                    investigations.start_queued(cx, seen);
                 }
             },
             _ => {}
         }
         None
-    }
-
-    fn on_suspicion_timeout(&mut self, cx: &mut Context<'_>, id: NodeId) -> Option<Decision> {
-        match self.suspects.on_timeout(cx, &self.seen, id)? {
-            Expiry::Declare(failed) => return Some(Decision::Fail(failed)),
-            Expiry::Recheck(life) => self.confirm(cx, id, life, Reason::Recheck),
-        }
-        None
-    }
-
-    fn on_confirm_timeout(&mut self, cx: &mut Context<'_>, id: NodeId) -> Option<Decision> {
-        // While sides merge, declarations are often stale and hosts are busy.
-        if self
-            .declarations
-            .is_contested(self.confirmations.started(id)?)
-            && self.confirmations.prolong(cx, &self.seen, id)
-        {
-            return None;
-        }
-        let failed = self
-            .confirmations
-            .on_timer(cx, &mut self.seen, &mut self.suspects, id)?;
-        let (life, refused) = (failed.life, self.seen.ports.is_refused(id, failed.started));
-        match failed.reason {
-            Reason::Report => {
-                let source = Source::Local(Way::Trial);
-                self.report(
-                    cx,
-                    Report {
-                        id,
-                        life,
-                        refused,
-                        source,
-                    },
-                )
-            }
-            Reason::Recheck => {
-                if let Some(suspicion) = self.suspects.get_mut(id) {
-                    suspicion.probe_failed = Some(cx.now);
-                }
-                let decision = self.on_suspicion_timeout(cx, id);
-                if decision.is_none() {
-                    self.start_queued(cx);
-                }
-                decision
-            }
-            Reason::Declaration { refused: claimed } => {
-                cx.record(id, life, What::Confirmed);
-                // If the rate limit prevented a local port check, the claim stands.
-                let unchecked = !self.seen.ports.was_checked(id, failed.started);
-                Some(Decision::Fail(Failed {
-                    doubtful: self.seen.may_be_cut_off(cx),
-                    refused: refused || (claimed && unchecked),
-                    ..Failed::new(id, life, cx.me, cx.config.verdict_quorum)
-                }))
-            }
-        }
-    }
-
-    fn confirm(&mut self, cx: &mut Context<'_>, id: NodeId, life: Life, reason: Reason) {
-        self.confirmations
-            .start(cx, &mut self.seen, &mut self.suspects, (id, life), reason);
     }
 
     // ---- packets ----
@@ -321,10 +250,7 @@ impl Detector {
 
     /// Records a sign of life that is not a refutation. Returns whether `id` is a suspect.
     pub(crate) fn on_heard(&mut self, id: NodeId, now: Instant) -> bool {
-        let suspicion = self.suspects.get_mut(id);
-        suspicion
-            .map(|suspicion| suspicion.on_packet(now))
-            .is_some()
+        self.investigations.on_heard(id, now)
     }
 
     /// Returns the ack for a ping.
@@ -378,7 +304,7 @@ impl Detector {
                         .collect();
                 }
                 // The local node has seen the suspect alive, whatever others report.
-                Acked::Late if self.suspects.get(from).is_some() => {
+                Acked::Late if self.suspects().get(from).is_some() => {
                     return vec![self.clear(cx, from, What::AnsweredLate)];
                 }
                 _ => {}
@@ -387,10 +313,9 @@ impl Detector {
                 relay::forward_ack(cx, ack.seq, requester, seq);
             }
             Purpose::Detour if !direct => self.seen.paths.on_relayed_ack(request.to, from),
-            Purpose::Confirm
-                if direct && self.confirmations.on_ack(cx, &mut self.seen, from, ack.seq) =>
-            {
-                self.start_queued(cx);
+            Purpose::Confirm if direct => {
+                self.investigations
+                    .on_ack(cx, &mut self.seen, from, ack.seq)
             }
             _ => {}
         }
@@ -401,11 +326,7 @@ impl Detector {
     pub(crate) fn on_unsent(&mut self, cx: &mut Context<'_>, id: NodeId) {
         self.prober.abandon_direct(cx, id);
         self.hints.stop(cx, id);
-        if let Some(stopped) = self.confirmations.stop(cx, id)
-            && let Reason::Declaration { refused } = stopped.reason
-        {
-            self.confirmations.enqueue(cx, id, stopped.life, refused);
-        }
+        self.investigations.on_unsent(cx, id);
     }
 
     /// Returns whether the nack belongs to a probe in progress.
@@ -431,30 +352,19 @@ impl Detector {
         }
         cx.stats.refusals += 1;
         self.hints.on_port_closed(cx, &self.seen, id);
-        self.prober.shorten(cx, &self.seen, id);
-        self.confirmations.hasten(cx, &self.seen, id);
-        // Processes are often killed together, and gossip sent to the others would use up their
-        // hosts' ICMP allowance before their turn.
-        if self
-            .seen
-            .ports
-            .may_probe_others(cx.config.probe_interval, cx.now)
-        {
-            let mut others = cx.rings().subjects().to_vec();
-            others.retain(|&other| other != id);
-            self.prober
-                .probe_now(cx, &self.seen, &self.suspects, others);
-        }
+        self.investigations.on_port_closed(cx, &self.seen, id);
+        let suspects = self.investigations.suspects();
+        self.prober.on_port_closed(cx, &mut self.seen, suspects, id);
         if self.is_checking(id) {
             return None;
         }
         let report = Report {
             id,
-            life: self.suspects.reported_by(id, cx.me)?.life,
+            life: self.suspects().reported_by(id, cx.me)?.life,
             refused: true,
             source: Source::Local(Way::Knock),
         };
-        self.report(cx, report)
+        self.investigations.on_report(cx, &mut self.seen, report)
     }
 
     // ---- suspicions ----
@@ -467,91 +377,18 @@ impl Detector {
         by: NodeId,
         via: Option<NodeId>,
     ) -> Option<Decision> {
-        let &Suspect { id, life, refused } = suspect;
-        if peers::is_distrusted(cx, by) || !is_current(cx, id, life) {
-            cx.stats.unbelieved += 1;
-            return None;
-        }
-        let source = Source::Peer { by, via };
-        self.report(
-            cx,
-            Report {
-                id,
-                life,
-                refused,
-                source,
-            },
-        )
-    }
-
-    /// Opens a suspicion for a report, unless it is about an outdated version.
-    fn report(&mut self, cx: &mut Context<'_>, report: Report) -> Option<Decision> {
-        let suspected = self.suspects.life(report.id);
-        if !is_current(cx, report.id, report.life) || suspected > Some(report.life) {
-            self.follow_up(cx, &report);
-            return None;
-        }
-        if suspected < Some(report.life) {
-            self.end_suspicion(cx, report.id);
-            self.suspects.open(cx, report.id, report.life);
-        }
-        Some(Decision::Suspect(report))
+        self.investigations
+            .on_peer_report(cx, &mut self.seen, suspect, by, via)
     }
 
     /// Completes [`Decision::Suspect`]. `newly` is false if the member was marked already.
     pub(crate) fn on_marked(&mut self, cx: &mut Context<'_>, report: &Report, newly: bool) {
-        let &Report {
-            id, life, refused, ..
-        } = report;
-        if newly {
-            self.suspects.discount_observer(cx, id);
-        }
-        match (self.suspects.count(cx, report), &report.source) {
-            (None, _) => {}
-            (Some(suspicion), Source::Local(way)) => {
-                let way = way.clone();
-                cx.record(id, life, What::Silent { way, refused });
-                escalation::announce(cx, &self.seen, id, suspicion, refused);
-            }
-            (Some(suspicion), Source::Hint { .. }) => {
-                let way = Way::Trial;
-                cx.record(id, life, What::Silent { way, refused });
-                escalation::announce(cx, &self.seen, id, suspicion, refused);
-            }
-            (Some(suspicion), &Source::Peer { by, via }) => {
-                let what = What::Accused {
-                    by: cx.name_of(by),
-                    via: via.and_then(|via| cx.name_of(via)),
-                    refused,
-                };
-                cx.record(id, life, what);
-                if suspicion.reporters().contains(&cx.me) {
-                    escalation::notify(cx, id, suspicion, by);
-                }
-            }
-        }
-        self.follow_up(cx, report);
-    }
-
-    /// Starts the probes that a report calls for, whether or not it was counted.
-    fn follow_up(&mut self, cx: &mut Context<'_>, report: &Report) {
-        let id = report.id;
-        match report.source {
-            Source::Local(Way::Probe { .. }) => {
-                let window = cx.config.probe_interval * SCAN_TRIGGER_INTERVALS;
-                self.seen.history.on_reported(id, window, cx.now);
-                if self.seen.history.reported_several(window, cx.now) {
-                    self.prober.start_scan(cx, &self.seen, &self.suspects);
-                }
-            }
-            Source::Local(Way::Trial) => self.start_queued(cx),
-            Source::Local(Way::Knock) | Source::Hint { .. } => {}
-            Source::Peer { .. } => {
-                let unchecked = self.suspects.get(id).is_some_and(|held| !held.checked);
-                if unchecked && cx.rings().subjects().contains(&id) {
-                    self.confirm(cx, id, report.life, Reason::Report);
-                }
-            }
+        self.investigations
+            .on_marked(cx, &mut self.seen, report, newly);
+        if matches!(report.source, Source::Local(Way::Probe { .. })) {
+            let suspects = self.investigations.suspects();
+            self.prober
+                .on_reported(cx, &mut self.seen, suspects, report.id);
         }
     }
 
@@ -560,14 +397,8 @@ impl Detector {
         if let Some(life) = cx.roster.present_life(id) {
             cx.record(id, life, why);
         }
-        self.end_suspicion(cx, id);
+        self.investigations.close(cx, &mut self.seen, id);
         Decision::Clear(id)
-    }
-
-    fn end_suspicion(&mut self, cx: &mut Context<'_>, id: NodeId) {
-        self.suspects.close(cx, id);
-        self.seen.ports.forget(id);
-        self.confirmations.stop(cx, id);
     }
 
     // ---- declarations by others ----
@@ -579,41 +410,14 @@ impl Detector {
         failed: Failed,
         from: NodeId,
     ) -> Option<Decision> {
-        let Failed {
-            id,
-            life,
-            by,
-            refused,
-            ..
-        } = failed;
-        if peers::is_distrusted(cx, by) || peers::is_distrusted(cx, from) {
-            cx.stats.unbelieved += 1;
-            return None;
-        }
-        if !cx.roster.is_present(id) {
-            return Some(Decision::Accept { failed, from });
-        }
-        // An author that reaches few members may be at fault itself. Only observers check.
-        let author_cut_off = failed.doubtful && !self.seen.may_be_cut_off(cx);
-        if author_cut_off && !cx.rings().subjects().contains(&id) {
-            return None;
-        }
-        if author_cut_off
-            || failed.accusers < peers::failure_quorum(cx)
-            || self
-                .declarations
-                .may_be_remote(cx, &self.suspects, &[by, from])
-        {
-            return self.on_suspect(cx, &Suspect { id, life, refused }, by, Some(from));
-        }
-        match refused {
-            true => Some(Decision::Accept { failed, from }),
-            false => self.hold(cx, failed, from),
-        }
+        let suspects = self.investigations.suspects();
+        let received = self
+            .declarations
+            .receive(cx, &self.seen, suspects, failed, from)?;
+        self.on_received(cx, received, from)
     }
 
-    /// Handles a full record that marks a live member as failed. It may describe the other side of
-    /// a partition, so it is accepted at once only if the local node suspects the member too.
+    /// Handles a full record that marks a live member as failed.
     /// Call [`Self::start_queued`] after a batch of records.
     pub(crate) fn on_failure_record(
         &mut self,
@@ -621,58 +425,31 @@ impl Detector {
         record: &Rumor,
         sender: &Contact,
     ) -> Option<Decision> {
-        let (id, life, from) = (record.id(), record.standing().life, sender.id());
-        let refused = record.is_refused_record();
-        let mut failed = Failed {
-            doubtful: self.seen.may_be_cut_off(cx),
-            refused,
-            ..Failed::new(id, life, from, cx.config.verdict_quorum)
-        };
-        if self.declarations.is_pending(id, life) {
-            return Some(Decision::Duplicate { failed, from });
-        }
-        if let Some(suspicion) = self.suspects.reported_by(id, cx.me) {
-            // While sides merge, a stale record must not cut a new suspicion short.
-            if !refused && !suspicion.is_long(cx.now) && self.declarations.is_contested(cx.now) {
-                return None;
-            }
-            let what = What::Believed {
-                by: None,
-                via: Some(sender.name.clone()),
-                accusers: 0,
-                refused,
-            };
-            cx.record(id, life, what);
-            failed.by = cx.me;
-            failed.accusers = u8::try_from(suspicion.reporters().len()).unwrap_or(u8::MAX);
-            return Some(Decision::Accept { failed, from });
-        }
-        // In a mass failure this is probably a missed declaration, and each check would waste a dial.
-        if self.seen.is_mass_failure(cx.now)
-            && !self.declarations.may_be_remote(cx, &self.suspects, &[from])
-        {
-            return self.hold(cx, failed, from);
-        }
-        self.confirmations.enqueue(cx, id, life, refused);
-        None
+        let suspects = self.investigations.suspects();
+        let received = self
+            .declarations
+            .receive_record(cx, &self.seen, suspects, record, sender)?;
+        self.on_received(cx, received, sender.id())
     }
 
-    fn hold(&mut self, cx: &mut Context<'_>, failed: Failed, from: NodeId) -> Option<Decision> {
-        match self
-            .declarations
-            .hold(cx, &self.seen, &self.suspects, &failed, from)
-        {
-            Held::Duplicate => {
-                cx.stats.stale_rumors += 1;
-                Some(Decision::Duplicate { failed, from })
+    fn on_received(
+        &mut self,
+        cx: &mut Context<'_>,
+        received: Received,
+        from: NodeId,
+    ) -> Option<Decision> {
+        match received {
+            Received::Decided(decision) => return Some(decision),
+            Received::Report { suspect, by } => {
+                return self.on_suspect(cx, &suspect, by, Some(from));
             }
-            Held::Forward => Some(Decision::Forward { failed, from }),
-            Held::ProbeSender => {
-                self.prober
-                    .probe_now(cx, &self.seen, &self.suspects, [from]);
-                None
+            Received::Verify(failed) => self.investigations.verify(cx, &failed),
+            Received::ProbeSender => {
+                let suspects = self.investigations.suspects();
+                self.prober.probe_now(cx, &self.seen, suspects, [from]);
             }
         }
+        None
     }
 
     // ---- membership changes ----
@@ -688,9 +465,9 @@ impl Detector {
     ) -> bool {
         self.declarations.on_renewed(cx, id, life);
         self.hints.stop(cx, id);
-        let still_suspected = self.suspects.life(id) >= Some(life);
+        let still_suspected = self.suspects().life(id) >= Some(life);
         if !still_suspected {
-            if !restarted && self.suspects.reported_by(id, cx.me).is_some() {
+            if !restarted && self.suspects().reported_by(id, cx.me).is_some() {
                 self.seen
                     .history
                     .on_refuted(id, cx.config.cut_window, cx.now);
@@ -701,17 +478,17 @@ impl Detector {
             }
             let is_long = |held: &suspicion::Suspicion| held.is_long(cx.now);
             // Under overload, refutations are late without a partition.
-            let may_be_merge = !restarted && self.suspects.len() > 1 && !cx.overload.is_slowed();
-            if may_be_merge && self.suspects.get(id).is_some_and(is_long) {
+            let may_be_merge = !restarted && self.suspects().len() > 1 && !cx.overload.is_slowed();
+            if may_be_merge && self.suspects().get(id).is_some_and(is_long) {
                 self.declarations.on_reconnected(cx.now);
             }
-            self.end_suspicion(cx, id);
+            self.investigations.close(cx, &mut self.seen, id);
             self.start_queued(cx);
         }
         if restarted {
             self.forget(id);
         } else if was_suspected {
-            self.suspects.on_flap(cx, id);
+            self.investigations.on_flap(cx, id);
         }
         still_suspected
     }
@@ -722,8 +499,7 @@ impl Detector {
 
     /// Handles a member that failed, left or was removed. Call [`Self::start_queued`] afterwards.
     pub(crate) fn on_member_gone(&mut self, cx: &mut Context<'_>, id: NodeId) {
-        self.end_suspicion(cx, id);
-        self.suspects.discount_observer(cx, id);
+        self.investigations.on_member_gone(cx, &mut self.seen, id);
         self.forget(id);
         self.hints.stop(cx, id);
     }
@@ -740,7 +516,7 @@ impl Detector {
     }
 
     pub(crate) fn on_leaving(&mut self) {
-        self.confirmations = Confirmations::default();
+        self.investigations.on_leaving();
     }
 
     /// Lowers local health, after a suspect message about the local node.
@@ -764,12 +540,12 @@ impl Detector {
     /// `None` if the cluster is too small for silence to indicate a local fault.
     pub(crate) fn unconfirmed_suspects(&self, cx: &Context<'_>) -> Option<Vec<NodeId>> {
         let is_own = |id: &NodeId| {
-            self.suspects
+            self.suspects()
                 .get(*id)
                 .is_some_and(|held| held.reporters() == [cx.me])
         };
         let gated = self.seen.awareness.is_gated(cx.roster.present());
-        gated.then(|| self.suspects.ids().filter(is_own).collect())
+        gated.then(|| self.suspects().ids().filter(is_own).collect())
     }
 
     pub(crate) fn on_stall(&mut self, cx: &mut Context<'_>, stall: Duration) {
@@ -784,29 +560,23 @@ impl Detector {
         cx.timers.extend_detection(|timer| {
             let started = match timer {
                 Timer::ProbeStage(seq) => self.prober.started(seq),
-                Timer::Confirm(id) => self.confirmations.started(id),
+                Timer::Confirm(id) => self.investigations.probe_started(id),
                 Timer::Hint(id) => self.hints.started(id),
                 _ => None,
             };
             started.map_or(Duration::ZERO, |started| now.since(started).min(lost))
         });
-        self.suspects.extend(cx, lost);
+        self.investigations.extend(cx, lost);
     }
 
     #[cfg(feature = "sim")]
     pub(crate) fn limits(&self, members_max: usize) -> impl Iterator<Item = crate::limit::Limit> {
-        let suspects = self.suspects.limits(members_max);
-        suspects
+        self.investigations
+            .limits(members_max)
             .chain(self.prober.limits(members_max))
-            .chain(self.confirmations.limits(members_max))
             .chain(self.declarations.limits(members_max))
             .chain(self.seen.history.limits(members_max))
             .chain(self.seen.paths.limits())
             .chain([self.seen.ports.limit(), self.hints.limit(members_max)])
     }
-}
-
-/// Whether a member is live at a version no later than `life`.
-fn is_current(cx: &Context<'_>, id: NodeId, life: Life) -> bool {
-    cx.roster.present_life(id).is_some_and(|held| held <= life)
 }

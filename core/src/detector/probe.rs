@@ -38,6 +38,8 @@ const JOINER_DELAY: Duration = Duration::from_secs(1);
 const RANDOM_PINGS: usize = 3;
 /// It does so on every probe timer once the silence is this many times the usual one.
 const RANDOM_PING_SILENCES: u32 = 2;
+/// Two failed probes within this many probe intervals start a scan.
+const SCAN_TRIGGER_INTERVALS: u32 = 3;
 
 #[derive(Debug)]
 pub(super) struct Prober {
@@ -156,13 +158,23 @@ impl Prober {
         }
     }
 
-    /// Probes all neighbors and starts a [`Scan`], unless loss or overload is the likelier cause.
-    pub(super) fn start_scan(
+    /// Records the report that a failed probe led to. Several in a row start a scan.
+    pub(super) fn on_reported(
         &mut self,
         cx: &mut Context<'_>,
-        seen: &Observations,
+        seen: &mut Observations,
         suspects: &Suspects,
+        id: NodeId,
     ) {
+        let window = cx.config.probe_interval * SCAN_TRIGGER_INTERVALS;
+        seen.history.on_reported(id, window, cx.now);
+        if seen.history.reported_several(window, cx.now) {
+            self.start_scan(cx, seen, suspects);
+        }
+    }
+
+    /// Probes all neighbors and starts a [`Scan`], unless loss or overload is the likelier cause.
+    fn start_scan(&mut self, cx: &mut Context<'_>, seen: &Observations, suspects: &Suspects) {
         if self.scan.is_none() && !seen.is_unreliable(cx) && !cx.overload.is_slowed() {
             let subjects = cx.rings().subjects().to_vec();
             self.scan = Some(Scan::start(cx, &seen.history, &subjects));
@@ -332,8 +344,29 @@ impl Prober {
         }
     }
 
+    /// Shortens the probe of a member whose port is closed, and probes the other neighbors.
+    pub(super) fn on_port_closed(
+        &mut self,
+        cx: &mut Context<'_>,
+        seen: &mut Observations,
+        suspects: &Suspects,
+        id: NodeId,
+    ) {
+        self.shorten(cx, seen, id);
+        // Processes are often killed together, and gossip sent to the others would use up their
+        // hosts' ICMP allowance before their turn.
+        if seen
+            .ports
+            .may_probe_others(cx.config.probe_interval, cx.now)
+        {
+            let mut others = cx.rings().subjects().to_vec();
+            others.retain(|&other| other != id);
+            self.probe_now(cx, seen, suspects, others);
+        }
+    }
+
     /// Ends the indirect stage early, because the target's port is closed.
-    pub(super) fn shorten(&self, cx: &mut Context<'_>, seen: &Observations, id: NodeId) {
+    fn shorten(&self, cx: &mut Context<'_>, seen: &Observations, id: NodeId) {
         let end = cx.now + REFUSED_WAIT + seen.paths.round_trip(id) * 2;
         for (&seq, probe) in &self.probes {
             if probe.target == id && matches!(probe.stage, Stage::Indirect { .. }) {

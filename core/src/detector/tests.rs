@@ -18,10 +18,10 @@ fn probe(node: &mut Fixture, detector: &mut Detector) -> SeqNo {
     let Detector {
         prober,
         seen,
-        suspects,
+        investigations,
         ..
     } = detector;
-    prober.probe_now(&mut node.cx(), seen, suspects, [id(1)]);
+    prober.probe_now(&mut node.cx(), seen, investigations.suspects(), [id(1)]);
     match &node.take().sent[..] {
         [(_, Message::Ping(ping))] => ping.seq,
         other => panic!("{other:?}"),
