@@ -115,11 +115,6 @@ impl Requests {
         self.suspected.get_or_insert(now);
     }
 
-    /// Whether too few pings are unanswered to conclude anything.
-    pub(crate) fn is_streak_short(&self) -> bool {
-        self.streak.is_none_or(|streak| streak.count < STREAK_MIN)
-    }
-
     /// For how long the local node has kept pinging without any reply.
     pub(crate) fn unanswered_for(&self, now: Instant) -> Duration {
         let streak = self.streak.filter(|streak| streak.count >= STREAK_MIN);

@@ -12,7 +12,7 @@ const OUTCOMES_MAX: usize = 32;
 const CUT_OFF_FAILURES_MIN: usize = 3;
 /// Maximum number of refuted suspicions recorded. More would change nothing.
 const REFUTED_MAX: usize = 64;
-/// Number of refuted suspicions at which the node distrusts its own.
+/// Number of refuted suspicions at which the node assumes local loss or overload.
 const UNRELIABLE_REFUTED_MIN: usize = 3;
 
 #[derive(Debug, Default)]

@@ -55,13 +55,10 @@ use declarations::{Declarations, Received, Released};
 use hints::Hints;
 use investigations::Investigations;
 use observations::Observations;
-use probe::{Acked, Prober};
+use probe::Prober;
 pub(crate) use report::Report;
 use report::Source;
 use suspects::Suspects;
-
-/// Number of control pings that a suspected node sends, to learn whether anyone receives them.
-const CONTROL_PINGS_WHEN_SUSPECTED: usize = 3;
 
 #[derive(Debug)]
 pub(crate) struct Detector {
@@ -293,22 +290,17 @@ impl Detector {
         let direct = request.to == from;
         self.hints.on_ack(cx, request);
         match request.purpose {
-            Purpose::Probe => match self
-                .prober
-                .on_ack(cx, &mut self.seen, from, request.to, ack)
-            {
-                Acked::InTime if direct => {
+            Purpose::Probe => {
+                let in_time = self
+                    .prober
+                    .on_ack(cx, &mut self.seen, from, request.to, ack);
+                if in_time && direct {
                     let held = self.declarations.on_sender_acked(cx, from).into_iter();
                     return held
                         .map(|failed| Decision::Forward { failed, from })
                         .collect();
                 }
-                // The local node has seen the suspect alive, whatever others report.
-                Acked::Late if self.suspects().get(from).is_some() => {
-                    return vec![self.clear(cx, from, What::AnsweredLate)];
-                }
-                _ => {}
-            },
+            }
             Purpose::Relay { requester, seq } if direct => {
                 relay::forward_ack(cx, ack.seq, requester, seq);
             }
@@ -390,15 +382,6 @@ impl Detector {
             self.prober
                 .on_reported(cx, &mut self.seen, suspects, report.id);
         }
-    }
-
-    /// Drops a suspicion that the member did not refute.
-    pub(crate) fn clear(&mut self, cx: &mut Context<'_>, id: NodeId, why: What) -> Decision {
-        if let Some(life) = cx.roster.present_life(id) {
-            cx.record(id, life, why);
-        }
-        self.investigations.close(cx, &mut self.seen, id);
-        Decision::Clear(id)
     }
 
     // ---- declarations by others ----
@@ -511,10 +494,6 @@ impl Detector {
 
     // ---- the local node ----
 
-    pub(crate) fn on_joined_cluster(&mut self) {
-        self.prober.on_joined_cluster();
-    }
-
     pub(crate) fn on_leaving(&mut self) {
         self.investigations.on_leaving();
     }
@@ -527,25 +506,16 @@ impl Detector {
     /// Records that `by` suspects the local node or considers it failed.
     pub(crate) fn on_local_suspected(&self, cx: &mut Context<'_>, by: NodeId) {
         cx.requests.on_suspected(cx.now);
-        if cx.requests.is_streak_short() && !cx.overload.is_slowed() {
-            for _ in 0..CONTROL_PINGS_WHEN_SUSPECTED {
-                peers::send_control_ping(cx, cx.me);
-            }
-        }
         let by = cx.name_of(by);
         cx.record(cx.me, cx.local.life(), What::Denied { by });
     }
 
-    /// After a long silence, the suspects that only the local node reported, to [`Self::clear`].
-    /// `None` if the cluster is too small for silence to indicate a local fault.
-    pub(crate) fn unconfirmed_suspects(&self, cx: &Context<'_>) -> Option<Vec<NodeId>> {
-        let is_own = |id: &NodeId| {
-            self.suspects()
-                .get(*id)
-                .is_some_and(|held| held.reporters() == [cx.me])
-        };
-        let gated = self.seen.awareness.is_gated(cx.roster.present());
-        gated.then(|| self.suspects().ids().filter(is_own).collect())
+    /// Extends the deadlines after a long silence, unless the cluster is too small for that to
+    /// indicate a local fault.
+    pub(crate) fn on_silence_ended(&mut self, cx: &mut Context<'_>, silence: Duration) {
+        if self.seen.awareness.is_gated(cx.roster.present()) {
+            self.extend_deadlines(cx, silence);
+        }
     }
 
     pub(crate) fn on_stall(&mut self, cx: &mut Context<'_>, stall: Duration) {
@@ -555,7 +525,7 @@ impl Detector {
     }
 
     /// Gives probes and suspects back the time in which the local node could not receive.
-    pub(crate) fn extend_deadlines(&mut self, cx: &mut Context<'_>, lost: Duration) {
+    fn extend_deadlines(&mut self, cx: &mut Context<'_>, lost: Duration) {
         let now = cx.now;
         cx.timers.extend_detection(|timer| {
             let started = match timer {

@@ -71,15 +71,6 @@ enum Stage {
     },
 }
 
-/// What an ack did to a probe.
-pub(super) enum Acked {
-    /// It ended the probe successfully.
-    InTime,
-    /// It came from the target after the probe had failed.
-    Late,
-    Ignored,
-}
-
 impl Prober {
     pub(super) fn new(rng: &mut fastrand::Rng) -> Self {
         Self {
@@ -93,10 +84,6 @@ impl Prober {
         self.targets.reset();
         self.probes.clear();
         self.scan = None;
-    }
-
-    pub(super) fn on_joined_cluster(&mut self) {
-        self.targets.slow_first_round();
     }
 
     pub(super) fn forget(&mut self, id: NodeId) {
@@ -427,7 +414,8 @@ impl Prober {
 
     // ---- replies ----
 
-    /// Handles an ack for a probe of `target`, sent by the target or by a relay.
+    /// Handles an ack for a probe of `target`, sent by the target or by a relay. Returns whether it
+    /// arrived before the probe ended.
     pub(super) fn on_ack(
         &mut self,
         cx: &mut Context<'_>,
@@ -435,7 +423,7 @@ impl Prober {
         from: NodeId,
         target: NodeId,
         ack: &Ack,
-    ) -> Acked {
+    ) -> bool {
         let direct = from == target;
         match direct {
             true => self.targets.accept(cx, from, ack.turn),
@@ -444,12 +432,12 @@ impl Prober {
         let probe = self.probes.get(&ack.seq);
         let relayed = probe.is_some_and(|probe| matches!(probe.stage, Stage::Indirect { .. }));
         if !direct && !relayed {
-            return Acked::Ignored;
+            return false;
         }
         cx.requests.close(ack.seq);
         let Some(probe) = self.finish(cx, seen, ack.seq, true) else {
             seen.on_outcome(cx, target, true);
-            return Acked::Late;
+            return false;
         };
         seen.ports.forget(target);
         seen.awareness.improve();
@@ -461,7 +449,7 @@ impl Prober {
             seen.paths.on_measured(target, round_trip);
             seen.paths.sample_loss(false);
         }
-        Acked::InTime
+        true
     }
 
     /// Returns whether the nack belongs to a probe in progress.

@@ -153,7 +153,7 @@ impl Suspects {
         // The slowdown may have begun after the timer was set.
         let is_early = cx.overload.is_slowed() && now < deadline(cx, &self.flaps, id, suspicion);
         let is_overloaded = is_early || cx.overload.is_saturated(now);
-        if !connected || seen.is_unreliable(cx) || must_wait || is_overloaded {
+        if !connected || must_wait || is_overloaded {
             // A conclusive hint can be faster than the reply that shows connectivity.
             let retry = match refused && suspicion.conclusive {
                 true => now.since(since).clamp(REFUSED_WAIT, RETRY_INTERVAL),

@@ -9,10 +9,6 @@ use crate::members::OBSERVERS_MAX;
 use crate::name::NodeId;
 use crate::time::Instant;
 
-/// A joiner's first round of probes takes one interval per this many members, since each probe
-/// needs a handshake and all of them may have joined at once.
-const FIRST_ROUND_MEMBERS: usize = 64;
-
 #[derive(Debug, Default)]
 pub(super) struct Targets {
     schedule: Schedule,
@@ -20,7 +16,6 @@ pub(super) struct Targets {
     round: Vec<NodeId>,
     /// Counts probes, to make every nth one random.
     count: u32,
-    is_first_round: bool,
 }
 
 impl Targets {
@@ -37,10 +32,6 @@ impl Targets {
             count: self.count,
             ..Self::default()
         };
-    }
-
-    pub(super) fn slow_first_round(&mut self) {
-        self.is_first_round = true;
     }
 
     pub(super) fn forget(&mut self, id: NodeId) {
@@ -65,12 +56,8 @@ impl Targets {
     }
 
     fn take_due_neighbors(&mut self, cx: &mut Context<'_>) -> Vec<NodeId> {
-        let (now, present, mut first) = (cx.now, cx.roster.present(), cx.config.probe_interval);
+        let (now, first) = (cx.now, cx.config.probe_interval);
         let (rings, rng) = cx.rings_and_rng();
-        if std::mem::take(&mut self.is_first_round) {
-            let intervals = (present / FIRST_ROUND_MEMBERS).clamp(1, rings.subjects().len().max(1));
-            first *= u32::try_from(intervals).unwrap_or(1);
-        }
         self.schedule
             .set_subjects(rings.subjects(), first, now, rng);
         self.schedule.take_due(interval(cx), now)

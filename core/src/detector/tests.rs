@@ -34,14 +34,13 @@ fn time_out(node: &mut Fixture, detector: &mut Detector, seq: SeqNo) -> Option<D
 }
 
 /// Makes member 1 a suspect by a failed probe.
-fn suspect(node: &mut Fixture, detector: &mut Detector) -> SeqNo {
+fn suspect(node: &mut Fixture, detector: &mut Detector) {
     let seq = probe(node, detector);
     let Some(Decision::Suspect(report)) = time_out(node, detector, seq) else {
         panic!("a failed probe leads to a report");
     };
     node.shared.roster.set_suspected(node.now, id(1), true);
     detector.on_marked(&mut node.cx(), &report, true);
-    seq
 }
 
 fn ack(node: &mut Fixture, detector: &mut Detector, seq: SeqNo) -> Vec<Decision> {
@@ -71,15 +70,6 @@ fn a_silent_member_is_probed_indirectly_then_suspected_then_declared_failed() {
     assert!(sent.iter().any(|(_, m)| matches!(m, Message::Suspect(_))));
     let decision = fire(&mut node, &mut detector, Timer::Suspicion(id(1)));
     assert!(matches!(decision, Some(Decision::Fail(failed)) if failed.id == id(1)));
-}
-
-#[test]
-fn a_late_ack_clears_the_suspicion() {
-    let (mut node, mut detector) = detector(3);
-    let seq = suspect(&mut node, &mut detector);
-    let decisions = ack(&mut node, &mut detector, seq);
-    assert!(matches!(decisions[..], [Decision::Clear(cleared)] if cleared == id(1)));
-    assert_eq!(detector.suspect_count(), 0);
 }
 
 #[test]

@@ -150,7 +150,6 @@ impl Engine {
             election.on_joined(fleet, granted.quorum);
         });
         self.signal_membership();
-        self.detector.on_joined_cluster();
         self.dissemination.begin_bootstrap(
             &mut self.shared.at(now),
             grant.seed.id(),

@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use super::Engine;
-use crate::case::What;
 use crate::detector::Decision;
 use crate::member::{Life, Profile};
 use crate::message::{Contact, Failed, Message, Messages, Ping, Rumor, Suspect};
 use crate::name::NodeId;
-use crate::output::{Class, Event, MemberEvent};
+use crate::output::{Class, Event};
 use crate::partition::is_deaf;
 use crate::services::is_current_release;
 use crate::time::Instant;
@@ -62,15 +61,14 @@ impl Engine {
                         .set_suspected(now, report.suspect(), true);
                     if newly {
                         self.shared.stats.suspicions += 1;
-                        self.on_suspect_flag_changed(now, report.suspect(), Event::MemberSuspected);
+                        self.on_health_changed(now, report.suspect());
+                        let cx = &mut self.shared.at(now);
+                        if let Some(member) = cx.member_event(report.suspect()) {
+                            cx.emit(Event::MemberSuspected(member));
+                        }
                     }
                     self.detector
                         .on_marked(&mut self.shared.at(now), &report, newly);
-                }
-                Decision::Clear(id) => {
-                    self.shared.roster.set_suspected(now, id, false);
-                    self.on_suspect_flag_changed(now, id, Event::MemberRefuted);
-                    self.detector.start_queued(&mut self.shared.at(now));
                 }
                 Decision::Fail(failed) => {
                     self.merge(now, &Rumor::Failed(failed), None, true);
@@ -96,34 +94,13 @@ impl Engine {
         }
     }
 
-    fn on_suspect_flag_changed(
-        &mut self,
-        now: Instant,
-        id: NodeId,
-        event: fn(MemberEvent) -> Event,
-    ) {
-        self.on_health_changed(now, id);
-        let cx = &mut self.shared.at(now);
-        if let Some(member) = cx.member_event(id) {
-            cx.emit(event(member));
-        }
-    }
-
     /// After a long silence the fault was probably local, so suspects get the benefit of the doubt.
     pub(super) fn on_any_packet(&mut self, now: Instant) {
         let silence = self.detector.on_packet(now);
         if is_deaf(&self.shared.config, silence) {
             self.shared.requests.end_streak();
-            if let Some(suspects) = self.detector.unconfirmed_suspects(&self.shared.at(now)) {
-                for id in suspects {
-                    let decision =
-                        self.detector
-                            .clear(&mut self.shared.at(now), id, What::Withdrawn);
-                    self.apply(now, [decision]);
-                }
-                self.detector
-                    .extend_deadlines(&mut self.shared.at(now), silence);
-            }
+            self.detector
+                .on_silence_ended(&mut self.shared.at(now), silence);
         }
         if self.partitions.reachability().isolated {
             self.assess_partition(now);
