@@ -73,19 +73,9 @@ impl AntiEntropy {
         }
     }
 
-    /// Postpones a scheduled sync. In a mass failure every node lacks some declarations, so it may
-    /// wait until they stop.
-    pub(crate) fn on_view_changed(
-        &mut self,
-        cx: &mut Context<'_>,
-        mass_failure: bool,
-        lag: Duration,
-    ) {
-        let longest = match mass_failure {
-            true => cx.config.suspicion_max,
-            false => cx.config.reconcile_delay_max,
-        };
-        let due = self.trigger.on_changed(cx.config, longest, cx.now, cx.rng);
+    /// Postpones a scheduled sync.
+    pub(crate) fn on_view_changed(&mut self, cx: &mut Context<'_>, lag: Duration) {
+        let due = self.trigger.on_changed(cx.config, cx.now, cx.rng);
         schedule(cx, due, lag);
     }
 

@@ -92,16 +92,18 @@ impl Trigger {
         self.schedule(due, config, rng)
     }
 
-    /// Postpones a scheduled sync after a local change, by at most `longest` in all.
+    /// Postpones a scheduled sync after a local change, by at most `reconcile_delay_max` in all.
     pub(super) fn on_changed(
         &mut self,
         config: &Config,
-        longest: Duration,
         now: Instant,
         rng: &mut fastrand::Rng,
     ) -> Option<Instant> {
         let due = self.due?;
-        Some(self.pick(now, config, rng).min(due.since + longest))
+        Some(
+            self.pick(now, config, rng)
+                .min(due.since + config.reconcile_delay_max),
+        )
     }
 
     /// Takes the peer of the scheduled sync.
@@ -243,9 +245,8 @@ mod tests {
             fastrand::Rng::with_seed(1),
             Trigger::default(),
         );
-        let longest = config.reconcile_delay_max;
         let changed = |trigger: &mut Trigger, ms| {
-            trigger.on_changed(&config, longest, at(ms), &mut fastrand::Rng::with_seed(ms))
+            trigger.on_changed(&config, at(ms), &mut fastrand::Rng::with_seed(ms))
         };
         assert_eq!(changed(&mut trigger, 0), None);
         trigger

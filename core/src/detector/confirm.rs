@@ -16,9 +16,6 @@ use crate::name::NodeId;
 use crate::output::Class;
 use crate::time::Instant;
 
-/// Replaces `challenges_max` under overload, because each verification needs a handshake.
-const SLOWED_RUNNING_MAX: usize = 2;
-
 #[derive(Debug, Default)]
 pub(super) struct Confirmations {
     running: BTreeMap<NodeId, Confirmation>,
@@ -103,11 +100,7 @@ impl Confirmations {
         seen: &mut Observations,
         suspects: &mut Suspects,
     ) {
-        let running_max = match cx.overload.is_slowed() {
-            true => cx.config.challenges_max.min(SLOWED_RUNNING_MAX),
-            false => cx.config.challenges_max,
-        };
-        while self.running.len() < running_max
+        while self.running.len() < cx.config.challenges_max
             && let Some((id, (life, refused))) = self.queued.pop_first()
         {
             if cx.roster.is_present(id) {

@@ -18,5 +18,5 @@ pub(crate) enum Decision {
     /// Merge a declaration that was forwarded earlier.
     Commit { failed: Failed, from: NodeId },
     /// Count a declaration as received again.
-    Duplicate { failed: Failed, from: NodeId },
+    Duplicate(Failed),
 }

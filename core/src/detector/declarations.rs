@@ -126,7 +126,7 @@ impl Declarations {
             ..Failed::new(id, life, from, cx.config.verdict_quorum)
         };
         if self.is_pending(id, life) {
-            return Some(Received::Decided(Decision::Duplicate { failed, from }));
+            return Some(Received::Decided(Decision::Duplicate(failed)));
         }
         if let Some(suspicion) = suspects.reported_by(id, cx.me) {
             // While sides merge, a stale record must not cut a new suspicion short.
@@ -171,7 +171,7 @@ impl Declarations {
         let held = held.filter(|held| held.failed.life >= failed.life);
         if held.is_some_and(|held| held.forwarded || !forwarded) {
             cx.stats.stale_rumors += 1;
-            return Received::Decided(Decision::Duplicate { failed, from });
+            return Received::Decided(Decision::Duplicate(failed));
         }
         let pending = Pending {
             failed: failed.clone(),

@@ -96,7 +96,7 @@ fn a_declaration_is_forwarded_at_once_and_committed_after_the_grace_period() {
     let (mut node, mut detector) = detector(8);
     let mut receive = |from| detector.on_declaration(&mut node.cx(), failed(1, 2), id(from));
     assert!(matches!(receive(3), Some(Decision::Forward { .. })));
-    assert!(matches!(receive(4), Some(Decision::Duplicate { .. })));
+    assert!(matches!(receive(4), Some(Decision::Duplicate(_))));
     let decision = fire(&mut node, &mut detector, Timer::Grace(id(1)));
     assert!(matches!(decision, Some(Decision::Commit { .. })));
 }

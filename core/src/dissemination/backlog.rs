@@ -1,23 +1,19 @@
 //! The rumors that still have to be sent, and when to stop sending them.
 //!
 //! The retransmit count does not grow with log N. Every packet carries a fingerprint, so a node sees
-//! which peers have its member list, and stops once a few do. Anti-entropy repairs what is missed.
+//! which peers have its member list, and skips them. Anti-entropy repairs what is missed.
 
 #[cfg(test)]
 mod tests;
 
-use std::time::Duration;
-
 use super::pacing::Pacing;
-use super::queue::{Queue, Senders};
+use super::queue::Queue;
 use crate::config::Config;
 use crate::member::State;
 use crate::message::Rumor;
 use crate::name::NodeId;
 use crate::time::Instant;
 
-/// Number of distinct peers with the local fingerprint that ends retransmission.
-const AGREEING_MIN: usize = 3;
 /// Maximum rumors per flush: about twenty datagrams per recipient. The rest go with the next one.
 const FLUSH_RUMORS_MAX: usize = 256;
 /// The reduced fanout of routine updates, and the least for declarations in a mass failure. With one
@@ -34,25 +30,16 @@ pub(super) struct Backlog {
     me: NodeId,
     queue: Queue,
     pacing: Pacing,
-    /// The peers that showed the current local fingerprint.
-    agreeing: Vec<NodeId>,
 }
 
 /// A rumor to send for the first time.
 #[derive(Debug)]
 pub(super) struct Fresh {
     pub(super) rumor: Rumor,
-    pub(super) senders: Senders,
-    pub(super) reach: Reach,
-}
-
-/// The first recipients of a rumor.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Reach {
-    /// This many ring successors.
-    Successors(usize),
-    /// The adjacent members, except those that sent it.
-    Adjacent,
+    /// The peer from which it was received.
+    pub(super) from: Option<NodeId>,
+    /// Number of ring successors that it goes to.
+    pub(super) fanout: usize,
 }
 
 impl Backlog {
@@ -61,7 +48,6 @@ impl Backlog {
             me,
             queue: Queue::new(config.retransmits_max),
             pacing: Pacing::new(config, now),
-            agreeing: Vec::new(),
         }
     }
 
@@ -103,11 +89,6 @@ impl Backlog {
         self.queue.fresh_urgencies().all(|urgency| urgency == OWN)
     }
 
-    /// Whether the local node's own profile is fresh.
-    pub(super) fn has_own(&self) -> bool {
-        self.queue.fresh_urgencies().next() == Some(OWN)
-    }
-
     /// Whether nothing is fresh but profiles of live members.
     pub(super) fn has_only_joins(&self) -> bool {
         let first = self.queue.fresh_urgencies().find(|&urgency| urgency != OWN);
@@ -115,17 +96,15 @@ impl Backlog {
     }
 
     /// Takes fresh rumors, most urgent first. Under load the batching delay grows to the gossip
-    /// interval or `delay_max`, whichever is longer.
+    /// interval.
     pub(super) fn flush(
         &mut self,
         config: &Config,
         fanout: usize,
         members: usize,
         now: Instant,
-        delay_max: Duration,
     ) -> Vec<Fresh> {
-        self.pacing
-            .on_flush(config.gossip_interval.max(delay_max), now);
+        self.pacing.on_flush(config.gossip_interval, now);
         let fresh = self.queue.take_fresh(FLUSH_RUMORS_MAX);
         // The `heard` flag is in no fingerprint, so such a rumor keeps its full fanout.
         let is_failure = |rumor: &Rumor| matches!(rumor, Rumor::Failed(failed) if !failed.heard);
@@ -135,49 +114,28 @@ impl Backlog {
                 .on_failures_flushed(config, failures, members, now);
         }
         let mass_failure = self.pacing.is_mass_failure(now);
-        let fresh = fresh.into_iter().map(|(rumor, senders, duplicates)| {
+        let fresh = fresh.into_iter().map(|(rumor, from, duplicates)| {
             let reduced = if self.queue.is_routine(&rumor) {
                 Some(fanout.min(FANOUT_MIN))
             } else {
                 let reduced = fanout.saturating_sub(1 + usize::from(duplicates));
                 (mass_failure && is_failure(&rumor)).then_some(reduced.max(FANOUT_MIN))
             };
-            let reach = match reduced {
-                Some(reduced) => {
-                    (0..RETRANSMITS_SKIPPED).for_each(|_| self.queue.count_duplicate(&rumor, None));
-                    Reach::Successors(reduced)
-                }
-                None if rumor.is_leave() => Reach::Adjacent,
-                None => Reach::Successors(fanout),
-            };
+            if reduced.is_some() {
+                (0..RETRANSMITS_SKIPPED).for_each(|_| self.queue.count_duplicate(&rumor));
+            }
             Fresh {
                 rumor,
-                senders,
-                reach,
+                from,
+                fanout: reduced.unwrap_or(fanout),
             }
         });
         fresh.collect()
     }
 
-    pub(super) fn on_view_changed(&mut self) {
-        self.agreeing.clear();
-    }
-
-    /// Records a peer with the local fingerprint. Once enough have it, the rumors it reflects go.
-    pub(super) fn on_agreement(&mut self, peer: NodeId) {
-        if self.is_empty() || self.agreeing.contains(&peer) {
-            return;
-        }
-        self.agreeing.push(peer);
-        if self.agreeing.len() >= AGREEING_MIN {
-            self.queue.drop_covered();
-        }
-    }
-
     /// Drops all rumors. The batching delays remain.
     pub(super) fn clear(&mut self) {
         self.queue.clear();
-        self.agreeing.clear();
     }
 }
 

@@ -19,12 +19,6 @@ const STABLE: Duration = Duration::from_secs(1);
 const UNCONFIRMED_FACTOR: u32 = 8;
 /// Maximum length of the bootstrap period.
 const DURATION_MAX: Duration = Duration::from_secs(10);
-/// Under load, the batching delay may grow to the join latency divided by this.
-const DELAY_DIVISOR: u32 = 16;
-const DELAY_MAX: Duration = Duration::from_secs(1);
-/// A reply is expected within the join latency divided by this.
-const REPLY_DIVISOR: u32 = 2;
-const REPLY_MAX: Duration = Duration::from_secs(2);
 /// Time without any update after which the joiner starts anti-entropy.
 const UPDATE_WITHIN: Duration = Duration::from_millis(100);
 /// It also does after the join latency divided by this without a new member, because two joiners
@@ -100,22 +94,6 @@ impl Bootstrap {
             UNCONFIRMED_FACTOR
         };
         Some((self.learned + STABLE.max(waited * factor)).min(at + DURATION_MAX))
-    }
-
-    /// How far the batching delay may grow. Each extra packet slows busy hosts further.
-    pub(super) fn batching_delay(&self, now: Instant) -> Duration {
-        (self.waited(now) / DELAY_DIVISOR).min(DELAY_MAX)
-    }
-
-    /// How long to wait for a reply. Asking again sooner would fetch everything twice.
-    pub(super) fn reply_time(&self, now: Instant) -> Duration {
-        (self.waited(now) / REPLY_DIVISOR).min(REPLY_MAX)
-    }
-
-    /// The join latency, or zero after the period.
-    fn waited(&self, now: Instant) -> Duration {
-        let waited = self.joined.map(|(.., waited)| waited);
-        waited.filter(|_| self.is_active(now)).unwrap_or_default()
     }
 
     pub(super) fn is_active(&self, now: Instant) -> bool {
@@ -275,13 +253,6 @@ mod tests {
         assert_eq!(bootstrap.until(), Some(at(1300)));
         bootstrap.on_member_added(at(200));
         assert_eq!(bootstrap.until(), Some(at(9800)), "nor this one");
-    }
-
-    #[test]
-    fn the_reply_time_follows_the_join_latency() {
-        let reply_time = |waited| bootstrap(waited).reply_time(at(200)).as_millis();
-        assert_eq!([10, 800, 9000].map(reply_time), [5, 400, 2000]);
-        assert_eq!(bootstrap(800).reply_time(at(60_000)), Duration::ZERO);
     }
 
     #[test]

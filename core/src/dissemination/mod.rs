@@ -1,9 +1,8 @@
 //! Dissemination: gossips accepted updates to the rest of the cluster.
 //!
 //! A fresh rumor waits a few milliseconds for others, then goes to the first ring successors, which
-//! do the same. A leave goes to the adjacent members in both directions. On a healthy network, joins,
-//! leaves and tags go to two successors only. Periodic gossip rounds retransmit to random neighbors
-//! until enough of them show the local fingerprint.
+//! do the same. On a healthy network, joins, leaves and tags go to two successors only. Periodic
+//! gossip rounds retransmit to random neighbors that do not show the local fingerprint.
 //!
 //! Invariants:
 //!
@@ -106,10 +105,6 @@ impl Dissemination {
         self.backlog.pacing().lag(now) + self.churn.delay(now) * HOPS
     }
 
-    pub(crate) fn is_mass_failure(&self, now: Instant) -> bool {
-        self.backlog.pacing().is_mass_failure(now)
-    }
-
     /// Changes only in [`Self::flush`].
     pub(crate) fn mass_failure_until(&self) -> Option<Instant> {
         self.backlog.pacing().mass_failure_until()
@@ -169,8 +164,8 @@ impl Dissemination {
         cx.now + cx.config.gossip_interval + self.batching_delay(cx) * 3
     }
 
-    pub(crate) fn on_duplicate(&mut self, rumor: &Rumor, from: Option<NodeId>) {
-        self.backlog.queue_mut().count_duplicate(rumor, from);
+    pub(crate) fn on_duplicate(&mut self, rumor: &Rumor) {
+        self.backlog.queue_mut().count_duplicate(rumor);
     }
 
     /// Records that the local fingerprint now reflects a queued rumor.
@@ -178,13 +173,8 @@ impl Dissemination {
         self.backlog.queue_mut().cover(rumor);
     }
 
-    pub(crate) fn on_view_changed(&mut self) {
-        self.backlog.on_view_changed();
-    }
-
     /// Records that a peer showed the local fingerprint.
-    pub(crate) fn on_agreement(&mut self, peer: NodeId) {
-        self.backlog.on_agreement(peer);
+    pub(crate) fn on_agreement(&mut self) {
         self.bootstrap.on_agreement();
     }
 
@@ -194,8 +184,7 @@ impl Dissemination {
 
     // ---- sending ----
 
-    /// Sends the fresh rumors. A `lossy` network gets one more recipient, but on a slowed node only
-    /// if its own profile is among them, since that may be a refutation.
+    /// Sends the fresh rumors. A `lossy` network gets one more recipient.
     pub(crate) fn flush(&mut self, cx: &mut Context<'_>, lossy: bool) {
         cx.timers.stop(Timer::Flush);
         // The seed announces a joiner, so the joiner's own profile can wait.
@@ -203,16 +192,12 @@ impl Dissemination {
         if let Some(until) = hold.filter(|_| self.backlog.has_only_own()) {
             return cx.timers.set(Timer::Flush, until);
         }
-        let fanout = cx
-            .config
-            .fanout
-            .saturating_add((lossy && (!cx.overload.is_slowed() || self.backlog.has_own())).into());
+        let fanout = cx.config.fanout.saturating_add(lossy.into());
         let only_joins = self.backlog.has_only_joins();
         let bootstrap_peers = only_joins.then(|| self.bootstrap_peers(cx)).flatten();
-        let delay_max = self.bootstrap.batching_delay(cx.now);
         let fresh = self
             .backlog
-            .flush(cx.config, fanout, cx.roster.len(), cx.now, delay_max);
+            .flush(cx.config, fanout, cx.roster.len(), cx.now);
         if self.is_churn(cx, &fresh) {
             self.churn
                 .on_flush(cx.config, cx.overload.lateness(), cx.now);
@@ -244,15 +229,7 @@ impl Dissemination {
         fanout: usize,
         bootstrap_peers: Option<Vec<NodeId>>,
     ) -> Vec<Recipient> {
-        let rings = cx.rings();
-        let (mut successors, mut adjacent) =
-            (rings.successors().to_vec(), rings.adjacent().to_vec());
-        if self.is_mass_failure(cx.now) {
-            // Suspects are likely to be dead too.
-            adjacent.sort_by_key(|&id| !cx.roster.is_healthy(id));
-            successors.sort_by_key(|&id| !cx.roster.is_healthy(id));
-        }
-        adjacent.truncate(fanout);
+        let mut successors = cx.rings().successors().to_vec();
         successors.truncate(fanout);
         if bootstrap_peers.is_some() {
             // The seed is nobody's bootstrap peer, so it relies on its ring predecessors.
@@ -260,7 +237,7 @@ impl Dissemination {
         }
         let mut direct = bootstrap_peers.unwrap_or_default();
         direct.extend(self.temporary.current(cx.now));
-        Recipient::list(&successors, &direct, &adjacent)
+        Recipient::list(&successors, &direct)
     }
 
     /// Sends rumors in as few datagrams as possible.
@@ -319,11 +296,6 @@ impl Dissemination {
     /// The end of the bootstrap period, if the local node has joined a cluster.
     pub(crate) fn bootstrap_end(&self) -> Option<Instant> {
         self.bootstrap.until()
-    }
-
-    /// See [`Bootstrap::reply_time`].
-    pub(crate) fn reply_time(&self, now: Instant) -> Duration {
-        self.bootstrap.reply_time(now)
     }
 
     /// The bootstrap peers, during the bootstrap period.

@@ -13,8 +13,6 @@ use crate::time::Instant;
 const GROWTH: f64 = 1.5;
 /// The same for declarations, once several have come in a row.
 const FAILURES_GROWTH: f64 = 2.5;
-/// Batching delay for leave messages, as a fraction of the normal delay.
-const LEAVE_FRACTION: f64 = 0.6;
 /// Idle time that halves the delay.
 const HALF_LIFE: Duration = Duration::from_millis(100);
 /// A flush within this many delays of the previous one counts as load.
@@ -27,11 +25,8 @@ const FAILURES_IN_FLIGHT: Duration = Duration::from_secs(1);
 const FAILURES_DELAY_MIN: Duration = Duration::from_millis(20);
 /// Clusters up to this size have too few declarations for mass-failure pacing.
 const SMALL_CLUSTER_MAX: usize = 256;
-/// Number of declarations in a row that make a mass failure, and that allow one more gossip
-/// interval of delay.
+/// Number of declarations in a row that make a mass failure.
 const MASS_FAILURE: usize = 45;
-/// Maximum delay in a mass failure, in gossip intervals.
-const MASS_FAILURE_INTERVALS_MAX: usize = 3;
 /// A flush with fewer declarations is the tail of a mass failure.
 const SPARSE: usize = 5;
 /// Each such flush divides the delay by this.
@@ -75,12 +70,11 @@ impl Pacing {
         now: Instant,
         rng: &mut fastrand::Rng,
     ) -> Instant {
-        let (delay, fraction) = match rumor {
-            Rumor::Failed(_) => (&self.failures, 1.0),
-            _ if rumor.is_leave() => (&self.updates, LEAVE_FRACTION),
-            _ => (&self.updates, 1.0),
+        let delay = match rumor {
+            Rumor::Failed(_) => &self.failures,
+            _ => &self.updates,
         };
-        now + delay.at(now).max(min).mul_f64(fraction * (0.5 + rng.f64()))
+        now + delay.at(now).max(min).mul_f64(0.5 + rng.f64())
     }
 
     /// When to flush what the last flush left over.
@@ -107,13 +101,11 @@ impl Pacing {
         if members > SMALL_CLUSTER_MAX {
             self.failures_in_row += count;
         }
-        let intervals = (self.failures_in_row / MASS_FAILURE).clamp(1, MASS_FAILURE_INTERVALS_MAX);
-        let max = config.gossip_interval.mul_f64(intervals as f64);
         let growth = match self.failures_in_row {
             0..SPARSE => GROWTH,
             _ => FAILURES_GROWTH,
         };
-        self.failures.on_flush(growth, max, now);
+        self.failures.on_flush(growth, config.gossip_interval, now);
         if count < SPARSE {
             self.failures.current = (self.failures.current / SPARSE_DIVISOR).max(self.failures.min);
         }
@@ -201,20 +193,6 @@ mod tests {
     }
 
     #[test]
-    fn leaves_wait_less_than_other_updates() {
-        let pacing = Pacing::new(&Config::lan(), at(0));
-        let wait = |rumor| {
-            pacing.flush_at(
-                &rumor,
-                Duration::ZERO,
-                at(0),
-                &mut fastrand::Rng::with_seed(1),
-            )
-        };
-        assert!(wait(left()) < wait(Rumor::Alive(profile(1))));
-    }
-
-    #[test]
     fn one_leave_per_instant_is_immediate_even_without_a_batching_delay() {
         for coalesce_min in [Config::lan().coalesce_min, Duration::ZERO] {
             let config = Config {
@@ -231,15 +209,15 @@ mod tests {
     }
 
     #[test]
-    fn a_mass_failure_lengthens_the_delay_until_its_tail_in_large_clusters_only() {
+    fn many_declarations_lengthen_the_delay_and_are_a_mass_failure_in_large_clusters_only() {
         let config = Config::lan();
-        for (members, intervals) in [(256, 1), (1000, 3)] {
+        for members in [256, 1000] {
             let mut pacing = Pacing::new(&config, at(0));
             (0..60).for_each(|n| pacing.on_failures_flushed(&config, 5, members, at(n * 20)));
-            assert_eq!(pacing.failures.current, config.gossip_interval * intervals);
+            assert_eq!(pacing.failures.current, config.gossip_interval);
             assert_eq!(pacing.is_mass_failure(at(1200)), members > 256);
             pacing.on_failures_flushed(&config, 1, members, at(1200));
-            assert!(pacing.failures.current <= config.gossip_interval);
+            assert!(pacing.failures.current < config.gossip_interval);
             assert!(!pacing.is_mass_failure(at(3201)));
         }
     }

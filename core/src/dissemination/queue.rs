@@ -1,7 +1,7 @@
 //! The rumor queue: at most one rumor per member, indexed by member and by send priority.
 //!
 //! A storm queues thousands, so each operation on one rumor takes logarithmic time. Only the end of a
-//! gossip round and an agreement pass over all of them.
+//! gossip round passes over all of them.
 
 use std::collections::BTreeMap;
 
@@ -11,42 +11,14 @@ use crate::name::NodeId;
 
 /// Maximum number of gossip rounds that a rumor stays, even if it was never retransmitted.
 pub(super) const TICKS_MAX: u8 = 15;
-/// Maximum number of senders recorded for a leave: the number of adjacent members.
-const SENDERS_MAX: usize = 6;
 /// Capacity that an empty queue keeps.
 const CAPACITY_IDLE: usize = 16;
-
-/// The peers from which a rumor was received.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Senders {
-    pub(crate) first: Option<NodeId>,
-    /// Senders of duplicates. Recorded only for leaves.
-    others: Vec<NodeId>,
-}
-
-impl Senders {
-    fn new(first: Option<NodeId>) -> Self {
-        Self {
-            first,
-            others: Vec::new(),
-        }
-    }
-
-    fn add(&mut self, peer: NodeId) {
-        if self.others.len() < SENDERS_MAX && !self.contains(peer) {
-            self.others.push(peer);
-        }
-    }
-
-    pub(crate) fn contains(&self, peer: NodeId) -> bool {
-        self.first == Some(peer) || self.others.contains(&peer)
-    }
-}
 
 #[derive(Debug)]
 struct Queued {
     rumor: Rumor,
-    senders: Senders,
+    /// The peer from which it was first received.
+    from: Option<NodeId>,
     /// Lower values are sent first.
     urgency: u8,
     arrival: u64,
@@ -104,7 +76,7 @@ impl Queue {
         self.arrivals += 1;
         let queued = Queued {
             rumor,
-            senders: Senders::new(from),
+            from,
             urgency,
             arrival: self.arrivals,
             fresh: true,
@@ -138,13 +110,8 @@ impl Queue {
     }
 
     /// Counts a duplicate in place of one retransmission.
-    pub(super) fn count_duplicate(&mut self, rumor: &Rumor, from: Option<NodeId>) {
-        self.change_fact(rumor, |queued| {
-            queued.sent = queued.sent.saturating_add(1);
-            if let Some(from) = from.filter(|_| rumor.is_leave()) {
-                queued.senders.add(from);
-            }
-        });
+    pub(super) fn count_duplicate(&mut self, rumor: &Rumor) {
+        self.change_fact(rumor, |queued| queued.sent = queued.sent.saturating_add(1));
     }
 
     /// Records that the local fingerprint now reflects this rumor.
@@ -184,14 +151,14 @@ impl Queue {
         queued.is_some_and(|queued| queued.is(rumor) && queued.is_restated())
     }
 
-    /// Takes up to `max` fresh rumors by urgency and age, each with its senders and duplicate
+    /// Takes up to `max` fresh rumors by urgency and age, each with its sender and duplicate
     /// count.
-    pub(super) fn take_fresh(&mut self, max: usize) -> Vec<(Rumor, Senders, u8)> {
+    pub(super) fn take_fresh(&mut self, max: usize) -> Vec<(Rumor, Option<NodeId>, u8)> {
         let fresh = self.order.ranks.range(..Rank::FIRST_DUE).take(max);
         let fresh: Vec<_> = fresh.map(|(_, &id)| id).collect();
         let taken = fresh.into_iter().filter_map(|id| {
             let queued = self.change(id, |queued| queued.fresh = false)?;
-            Some((queued.rumor.clone(), queued.senders.clone(), queued.sent))
+            Some((queued.rumor.clone(), queued.from, queued.sent))
         });
         taken.collect()
     }
@@ -218,16 +185,18 @@ impl Queue {
 
     /// Ends a gossip round, dropping rumors that were sent often enough or are too old.
     pub(super) fn end_tick(&mut self) {
-        let retransmits_max = self.retransmits_max;
-        self.retain(|queued| {
+        let (order, retransmits_max) = (&mut self.order, self.retransmits_max);
+        self.rumors.retain(|_, queued| {
             queued.ticks = queued.ticks.saturating_add(u8::from(!queued.fresh));
-            queued.fresh || (queued.sent < retransmits_max && queued.ticks < TICKS_MAX)
+            let kept = queued.fresh || (queued.sent < retransmits_max && queued.ticks < TICKS_MAX);
+            if !kept {
+                order.leave(queued.position(retransmits_max));
+            }
+            kept
         });
-    }
-
-    /// Drops the rumors that were sent and that the fingerprint reflects.
-    pub(super) fn drop_covered(&mut self) {
-        self.retain(|queued| queued.fresh || !queued.covered);
+        if self.rumors.is_empty() {
+            self.rumors.shrink_to(CAPACITY_IDLE);
+        }
     }
 
     pub(super) fn clear(&mut self) {
@@ -249,20 +218,6 @@ impl Queue {
         self.order
             .replace(id, was, queued.position(self.retransmits_max));
         Some(queued)
-    }
-
-    fn retain(&mut self, mut keep: impl FnMut(&mut Queued) -> bool) {
-        let (order, retransmits_max) = (&mut self.order, self.retransmits_max);
-        self.rumors.retain(|_, queued| {
-            let kept = keep(queued);
-            if !kept {
-                order.leave(queued.position(retransmits_max));
-            }
-            kept
-        });
-        if self.rumors.is_empty() {
-            self.rumors.shrink_to(CAPACITY_IDLE);
-        }
     }
 }
 

@@ -37,9 +37,6 @@ pub(crate) enum Cause {
 impl TemporaryPeers {
     pub(super) fn add(&mut self, cx: &mut Context<'_>, id: NodeId, cause: Cause) {
         let allowed = match cause {
-            _ if cx.overload.is_slowed() => {
-                self.0.len() < INDIRECT_MAX && !matches!(cause, Cause::Gossip)
-            }
             Cause::Contact => self.0.len() < PEERS_MAX || self.0.contains_key(&id),
             Cause::Gossip => cx.is_sampled(INDIRECT_SAMPLE) && self.0.len() < INDIRECT_MAX,
             Cause::Join => self.0.len() < JOINERS_MAX,

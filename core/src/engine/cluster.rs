@@ -65,11 +65,8 @@ impl Engine {
         }
         let cx = &mut self.shared.at(now);
         if self.lifecycle.on_join_timer(cx) {
-            let (peers, reply_time) = (
-                self.dissemination.bootstrap_peers(cx),
-                self.dissemination.reply_time(now),
-            );
-            if let Some(source) = self.lifecycle.next_source(cx, peers.as_deref(), reply_time) {
+            let peers = self.dissemination.bootstrap_peers(cx);
+            if let Some(source) = self.lifecycle.next_source(cx, peers.as_deref()) {
                 self.sync_with(now, source);
             }
             self.lifecycle.ping_seed(&mut self.shared.at(now));
@@ -159,11 +156,7 @@ impl Engine {
     }
 
     fn catch_up(&mut self, now: Instant, grant: &Grant, changed_cluster: bool) {
-        let reply_time = self.dissemination.reply_time(now);
-        if !self
-            .lifecycle
-            .begin_catch_up(grant, changed_cluster, reply_time, now)
-        {
+        if !self.lifecycle.begin_catch_up(grant, changed_cluster, now) {
             return;
         }
         let (me, seed) = (self.shared.local.id(), grant.seed.id());

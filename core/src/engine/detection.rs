@@ -86,9 +86,8 @@ impl Engine {
                         self.dissemination.mark_covered(&rumor);
                     }
                 }
-                Decision::Duplicate { failed, from } => {
-                    self.dissemination
-                        .on_duplicate(&Rumor::Failed(failed), Some(from));
+                Decision::Duplicate(failed) => {
+                    self.dissemination.on_duplicate(&Rumor::Failed(failed));
                 }
             }
         }

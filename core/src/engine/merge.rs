@@ -57,7 +57,7 @@ impl Engine {
         let trusted = failed.by == self.shared.local.id()
             || self.member(failed.by).is_none_or(Member::is_present);
         if !(standing == held && trusted && self.merge_failure_details(now, from, &failed)) {
-            self.on_stale(&Rumor::Failed(failed), Some(from));
+            self.on_stale(&Rumor::Failed(failed));
         }
     }
 
@@ -112,7 +112,7 @@ impl Engine {
     ) -> bool {
         if self.shared.roster.is_known(rumor) {
             // The common case: a duplicate from another neighbor.
-            self.on_stale(rumor, from);
+            self.on_stale(rumor);
             return false;
         }
         let before = Before::of(&self.shared.at(now), rumor);
@@ -128,7 +128,7 @@ impl Engine {
             Transition::Left(_) => true,
             _ => false,
         };
-        let Some(covered) = self.on_transition(now, rumor, from, transition, before) else {
+        let Some(covered) = self.on_transition(now, rumor, transition, before) else {
             return false;
         };
         if gossip {
@@ -148,7 +148,6 @@ impl Engine {
         &mut self,
         now: Instant,
         rumor: &Rumor,
-        from: Option<NodeId>,
         transition: Transition,
         before: Before,
     ) -> Option<bool> {
@@ -159,7 +158,7 @@ impl Engine {
                     // It may end a voter's seat although the member has rejoined since.
                     self.recount(now, id);
                 }
-                self.on_stale(rumor, from);
+                self.on_stale(rumor);
             }
             Transition::Full => self.shared.stats.over_limit += 1,
             Transition::BelowFloor(stored) => {
@@ -212,8 +211,8 @@ impl Engine {
         None
     }
 
-    fn on_stale(&mut self, rumor: &Rumor, from: Option<NodeId>) {
-        self.dissemination.on_duplicate(rumor, from);
+    fn on_stale(&mut self, rumor: &Rumor) {
+        self.dissemination.on_duplicate(rumor);
         self.shared.stats.stale_rumors += 1;
     }
 
@@ -337,13 +336,9 @@ impl Engine {
     /// Follows a change of the fingerprint.
     pub(super) fn on_view_changed(&mut self, now: Instant, id: NodeId) {
         self.on_health_changed(now, id);
-        self.dissemination.on_view_changed();
-        let (mass_failure, lag) = (
-            self.dissemination.is_mass_failure(now),
-            self.dissemination.lag(now),
-        );
+        let lag = self.dissemination.lag(now);
         self.anti_entropy
-            .on_view_changed(&mut self.shared.at(now), mass_failure, lag);
+            .on_view_changed(&mut self.shared.at(now), lag);
         self.update_quorum(now);
     }
 

@@ -52,12 +52,7 @@ pub(super) struct CatchUp {
 }
 
 impl CatchUp {
-    pub(super) fn new(
-        grant: &Grant,
-        changed_cluster: bool,
-        reply_time: Duration,
-        now: Instant,
-    ) -> Self {
+    pub(super) fn new(grant: &Grant, changed_cluster: bool, now: Instant) -> Self {
         Self {
             seed: grant.seed.clone(),
             goal: grant.fingerprint,
@@ -74,7 +69,7 @@ impl CatchUp {
             added: 0,
             began: now,
             learned: now,
-            delay: DELAY_MIN.max(reply_time),
+            delay: DELAY_MIN,
             deadline: grant.deadline,
             changed_cluster,
         }
@@ -141,12 +136,7 @@ impl CatchUp {
     }
 
     /// Schedules the next step and returns the member to sync with now.
-    pub(super) fn next_source(
-        &mut self,
-        cx: &mut Context<'_>,
-        peers: Option<&[NodeId]>,
-        reply_time: Duration,
-    ) -> NodeId {
+    pub(super) fn next_source(&mut self, cx: &mut Context<'_>, peers: Option<&[NodeId]>) -> NodeId {
         let next = if self.is_large(cx) {
             // Only a source that did not deliver is replaced.
             if self.syncs > 0 && self.added < LARGE_SYNC {
@@ -157,7 +147,7 @@ impl CatchUp {
         } else {
             self.syncs += 1;
             let delay = self.delay.mul_f64(0.5 + cx.rng.f64());
-            self.delay = (self.delay * 2).min(DELAY_MAX.max(reply_time * 2));
+            self.delay = (self.delay * 2).min(DELAY_MAX);
             cx.now + delay
         };
         cx.timers.set(Timer::Join, next);

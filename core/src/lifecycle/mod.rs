@@ -294,17 +294,11 @@ impl Lifecycle {
         &mut self,
         grant: &Grant,
         changed_cluster: bool,
-        reply_time: Duration,
         now: Instant,
     ) -> bool {
         let begins = grant.deadline.is_some() || self.is_idle();
         if begins {
-            self.phase = Phase::CatchingUp(Box::new(CatchUp::new(
-                grant,
-                changed_cluster,
-                reply_time,
-                now,
-            )));
+            self.phase = Phase::CatchingUp(Box::new(CatchUp::new(grant, changed_cluster, now)));
         }
         begins
     }
@@ -326,12 +320,11 @@ impl Lifecycle {
         &mut self,
         cx: &mut Context<'_>,
         peers: Option<&[NodeId]>,
-        reply_time: Duration,
     ) -> Option<NodeId> {
         let Phase::CatchingUp(catch_up) = &mut self.phase else {
             return None;
         };
-        Some(catch_up.next_source(cx, peers, reply_time)).filter(|&source| source != cx.me)
+        Some(catch_up.next_source(cx, peers)).filter(|&source| source != cx.me)
     }
 
     pub(crate) fn ping_seed(&self, cx: &mut Context<'_>) {

@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use proptest::prelude::*;
 
 use super::super::queue::TICKS_MAX;
@@ -59,7 +61,7 @@ fn urgent_rumors_are_flushed_first_and_each_only_once() {
     let mut backlog = backlog();
     push(&mut backlog, alive(1));
     push(&mut backlog, left(2));
-    let flushed = backlog.flush(&Config::lan(), 4, 1000, at(1000), Duration::ZERO);
+    let flushed = backlog.flush(&Config::lan(), 4, 1000, at(1000));
     assert_eq!(
         flushed
             .iter()
@@ -68,35 +70,16 @@ fn urgent_rumors_are_flushed_first_and_each_only_once() {
         [left(2), alive(1)]
     );
     assert!(
-        !backlog.queue.has_fresh()
-            && backlog
-                .flush(&Config::lan(), 4, 1000, at(1001), Duration::ZERO)
-                .is_empty()
+        !backlog.queue.has_fresh() && backlog.flush(&Config::lan(), 4, 1000, at(1001)).is_empty()
     );
     assert!(!backlog.is_empty());
 }
 
 #[test]
-fn three_agreeing_peers_end_retransmission() {
-    let mut backlog = backlog();
-    push(&mut backlog, alive(1));
-    backlog.flush(&Config::lan(), 4, 1000, at(0), Duration::ZERO);
-    for peer in [1, 1, 1, 2] {
-        backlog.on_agreement(NodeId(peer));
-    }
-    assert!(!backlog.is_empty());
-    backlog.on_agreement(NodeId(3));
-    assert!(backlog.is_empty());
-}
-
-#[test]
-fn agreement_drops_only_what_the_fingerprint_reflects() {
+fn a_peer_that_agrees_still_gets_what_the_fingerprint_does_not_reflect() {
     let mut backlog = backlog();
     backlog.push(left(1), None, false, 100);
-    backlog.flush(&Config::lan(), 4, 1000, at(0), Duration::ZERO);
-    for peer in 1..=3 {
-        backlog.on_agreement(NodeId(peer));
-    }
+    backlog.flush(&Config::lan(), 4, 1000, at(0));
     assert_eq!(repeated(&mut backlog, true, 9), [left(1)]);
 }
 
@@ -104,7 +87,7 @@ fn agreement_drops_only_what_the_fingerprint_reflects() {
 fn a_rumor_is_retransmitted_three_times_at_most() {
     let (config, mut backlog) = (Config::lan(), backlog());
     push(&mut backlog, alive(1));
-    backlog.flush(&config, 4, 1000, at(0), Duration::ZERO);
+    backlog.flush(&config, 4, 1000, at(0));
     for _ in 0..3 {
         assert_eq!(repeated(&mut backlog, false, 9).len(), 1);
     }
@@ -116,10 +99,10 @@ fn a_rumor_is_retransmitted_three_times_at_most() {
 fn a_duplicate_saves_one_retransmission() {
     let (config, mut backlog) = (Config::lan(), backlog());
     push(&mut backlog, alive(1));
-    backlog.flush(&config, 4, 1000, at(0), Duration::ZERO);
-    backlog.queue.count_duplicate(&alive(1), None);
+    backlog.flush(&config, 4, 1000, at(0));
+    backlog.queue.count_duplicate(&alive(1));
     let later = Rumor::Alive(profile("n1@10.0.0.1", life(1, 2)));
-    backlog.queue.count_duplicate(&later, None);
+    backlog.queue.count_duplicate(&later);
     let repeated: Vec<_> = (0..3)
         .map(|_| repeated(&mut backlog, false, 9).len())
         .collect();
@@ -130,7 +113,7 @@ fn a_duplicate_saves_one_retransmission() {
 fn a_rumor_that_no_peer_needs_expires() {
     let (config, mut backlog) = (Config::lan(), backlog());
     push(&mut backlog, alive(1));
-    backlog.flush(&config, 4, 1000, at(0), Duration::ZERO);
+    backlog.flush(&config, 4, 1000, at(0));
     for _ in 0..TICKS_MAX {
         assert!(repeated(&mut backlog, true, 9).is_empty());
         backlog.queue.end_tick();
@@ -139,33 +122,19 @@ fn a_rumor_that_no_peer_needs_expires() {
 }
 
 #[test]
-fn a_leave_goes_to_adjacent_members_and_records_its_senders() {
-    let mut backlog = backlog();
-    let peers: Vec<_> = (11..=15).map(NodeId).collect();
-    backlog.push(left(1), Some(peers[0]), true, 100);
-    for &peer in &peers[..4] {
-        backlog.queue.count_duplicate(&left(1), Some(peer));
-    }
-    let fresh = backlog.flush(&Config::lan(), 4, 100, at(9), Duration::ZERO);
-    assert_eq!(fresh[0].reach, Reach::Adjacent);
-    let told = |&peer: &NodeId| fresh[0].senders.contains(peer);
-    assert!(peers[..4].iter().all(told) && !told(&peers[4]));
-}
-
-#[test]
 fn duplicates_reduce_the_fanout_in_a_mass_failure() {
     let mut backlog = backlog();
     for n in 0..20 {
         (0..5).for_each(|k| push(&mut backlog, failed(5 * n + k)));
         let duplicates = (n % 4) as usize;
-        (0..duplicates).for_each(|_| backlog.queue.count_duplicate(&failed(5 * n), None));
-        let fresh = backlog.flush(&Config::lan(), 4, 1000, at(n * 20), Duration::ZERO);
+        (0..duplicates).for_each(|_| backlog.queue.count_duplicate(&failed(5 * n)));
+        let fresh = backlog.flush(&Config::lan(), 4, 1000, at(n * 20));
         let reach = if n < 8 { 4 } else { [3, 2, 2, 2][duplicates] };
-        assert_eq!(fresh[0].reach, Reach::Successors(reach), "{n}");
+        assert_eq!(fresh[0].fanout, reach, "{n}");
     }
     push(&mut backlog, failed(999));
-    let fresh = backlog.flush(&Config::lan(), 4, 1000, at(9000), Duration::ZERO);
-    assert_eq!(fresh[0].reach, Reach::Successors(4), "a new row began");
+    let fresh = backlog.flush(&Config::lan(), 4, 1000, at(9000));
+    assert_eq!(fresh[0].fanout, 4, "a new row began");
 }
 
 #[test]
@@ -216,7 +185,7 @@ fn a_full_queue_drops_the_least_urgent() {
     let waiting = backlog.queue.take_fresh(2);
     assert_eq!((&waiting[0].0, &waiting[1].0), (&left(9), &alive(0)));
     assert!(backlog.push(alive(7), None, true, 4));
-    let waiting = backlog.flush(&Config::lan(), 4, 1000, at(0), Duration::ZERO);
+    let waiting = backlog.flush(&Config::lan(), 4, 1000, at(0));
     let waiting: Vec<_> = waiting.into_iter().map(|fresh| fresh.rumor).collect();
     assert_eq!(
         waiting,
@@ -231,14 +200,13 @@ fn a_full_queue_drops_finished_rumors_first() {
     for n in 0..4 {
         backlog.push(alive(n), None, true, 4);
     }
-    backlog.flush(&Config::lan(), 4, 1000, at(0), Duration::ZERO);
+    backlog.flush(&Config::lan(), 4, 1000, at(0));
     for n in 0..4 {
-        (0..Config::lan().retransmits_max)
-            .for_each(|_| backlog.queue.count_duplicate(&alive(n), None));
+        (0..Config::lan().retransmits_max).for_each(|_| backlog.queue.count_duplicate(&alive(n)));
     }
     assert!(backlog.push(left(9), None, true, 4));
     assert!(backlog.push(alive(7), None, true, 4));
-    let waiting = backlog.flush(&Config::lan(), 4, 1000, at(0), Duration::ZERO);
+    let waiting = backlog.flush(&Config::lan(), 4, 1000, at(0));
     let waiting: Vec<_> = waiting.into_iter().map(|fresh| fresh.rumor).collect();
     assert_eq!(waiting, [left(9), alive(7)]);
 }
@@ -248,7 +216,6 @@ fn a_full_queue_drops_finished_rumors_first() {
 struct Naive {
     /// In the order of arrival.
     queue: Vec<Entry>,
-    agreeing: Vec<NodeId>,
 }
 
 struct Entry {
@@ -321,16 +288,6 @@ impl Naive {
             |held: &Entry| held.fresh || (held.sent < retransmits_max && held.ticks < TICKS_MAX);
         self.queue.retain(stays);
     }
-
-    fn on_agreement(&mut self, peer: NodeId) {
-        if self.queue.is_empty() || self.agreeing.contains(&peer) {
-            return;
-        }
-        self.agreeing.push(peer);
-        if self.agreeing.len() >= AGREEING_MIN {
-            self.queue.retain(|held| held.fresh || !held.covered);
-        }
-    }
 }
 
 /// What can happen to the queue.
@@ -342,8 +299,6 @@ enum Step {
     Flush(usize),
     Repeat(bool, usize),
     EndTick,
-    Agrees(u64),
-    Changed,
 }
 
 /// Rumors of every urgency about few members, each with few versions.
@@ -375,8 +330,6 @@ fn any_step() -> impl Strategy<Value = Step> {
         2 => (0..6_usize).prop_map(Step::Flush),
         3 => (any::<bool>(), 0..6_usize).prop_map(|(agrees, max)| Step::Repeat(agrees, max)),
         1 => Just(Step::EndTick),
-        1 => (1..5_u64).prop_map(Step::Agrees),
-        1 => Just(Step::Changed),
     ]
 }
 
@@ -389,7 +342,7 @@ fn compare(step: Step, backlog: &mut Backlog, naive: &mut Naive) {
             assert_eq!(dropped, naive.push(rumor, covered, RUMORS_MAX));
         }
         Step::Duplicate(rumor) => {
-            backlog.queue.count_duplicate(&rumor, None);
+            backlog.queue.count_duplicate(&rumor);
             if let Some(held) = naive.same(&rumor) {
                 held.sent += 1;
             }
@@ -411,14 +364,6 @@ fn compare(step: Step, backlog: &mut Backlog, naive: &mut Naive) {
         Step::EndTick => {
             backlog.queue.end_tick();
             naive.end_tick();
-        }
-        Step::Agrees(peer) => {
-            backlog.on_agreement(NodeId(peer));
-            naive.on_agreement(NodeId(peer));
-        }
-        Step::Changed => {
-            backlog.on_view_changed();
-            naive.agreeing.clear();
         }
     }
 }
