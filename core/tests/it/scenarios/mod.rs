@@ -25,6 +25,7 @@ mod refusing;
 mod regions;
 mod removing;
 mod restarting;
+mod rules;
 mod splitting;
 mod tags;
 mod telling;

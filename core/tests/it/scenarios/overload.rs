@@ -8,7 +8,7 @@ use convoke_core::{Class, Config, Instant, Packet};
 
 use super::{World, count_anew, group, ms, s, settled, sum};
 
-fn setup(scenario: Scenario, nodes: usize, params: Params) -> Setup {
+pub(super) fn setup(scenario: Scenario, nodes: usize, params: Params) -> Setup {
     Setup {
         scenario,
         protocol: Contender::Convoke,
@@ -96,7 +96,7 @@ fn the_slowdown_ends_on_a_node_that_starts_no_probes() {
 }
 
 /// Delays every packet by this many milliseconds from now on.
-fn delay(world: &mut World, millis: u64) {
+pub(super) fn delay(world: &mut World, millis: u64) {
     world.network.delay = sim::Delay::Uniform(ms(millis), ms(millis));
 }
 

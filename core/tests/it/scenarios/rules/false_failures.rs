@@ -1,0 +1,168 @@
+//! Rules that keep healthy members from being suspected or marked failed.
+
+use super::super::group;
+use super::*;
+
+#[test]
+fn an_isolated_node_suspects_nobody() {
+    for seed in 0..6 {
+        let mut world = cluster(seed, 12);
+        isolate(&mut world, 0..1);
+        world.run_for(s(20));
+        let events = world.nodes[0].events.iter();
+        let suspected = events.filter(|(_, event)| matches!(event, Event::MemberSuspected(_)));
+        assert_eq!(suspected.count(), 0, "seed {seed}");
+    }
+}
+
+/// Node 1 is suspected and reconnects after `overlap`. Node 0 is then isolated for 15 s.
+fn isolated_with_a_suspect(seed: u64, overlap: Duration) -> World {
+    let mut world = cluster(seed, 6);
+    isolate(&mut world, 1..2);
+    await_suspicion(&mut world, 1);
+    world.run_for(overlap);
+    isolate(&mut world, 0..1);
+    world.run_for(s(15));
+    world
+}
+
+#[test]
+fn an_isolated_node_does_not_fail_an_earlier_suspect() {
+    for seed in 0..20 {
+        let world = isolated_with_a_suspect(seed, ms(700));
+        assert_eq!(failures(&world, |_, about| about != 0), 0.0, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_node_that_reconnects_gives_its_suspect_time_to_refute() {
+    for seed in 0..300 {
+        let mut world = isolated_with_a_suspect(seed, ms(100));
+        world.network.mend();
+        pause_for(&mut world, [1], ms(400));
+        world.run_for(s(3));
+        assert_eq!(failures(&world, |_, about| about != 0), 0.0, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_node_whose_packets_were_lost_fails_nobody_afterwards() {
+    for seed in 0..120 {
+        let mut world = cluster(seed, 16);
+        world.network.cut_into_one_way(&[group(1, 16), vec![0]]);
+        world.run_for(random_ms(seed, 5000..14_000));
+        world.network.mend();
+        world.run_for(s(20));
+        assert_eq!(failures(&world, |_, about| about != 0), 0.0, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_pause_of_all_hosts_does_not_count_against_a_suspect() {
+    for seed in 0..20 {
+        let mut world = cluster(seed, 3);
+        isolate(&mut world, 1..2);
+        await_suspicion(&mut world, 1);
+        world.run_for(s(1));
+        world.network.mend();
+        pause_for(&mut world, 0..3, s(15));
+        world.run_for(s(10));
+        assert_eq!(failures(&world, |_, _| true), 0.0, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_suspect_that_missed_its_notification_refutes_in_time() {
+    let [failed] = mean(200, |seed| {
+        let mut world = cluster(seed, 3);
+        isolate(&mut world, 0..1);
+        await_suspicion(&mut world, 0);
+        world.run_for(s(2));
+        world.network.mend();
+        world.run_for(s(10));
+        [failures(&world, |_, _| true)]
+    });
+    assert_below("failure events", failed, 0.1);
+}
+
+#[test]
+fn a_few_disconnected_nodes_do_not_fail_the_rest_within_twenty_seconds() {
+    for side in [2, 3] {
+        let [failed] = mean(6, |seed| {
+            let mut world = cluster(seed, 32);
+            isolate(&mut world, 0..side);
+            world.run_for(s(20));
+            [failures(&world, |by, _| by < side)]
+        });
+        assert_below("failure events on the small side", failed, 20.0);
+    }
+}
+
+/// Pauses each of these members for long enough to be suspected, then the last for `time`.
+fn failures_after_pauses(seed: u64, earlier: &[usize], last: usize, time: Duration) -> f64 {
+    let mut world = cluster(seed, 5);
+    for &node in earlier {
+        pause_for(&mut world, [node], ms(2800));
+        world.run_for(s(3));
+    }
+    pause_for(&mut world, [last], time);
+    world.run_for(s(3));
+    failures(&world, |_, _| true)
+}
+
+#[test]
+fn a_member_that_just_refuted_may_pause_for_longer() {
+    for seed in 0..10 {
+        let failed = failures_after_pauses(seed, &[0], 0, ms(5500));
+        assert_eq!(failed, 0.0, "seed {seed}");
+    }
+}
+
+#[test]
+fn after_several_members_refuted_any_may_pause_for_longer() {
+    for seed in 0..10 {
+        let failed = failures_after_pauses(seed, &[0, 1, 2, 3], 4, s(8));
+        assert_eq!(failed, 0.0, "seed {seed}");
+    }
+}
+
+#[test]
+fn the_member_list_of_a_side_with_inbound_loss_fails_nobody() {
+    for seed in 0..2 {
+        let mut world = cluster(seed, 32);
+        world.network.cut_into_one_way(&[group(0, 3), group(3, 32)]);
+        world.run_for(s(40));
+        world.network.mend();
+        world.run_for(s(5));
+        let failed = failures(&world, |by, about| by >= 3 && about >= 3);
+        assert_eq!(failed, 0.0, "seed {seed}");
+    }
+}
+
+#[test]
+fn the_declarations_of_a_side_with_inbound_loss_fail_nobody() {
+    for seed in 0..12 {
+        let mut world = cluster(seed, 128);
+        world
+            .network
+            .cut_into_one_way(&[group(0, 24), group(24, 128)]);
+        world.run_for(ms(7500));
+        let failed = failures(&world, |by, about| (by < 24) == (about < 24));
+        assert_eq!(failed, 0.0, "seed {seed}");
+    }
+}
+
+/// Declarations with a closed port have no grace period.
+#[test]
+fn halves_behind_a_rejecting_firewall_rarely_fail_their_own_members() {
+    let [share] = mean(100, |seed| {
+        let mut world = cluster_on(seed, 16, |world| world.network.cuts_reject = true);
+        isolate(&mut world, 0..8);
+        world.run_for(random_ms(seed, 700..1500));
+        world.network.mend();
+        world.run_for(s(3));
+        let failed = failures(&world, |by, about| (by < 8) == (about < 8));
+        [f64::from(failed > 0.0)]
+    });
+    assert_below("share of runs with a false failure", share, 0.18);
+}
