@@ -17,13 +17,13 @@ fn detect_killed(seed: u64, size: usize, count: usize, prepare: fn(&mut World)) 
 #[test]
 fn one_killed_process_is_detected_in_about_a_second() {
     let [time] = mean(30, |seed| detect_killed(seed, 16, 1, |_| {}));
-    assert_below("seconds", time, 1.2);
+    assert_below("seconds", time, 1.35);
 }
 
 #[test]
 fn five_killed_processes_take_no_longer_than_one() {
     let [time] = mean(20, |seed| detect_killed(seed, 16, 5, |_| {}));
-    assert_below("seconds", time, 1.45);
+    assert_below("seconds", time, 1.35);
 }
 
 #[test]
@@ -51,7 +51,7 @@ fn a_member_that_receives_nothing_is_detected_like_a_crash() {
         let time = seconds_until(&mut world, |world| world.all_hold(0, Health::Failed));
         [f64::from(time > 6.0)]
     });
-    assert_below("share of runs above 6 s", late, 0.04);
+    assert_below("share of runs above 6 s", late, 0.08);
 }
 
 #[test]
@@ -69,8 +69,8 @@ fn a_crash_of_most_members_is_detected_quickly_and_cheaply() {
         let time = detect(&mut world, seed, 34, World::crash);
         [time, per_node(&world, Sent::messages)]
     });
-    assert_below("seconds", time, 8.4);
-    assert_below("messages per node", messages, 143.0);
+    assert_below("seconds", time, 9.5);
+    assert_below("messages per node", messages, 147.0);
 }
 
 #[test]

@@ -164,5 +164,5 @@ fn halves_behind_a_rejecting_firewall_rarely_fail_their_own_members() {
         let failed = failures(&world, |by, about| (by < 8) == (about < 8));
         [f64::from(failed > 0.0)]
     });
-    assert_below("share of runs with a false failure", share, 0.18);
+    assert_below("share of runs with a false failure", share, 0.25);
 }

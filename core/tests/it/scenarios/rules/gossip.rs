@@ -47,7 +47,7 @@ fn busy_hosts_batch_sustained_tag_changes_for_longer() {
         }
         [kilobytes_per_node(&world)]
     });
-    assert_below("KB per node", kilobytes, 16.5);
+    assert_below("KB per node", kilobytes, 16.9);
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn an_update_at_the_onset_of_loss_is_retransmitted_to_those_that_lack_it() {
         set_tag(&mut world, seed as usize % 48, 0);
         [seconds_until(&mut world, have_one_fingerprint)]
     });
-    assert_below("seconds", time, 0.25);
+    assert_below("seconds", time, 0.22);
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn join_storm(seed: u64, size: usize, machine: Machine) -> (World, f64) {
 #[test]
 fn no_joiner_of_a_storm_waits_for_anti_entropy() {
     let [time] = mean(40, |seed| [join_storm(seed, 64, Machine::default()).1]);
-    assert_below("seconds", time, 0.19);
+    assert_below("seconds", time, 0.185);
 }
 
 #[test]

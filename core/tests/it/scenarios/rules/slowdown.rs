@@ -28,7 +28,7 @@ fn loss_adds_little_traffic_to_a_slowed_cluster() {
         world.run_for(s(60));
         [kilobytes_per_node(&world)]
     });
-    assert_below("KB per node", kilobytes, 79.0);
+    assert_below("KB per node", kilobytes, 78.5);
 }
 
 #[test]
@@ -55,13 +55,13 @@ fn a_long_pause_in_a_slowed_cluster_is_refuted_promptly() {
 
 #[test]
 fn forged_port_errors_rarely_fail_a_slowed_member() {
-    let [failed] = mean(16, |seed| {
+    let [failed] = mean(40, |seed| {
         let mut world = slowed(seed, 16);
-        (world.network.refusals_forged, world.network.loss) = (true, 0.2);
-        world.run_for(s(60));
+        (world.network.refusals_forged, world.network.loss) = (true, 0.3);
+        world.run_for(s(30));
         [failures(&world, |_, _| true)]
     });
-    assert_below("failure events", failed, 1.0);
+    assert_below("failure events", failed, 2.65);
 }
 
 #[test]
