@@ -64,8 +64,8 @@ pub enum What {
     },
     /// The member answered this node's confirmation probe, or the probe after a crash hint.
     Answered,
-    /// The member answered a probe after its timeout, which cleared the suspicion. Only
-    /// releases 0.1.0 and 0.1.1 record this.
+    /// The member answered a probe after its timeout, which cleared the suspicion. Since
+    /// release 0.1.2, only an overloaded node does this.
     AnsweredLate,
     /// The member refuted a suspicion. [`Finding::incarnation`] is its new incarnation.
     Refuted,

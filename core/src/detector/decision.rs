@@ -9,6 +9,8 @@ use crate::name::NodeId;
 pub(crate) enum Decision {
     /// Mark the member as suspected, then call [`Detector::on_marked`](super::Detector::on_marked).
     Suspect(Report),
+    /// Clear the member's suspect flag, then call [`Detector::start_queued`](super::Detector::start_queued).
+    Clear(NodeId),
     /// Merge and gossip a local declaration, then call [`Detector::start_queued`](super::Detector::start_queued).
     Fail(Failed),
     /// Merge and gossip a declaration.

@@ -55,7 +55,7 @@ use declarations::{Declarations, Received, Released};
 use hints::Hints;
 use investigations::Investigations;
 use observations::Observations;
-use probe::Prober;
+use probe::{Acked, Prober};
 pub(crate) use report::Report;
 use report::Source;
 use suspects::Suspects;
@@ -290,17 +290,22 @@ impl Detector {
         let direct = request.to == from;
         self.hints.on_ack(cx, request);
         match request.purpose {
-            Purpose::Probe => {
-                let in_time = self
-                    .prober
-                    .on_ack(cx, &mut self.seen, from, request.to, ack);
-                if in_time && direct {
+            Purpose::Probe => match self
+                .prober
+                .on_ack(cx, &mut self.seen, from, request.to, ack)
+            {
+                Acked::InTime if direct => {
                     let held = self.declarations.on_sender_acked(cx, from).into_iter();
                     return held
                         .map(|failed| Decision::Forward { failed, from })
                         .collect();
                 }
-            }
+                // Under overload a refutation is slow. Otherwise it is awaited, to count as a flap.
+                Acked::Late if cx.overload.is_slowed() && self.suspects().get(from).is_some() => {
+                    return vec![self.withdraw(cx, from)];
+                }
+                _ => {}
+            },
             Purpose::Relay { requester, seq } if direct => {
                 relay::forward_ack(cx, ack.seq, requester, seq);
             }
@@ -382,6 +387,15 @@ impl Detector {
             self.prober
                 .on_reported(cx, &mut self.seen, suspects, report.id);
         }
+    }
+
+    /// Drops the suspicion of a member that answered late.
+    fn withdraw(&mut self, cx: &mut Context<'_>, id: NodeId) -> Decision {
+        if let Some(life) = cx.roster.present_life(id) {
+            cx.record(id, life, What::AnsweredLate);
+        }
+        self.investigations.close(cx, &mut self.seen, id);
+        Decision::Clear(id)
     }
 
     // ---- declarations by others ----

@@ -71,6 +71,15 @@ enum Stage {
     },
 }
 
+/// What an ack did to a probe.
+pub(super) enum Acked {
+    /// It ended the probe successfully.
+    InTime,
+    /// It came from the target after the probe had failed.
+    Late,
+    Ignored,
+}
+
 impl Prober {
     pub(super) fn new(rng: &mut fastrand::Rng) -> Self {
         Self {
@@ -414,8 +423,7 @@ impl Prober {
 
     // ---- replies ----
 
-    /// Handles an ack for a probe of `target`, sent by the target or by a relay. Returns whether it
-    /// arrived before the probe ended.
+    /// Handles an ack for a probe of `target`, sent by the target or by a relay.
     pub(super) fn on_ack(
         &mut self,
         cx: &mut Context<'_>,
@@ -423,7 +431,7 @@ impl Prober {
         from: NodeId,
         target: NodeId,
         ack: &Ack,
-    ) -> bool {
+    ) -> Acked {
         let direct = from == target;
         match direct {
             true => self.targets.accept(cx, from, ack.turn),
@@ -432,12 +440,12 @@ impl Prober {
         let probe = self.probes.get(&ack.seq);
         let relayed = probe.is_some_and(|probe| matches!(probe.stage, Stage::Indirect { .. }));
         if !direct && !relayed {
-            return false;
+            return Acked::Ignored;
         }
         cx.requests.close(ack.seq);
         let Some(probe) = self.finish(cx, seen, ack.seq, true) else {
             seen.on_outcome(cx, target, true);
-            return false;
+            return Acked::Late;
         };
         seen.ports.forget(target);
         seen.awareness.improve();
@@ -449,7 +457,7 @@ impl Prober {
             seen.paths.on_measured(target, round_trip);
             seen.paths.sample_loss(false);
         }
-        true
+        Acked::InTime
     }
 
     /// Returns whether the nack belongs to a probe in progress.

@@ -7,7 +7,7 @@ use crate::detector::Decision;
 use crate::member::{Life, Profile};
 use crate::message::{Contact, Failed, Message, Messages, Ping, Rumor, Suspect};
 use crate::name::NodeId;
-use crate::output::{Class, Event};
+use crate::output::{Class, Event, MemberEvent};
 use crate::partition::is_deaf;
 use crate::services::is_current_release;
 use crate::time::Instant;
@@ -61,14 +61,15 @@ impl Engine {
                         .set_suspected(now, report.suspect(), true);
                     if newly {
                         self.shared.stats.suspicions += 1;
-                        self.on_health_changed(now, report.suspect());
-                        let cx = &mut self.shared.at(now);
-                        if let Some(member) = cx.member_event(report.suspect()) {
-                            cx.emit(Event::MemberSuspected(member));
-                        }
+                        self.on_suspect_flag_changed(now, report.suspect(), Event::MemberSuspected);
                     }
                     self.detector
                         .on_marked(&mut self.shared.at(now), &report, newly);
+                }
+                Decision::Clear(id) => {
+                    self.shared.roster.set_suspected(now, id, false);
+                    self.on_suspect_flag_changed(now, id, Event::MemberRefuted);
+                    self.detector.start_queued(&mut self.shared.at(now));
                 }
                 Decision::Fail(failed) => {
                     self.merge(now, &Rumor::Failed(failed), None, true);
@@ -90,6 +91,19 @@ impl Engine {
                     self.dissemination.on_duplicate(&Rumor::Failed(failed));
                 }
             }
+        }
+    }
+
+    fn on_suspect_flag_changed(
+        &mut self,
+        now: Instant,
+        id: NodeId,
+        event: fn(MemberEvent) -> Event,
+    ) {
+        self.on_health_changed(now, id);
+        let cx = &mut self.shared.at(now);
+        if let Some(member) = cx.member_event(id) {
+            cx.emit(event(member));
         }
     }
 
