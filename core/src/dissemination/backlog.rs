@@ -1,7 +1,7 @@
 //! The rumors that still have to be sent, and when to stop sending them.
 //!
 //! The retransmit count does not grow with log N. Every packet carries a fingerprint, so a node sees
-//! which peers have its member list, and skips them. Anti-entropy repairs what is missed.
+//! which peers have its member list, and stops once a few do. Anti-entropy repairs what is missed.
 
 #[cfg(test)]
 mod tests;
@@ -14,6 +14,8 @@ use crate::message::Rumor;
 use crate::name::NodeId;
 use crate::time::Instant;
 
+/// Number of distinct peers with the local fingerprint that ends retransmission.
+const AGREEING_MIN: usize = 3;
 /// Maximum rumors per flush: about twenty datagrams per recipient. The rest go with the next one.
 const FLUSH_RUMORS_MAX: usize = 256;
 /// The reduced fanout of routine updates, and the least for declarations in a mass failure. With one
@@ -30,6 +32,8 @@ pub(super) struct Backlog {
     me: NodeId,
     queue: Queue,
     pacing: Pacing,
+    /// The peers that showed the current local fingerprint.
+    agreeing: Vec<NodeId>,
 }
 
 /// A rumor to send for the first time.
@@ -48,6 +52,7 @@ impl Backlog {
             me,
             queue: Queue::new(config.retransmits_max),
             pacing: Pacing::new(config, now),
+            agreeing: Vec::new(),
         }
     }
 
@@ -133,9 +138,25 @@ impl Backlog {
         fresh.collect()
     }
 
+    pub(super) fn on_view_changed(&mut self) {
+        self.agreeing.clear();
+    }
+
+    /// Records a peer with the local fingerprint. Once enough have it, the rumors it reflects go.
+    pub(super) fn on_agreement(&mut self, peer: NodeId) {
+        if self.is_empty() || self.agreeing.contains(&peer) {
+            return;
+        }
+        self.agreeing.push(peer);
+        if self.agreeing.len() >= AGREEING_MIN {
+            self.queue.drop_covered();
+        }
+    }
+
     /// Drops all rumors. The batching delays remain.
     pub(super) fn clear(&mut self) {
         self.queue.clear();
+        self.agreeing.clear();
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A fresh rumor waits a few milliseconds for others, then goes to the first ring successors, which
 //! do the same. On a healthy network, joins, leaves and tags go to two successors only. Periodic
-//! gossip rounds retransmit to random neighbors that do not show the local fingerprint.
+//! gossip rounds retransmit to random neighbors until enough of them show the local fingerprint.
 //!
 //! Invariants:
 //!
@@ -173,8 +173,13 @@ impl Dissemination {
         self.backlog.queue_mut().cover(rumor);
     }
 
+    pub(crate) fn on_view_changed(&mut self) {
+        self.backlog.on_view_changed();
+    }
+
     /// Records that a peer showed the local fingerprint.
-    pub(crate) fn on_agreement(&mut self) {
+    pub(crate) fn on_agreement(&mut self, peer: NodeId) {
+        self.backlog.on_agreement(peer);
         self.bootstrap.on_agreement();
     }
 

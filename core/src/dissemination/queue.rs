@@ -1,7 +1,7 @@
 //! The rumor queue: at most one rumor per member, indexed by member and by send priority.
 //!
 //! A storm queues thousands, so each operation on one rumor takes logarithmic time. Only the end of a
-//! gossip round passes over all of them.
+//! gossip round and an agreement pass over all of them.
 
 use std::collections::BTreeMap;
 
@@ -185,18 +185,16 @@ impl Queue {
 
     /// Ends a gossip round, dropping rumors that were sent often enough or are too old.
     pub(super) fn end_tick(&mut self) {
-        let (order, retransmits_max) = (&mut self.order, self.retransmits_max);
-        self.rumors.retain(|_, queued| {
+        let retransmits_max = self.retransmits_max;
+        self.retain(|queued| {
             queued.ticks = queued.ticks.saturating_add(u8::from(!queued.fresh));
-            let kept = queued.fresh || (queued.sent < retransmits_max && queued.ticks < TICKS_MAX);
-            if !kept {
-                order.leave(queued.position(retransmits_max));
-            }
-            kept
+            queued.fresh || (queued.sent < retransmits_max && queued.ticks < TICKS_MAX)
         });
-        if self.rumors.is_empty() {
-            self.rumors.shrink_to(CAPACITY_IDLE);
-        }
+    }
+
+    /// Drops the rumors that were sent and that the fingerprint reflects.
+    pub(super) fn drop_covered(&mut self) {
+        self.retain(|queued| queued.fresh || !queued.covered);
     }
 
     pub(super) fn clear(&mut self) {
@@ -218,6 +216,20 @@ impl Queue {
         self.order
             .replace(id, was, queued.position(self.retransmits_max));
         Some(queued)
+    }
+
+    fn retain(&mut self, mut keep: impl FnMut(&mut Queued) -> bool) {
+        let (order, retransmits_max) = (&mut self.order, self.retransmits_max);
+        self.rumors.retain(|_, queued| {
+            let kept = keep(queued);
+            if !kept {
+                order.leave(queued.position(retransmits_max));
+            }
+            kept
+        });
+        if self.rumors.is_empty() {
+            self.rumors.shrink_to(CAPACITY_IDLE);
+        }
     }
 }
 

@@ -282,7 +282,7 @@ impl Engine {
         self.anti_entropy
             .on_fingerprint(cx, peer, theirs, self.dissemination.lag(now));
         if theirs == cx.roster.fingerprint() {
-            self.dissemination.on_agreement();
+            self.dissemination.on_agreement(peer);
             self.lifecycle.on_agreement(cx, peer);
         }
     }

@@ -336,6 +336,7 @@ impl Engine {
     /// Follows a change of the fingerprint.
     pub(super) fn on_view_changed(&mut self, now: Instant, id: NodeId) {
         self.on_health_changed(now, id);
+        self.dissemination.on_view_changed();
         let lag = self.dissemination.lag(now);
         self.anti_entropy
             .on_view_changed(&mut self.shared.at(now), lag);

@@ -214,7 +214,7 @@ mod tests {
             (RECORDS_MAX, 100, Some(at(100))),
         ] {
             let mut node = Fixture::new(2);
-            let mut catch_up = CatchUp::new(&grant, false, Duration::ZERO, at(0));
+            let mut catch_up = CatchUp::new(&grant, false, at(0));
             node.now = at(now);
             (0..added).for_each(|_| catch_up.on_member_added(&mut node.cx()));
             assert_eq!(node.shared.timers.next(), next, "{added} members");

@@ -76,10 +76,26 @@ fn urgent_rumors_are_flushed_first_and_each_only_once() {
 }
 
 #[test]
-fn a_peer_that_agrees_still_gets_what_the_fingerprint_does_not_reflect() {
+fn three_agreeing_peers_end_retransmission() {
+    let mut backlog = backlog();
+    push(&mut backlog, alive(1));
+    backlog.flush(&Config::lan(), 4, 1000, at(0));
+    for peer in [1, 1, 1, 2] {
+        backlog.on_agreement(NodeId(peer));
+    }
+    assert!(!backlog.is_empty());
+    backlog.on_agreement(NodeId(3));
+    assert!(backlog.is_empty());
+}
+
+#[test]
+fn agreement_drops_only_what_the_fingerprint_reflects() {
     let mut backlog = backlog();
     backlog.push(left(1), None, false, 100);
     backlog.flush(&Config::lan(), 4, 1000, at(0));
+    for peer in 1..=3 {
+        backlog.on_agreement(NodeId(peer));
+    }
     assert_eq!(repeated(&mut backlog, true, 9), [left(1)]);
 }
 
@@ -216,6 +232,7 @@ fn a_full_queue_drops_finished_rumors_first() {
 struct Naive {
     /// In the order of arrival.
     queue: Vec<Entry>,
+    agreeing: Vec<NodeId>,
 }
 
 struct Entry {
@@ -288,6 +305,16 @@ impl Naive {
             |held: &Entry| held.fresh || (held.sent < retransmits_max && held.ticks < TICKS_MAX);
         self.queue.retain(stays);
     }
+
+    fn on_agreement(&mut self, peer: NodeId) {
+        if self.queue.is_empty() || self.agreeing.contains(&peer) {
+            return;
+        }
+        self.agreeing.push(peer);
+        if self.agreeing.len() >= AGREEING_MIN {
+            self.queue.retain(|held| held.fresh || !held.covered);
+        }
+    }
 }
 
 /// What can happen to the queue.
@@ -299,6 +326,8 @@ enum Step {
     Flush(usize),
     Repeat(bool, usize),
     EndTick,
+    Agrees(u64),
+    Changed,
 }
 
 /// Rumors of every urgency about few members, each with few versions.
@@ -330,6 +359,8 @@ fn any_step() -> impl Strategy<Value = Step> {
         2 => (0..6_usize).prop_map(Step::Flush),
         3 => (any::<bool>(), 0..6_usize).prop_map(|(agrees, max)| Step::Repeat(agrees, max)),
         1 => Just(Step::EndTick),
+        1 => (1..5_u64).prop_map(Step::Agrees),
+        1 => Just(Step::Changed),
     ]
 }
 
@@ -364,6 +395,14 @@ fn compare(step: Step, backlog: &mut Backlog, naive: &mut Naive) {
         Step::EndTick => {
             backlog.queue.end_tick();
             naive.end_tick();
+        }
+        Step::Agrees(peer) => {
+            backlog.on_agreement(NodeId(peer));
+            naive.on_agreement(NodeId(peer));
+        }
+        Step::Changed => {
+            backlog.on_view_changed();
+            naive.agreeing.clear();
         }
     }
 }
