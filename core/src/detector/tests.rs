@@ -18,10 +18,10 @@ fn probe(node: &mut Fixture, detector: &mut Detector) -> SeqNo {
     let Detector {
         prober,
         seen,
-        suspects,
+        investigations,
         ..
     } = detector;
-    prober.probe_now(&mut node.cx(), seen, suspects, [id(1)]);
+    prober.probe_now(&mut node.cx(), seen, investigations.suspects(), [id(1)]);
     match &node.take().sent[..] {
         [(_, Message::Ping(ping))] => ping.seq,
         other => panic!("{other:?}"),
@@ -34,14 +34,13 @@ fn time_out(node: &mut Fixture, detector: &mut Detector, seq: SeqNo) -> Option<D
 }
 
 /// Makes member 1 a suspect by a failed probe.
-fn suspect(node: &mut Fixture, detector: &mut Detector) -> SeqNo {
+fn suspect(node: &mut Fixture, detector: &mut Detector) {
     let seq = probe(node, detector);
     let Some(Decision::Suspect(report)) = time_out(node, detector, seq) else {
         panic!("a failed probe leads to a report");
     };
     node.shared.roster.set_suspected(node.now, id(1), true);
     detector.on_marked(&mut node.cx(), &report, true);
-    seq
 }
 
 fn ack(node: &mut Fixture, detector: &mut Detector, seq: SeqNo) -> Vec<Decision> {
@@ -74,15 +73,6 @@ fn a_silent_member_is_probed_indirectly_then_suspected_then_declared_failed() {
 }
 
 #[test]
-fn a_late_ack_clears_the_suspicion() {
-    let (mut node, mut detector) = detector(3);
-    let seq = suspect(&mut node, &mut detector);
-    let decisions = ack(&mut node, &mut detector, seq);
-    assert!(matches!(decisions[..], [Decision::Clear(cleared)] if cleared == id(1)));
-    assert_eq!(detector.suspect_count(), 0);
-}
-
-#[test]
 fn a_node_that_receives_nothing_suspects_nobody() {
     let (mut node, mut detector) = detector(8);
     let seq = probe(&mut node, &mut detector);
@@ -106,7 +96,7 @@ fn a_declaration_is_forwarded_at_once_and_committed_after_the_grace_period() {
     let (mut node, mut detector) = detector(8);
     let mut receive = |from| detector.on_declaration(&mut node.cx(), failed(1, 2), id(from));
     assert!(matches!(receive(3), Some(Decision::Forward { .. })));
-    assert!(matches!(receive(4), Some(Decision::Duplicate { .. })));
+    assert!(matches!(receive(4), Some(Decision::Duplicate(_))));
     let decision = fire(&mut node, &mut detector, Timer::Grace(id(1)));
     assert!(matches!(decision, Some(Decision::Commit { .. })));
 }

@@ -6,10 +6,8 @@
 #[cfg(test)]
 mod tests;
 
-use std::time::Duration;
-
 use super::pacing::Pacing;
-use super::queue::{Queue, Senders};
+use super::queue::Queue;
 use crate::config::Config;
 use crate::member::State;
 use crate::message::Rumor;
@@ -42,17 +40,10 @@ pub(super) struct Backlog {
 #[derive(Debug)]
 pub(super) struct Fresh {
     pub(super) rumor: Rumor,
-    pub(super) senders: Senders,
-    pub(super) reach: Reach,
-}
-
-/// The first recipients of a rumor.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Reach {
-    /// This many ring successors.
-    Successors(usize),
-    /// The adjacent members, except those that sent it.
-    Adjacent,
+    /// The peer from which it was received.
+    pub(super) from: Option<NodeId>,
+    /// Number of ring successors that it goes to.
+    pub(super) fanout: usize,
 }
 
 impl Backlog {
@@ -103,11 +94,6 @@ impl Backlog {
         self.queue.fresh_urgencies().all(|urgency| urgency == OWN)
     }
 
-    /// Whether the local node's own profile is fresh.
-    pub(super) fn has_own(&self) -> bool {
-        self.queue.fresh_urgencies().next() == Some(OWN)
-    }
-
     /// Whether nothing is fresh but profiles of live members.
     pub(super) fn has_only_joins(&self) -> bool {
         let first = self.queue.fresh_urgencies().find(|&urgency| urgency != OWN);
@@ -115,17 +101,15 @@ impl Backlog {
     }
 
     /// Takes fresh rumors, most urgent first. Under load the batching delay grows to the gossip
-    /// interval or `delay_max`, whichever is longer.
+    /// interval.
     pub(super) fn flush(
         &mut self,
         config: &Config,
         fanout: usize,
         members: usize,
         now: Instant,
-        delay_max: Duration,
     ) -> Vec<Fresh> {
-        self.pacing
-            .on_flush(config.gossip_interval.max(delay_max), now);
+        self.pacing.on_flush(config.gossip_interval, now);
         let fresh = self.queue.take_fresh(FLUSH_RUMORS_MAX);
         // The `heard` flag is in no fingerprint, so such a rumor keeps its full fanout.
         let is_failure = |rumor: &Rumor| matches!(rumor, Rumor::Failed(failed) if !failed.heard);
@@ -135,25 +119,20 @@ impl Backlog {
                 .on_failures_flushed(config, failures, members, now);
         }
         let mass_failure = self.pacing.is_mass_failure(now);
-        let fresh = fresh.into_iter().map(|(rumor, senders, duplicates)| {
+        let fresh = fresh.into_iter().map(|(rumor, from, duplicates)| {
             let reduced = if self.queue.is_routine(&rumor) {
                 Some(fanout.min(FANOUT_MIN))
             } else {
                 let reduced = fanout.saturating_sub(1 + usize::from(duplicates));
                 (mass_failure && is_failure(&rumor)).then_some(reduced.max(FANOUT_MIN))
             };
-            let reach = match reduced {
-                Some(reduced) => {
-                    (0..RETRANSMITS_SKIPPED).for_each(|_| self.queue.count_duplicate(&rumor, None));
-                    Reach::Successors(reduced)
-                }
-                None if rumor.is_leave() => Reach::Adjacent,
-                None => Reach::Successors(fanout),
-            };
+            if reduced.is_some() {
+                (0..RETRANSMITS_SKIPPED).for_each(|_| self.queue.count_duplicate(&rumor));
+            }
             Fresh {
                 rumor,
-                senders,
-                reach,
+                from,
+                fanout: reduced.unwrap_or(fanout),
             }
         });
         fresh.collect()

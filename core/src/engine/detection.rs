@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use super::Engine;
-use crate::case::What;
 use crate::detector::Decision;
 use crate::member::{Life, Profile};
 use crate::message::{Contact, Failed, Message, Messages, Ping, Rumor, Suspect};
@@ -88,9 +87,8 @@ impl Engine {
                         self.dissemination.mark_covered(&rumor);
                     }
                 }
-                Decision::Duplicate { failed, from } => {
-                    self.dissemination
-                        .on_duplicate(&Rumor::Failed(failed), Some(from));
+                Decision::Duplicate(failed) => {
+                    self.dissemination.on_duplicate(&Rumor::Failed(failed));
                 }
             }
         }
@@ -114,16 +112,8 @@ impl Engine {
         let silence = self.detector.on_packet(now);
         if is_deaf(&self.shared.config, silence) {
             self.shared.requests.end_streak();
-            if let Some(suspects) = self.detector.unconfirmed_suspects(&self.shared.at(now)) {
-                for id in suspects {
-                    let decision =
-                        self.detector
-                            .clear(&mut self.shared.at(now), id, What::Withdrawn);
-                    self.apply(now, [decision]);
-                }
-                self.detector
-                    .extend_deadlines(&mut self.shared.at(now), silence);
-            }
+            self.detector
+                .on_silence_ended(&mut self.shared.at(now), silence);
         }
         if self.partitions.reachability().isolated {
             self.assess_partition(now);

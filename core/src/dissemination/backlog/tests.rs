@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use proptest::prelude::*;
 
 use super::super::queue::TICKS_MAX;
@@ -59,7 +61,7 @@ fn urgent_rumors_are_flushed_first_and_each_only_once() {
     let mut backlog = backlog();
     push(&mut backlog, alive(1));
     push(&mut backlog, left(2));
-    let flushed = backlog.flush(&Config::lan(), 4, 1000, at(1000), Duration::ZERO);
+    let flushed = backlog.flush(&Config::lan(), 4, 1000, at(1000));
     assert_eq!(
         flushed
             .iter()
@@ -68,10 +70,7 @@ fn urgent_rumors_are_flushed_first_and_each_only_once() {
         [left(2), alive(1)]
     );
     assert!(
-        !backlog.queue.has_fresh()
-            && backlog
-                .flush(&Config::lan(), 4, 1000, at(1001), Duration::ZERO)
-                .is_empty()
+        !backlog.queue.has_fresh() && backlog.flush(&Config::lan(), 4, 1000, at(1001)).is_empty()
     );
     assert!(!backlog.is_empty());
 }
@@ -80,7 +79,7 @@ fn urgent_rumors_are_flushed_first_and_each_only_once() {
 fn three_agreeing_peers_end_retransmission() {
     let mut backlog = backlog();
     push(&mut backlog, alive(1));
-    backlog.flush(&Config::lan(), 4, 1000, at(0), Duration::ZERO);
+    backlog.flush(&Config::lan(), 4, 1000, at(0));
     for peer in [1, 1, 1, 2] {
         backlog.on_agreement(NodeId(peer));
     }
@@ -93,7 +92,7 @@ fn three_agreeing_peers_end_retransmission() {
 fn agreement_drops_only_what_the_fingerprint_reflects() {
     let mut backlog = backlog();
     backlog.push(left(1), None, false, 100);
-    backlog.flush(&Config::lan(), 4, 1000, at(0), Duration::ZERO);
+    backlog.flush(&Config::lan(), 4, 1000, at(0));
     for peer in 1..=3 {
         backlog.on_agreement(NodeId(peer));
     }
@@ -104,7 +103,7 @@ fn agreement_drops_only_what_the_fingerprint_reflects() {
 fn a_rumor_is_retransmitted_three_times_at_most() {
     let (config, mut backlog) = (Config::lan(), backlog());
     push(&mut backlog, alive(1));
-    backlog.flush(&config, 4, 1000, at(0), Duration::ZERO);
+    backlog.flush(&config, 4, 1000, at(0));
     for _ in 0..3 {
         assert_eq!(repeated(&mut backlog, false, 9).len(), 1);
     }
@@ -116,10 +115,10 @@ fn a_rumor_is_retransmitted_three_times_at_most() {
 fn a_duplicate_saves_one_retransmission() {
     let (config, mut backlog) = (Config::lan(), backlog());
     push(&mut backlog, alive(1));
-    backlog.flush(&config, 4, 1000, at(0), Duration::ZERO);
-    backlog.queue.count_duplicate(&alive(1), None);
+    backlog.flush(&config, 4, 1000, at(0));
+    backlog.queue.count_duplicate(&alive(1));
     let later = Rumor::Alive(profile("n1@10.0.0.1", life(1, 2)));
-    backlog.queue.count_duplicate(&later, None);
+    backlog.queue.count_duplicate(&later);
     let repeated: Vec<_> = (0..3)
         .map(|_| repeated(&mut backlog, false, 9).len())
         .collect();
@@ -130,7 +129,7 @@ fn a_duplicate_saves_one_retransmission() {
 fn a_rumor_that_no_peer_needs_expires() {
     let (config, mut backlog) = (Config::lan(), backlog());
     push(&mut backlog, alive(1));
-    backlog.flush(&config, 4, 1000, at(0), Duration::ZERO);
+    backlog.flush(&config, 4, 1000, at(0));
     for _ in 0..TICKS_MAX {
         assert!(repeated(&mut backlog, true, 9).is_empty());
         backlog.queue.end_tick();
@@ -139,33 +138,19 @@ fn a_rumor_that_no_peer_needs_expires() {
 }
 
 #[test]
-fn a_leave_goes_to_adjacent_members_and_records_its_senders() {
-    let mut backlog = backlog();
-    let peers: Vec<_> = (11..=15).map(NodeId).collect();
-    backlog.push(left(1), Some(peers[0]), true, 100);
-    for &peer in &peers[..4] {
-        backlog.queue.count_duplicate(&left(1), Some(peer));
-    }
-    let fresh = backlog.flush(&Config::lan(), 4, 100, at(9), Duration::ZERO);
-    assert_eq!(fresh[0].reach, Reach::Adjacent);
-    let told = |&peer: &NodeId| fresh[0].senders.contains(peer);
-    assert!(peers[..4].iter().all(told) && !told(&peers[4]));
-}
-
-#[test]
 fn duplicates_reduce_the_fanout_in_a_mass_failure() {
     let mut backlog = backlog();
     for n in 0..20 {
         (0..5).for_each(|k| push(&mut backlog, failed(5 * n + k)));
         let duplicates = (n % 4) as usize;
-        (0..duplicates).for_each(|_| backlog.queue.count_duplicate(&failed(5 * n), None));
-        let fresh = backlog.flush(&Config::lan(), 4, 1000, at(n * 20), Duration::ZERO);
+        (0..duplicates).for_each(|_| backlog.queue.count_duplicate(&failed(5 * n)));
+        let fresh = backlog.flush(&Config::lan(), 4, 1000, at(n * 20));
         let reach = if n < 8 { 4 } else { [3, 2, 2, 2][duplicates] };
-        assert_eq!(fresh[0].reach, Reach::Successors(reach), "{n}");
+        assert_eq!(fresh[0].fanout, reach, "{n}");
     }
     push(&mut backlog, failed(999));
-    let fresh = backlog.flush(&Config::lan(), 4, 1000, at(9000), Duration::ZERO);
-    assert_eq!(fresh[0].reach, Reach::Successors(4), "a new row began");
+    let fresh = backlog.flush(&Config::lan(), 4, 1000, at(9000));
+    assert_eq!(fresh[0].fanout, 4, "a new row began");
 }
 
 #[test]
@@ -216,7 +201,7 @@ fn a_full_queue_drops_the_least_urgent() {
     let waiting = backlog.queue.take_fresh(2);
     assert_eq!((&waiting[0].0, &waiting[1].0), (&left(9), &alive(0)));
     assert!(backlog.push(alive(7), None, true, 4));
-    let waiting = backlog.flush(&Config::lan(), 4, 1000, at(0), Duration::ZERO);
+    let waiting = backlog.flush(&Config::lan(), 4, 1000, at(0));
     let waiting: Vec<_> = waiting.into_iter().map(|fresh| fresh.rumor).collect();
     assert_eq!(
         waiting,
@@ -231,14 +216,13 @@ fn a_full_queue_drops_finished_rumors_first() {
     for n in 0..4 {
         backlog.push(alive(n), None, true, 4);
     }
-    backlog.flush(&Config::lan(), 4, 1000, at(0), Duration::ZERO);
+    backlog.flush(&Config::lan(), 4, 1000, at(0));
     for n in 0..4 {
-        (0..Config::lan().retransmits_max)
-            .for_each(|_| backlog.queue.count_duplicate(&alive(n), None));
+        (0..Config::lan().retransmits_max).for_each(|_| backlog.queue.count_duplicate(&alive(n)));
     }
     assert!(backlog.push(left(9), None, true, 4));
     assert!(backlog.push(alive(7), None, true, 4));
-    let waiting = backlog.flush(&Config::lan(), 4, 1000, at(0), Duration::ZERO);
+    let waiting = backlog.flush(&Config::lan(), 4, 1000, at(0));
     let waiting: Vec<_> = waiting.into_iter().map(|fresh| fresh.rumor).collect();
     assert_eq!(waiting, [left(9), alive(7)]);
 }
@@ -389,7 +373,7 @@ fn compare(step: Step, backlog: &mut Backlog, naive: &mut Naive) {
             assert_eq!(dropped, naive.push(rumor, covered, RUMORS_MAX));
         }
         Step::Duplicate(rumor) => {
-            backlog.queue.count_duplicate(&rumor, None);
+            backlog.queue.count_duplicate(&rumor);
             if let Some(held) = naive.same(&rumor) {
                 held.sent += 1;
             }
