@@ -11,7 +11,7 @@ const SYSTEM_RUN_DIR: &str = "/run/convoke";
 /// Where those are that root started in a login with a run directory of its own.
 const LOGIN_RUN_DIR: &str = "/run/user/0/convoke";
 /// The longest path of a Unix socket in bytes: what `sun_path` holds, less the final zero.
-const SOCKET_PATH_BYTES_MAX: usize = 107;
+const SOCKET_PATH_BYTES_MAX: usize = if cfg!(target_os = "linux") { 107 } else { 103 };
 
 /// The places that the user and the environment decide.
 #[derive(Clone, Debug)]
