@@ -7,16 +7,69 @@
 #
 # Nodes are named by their pods' host names (convoke@convoke-0.convoke.<namespace>.svc.cluster.local),
 # which stay the same when a pod moves. The image is that of the Containerfile beside this file.
+#
+# Generated from the Helm chart by render-manifest.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: convoke
+  labels:
+    app.kubernetes.io/name: convoke
+    app.kubernetes.io/version: 0.1.2
+spec:
+  maxUnavailable: 1
+  # A cluster without quorum has no ready pod, and would otherwise block every drain.
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: convoke
+---
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: convoke
+  labels:
+    app.kubernetes.io/name: convoke
+    app.kubernetes.io/version: 0.1.2
 ---
-# What the nodes may ask the API server: who is behind a Service of this namespace, and nothing else.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: convoke
+  labels:
+    app.kubernetes.io/name: convoke
+    app.kubernetes.io/version: 0.1.2
+data:
+  # cluster.expect is the initial number of replicas: a new pod has no quorum on its own.
+  convoke.toml: |
+    [cluster]
+    discovery = "k8s"
+    expect = 3
+
+    [cluster.k8s]
+    address_type = "hostname"
+    app_name = "convoke"
+    service_name = "convoke"
+    suffix = "svc.cluster.local"
+
+    [http]
+    listen = "[::]:18083"
+    read_token_file = "/etc/convoke-secret/read-token"
+
+    [log]
+    format = "json"
+
+    [security]
+    secret_file = "/etc/convoke-secret/secret"
+---
+# Discovery reads the addresses behind a Service of this namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: convoke
+  labels:
+    app.kubernetes.io/name: convoke
+    app.kubernetes.io/version: 0.1.2
 rules:
   - apiGroups: ["discovery.k8s.io"]
     resources: ["endpointslices"]
@@ -26,6 +79,9 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: convoke
+  labels:
+    app.kubernetes.io/name: convoke
+    app.kubernetes.io/version: 0.1.2
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -34,34 +90,6 @@ subjects:
   - kind: ServiceAccount
     name: convoke
 ---
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: convoke
-data:
-  convoke.toml: |
-    [cluster]
-    discovery = "k8s"
-    # The initial number of replicas: a new pod has no quorum on its own.
-    expect = 3
-
-    [cluster.k8s]
-    service_name = "convoke"
-    address_type = "hostname"
-    app_name = "convoke"
-    suffix = "svc.cluster.local"
-
-    [security]
-    secret_file = "/etc/convoke-secret/secret"
-
-    [http]
-    # IPv4 and IPv6.
-    listen = "[::]:18083"
-    read_token_file = "/etc/convoke-secret/read-token"
-
-    [log]
-    format = "json"
----
 # Headless: it gives each pod a name in DNS, and lists their addresses.
 apiVersion: v1
 kind: Service
@@ -69,6 +97,8 @@ metadata:
   name: convoke
   labels:
     app.kubernetes.io/name: convoke
+    app.kubernetes.io/version: 0.1.2
+    convoke/service: headless
 spec:
   clusterIP: None
   # Readiness needs quorum, so pods must find each other before they are ready.
@@ -89,24 +119,13 @@ spec:
       protocol: TCP
       port: 18083
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: convoke
-spec:
-  maxUnavailable: 1
-  # A cluster without quorum has no ready pod, and would otherwise block every drain.
-  unhealthyPodEvictionPolicy: AlwaysAllow
-  selector:
-    matchLabels:
-      app.kubernetes.io/name: convoke
----
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: convoke
   labels:
     app.kubernetes.io/name: convoke
+    app.kubernetes.io/version: 0.1.2
 spec:
   serviceName: convoke
   replicas: 3
@@ -121,21 +140,24 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: convoke
+      annotations:
+        checksum/config: 656fede01f3a484010dc53ac94a9d34fddc841375b5d5d9920b657f749806357
     spec:
       serviceAccountName: convoke
       enableServiceLinks: false
-      # node.drain_timeout (15 s), the graceful leave (15 s at most) and a margin.
+      # At least node.drain_timeout (15 s), the graceful leave (15 s at most) and a margin.
       terminationGracePeriodSeconds: 35
       securityContext:
+        fsGroup: 65532
+        runAsGroup: 65532
         runAsNonRoot: true
         runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
       containers:
         - name: convoke
-          image: convoke:0.1.2
+          image: "convoke:0.1.2"
+          imagePullPolicy: IfNotPresent
           args: ["start", "--config", "/etc/convoke/convoke.toml"]
           env:
             - name: POD_NAME
@@ -169,32 +191,33 @@ spec:
               protocol: TCP
               containerPort: 18083
           startupProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet: {path: /livez, port: http, scheme: HTTP}
+            failureThreshold: 60
             periodSeconds: 2
             timeoutSeconds: 2
-            failureThreshold: 60
           # Fails when the engine stalls. It ignores quorum, which a restart cannot restore.
           livenessProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet: {path: /livez, port: http, scheme: HTTP}
+            failureThreshold: 3
             periodSeconds: 10
             timeoutSeconds: 3
-            failureThreshold: 3
           readinessProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /readyz, port: http, scheme: HTTP}
+            failureThreshold: 2
             periodSeconds: 2
             timeoutSeconds: 2
-            failureThreshold: 2
           resources:
+            limits:
+              memory: 256Mi
             requests:
               cpu: 10m
               memory: 32Mi
-            limits:
-              memory: 256Mi
           securityContext:
             allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
             capabilities:
-              drop: ["ALL"]
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
           volumeMounts:
             - name: data
               mountPath: /var/lib/convoke
@@ -217,7 +240,6 @@ spec:
           emptyDir:
             medium: Memory
   volumeClaimTemplates:
-    # What a node remembers: its cluster, and where others were.
     - metadata:
         name: data
       spec:

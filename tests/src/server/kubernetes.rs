@@ -16,6 +16,7 @@ use super::authority::Authority;
 use crate::{Host, Launch, Run, eventually, run_within};
 
 const MANIFEST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../cli/deploy/kubernetes.yaml");
+const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../cli/deploy/helm");
 const ACCOUNT: &str = "system:serviceaccount:fleet:convoke";
 const TIMEOUT: Duration = Duration::from_secs(240);
 
@@ -193,6 +194,30 @@ impl Kubernetes {
         self.try_kubectl(args).expect_code(0).stdout.clone()
     }
 
+    /// Creates objects with `kubectl create`. An unknown field or a Pod Security warning fails the test.
+    #[track_caller]
+    pub fn create(&self, objects: &[Value], flags: &str) {
+        let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
+        self.write("objects.json", &list.to_string());
+        self.kubectl(&format!(
+            "create --validate=strict --warnings-as-errors -f objects.json {flags}"
+        ));
+    }
+
+    /// Runs Helm as the administrator. The chart is at `./chart`. Arguments are split at spaces.
+    #[track_caller]
+    pub fn helm(&self, args: &str) {
+        let args = format!("--kubeconfig=admin.kubeconfig {args}");
+        run_within(&mut self.command("helm", &args), TIMEOUT).expect_code(0);
+    }
+
+    /// Writes a file to the working directory of kubectl and Helm.
+    pub fn write(&self, name: &str, text: &str) -> PathBuf {
+        let file = self.folder.path().join(name);
+        std::fs::write(&file, text).expect("the folder is writable");
+        file
+    }
+
     fn try_kubectl(&self, args: &str) -> Run {
         let args = format!("--kubeconfig=admin.kubeconfig {args}");
         run_within(&mut self.command("kubectl", &args), TIMEOUT)
@@ -211,6 +236,7 @@ impl Kubernetes {
     fn write_configuration(&self) {
         let folder = self.folder.path();
         std::fs::create_dir(folder.join("account")).expect("the folder is writable");
+        std::os::unix::fs::symlink(CHART, folder.join("chart")).expect("the folder is writable");
         let issued = self.authority.issue("api", Some(self.address.ip()));
         for (from, to) in [
             (issued.certificate, "api.crt"),
@@ -259,12 +285,6 @@ impl Kubernetes {
 
     fn read(&self, name: &str) -> String {
         std::fs::read_to_string(self.folder.path().join(name)).unwrap_or_default()
-    }
-
-    fn write(&self, name: &str, text: &str) -> PathBuf {
-        let file = self.folder.path().join(name);
-        std::fs::write(&file, text).expect("the folder is writable");
-        file
     }
 }
 

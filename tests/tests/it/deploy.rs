@@ -1,5 +1,6 @@
 //! The files in `cli/deploy/`: each is what it claims to be, and their configuration is accepted.
 
+mod chart;
 mod notify;
 mod package;
 mod pods;
@@ -103,15 +104,21 @@ fn configuration() -> String {
     config.data.expect("it has data")["convoke.toml"].clone()
 }
 
-/// The variables of one pod, expanded as the kubelet does.
+/// The variables of one pod of the manifest.
 fn environment(ordinal: u8, ip: IpAddr) -> BTreeMap<String, String> {
+    let container = node(&read("StatefulSet"));
+    environment_of(container, &format!("convoke-{ordinal}"), ip)
+}
+
+/// The variables of a container, expanded as the kubelet does.
+fn environment_of(container: Container, pod: &str, ip: IpAddr) -> BTreeMap<String, String> {
     let fields = BTreeMap::from([
-        ("metadata.name", format!("convoke-{ordinal}")),
+        ("metadata.name", pod.to_owned()),
         ("metadata.namespace", "fleet".to_owned()),
         ("status.podIP", ip.to_string()),
     ]);
     let mut variables = BTreeMap::<String, String>::new();
-    for variable in node(&read("StatefulSet")).env.expect("it has variables") {
+    for variable in container.env.expect("it has variables") {
         let mut value = match variable.value_from.and_then(|source| source.field_ref) {
             Some(field) => fields[field.field_path.as_str()].clone(),
             None => variable.value.expect("a literal value"),

@@ -1,0 +1,89 @@
+{{/* The agent's container, as an entry of a list. */}}
+{{- define "convoke.agent" -}}
+{{- $scheme := include "convoke.scheme" . | upper }}
+{{- $image := .Values.image -}}
+- name: convoke
+  {{- if $image.digest }}
+  image: {{ printf "%s@%s" $image.repository $image.digest | quote }}
+  {{- else }}
+  image: {{ printf "%s:%s" $image.repository ($image.tag | default .Chart.AppVersion) | quote }}
+  {{- end }}
+  imagePullPolicy: {{ $image.pullPolicy }}
+  {{- if .Values.sidecar }}
+  restartPolicy: Always
+  {{- end }}
+  args: ["start", "--config", "/etc/convoke/convoke.toml"]
+  env:
+    - name: POD_NAME
+      valueFrom:
+        fieldRef:
+          fieldPath: metadata.name
+    - name: POD_NAMESPACE
+      valueFrom:
+        fieldRef:
+          fieldPath: metadata.namespace
+    - name: POD_IP
+      valueFrom:
+        fieldRef:
+          fieldPath: status.podIP
+    - name: CONVOKE_NODE_NAME
+      value: {{ include "convoke.nodeName" (dict "root" . "pod" "$(POD_NAME)" "namespace" "$(POD_NAMESPACE)") }}
+    # IPv4 or IPv6, with the default ports.
+    - name: CONVOKE_NODE_ADVERTISE
+      value: $(POD_IP)
+    {{- with .Values.extraEnv }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+  {{- with .Values.extraEnvFrom }}
+  envFrom:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+  ports:
+    - name: gossip
+      protocol: UDP
+      containerPort: 4370
+    - name: crash-hints
+      protocol: TCP
+      containerPort: 4370
+    - name: rpc
+      protocol: UDP
+      containerPort: 5370
+    - name: http
+      protocol: TCP
+      containerPort: 18083
+  startupProbe:
+    httpGet: {path: /livez, port: http, scheme: {{ $scheme }}}
+    {{- toYaml .Values.startupProbe | nindent 4 }}
+  # Fails when the engine stalls. It ignores quorum, which a restart cannot restore.
+  livenessProbe:
+    httpGet: {path: /livez, port: http, scheme: {{ $scheme }}}
+    {{- toYaml .Values.livenessProbe | nindent 4 }}
+  readinessProbe:
+    httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}
+    {{- toYaml .Values.readinessProbe | nindent 4 }}
+  {{- range $key := list "resources" "securityContext" }}
+  {{- with get $.Values $key }}
+  {{ $key }}:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+  {{- end }}
+  volumeMounts:
+    - name: data
+      mountPath: /var/lib/convoke
+    - name: run
+      mountPath: /run/convoke
+    - name: config
+      mountPath: /etc/convoke
+      readOnly: true
+    - name: secret
+      mountPath: /etc/convoke-secret
+      readOnly: true
+    {{- if .Values.certManager.enabled }}
+    - name: tls
+      mountPath: /etc/convoke-tls
+      readOnly: true
+    {{- end }}
+    {{- with .Values.extraVolumeMounts }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+{{- end }}

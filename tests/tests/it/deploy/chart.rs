@@ -1,0 +1,217 @@
+//! The Helm chart, rendered by Helm in each of its modes.
+
+mod installation;
+mod pod;
+
+use std::fs;
+use std::process::Command;
+use std::time::Duration;
+
+use convoke_tests::{Run, run, run_within};
+use serde_json::{Value, json};
+
+use super::{documents, file, text};
+
+/// Values by the name of a release.
+fn modes() -> Vec<(&'static str, Value)> {
+    let sidecar = serde_saphyr::from_str(&text("helm/examples/sidecar.yaml")).expect("it is YAML");
+    let pki = json!({"enabled": true});
+    vec![
+        ("default", json!({})),
+        ("existing", json!({"secret": {"existingSecret": "mine"}})),
+        ("own-ca", json!({"certManager": pki})),
+        (
+            "issuer",
+            json!({"certManager": {
+                "enabled": true,
+                "issuerRef": {"name": "corporate", "kind": "ClusterIssuer"},
+            }}),
+        ),
+        (
+            "migrating",
+            json!({
+                "certManager": pki,
+                "config": {"security": {"mode": "secret", "accept_both": true}},
+            }),
+        ),
+        ("monitored", monitored()),
+        ("sidecar", sidecar),
+        (
+            "the.longest-name-of-a-release-has-fifty-three-letters",
+            serde_saphyr::from_str(include_str!("chart/customized.yaml")).expect("it is YAML"),
+        ),
+    ]
+}
+
+fn monitored() -> Value {
+    let enabled = json!({"enabled": true, "labels": {"release": "prometheus"}});
+    json!({"serviceMonitor": enabled, "prometheusRule": enabled})
+}
+
+/// Runs Helm on the chart, without a cluster.
+fn helm(args: &[&str], values: &Value) -> Run {
+    let home = tempfile::tempdir().expect("the temporary folder is writable");
+    fs::write(home.path().join("values.json"), values.to_string()).expect("a writable folder");
+    run(Command::new("helm")
+        .args(args)
+        .arg(file("helm"))
+        .args(["--namespace=fleet", "--values=values.json"])
+        .current_dir(home.path())
+        .env_clear()
+        .env("HOME", home.path())
+        .env("PATH", std::env::var_os("PATH").unwrap_or_default()))
+}
+
+fn render(release: &str, values: &Value) -> Vec<Value> {
+    let rendered = helm(&["template", release], values);
+    serde_saphyr::from_multiple(&rendered.expect_code(0).stdout).expect("it is YAML")
+}
+
+/// The first object of a kind.
+#[track_caller]
+fn find<'a>(objects: &'a [Value], kind: &str) -> &'a Value {
+    let found = objects.iter().find(|object| object["kind"] == kind);
+    found.expect(kind)
+}
+
+fn list(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
+}
+
+#[test]
+fn every_mode_passes_lint() {
+    for (_, values) in modes() {
+        helm(&["lint", "--strict"], &values).expect_code(0);
+    }
+}
+
+#[test]
+fn the_chart_has_the_version_of_the_program() {
+    let chart: Value = serde_saphyr::from_str(&text("helm/Chart.yaml")).unwrap();
+    for key in ["version", "appVersion"] {
+        assert_eq!(chart[key], env!("CARGO_PKG_VERSION"), "{key}");
+    }
+}
+
+#[test]
+fn the_plain_manifest_is_current_and_applies_over_earlier_ones() {
+    let rendered = run(&mut Command::new(file("render-manifest")));
+    assert!(
+        rendered.expect_code(0).stdout == text("kubernetes.yaml"),
+        "stale: run cli/deploy/render-manifest > cli/deploy/kubernetes.yaml"
+    );
+    // These fields of a StatefulSet are immutable.
+    let spec = &documents()["StatefulSet"]["spec"];
+    let labels = json!({"app.kubernetes.io/name": "convoke"});
+    assert_eq!(spec["selector"], json!({"matchLabels": labels}));
+    assert_eq!(spec["serviceName"], "convoke");
+    let claim =
+        json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "64Mi"}}});
+    assert_eq!(
+        spec["volumeClaimTemplates"],
+        json!([{"metadata": {"name": "data"}, "spec": claim}])
+    );
+}
+
+#[test]
+fn wrong_values_are_refused_by_name() {
+    let mut unknown_alert = monitored();
+    unknown_alert["prometheusRule"]["disabled"] = json!(["ConvokeFlaping"]);
+    for (values, complaint) in [
+        (json!({"replicas": 5}), "replicas"),
+        (json!({"replicaCount": -1}), "replicaCount"),
+        (json!({"image": {"pullPolicy": "Sometimes"}}), "pullPolicy"),
+        (json!({"secret": {"existing": "mine"}}), "existing"),
+        (json!({"persistence": {"size": 64}}), "size"),
+        (json!({"podLabels": {"tier": 1}}), "tier"),
+        (json!({"config": {"cluster.name": "shop"}}), "cluster.name"),
+        (
+            json!({"config": {"http": {"listen": "off"}}}),
+            "config.http.listen cannot be set",
+        ),
+        (json!({"sidecar": true}), "extraContainers"),
+        (
+            json!({"prometheusRule": {"enabled": true}}),
+            "serviceMonitor.enabled",
+        ),
+        (unknown_alert, "ConvokeFlaping"),
+    ] {
+        helm(&["template", "shop"], &values)
+            .expect_code(1)
+            .expect_complaint(&[complaint]);
+    }
+}
+
+#[test]
+fn a_change_of_configuration_restarts_the_pods_and_scaling_does_not() {
+    let pod = |values| find(&render("shop", &values), "StatefulSet")["spec"]["template"].clone();
+    let default = pod(json!({}));
+    assert_eq!(pod(json!({"replicaCount": 5})), default);
+    assert_ne!(pod(json!({"config": {"log": {"level": "debug"}}})), default);
+}
+
+#[test]
+fn the_monitor_selects_the_headless_service_alone_and_reads_with_its_token() {
+    let mut values = monitored();
+    values["service"] = json!({"enabled": true});
+    let objects = render("shop", &values);
+    let monitor = &find(&objects, "ServiceMonitor")["spec"];
+    let selector = monitor["selector"]["matchLabels"].as_object().unwrap();
+    let selected = Vec::from_iter(objects.iter().filter(|object| {
+        let labels = &object["metadata"]["labels"];
+        object["kind"] == "Service" && selector.iter().all(|(key, value)| labels[key] == *value)
+    }));
+    let [service] = selected[..] else {
+        panic!("{selected:#?}");
+    };
+    assert_eq!(service["spec"]["publishNotReadyAddresses"], true);
+    let endpoint = &monitor["endpoints"][0];
+    assert!(list(&service["spec"]["ports"]).any(|port| port["name"] == endpoint["port"]));
+    assert_eq!(
+        endpoint["authorization"]["credentials"],
+        json!({"name": find(&objects, "Secret")["metadata"]["name"], "key": "read-token"})
+    );
+}
+
+/// Runs the cases of the supplied rules with every series doubled by another release.
+#[test]
+fn the_alerts_are_the_supplied_ones_and_fire_for_their_own_release_only() {
+    let objects = render("shop", &monitored());
+    let relabeling = &find(&objects, "ServiceMonitor")["spec"]["endpoints"][0]["relabelings"][0];
+    assert_eq!(relabeling["targetLabel"], "job");
+    let jobs = [&relabeling["replacement"], &json!("convoke-other")];
+
+    let mut cases: Value =
+        serde_saphyr::from_str(include_str!("../monitoring/alert_cases.yml")).unwrap();
+    cases["rule_files"] = json!(["rules.json"]);
+    for case in cases["tests"].as_array_mut().unwrap() {
+        let doubled = list(&case["input_series"]).flat_map(|input| {
+            let series = input["series"].as_str().unwrap();
+            let (name, labels) = series.split_once('{').unwrap_or((series, "}"));
+            let labels = labels.replace(r#"job="convoke""#, r#"was="job""#);
+            jobs.map(|job| {
+                json!({"series": format!("{name}{{job={job},{labels}"), "values": input["values"]})
+            })
+        });
+        case["input_series"] = doubled.collect();
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let rules = &find(&objects, "PrometheusRule")["spec"];
+    for (name, content) in [("rules.json", rules), ("cases.json", &cases)] {
+        fs::write(folder.path().join(name), content.to_string()).unwrap();
+    }
+    let mut promtool = Command::new("promtool");
+    promtool.args(["test", "rules", "cases.json"]);
+    let limit = Duration::from_secs(240);
+    run_within(promtool.current_dir(folder.path()), limit).expect_code(0);
+
+    let mut values = monitored();
+    values["prometheusRule"]["disabled"] = json!(["ConvokeFlapping"]);
+    let mut expected = Vec::from_iter(list(&rules["groups"][0]["rules"]).cloned());
+    expected.retain(|rule| rule["alert"] != "ConvokeFlapping");
+    let fewer = render("shop", &values);
+    assert_eq!(
+        find(&fewer, "PrometheusRule")["spec"]["groups"][0]["rules"],
+        json!(expected)
+    );
+}

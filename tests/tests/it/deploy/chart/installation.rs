@@ -1,0 +1,90 @@
+//! The chart on a real API server. The definitions of custom resources are stand-ins without a schema.
+
+use convoke_tests::Fleet;
+use convoke_tests::server::Kubernetes;
+use serde_json::{Value, json};
+
+use super::{find, list, modes, render};
+
+#[test]
+fn every_mode_installs_and_a_generated_secret_never_changes() {
+    let fleet = Fleet::new();
+    let api = Kubernetes::start(fleet.address(251), None);
+    define_custom_resources(&api);
+    for (release, values) in modes() {
+        let objects = render(release, &values);
+        api.create(&objects, "--dry-run=server");
+        upgrade(&api, release, &values);
+        // The server checks more of a pod than of its template.
+        api.create(&[pod(find(&objects, "StatefulSet"))], "--dry-run=server");
+    }
+
+    let secret = |release| api.kubectl(&format!("get secret {release}-convoke -o json"));
+    let data = |release| serde_json::from_str::<Value>(&secret(release)).unwrap()["data"].take();
+    assert_ne!(data("default")["secret"], data("own-ca")["secret"]);
+    let generated = secret("default");
+    upgrade(&api, "default", &json!({"replicaCount": 5}));
+    assert_eq!(secret("default"), generated);
+
+    api.kubectl(r#"patch secret default-convoke -p {"stringData":{"secret":"rotated"}}"#);
+    let rotated = secret("default");
+    assert_ne!(rotated, generated);
+    api.helm("rollback default 1");
+    assert_eq!(secret("default"), rotated);
+    let adopted = json!({"secret": {"existingSecret": "default-convoke"}});
+    upgrade(&api, "default", &adopted);
+    api.helm("uninstall default");
+    upgrade(&api, "default", &json!({}));
+    assert_eq!(secret("default"), rotated);
+}
+
+fn upgrade(api: &Kubernetes, release: &str, values: &Value) {
+    api.write("values.json", &values.to_string());
+    api.helm(&format!(
+        "upgrade --install {release} ./chart --values=values.json"
+    ));
+}
+
+/// The first pod that the StatefulSet's controller would create.
+fn pod(set: &Value) -> Value {
+    let mut pod = set["spec"]["template"].clone();
+    (pod["apiVersion"], pod["kind"]) = ("v1".into(), "Pod".into());
+    let name = set["metadata"]["name"].as_str().expect("it has a name");
+    pod["metadata"]["name"] = format!("{name}-0").into();
+    pod["metadata"]["labels"]["controller-revision-hash"] = format!("{name}-0123456789").into();
+    let claims = list(&set["spec"]["volumeClaimTemplates"]).map(|claim| {
+        json!({"name": claim["metadata"]["name"], "persistentVolumeClaim": {"claimName": name}})
+    });
+    let volumes = pod["spec"]["volumes"].as_array_mut();
+    volumes.expect("it has volumes").extend(claims);
+    pod
+}
+
+fn define_custom_resources(api: &Kubernetes) {
+    let definitions = [
+        ("cert-manager.io", "Certificate"),
+        ("cert-manager.io", "Issuer"),
+        ("monitoring.coreos.com", "PrometheusRule"),
+        ("monitoring.coreos.com", "ServiceMonitor"),
+    ]
+    .map(|(group, kind)| {
+        let plural = format!("{}s", kind.to_lowercase());
+        let any = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
+        let version = json!({
+            "name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": any},
+        });
+        json!({
+            "apiVersion": "apiextensions.k8s.io/v1",
+            "kind": "CustomResourceDefinition",
+            "metadata": {"name": format!("{plural}.{group}")},
+            "spec": {
+                "group": group,
+                "scope": "Namespaced",
+                "names": {"kind": kind, "plural": plural},
+                "versions": [version],
+            },
+        })
+    });
+    api.create(&definitions, "");
+    api.kubectl("wait --for=condition=Established --timeout=200s customresourcedefinitions --all");
+}
