@@ -197,8 +197,9 @@ impl Kubernetes {
     /// Creates objects with `kubectl create`. An unknown field or a Pod Security warning fails the test.
     #[track_caller]
     pub fn create(&self, objects: &[Value], flags: &str) {
-        let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
-        self.write("objects.json", &list.to_string());
+        // kubectl would validate a List itself, instead of leaving that to the server.
+        let stream = String::from_iter(objects.iter().map(|object| format!("{object}\n")));
+        self.write("objects.json", &stream);
         self.kubectl(&format!(
             "create --validate=strict --warnings-as-errors -f objects.json {flags}"
         ));

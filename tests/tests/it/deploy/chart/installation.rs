@@ -40,8 +40,9 @@ fn every_mode_installs_and_a_generated_secret_never_changes() {
 
 fn upgrade(api: &Kubernetes, release: &str, values: &Value) {
     api.write("values.json", &values.to_string());
+    // Helm's own validation downloads the whole schema, and the server's is stricter.
     api.helm(&format!(
-        "upgrade --install {release} ./chart --values=values.json"
+        "upgrade --install {release} ./chart --values=values.json --disable-openapi-validation"
     ));
 }
 
