@@ -188,8 +188,10 @@ fn the_alerts_are_the_supplied_ones_and_fire_for_their_own_release_only() {
         let doubled = list(&case["input_series"]).flat_map(|input| {
             let series = input["series"].as_str().unwrap();
             let (name, labels) = series.split_once('{').unwrap_or((series, "}"));
-            let labels = labels.replace(r#"job="convoke""#, r#"was="job""#);
-            jobs.map(|job| {
+            // A series of a foreign job goes to the other release alone.
+            let is_foreign = labels.contains(r#"job="other""#);
+            let labels = labels.replace("job=", "was=");
+            jobs[usize::from(is_foreign)..].iter().map(move |job| {
                 json!({"series": format!("{name}{{job={job},{labels}"), "values": input["values"]})
             })
         });
