@@ -312,7 +312,7 @@ impl Detector {
             Purpose::Detour if !direct => self.seen.paths.on_relayed_ack(request.to, from),
             Purpose::Confirm if direct => {
                 self.investigations
-                    .on_ack(cx, &mut self.seen, from, ack.seq)
+                    .on_ack(cx, &mut self.seen, from, ack.seq);
             }
             _ => {}
         }

@@ -25,7 +25,7 @@ fn a_leave_is_known_by_all_of_128_within_10_ms_at_a_few_messages_a_node() {
     let took = world.run_until(s(5), |w| w.all_hold(77, Health::Left));
     assert!(took.is_some_and(|took| took <= ms(10)), "{took:?}");
     let told = (sent(&world) - before) as f64 / 128.0;
-    // Each has four beside it, and tells none of them that told it before.
+    // Each member forwards it to two successors.
     assert!(told < 3.5, "{told} messages a node");
     world.run_for(s(1));
     let a_node = (sent(&world) - before) as f64 / 128.0;

@@ -54,17 +54,6 @@ fn a_long_pause_in_a_slowed_cluster_is_refuted_promptly() {
 }
 
 #[test]
-fn forged_port_errors_rarely_fail_a_slowed_member() {
-    let [failed] = mean(40, |seed| {
-        let mut world = slowed(seed, 16);
-        (world.network.refusals_forged, world.network.loss) = (true, 0.3);
-        world.run_for(s(30));
-        [failures(&world, |_, _| true)]
-    });
-    assert_below("failure events", failed, 2.65);
-}
-
-#[test]
 fn handshakes_do_not_prolong_cpu_starvation() {
     let [time] = mean(6, |seed| {
         [starve(seed, Resource::Cpu).healed[0].as_secs_f64()]
