@@ -147,11 +147,20 @@ async fn history(seed: u64) {
                 world.settle().await;
             }
             (2 | 3, Some(_)) => {
+                let epoch = |node: &Node| node.view().quorum_status().epoch();
+                let before = world.running.iter().map(epoch).max().flatten();
                 let name = world.stop(index, rng.bool()).await;
                 if action == 3 {
                     fs::remove_dir_all(world.data_dir(&name)).unwrap();
                 }
                 world.start(&name).await;
+                // Until it is voted in again, a voter without its record counts as a crashed one.
+                until("the emptied voter is seated again", || {
+                    let mut nodes = world.running.iter().filter(|_| action == 3);
+                    let behind = nodes.find(|node| epoch(node) <= before);
+                    behind.map(|node| format!("{node:?} is at {:?}", epoch(node)))
+                })
+                .await;
             }
             _ if world.running.len() == 3 => world.add().await,
             _ => {
