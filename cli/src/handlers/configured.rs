@@ -1,6 +1,7 @@
 //! Runs the handlers of the configuration inside the agent.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use convoke::{Call, Node};
 use futures_util::StreamExt as _;
@@ -21,6 +22,7 @@ struct Running {
     dispatcher: Arc<Dispatcher>,
     /// The reader replies when it has dispatched everything that the node has delivered.
     catch_up: mpsc::Sender<oneshot::Sender<()>>,
+    is_stopping: Arc<AtomicBool>,
     _reader: AbortOnDropHandle<()>,
 }
 
@@ -44,9 +46,11 @@ impl Handlers {
     }
 
     /// Kills or discards the runs that [`Self::idle`] waits for, logs them, and returns their
-    /// number. Later events are still handled.
+    /// number. The agent calls it just before the node stops. Later events are still handled.
     pub(crate) fn abandon(&self) -> usize {
-        self.0.as_ref().map_or(0, |it| it.dispatcher.abandon())
+        let Some(running) = &self.0 else { return 0 };
+        running.is_stopping.store(true, Ordering::Relaxed);
+        running.dispatcher.abandon()
     }
 }
 
@@ -82,6 +86,8 @@ pub(crate) fn start(
     let (target, node) = (dispatcher.clone(), node.clone());
     let mut members = (handlers.iter().any(Handler::is_serf)).then(serf::Members::default);
     let mut own_events = Box::pin(serf::own_events(&node));
+    let is_stopping = Arc::new(AtomicBool::new(false));
+    let stopping = is_stopping.clone();
     let reader = tokio::spawn(async move {
         loop {
             tokio::select! {
@@ -89,8 +95,10 @@ pub(crate) fn start(
                 Some(event) = own_events.next(), if members.is_some() => target.notify_serf(event),
                 item = items.next() => {
                     let Some(item) = item else { return };
-                    if let Some(event) = members.as_mut().and_then(|it| it.complete(&item.event, &node.view())) {
-                        target.notify_serf(event);
+                    if let Some(members) = &mut members {
+                        for event in members.translate(&item.event, &node, stopping.load(Ordering::Relaxed)) {
+                            target.notify_serf(event);
+                        }
                     }
                     dispatch(&target, item);
                 }
@@ -103,6 +111,7 @@ pub(crate) fn start(
     Handlers(Some(Running {
         dispatcher,
         catch_up,
+        is_stopping,
         _reader: AbortOnDropHandle::new(reader),
     }))
 }

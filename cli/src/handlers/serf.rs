@@ -1,6 +1,6 @@
 //! Handlers in Serf's style: its filters, event names, variables and standard input.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::SystemTime;
 
@@ -15,12 +15,13 @@ use crate::model::{Detail, EventObject, rfc3339};
 
 const JOINED: &str = "member_joined";
 const TAGS_CHANGED: &str = "tags_changed";
+const LEFT: &str = "member_left";
 const REMOVED: &str = "member_removed";
 const FORGOTTEN: &str = "member_forgotten";
 /// Each membership event that Serf has, with its name there.
 const MEMBER_EVENTS: [(&str, &str); 6] = [
     (JOINED, "member-join"),
-    ("member_left", "member-leave"),
+    (LEFT, "member-leave"),
     (REMOVED, "member-leave"),
     ("member_failed", "member-failed"),
     (TAGS_CHANGED, "member-update"),
@@ -113,12 +114,49 @@ pub(super) fn stdin(event: &EventObject) -> Vec<u8> {
 /// The last known address and tags of each member. Serf gives them with every event, also when the
 /// member is no longer listed.
 #[derive(Default)]
-pub(super) struct Members(HashMap<NodeName, (SocketAddr, Tags)>);
+pub(super) struct Members(BTreeMap<NodeName, Member>);
+
+struct Member {
+    address: SocketAddr,
+    tags: Tags,
+    has_left: bool,
+}
 
 impl Members {
+    /// What Serf's handlers get for an event. The local node's departure is not reported: unless
+    /// the agent is stopping, its former peers leave instead.
+    pub(super) fn translate(
+        &mut self,
+        event: &EventObject,
+        local: &Node,
+        is_stopping: bool,
+    ) -> Vec<EventObject> {
+        let is_local = event.detail.node.as_ref() == Some(local.name());
+        if !(is_local && [LEFT, REMOVED].contains(&event.event.as_str())) {
+            return Vec::from_iter(self.complete(event, &local.view()));
+        }
+        if is_stopping {
+            return Vec::new();
+        }
+        let peers = std::mem::take(&mut self.0).into_iter();
+        let leave = |(name, peer): (NodeName, Member)| {
+            let detail = Detail {
+                node: Some(name),
+                address: Some(peer.address),
+                tags: Some(peer.tags),
+                ..Detail::default()
+            };
+            EventObject::unnumbered(LEFT, detail)
+        };
+        peers
+            .filter(|(_, peer)| !peer.has_left)
+            .map(leave)
+            .collect()
+    }
+
     /// Adds the member's address and tags. `None` for a query, for an event that Serf does not have,
     /// and for the end of a member that was never reported.
-    pub(super) fn complete(&mut self, event: &EventObject, view: &View) -> Option<EventObject> {
+    fn complete(&mut self, event: &EventObject, view: &View) -> Option<EventObject> {
         let kind = event.event.as_str();
         match kind {
             USER_EVENT => return Some(event.clone()),
@@ -130,10 +168,15 @@ impl Members {
         let mut event = event.clone();
         let given = event.detail.address.zip(event.detail.tags.take());
         let listed = || view.member(&name).map(|it| (it.address, it.tags().clone()));
-        let known = self.0.remove(&name);
+        let known = self.0.remove(&name).map(|it| (it.address, it.tags));
         let (address, tags) = given.or(known).or_else(listed)?;
         if ![REMOVED, FORGOTTEN].contains(&kind) {
-            self.0.insert(name, (address, tags.clone()));
+            let member = Member {
+                address,
+                tags: tags.clone(),
+                has_left: kind == LEFT,
+            };
+            self.0.insert(name, member);
         }
         (event.detail.address, event.detail.tags) = (Some(address), Some(tags));
         Some(event)

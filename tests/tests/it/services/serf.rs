@@ -172,3 +172,36 @@ fn scripts_take_turns_in_the_order_of_their_events() {
     let log = wait_for_text(&fleet.folder().join("log"), "user");
     assert_eq!(log, format!("slow\nuser {}\n", node.name));
 }
+
+#[test]
+fn an_agent_that_is_left_alone_sees_its_peers_leave_and_never_itself() {
+    let fleet = Fleet::new();
+    let handler = "serf:member-join,member-leave=echo $SERF_EVENT $(cut -f1) >> log";
+    let peer = fleet.launch(1).start();
+    let mut node = fleet.launch(2).args(&["--handler", handler]).start();
+    let log = || fs::read_to_string(fleet.folder().join("log")).unwrap_or_default();
+    let mut expected = format!("member-join {}\n", node.name);
+    let mut expect = |event: &str| {
+        expected = format!("{expected}member-{event} {}\n", peer.name);
+        eventually(&expected, || {
+            (log() == expected).then_some(()).ok_or_else(log)
+        });
+    };
+    let join = || {
+        node.join(&peer.name);
+        Node::wait_until_one(&[&peer, &node]);
+    };
+    for (by, words) in [
+        (&node, &["cluster", "leave"][..]),
+        (&peer, &["cluster", "force-leave", &node.name]),
+    ] {
+        join();
+        expect("join");
+        output(by, words);
+        expect("leave");
+    }
+    join();
+    expect("join");
+    assert_eq!(node.terminate().0, Some(0));
+    assert_eq!(log(), expected);
+}
