@@ -1,12 +1,13 @@
 //! Converts Serf's JSON configuration: one file, or a directory as for its `-config-dir`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv6Addr;
 use std::path::Path;
 
 use serde_json::{Map, Value};
 
 use super::{Conversion, Imported};
-use crate::config::error::ConfigError;
+use crate::config::error::{ConfigError, Problem};
 use crate::config::file::Document;
 use crate::config::{Origin, Raw, key};
 
@@ -14,7 +15,11 @@ const FILES_MAX: usize = 32;
 /// Keys and list entries in all files together.
 const VALUES_MAX: usize = 10_000;
 /// Serf's default port, which becomes Convoke's, so that both can run on a host.
-const SERF_PORT: &str = ":7946";
+const SERF_PORT: u16 = 7946;
+const CONVOKE_PORT: u16 = 4370;
+const SEEDS: &str = "cluster.static.seeds";
+/// The keys that decide a node's name and address. A default cannot replace a refused value.
+const ESSENTIAL: [&str; 4] = ["node_name", "bind", "advertise", "interface"];
 
 /// The keys that are converted.
 const CONVERTED: [&str; 14] = [
@@ -102,7 +107,8 @@ const LEFT_OUT: [(&[&str], &str); 12] = [
 /// settings under `node` and `cluster`.
 pub(super) fn is_serf(document: &Document) -> bool {
     let text = document.text();
-    let has = |key: &str| text.contains(&format!("\"{key}\""));
+    let lower_case = text.to_ascii_lowercase();
+    let has = |key: &str| lower_case.contains(&format!("\"{key}\""));
     let mut known = CONVERTED
         .iter()
         .chain(LEFT_OUT.iter().flat_map(|(keys, _)| *keys));
@@ -111,7 +117,10 @@ pub(super) fn is_serf(document: &Document) -> bool {
         Ok(object) => object.keys().any(is_emqx),
         Err(_) => super::convert(document, |_| None).is_ok(),
     };
-    text.trim_start().starts_with('{') && known.any(|key| has(key)) && !is_emqx
+    // JSON has no comments, but such a file should get the error for JSON.
+    let mut lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+    let first = lines.find(|line| !line.is_empty() && !line.starts_with(['#', '/', '*']));
+    first.is_some_and(|line| line.starts_with('{')) && known.any(|key| has(key)) && !is_emqx
 }
 
 /// Merges the directory's `.json` files in the order of their names.
@@ -139,7 +148,7 @@ pub(super) fn convert(documents: &[Document]) -> Result<Imported, ConfigError> {
         let origin = Origin::file(document.path());
         let mut settings = Vec::from_iter(parse(document)?);
         // In Serf, this key overrides the tag.
-        settings.sort_by_key(|(name, _)| name == "role");
+        settings.sort_by_key(|(name, _)| name.eq_ignore_ascii_case("role"));
         for (name, value) in settings {
             let name = name.to_ascii_lowercase();
             let entries = entries(&name, value);
@@ -152,7 +161,7 @@ pub(super) fn convert(documents: &[Document]) -> Result<Imported, ConfigError> {
             }
             for entry in entries {
                 if let Err(reason) = serf.take(&name, entry, &origin) {
-                    serf.conversion.skip(origin.clone(), &name, reason);
+                    serf.refuse(&name, reason, &origin);
                 }
             }
         }
@@ -192,9 +201,22 @@ struct Serf {
     conversion: Conversion,
     /// The lists that several keys and files add to, by Convoke's key.
     lists: BTreeMap<&'static str, (Vec<String>, Origin)>,
+    /// Those of [`ESSENTIAL`] whose last value was refused.
+    refused: BTreeMap<String, Origin>,
+    /// The port of `bind`, unless it is Serf's default. Seeds without a port have it too.
+    bind_port: Option<u16>,
+    /// The ports that stay as they are, each with the first key that has it.
+    kept_ports: BTreeMap<u16, (String, Origin)>,
 }
 
 impl Serf {
+    fn refuse(&mut self, name: &str, reason: String, origin: &Origin) {
+        if ESSENTIAL.contains(&name) {
+            self.refused.insert(name.to_owned(), origin.clone());
+        }
+        self.conversion.skip(origin.clone(), name, reason);
+    }
+
     fn take(&mut self, name: &str, value: Value, origin: &Origin) -> Result<(), String> {
         if !CONVERTED.contains(&name) {
             let known = LEFT_OUT.iter().find(|(keys, _)| keys.contains(&name));
@@ -213,20 +235,34 @@ impl Serf {
             (_, Value::String(text)) => text,
             _ => return Err("expected a string".into()),
         };
-        let (path, text) = translate(name, &text);
-        if ![key::TAGS, "cluster.static.seeds", "handlers.run"].contains(&path) {
-            return self.set(path, &Raw::Text(text), origin);
+        let has_port = ["bind", "advertise", "start_join", "retry_join"].contains(&name);
+        let kept_port = port(&text).filter(|port| has_port && ![0, SERF_PORT].contains(port));
+        if name == "bind" {
+            self.bind_port = kept_port;
         }
+        let (path, text) = translate(name, &text);
+        if [key::TAGS, SEEDS, "handlers.run"].contains(&path) {
+            self.append(path, text, origin)?;
+        } else {
+            self.set(path, &Raw::Text(text), origin)?;
+        }
+        self.refused.remove(name);
+        if let Some(port) = kept_port {
+            let first = (name.to_owned(), origin.clone());
+            self.kept_ports.entry(port).or_insert(first);
+        }
+        Ok(())
+    }
+
+    fn append(&mut self, path: &'static str, text: String, origin: &Origin) -> Result<(), String> {
         let alone = Raw::List(vec![Raw::Text(text.clone())]);
         Conversion::default().assign(find(path), &alone, origin)?;
         let (list, _) = self
             .lists
             .entry(path)
             .or_insert((Vec::new(), origin.clone()));
-        match path {
-            key::TAGS => list.retain(|tag| tag.split('=').next() != text.split('=').next()),
-            "cluster.static.seeds" if list.contains(&text) => return Ok(()),
-            _ => {}
+        if path == key::TAGS {
+            list.retain(|tag| tag.split('=').next() != text.split('=').next());
         }
         list.push(text);
         Ok(())
@@ -237,6 +273,13 @@ impl Serf {
     }
 
     fn finish(mut self) -> Imported {
+        if let Some((seeds, _)) = self.lists.get_mut(SEEDS) {
+            let (port, mut seen) = (self.bind_port.unwrap_or(CONVOKE_PORT), BTreeSet::new());
+            seeds.retain_mut(|seed| {
+                *seed = with_default_port(seed, port);
+                seen.insert(seed.clone())
+            });
+        }
         for (path, (list, origin)) in std::mem::take(&mut self.lists) {
             let list = Raw::List(list.into_iter().map(Raw::Text).collect());
             if let Err(reason) = self.set(path, &list, &origin) {
@@ -244,10 +287,11 @@ impl Serf {
             }
         }
         let has = |path| self.conversion.values.contains_key(path);
-        let (has_seeds, discovers) = (has("cluster.static.seeds"), has("cluster.name"));
+        let (has_seeds, discovers) = (has(SEEDS), has("cluster.name"));
+        let is_given = |name| has(translate(name, "").0) || self.refused.contains_key(name);
         let (is_named, is_bound) = (
-            has("node.name"),
-            has("node.listen") || has("node.interface"),
+            is_given("node_name"),
+            is_given("bind") || is_given("interface"),
         );
         for (applies, path, value) in [
             (discovers, "cluster.discovery", "mcast"),
@@ -275,7 +319,21 @@ impl Serf {
                 self.conversion.skip(Origin::Default, name, reason.into());
             }
         }
-        self.conversion.finish("Serf")
+        for (port, (name, origin)) in self.kept_ports {
+            let note = format!(
+                "port {port} is not changed, and collides with a running Serf: stop Serf first, or choose another port"
+            );
+            self.conversion.skip(origin, &name, note);
+        }
+        let mut imported = self.conversion.finish("Serf");
+        let refused = self.refused.into_iter().map(|(name, origin)| {
+            let message = format!("could not be converted: set {}", translate(&name, "").0);
+            Problem::of_key(origin, &name, message)
+        });
+        let invalid = imported.incomplete.into_iter().flat_map(|it| it.problems);
+        let problems: Vec<_> = refused.chain(invalid).collect();
+        imported.incomplete = (!problems.is_empty()).then_some(ConfigError { problems });
+        imported
     }
 }
 
@@ -283,9 +341,27 @@ fn find(path: &str) -> &'static key::Key {
     key::find(path).expect("the conversion names existing keys")
 }
 
+fn port(address: &str) -> Option<u16> {
+    let (host, port) = address.rsplit_once(':')?;
+    let is_bare_ipv6 = host.contains(':') && !host.ends_with(']');
+    port.parse().ok().filter(|_| !is_bare_ipv6)
+}
+
+fn with_default_port(seed: &str, default: u16) -> String {
+    if port(seed).is_some() || seed.contains('@') {
+        seed.to_owned()
+    } else if seed.parse::<Ipv6Addr>().is_ok() {
+        format!("[{seed}]:{default}")
+    } else {
+        format!("{seed}:{default}")
+    }
+}
+
 /// Convoke's key and value for one of [`CONVERTED`].
 fn translate(name: &str, text: &str) -> (&'static str, String) {
-    let address = text.strip_suffix(SERF_PORT).unwrap_or(text);
+    let host = text.rsplit_once(':').map(|(host, _)| host);
+    let on_default_port = host.filter(|_| port(text) == Some(SERF_PORT));
+    let address = on_default_port.unwrap_or(text);
     match name {
         // As the name part, a final number would shift the ports, and dots would be refused.
         "node_name" => ("node.name", format!("convoke@{text}")),
@@ -301,7 +377,10 @@ fn translate(name: &str, text: &str) -> (&'static str, String) {
         // Serf accepts NAME/ADDRESS.
         "start_join" | "retry_join" => {
             let address = address.split_once('/').map_or(address, |(_, it)| it);
-            ("cluster.static.seeds", address.into())
+            match on_default_port {
+                Some(_) => (SEEDS, format!("{address}:{CONVOKE_PORT}")),
+                None => (SEEDS, address.into()),
+            }
         }
         "retry_interval" => ("cluster.discovery_interval", text.into()),
         "discover" => ("cluster.name", text.into()),

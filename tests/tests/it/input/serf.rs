@@ -95,3 +95,45 @@ fn broken_json_is_refused_at_its_place_and_emqx_json_stays_emqx() {
         Some("app@192.0.2.1")
     );
 }
+
+#[test]
+fn seeds_without_a_port_take_that_of_bind_and_a_kept_port_is_noted() {
+    let imported = import(
+        r#"{"node_name": "a", "bind": "192.0.2.1:5000", "start_join":
+        ["192.0.2.2", "192.0.2.2:5000", "192.0.2.3:7946", "2001:db8::7946", "b.example.org"]}"#,
+    );
+    let expected = toml! {
+        seeds = ["192.0.2.2:5000", "192.0.2.3:4370", "[2001:db8::7946]:5000", "b.example.org:5000"]
+    };
+    assert_eq!(converted(&imported)["cluster"]["static"], expected.into());
+    imported.expect_complaint(&["bind: port 5000", "running Serf"]);
+    let default = import(r#"{"node_name": "a", "bind": "192.0.2.1:7946"}"#);
+    assert_eq!(default.expect_code(0).stderr, "");
+}
+
+#[test]
+fn a_refused_name_or_address_is_not_replaced_by_a_default() {
+    let bind = import(r#"{"node_name": "web1", "bind": "web1.local:7946"}"#);
+    bind.expect_code(78).expect_complaint(&["set node.listen"]);
+    assert!(!bind.stdout.contains("listen"), "{}", bind.stdout);
+    let name = import(r#"{"node_name": "web 1"}"#);
+    name.expect_code(78).expect_complaint(&["set node.name"]);
+}
+
+#[test]
+fn keys_in_any_case_and_files_with_comments_are_taken_for_serfs() {
+    let imported = import(r#"{"Node_Name": "a", "Role": "web", "Tags": {"role": "old"}}"#);
+    let expected = toml! {
+        node = { name = "convoke@a", listen = "0.0.0.0", tags = ["role=web"] }
+    };
+    assert_eq!(converted(&imported), expected);
+    for (text, place) in [
+        ("// web\n{\"node_name\": \"a\"}", "line 1 column 1"),
+        ("\n# web\n{\"node_name\": \"a\"}", "line 2 column 1"),
+        ("{\n  // web\n  \"Bind\": \"::\"}", "line 2 column 3"),
+    ] {
+        import(text)
+            .expect_code(78)
+            .expect_complaint(&["invalid JSON", place]);
+    }
+}
