@@ -76,6 +76,7 @@ fn seeds(output: &[u8], port: u16) -> Result<Vec<Seed>, String> {
         })
     };
     String::from_utf8_lossy(output)
+        .trim_start_matches('\u{feff}')
         .split_whitespace()
         .map(seed)
         .collect()
@@ -94,6 +95,10 @@ mod tests {
             "10.0.0.1:9 10.0.0.2:9 [fd00::3]:9 [fd00::4]:5 10.0.0.5:6 a@h"
         );
         assert_eq!(seeds(b"\n", 9), Ok(Vec::new()));
+        assert_eq!(
+            seeds(&[b"\xef\xbb\xbf", &output[1..]].concat(), 9),
+            Ok(found)
+        );
         for (output, reason) in [
             (&b"10.0.0.1 None"[..], "\"None\""),
             (b"10.0.0.1,10.0.0.2", "white space"),

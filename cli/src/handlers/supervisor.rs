@@ -8,7 +8,9 @@
 //! Its standard output is a socket for one [`Job`] and its [`Progress`]; closing that early cancels
 //! the run. Its standard input is a pipe that closes when the runner's process ends.
 
+use std::fs::File;
 use std::future::pending;
+use std::io::Read as _;
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, Stdio};
@@ -29,7 +31,7 @@ use crate::logging;
 
 /// The only argument of a supervisor. It is not a command for users.
 pub(crate) const ARGUMENT: &str = "supervise-handler";
-/// How much of the standard error is kept for the report of a failure.
+/// How much of the end of the standard error is kept for the report of a failure.
 const STDERR_BYTES_MAX: usize = 1024;
 /// How long output still counts after the exit. A background job may keep the pipes open.
 const OUTPUT_LINGER: Duration = Duration::from_millis(100);
@@ -86,7 +88,11 @@ async fn supervise() -> io::Result<()> {
     let (mut descendants, child) = match Descendants::spawn(&mut command) {
         Ok(spawned) => spawned,
         Err(error) => {
-            let reason = format!("cannot run {}: {error}", job.words[0]);
+            let program = &job.words[0];
+            let is_missing = error.kind() == io::ErrorKind::NotFound;
+            let cause = is_missing.then(|| missing_interpreter(program)).flatten();
+            let cause = cause.unwrap_or_else(|| error.to_string());
+            let reason = format!("cannot run {program}: {cause}");
             return send(&mut runner, &Progress::Finished(Err(reason))).await;
         }
     };
@@ -126,6 +132,27 @@ async fn supervise() -> io::Result<()> {
     Ok(())
 }
 
+/// Explains why a script that exists was not found. The system reports its interpreter's absence
+/// as its own.
+fn missing_interpreter(program: &str) -> Option<String> {
+    let file = if program.contains('/') {
+        File::open(program).ok()?
+    } else {
+        let path = std::env::var_os("PATH")?;
+        std::env::split_paths(&path).find_map(|it| File::open(it.join(program)).ok())?
+    };
+    let mut start = Vec::new();
+    file.take(256).read_to_end(&mut start).ok()?;
+    let start = String::from_utf8_lossy(&start);
+    let line = start.strip_prefix("#!")?.split('\n').next()?;
+    Some(if line.ends_with('\r') {
+        "its #! line ends with a carriage return: convert the file from CRLF to LF".into()
+    } else {
+        let interpreter = convoke::excerpt::quoted(line.split_whitespace().next()?);
+        format!("its interpreter {interpreter} was not found")
+    })
+}
+
 /// Waits for the program to exit, and kills it at the time limit.
 async fn run(
     job: &Job,
@@ -136,7 +163,7 @@ async fn run(
     let reading = async {
         tokio::join!(
             keep_start(&mut output.stdout, job.output_bytes_max + 1, &mut stdout),
-            keep_start(&mut output.stderr, STDERR_BYTES_MAX, &mut stderr),
+            keep_end(&mut output.stderr, STDERR_BYTES_MAX, &mut stderr),
         );
     };
     let mut reading = Box::pin(reading.fuse());
@@ -146,18 +173,26 @@ async fn run(
             never = async { (&mut reading).await; pending().await } => never,
         }
     };
-    let Ok(status) = timeout(job.timeout, exit).await else {
+    let status = timeout(job.timeout, exit).await;
+    if status.is_err() {
         descendants.kill();
-        return Err(format!("killed after {:.1?}", job.timeout));
-    };
+    }
     if !reading.is_terminated() {
         let _ = timeout(OUTPUT_LINGER, &mut reading).await;
     }
     drop(reading);
+    let mut reason = match status {
+        Ok(status) if status.success() => return Ok(stdout),
+        Ok(status) => status.to_string(),
+        Err(_) => format!("killed after {:.1?}", job.timeout),
+    };
+    let limit = job.output_bytes_max;
+    if stdout.len() > limit {
+        reason = format!("{reason}; printed more than {limit} bytes");
+    }
     match String::from_utf8_lossy(&stderr).trim() {
-        _ if status.success() => Ok(stdout),
-        "" => Err(status.to_string()),
-        stderr => Err(format!("{status}: {stderr}")),
+        "" => Err(reason),
+        stderr => Err(format!("{reason}: {stderr}")),
     }
 }
 
@@ -187,6 +222,14 @@ async fn keep_start(pipe: &mut pipe::Receiver, limit: usize, kept: &mut Vec<u8>)
     let mut start = pipe.take(limit as u64);
     while start.read_buf(kept).await.is_ok_and(|read| read > 0) {}
     discard(pipe).await;
+}
+
+/// Reads a pipe to its end, and keeps the last `limit` bytes.
+async fn keep_end(pipe: &mut pipe::Receiver, limit: usize, kept: &mut Vec<u8>) {
+    kept.reserve(8 * limit);
+    while pipe.read_buf(kept).await.is_ok_and(|read| read > 0) {
+        kept.drain(..kept.len().saturating_sub(limit));
+    }
 }
 
 /// Completes when the other end has closed.

@@ -1,6 +1,7 @@
 //! The exec strategy: a program prints the seeds.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 
 use convoke_tests::discovering::{die_and_find_each_other_again, start_at_once};
 use convoke_tests::{Fleet, Launch, Node, eventually};
@@ -60,6 +61,35 @@ fn failures_show_in_the_status_until_the_program_works() {
     unset
         .expect_code(78)
         .expect_complaint(&["cluster.exec.command"]);
+}
+
+#[test]
+fn a_failure_names_its_cause() {
+    let fleet = Fleet::new();
+    let cases = [
+        (
+            "#!/bin/sh\necho why >&2; sleep 900",
+            "killed after 2.0s: why",
+        ),
+        (
+            "#!/bin/sh\nhead -c 2000000 /dev/zero; sleep 900",
+            "printed more than 1048576 bytes",
+        ),
+        ("#!/bin/sh\nseq 5000 >&2; echo denied >&2; exit 1", "denied"),
+        ("#!/bin/sh\r\ntrue\r\n", "from CRLF to LF"),
+        (
+            "#!/no/shell -e\n",
+            "interpreter \"/no/shell\" was not found",
+        ),
+    ];
+    for (n, (script, reason)) in (1..).zip(cases) {
+        let file = fleet.folder().join(format!("seeds{n}"));
+        fs::write(&file, script).unwrap();
+        fs::set_permissions(&file, fs::Permissions::from_mode(0o755)).unwrap();
+        let launch = launch(&fleet, n, &format!("./seeds{n}"));
+        let node = launch.env("CONVOKE_CLUSTER_EXEC_TIMEOUT", "2s").start();
+        wait_for_status(&node, reason);
+    }
 }
 
 #[test]
