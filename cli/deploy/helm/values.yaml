@@ -125,6 +125,7 @@ extraEnvFrom: []
 extraVolumeMounts: []
 extraVolumes: []
 # Further ports of the Services, such as {name: api, port: 8080, protocol: TCP}.
+# The names gossip, crash-hints, rpc and http are taken.
 extraPorts: []
 # Your application's containers. They may use template expressions.
 extraContainers: []

@@ -129,6 +129,17 @@ fn wrong_values_are_refused_by_name() {
             json!({"config": {"http": {"listen": "off"}}}),
             "config.http.listen cannot be set",
         ),
+        (
+            json!({"config": {"node": {"tags": {"release": 1.1}}}}),
+            "release",
+        ),
+        (json!({"config": {"cluster": {"expect": 0}}}), "expect"),
+        (json!({"config": null}), "schema"),
+        (json!({"startupProbe": null}), "startupProbe"),
+        (
+            json!({"extraPorts": [{"name": "rpc", "port": 80}]}),
+            "extraPorts",
+        ),
         (json!({"sidecar": true}), "extraContainers"),
         (
             json!({"prometheusRule": {"enabled": true}}),
