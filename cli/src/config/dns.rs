@@ -16,7 +16,7 @@ const DOMAIN_BYTES_MAX: usize = 63;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Dns {
-    pub(crate) listen: Listen,
+    pub(crate) listen: Listen<PORT_BASE>,
     pub(crate) domain: Domain,
     pub(crate) ttl: Duration,
 }

@@ -49,19 +49,20 @@ impl Http {
     }
 }
 
-/// The value of `http.listen`.
+/// The value of `http.listen` or `dns.listen`. Errors show `EXAMPLE_PORT`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Listen {
+pub(crate) enum Listen<const EXAMPLE_PORT: u16 = 18083> {
     Off,
     /// With the node's conventional port.
     Ip(IpAddr),
     Address(SocketAddr),
 }
 
-impl Parse for Listen {
+impl<const EXAMPLE_PORT: u16> Parse for Listen<EXAMPLE_PORT> {
     fn expects() -> String {
-        "an IP address with an optional port, such as \"0.0.0.0\" or \"[::1]:18083\", or \"off\""
-            .into()
+        format!(
+            "an IP address with an optional port, such as \"0.0.0.0\" or \"[::1]:{EXAMPLE_PORT}\", or \"off\""
+        )
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
