@@ -67,11 +67,16 @@ class Shards:
     def __init__(self, agent: Agent) -> None:
         self.agent = agent
         self.owned: list[int] | None = None
+        self.is_draining = False
         self.lock = threading.Lock()
 
     def follow(self) -> None:
         # Subscribes before it reads, so that no change falls between the two.
         with self.agent.open("GET", "/v1/events") as stream:
+            # The agent may have restarted without the tag.
+            with self.lock:
+                if not self.is_draining:
+                    self.agent.call("POST", "/v1/tags", {"set": {"worker": "on"}})
             self.update()
             for _ in events(stream):
                 self.update()
@@ -90,9 +95,14 @@ class Shards:
 
     def drain(self) -> None:
         """Gives the shards to the other workers, while the agent keeps running."""
-        self.agent.call("POST", "/v1/tags", {"delete": ["worker"]})
-        # A node has no event for a change of its own tags.
-        self.update()
+        with self.lock:
+            self.is_draining = True
+        try:
+            self.agent.call("POST", "/v1/tags", {"delete": ["worker"]})
+            # A node has no event for a change of its own tags.
+            self.update()
+        except FAILURES as error:
+            print(f"cannot hand over the shards: {error}", file=sys.stderr)
 
 
 def coordinate(token: int) -> None:
@@ -102,7 +112,7 @@ def coordinate(token: int) -> None:
 
 def lead(agent: Agent) -> None:
     """Campaigns once, and does one step of work after each renewal."""
-    token = None
+    token, grant = 0, None
     try:
         with agent.open("POST", f"{ELECTION}/campaign?lease=5s") as stream:
             for event in events(stream):
@@ -110,17 +120,18 @@ def lead(agent: Agent) -> None:
                     continue
                 if event["event"] not in ("elected", "renewed"):
                     return
-                token = event.get("token", token)
+                if event["event"] == "elected":
+                    token, grant = event["token"], f"token={event['token']}&id={event['id']}"
                 sent = time.clock_gettime(CLOCK)
-                renewal = agent.call("POST", f"{ELECTION}/renew?token={token}")
+                renewal = agent.call("POST", f"{ELECTION}/renew?{grant}")
                 deadline = sent + renewal["remaining_ms"] / 1000
                 if deadline - time.clock_gettime(CLOCK) > 1:
                     coordinate(token)
     finally:
         # No work is in progress here. If this fails, the lease expires.
-        if token is not None:
+        if grant is not None:
             with suppress(*FAILURES):
-                agent.call("POST", f"{ELECTION}/resign?token={token}")
+                agent.call("POST", f"{ELECTION}/resign?{grant}")
 
 
 def repeat(work: Callable[[], None]) -> None:
@@ -141,7 +152,6 @@ def main() -> None:
     agent = Agent(sys.argv[1], Path(sys.argv[2]))
     shards = Shards(agent)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
-    agent.call("POST", "/v1/tags", {"set": {"worker": "on"}})
     try:
         threading.Thread(target=repeat, args=[shards.follow], daemon=True).start()
         repeat(lambda: lead(agent))

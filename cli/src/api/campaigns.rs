@@ -5,6 +5,7 @@
 //! the node.
 //!
 //! Invariant: a lease is released only when its client has resigned or every promise has run out.
+//! Tokens are public, so the client identifies itself by a random id.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -16,6 +17,7 @@ use convoke::elections::{
     CandidacyState, ElectionError, ElectionName, Leadership, Loss, WaitReason,
 };
 use futures_util::StreamExt as _;
+use ring::rand::{self, SystemRandom};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
@@ -25,6 +27,9 @@ use crate::model::elections::CampaignEvent;
 const WAITING_INTERVAL: Duration = Duration::from_secs(5);
 /// The least time for a client's first renewal. It gets a third of the lease if that is longer.
 const ACCEPT_TIME_MIN: Duration = Duration::from_secs(1);
+/// For how long renewals succeed after another client has asked for a handover.
+const STEP_DOWN_TIME: Duration = Duration::from_secs(15);
+const STEP_DOWN_REASON: &str = "another client asked for a handover";
 /// Unread events of one campaign, of which further ones are dropped, and its waiting requests.
 const QUEUE_MAX: usize = 16;
 
@@ -34,12 +39,35 @@ type GrantId = (ElectionName, u64);
 
 /// The grants that clients hold. Clones share them.
 #[derive(Clone, Default)]
-pub(super) struct Campaigns(Arc<Mutex<BTreeMap<GrantId, mpsc::Sender<Request>>>>);
+pub(super) struct Campaigns(Arc<Mutex<BTreeMap<GrantId, Holder>>>);
+
+#[derive(Clone)]
+struct Holder {
+    id: String,
+    requests: mpsc::Sender<Request>,
+}
+
+impl Holder {
+    async fn request<T>(&self, request: fn(oneshot::Sender<T>) -> Request) -> Option<T> {
+        let (reply, answer) = oneshot::channel();
+        self.requests.send(request(reply)).await.ok()?;
+        answer.await.ok()
+    }
+}
+
+/// The effect of a request to resign.
+pub(super) enum Resignation {
+    Released,
+    /// The caller is not the holder, which has been asked to step down.
+    Requested,
+    NotHeld,
+}
 
 enum Request {
     /// Gets no reply if the lease is lost.
     Renew(oneshot::Sender<Duration>),
     Resign(oneshot::Sender<()>),
+    StepDown(oneshot::Sender<()>),
 }
 
 impl Campaigns {
@@ -65,35 +93,44 @@ impl Campaigns {
         updates
     }
 
-    /// Promises the time that the lease has left. `None` if the grant has ended.
-    pub(super) async fn renew(&self, grant: &GrantId) -> Option<Duration> {
-        self.request(grant, Request::Renew).await
+    /// Promises the time that the lease has left. `None` if the grant has ended or has another id.
+    pub(super) async fn renew(&self, grant: &GrantId, id: &str) -> Option<Duration> {
+        let holder = self.holder(grant).filter(|holder| holder.id == id)?;
+        holder.request(Request::Renew).await
     }
 
-    /// Releases the lease, unless the grant has ended.
-    pub(super) async fn resign(&self, grant: &GrantId) {
-        self.request(grant, Request::Resign).await;
+    /// Releases the lease for its holder. Any other caller only asks the holder to step down.
+    pub(super) async fn resign(&self, grant: &GrantId, id: Option<&str>) -> Resignation {
+        let Some(holder) = self.holder(grant) else {
+            return Resignation::NotHeld;
+        };
+        let (answer, effect) = match id == Some(holder.id.as_str()) {
+            true => (holder.request(Request::Resign).await, Resignation::Released),
+            false => (
+                holder.request(Request::StepDown).await,
+                Resignation::Requested,
+            ),
+        };
+        answer.map_or(Resignation::NotHeld, |()| effect)
     }
 
-    async fn request<T>(
-        &self,
-        grant: &GrantId,
-        request: fn(oneshot::Sender<T>) -> Request,
-    ) -> Option<T> {
-        let (requests, (reply, answer)) = (self.lock().get(grant)?.clone(), oneshot::channel());
-        requests.send(request(reply)).await.ok()?;
-        answer.await.ok()
+    fn holder(&self, grant: &GrantId) -> Option<Holder> {
+        self.lock().get(grant).cloned()
     }
 
     async fn serve(&self, leadership: Leadership, lease: Duration, client: &mpsc::Sender<Update>) {
         let (token, (sender, requests)) = (leadership.token(), mpsc::channel(QUEUE_MAX));
-        let id = (leadership.name().clone(), token);
+        let (grant, id) = ((leadership.name().clone(), token), random_id());
         let mut held = Held(None);
         let leadership = held.0.insert(leadership);
-        self.lock().insert(id.clone(), sender);
-        notify(client, Ok(CampaignEvent::Elected { token }));
+        let holder = Holder {
+            id: id.clone(),
+            requests: sender,
+        };
+        self.lock().insert(grant.clone(), holder);
+        notify(client, Ok(CampaignEvent::Elected { token, id }));
         let (reason, resigned) = hold(leadership, lease, client, requests).await;
-        self.lock().remove(&id);
+        self.lock().remove(&grant);
         notify(client, Ok(CampaignEvent::Lost { reason }));
         held.resign().await;
         if let Some(reply) = resigned {
@@ -101,9 +138,14 @@ impl Campaigns {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<GrantId, mpsc::Sender<Request>>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<GrantId, Holder>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn random_id() -> String {
+    let bytes = rand::generate(&SystemRandom::new()).expect("the system has a random source");
+    format!("{:032x}", u128::from_be_bytes(bytes.expose()))
 }
 
 /// Abandons the lease if its task is cancelled, because the client may still be working.
@@ -177,13 +219,15 @@ async fn hold(
 ) -> (String, Option<oneshot::Sender<()>>) {
     let accept_by = Instant::now() + ACCEPT_TIME_MIN.max(lease / 3);
     let (mut promised, mut is_recalled, mut is_lost) = (None::<Instant>, false, false);
+    let mut step_down_by = None;
     let mut renewed = pin!(leadership.renewed());
     loop {
         tokio::select! {
             biased;
             loss = leadership.lost(), if !is_recalled => {
                 let reason = loss.to_string();
-                (is_recalled, is_lost) = (true, !matches!(loss, Loss::Draining | Loss::Leaving));
+                is_recalled = true;
+                is_lost |= !matches!(loss, Loss::Draining | Loss::Leaving);
                 match (promised, is_lost) {
                     (None, _) => return (reason, None),
                     (_, false) => notify(client, Ok(CampaignEvent::StepDown { reason })),
@@ -192,6 +236,17 @@ async fn hold(
             }
             Some(request) = requests.recv() => match request {
                 Request::Resign(reply) => return ("the client resigned".into(), Some(reply)),
+                Request::StepDown(reply) => {
+                    let _ = reply.send(());
+                    let reason = STEP_DOWN_REASON.into();
+                    if promised.is_none() {
+                        return (reason, None);
+                    }
+                    if step_down_by.is_none() && !is_lost {
+                        step_down_by = Some(Instant::now() + STEP_DOWN_TIME);
+                        notify(client, Ok(CampaignEvent::StepDown { reason }));
+                    }
+                }
                 Request::Renew(reply) => {
                     let remaining = leadership.remaining();
                     if !is_lost && !remaining.is_zero() {
@@ -203,6 +258,10 @@ async fn hold(
             },
             () = sleep_until(promised.unwrap_or(accept_by)) => {
                 return ("the client did not renew in time".into(), None);
+            }
+            () = sleep_until(step_down_by.unwrap_or(accept_by)), if step_down_by.is_some() && !is_lost => {
+                is_lost = true;
+                notify(client, Ok(CampaignEvent::Lost { reason: STEP_DOWN_REASON.into() }));
             }
             () = client.closed(), if promised.is_none() => return (String::new(), None),
             () = &mut renewed, if !is_lost => {

@@ -43,33 +43,41 @@ async fn watch(args: &LeaderArgs, client: &Client, out: &mut dyn Write) -> anyho
     let mut interrupt = Interrupt::listen()?;
     let url = Url::new("/v1/elections-watch", &[]);
     let mut events = Events::new(client.stream(Method::GET, &url, Vec::new()).await?);
-    let mut last = None;
+    let (mut last, mut was_complete) = (Vec::new(), true);
     while let Some(json) = interrupt.or(events.expect_next(client)).await.transpose()? {
         let mut now: Leaders = serde_json::from_str(&json)?;
         now.leaders
             .retain(|leader| args.name.as_ref().is_none_or(|name| leader.name == *name));
-        if last.as_ref() == Some(&now) {
-            continue;
-        }
-        let Leaders { leaders, complete } = last.insert(now);
-        if !*complete {
+        if std::mem::replace(&mut was_complete, now.complete) && !now.complete {
             let node = client.name();
             logging::print_error(&format!(
                 "convoke: leaders may be missing: {node} has no quorum, or reaches no voter\n"
             ));
         }
-        match (args.name.is_some(), args.json, leaders.first()) {
-            (false, true, _) => {
-                writeln!(out, "{}", escape::json(&serde_json::to_string(leaders)?))?;
-            }
-            (false, false, _) => print_table(leaders, out)?,
-            (true, true, leader) => {
-                writeln!(out, "{}", escape::json(&serde_json::to_string(&leader)?))?;
-            }
-            (true, false, Some(leader)) => writeln!(out, "{}", line(leader))?,
-            (true, false, None) => writeln!(out, "{}", if *complete { "none" } else { "unknown" })?,
+        let mut text = Vec::new();
+        print_change(args, &now, &mut text)?;
+        if text != last {
+            out.write_all(&text)?;
+            out.flush()?;
+            last = text;
         }
-        out.flush()?;
+    }
+    Ok(())
+}
+
+fn print_change(args: &LeaderArgs, now: &Leaders, out: &mut dyn Write) -> anyhow::Result<()> {
+    let Leaders { leaders, complete } = now;
+    let text = match (args.name.is_some(), args.json, leaders.first()) {
+        (_, true, None) if !complete => r#""unknown""#.into(),
+        (_, false, None) if !complete => "unknown".into(),
+        (false, true, _) => serde_json::to_string(leaders)?,
+        (false, false, _) => return print_table(leaders, out),
+        (true, true, leader) => serde_json::to_string(&leader)?,
+        (true, false, leader) => leader.map_or_else(|| "none".into(), line),
+    };
+    match args.json {
+        true => writeln!(out, "{}", escape::json(&text))?,
+        false => writeln!(out, "{text}")?,
     }
     Ok(())
 }

@@ -1,4 +1,5 @@
 //! The process of a handler or of `lead`'s command, and everything that it starts, as its supervisor sees them.
+//! `lead` watches its own supervisor in the same way, so that it can stand in for it.
 //!
 //! On Linux the supervisor is a subreaper: a process whose parent ends becomes its child. It signals
 //! only its own unreaped children and their groups, so a reused process id is never hit.
@@ -15,6 +16,10 @@ pub(crate) struct Descendants {
     leader: Pid,
     leader_status: Option<ExitStatus>,
     exits: unix::Signal,
+    /// Children that this process had before, as after `helper & exec convoke lead`.
+    unrelated: Vec<Pid>,
+    /// After [`Self::terminate_other_groups`], the groups that need no further SIGTERM.
+    terminated: Option<Vec<Pid>>,
     is_killed: bool,
 }
 
@@ -23,11 +28,14 @@ impl Descendants {
     pub(crate) fn spawn(command: &mut Command) -> io::Result<(Self, Child)> {
         adopt_orphans();
         let exits = unix::signal(SignalKind::child())?;
+        let unrelated = children_in_session().collect();
         let child = command.spawn()?;
         let descendants = Self {
             leader: Pid::from_child(&child),
             leader_status: None,
             exits,
+            unrelated,
+            terminated: None,
             is_killed: false,
         };
         Ok((descendants, child))
@@ -49,7 +57,7 @@ impl Descendants {
     }
 
     /// Completes when all have ended. Cancel safe.
-    pub(super) async fn ended(&mut self) {
+    pub(crate) async fn ended(&mut self) {
         while self.reap() {
             if self.is_killed {
                 self.kill();
@@ -60,10 +68,13 @@ impl Descendants {
 
     /// Like [`Self::ended`], but does not wait for daemons. Cancel safe.
     pub(crate) async fn ended_except_daemons(&mut self) {
-        while self.reap() && (has_child(WaitId::Pgid(Some(self.leader))) || jobs().next().is_some())
+        while self.reap()
+            && (has_child(WaitId::Pgid(Some(self.leader))) || self.jobs().next().is_some())
         {
             if self.is_killed {
                 self.kill();
+            } else if self.terminated.is_some() {
+                self.terminate_other_groups();
             }
             self.exits.recv().await;
         }
@@ -84,15 +95,34 @@ impl Descendants {
         }
     }
 
+    /// Sends one SIGTERM to each process group but the leader's. Groups that are adopted later are
+    /// reached by [`Self::ended_except_daemons`].
+    pub(crate) fn terminate_other_groups(&mut self) {
+        let groups = Vec::from_iter(self.jobs().filter_map(group));
+        let terminated = self.terminated.get_or_insert_with(|| vec![self.leader]);
+        for group in groups {
+            if !terminated.contains(&group) {
+                terminated.push(group);
+                // A stopped process would not act on it. Errors are those of `signal_group`.
+                let _ = process::kill_process_group(group, Signal::TERM);
+                let _ = process::kill_process_group(group, Signal::CONT);
+            }
+        }
+    }
+
     /// Kills all but daemons, which have a session of their own. Those in other process groups are
     /// reached by [`Self::ended`], one generation at a time.
     pub(crate) fn kill(&mut self) {
         self.is_killed = true;
         self.signal_group(Signal::KILL);
-        for id in jobs() {
+        for id in self.jobs() {
             // An error means that it has ended, or belongs to another user.
             let _ = process::kill_process(id, Signal::KILL);
         }
+    }
+
+    fn jobs(&self) -> impl Iterator<Item = Pid> {
+        children_in_session().filter(|id| !self.unrelated.contains(id))
     }
 
     /// Returns whether any child is still running.
@@ -102,7 +132,7 @@ impl Descendants {
                 Ok(Some((id, status))) if id == self.leader => {
                     self.leader_status = Some(ExitStatus::from_raw(status.as_raw()));
                 }
-                Ok(Some(_)) => {}
+                Ok(Some((id, _))) => self.unrelated.retain(|it| *it != id),
                 Ok(None) => return true,
                 Err(_) => return false,
             }
@@ -110,8 +140,7 @@ impl Descendants {
     }
 }
 
-/// The children in this session.
-fn jobs() -> impl Iterator<Item = Pid> {
+fn children_in_session() -> impl Iterator<Item = Pid> {
     let table = has_child(WaitId::All).then(|| std::fs::read_dir("/proc").ok());
     let processes = table.flatten().into_iter().flatten().flatten();
     let ids = processes.filter_map(|it| Pid::from_raw(it.file_name().to_str()?.parse().ok()?));
@@ -123,16 +152,21 @@ fn has_child(id: WaitId<'_>) -> bool {
     process::waitid(id, peek).is_ok()
 }
 
+fn group(process: Pid) -> Option<Pid> {
+    Pid::from_raw(stat_field(process.as_raw_nonzero(), 2)?)
+}
+
 /// Rustix's `getsid` cannot express session 0, which a process inherits into a new PID namespace.
-fn session(process: impl Display) -> Option<u32> {
+fn session(process: impl Display) -> Option<i32> {
+    stat_field(process, 3)
+}
+
+/// Counts from the field after the name.
+fn stat_field(process: impl Display, index: usize) -> Option<i32> {
     let stat = std::fs::read(format!("/proc/{process}/stat")).ok()?;
     let after_name = stat.rsplit(|byte| *byte == b')').next()?;
-    str::from_utf8(after_name)
-        .ok()?
-        .split_whitespace()
-        .nth(3)?
-        .parse()
-        .ok()
+    let mut fields = str::from_utf8(after_name).ok()?.split_whitespace();
+    fields.nth(index)?.parse().ok()
 }
 
 #[cfg(target_os = "linux")]

@@ -60,10 +60,15 @@ pub(crate) enum CampaignEvent {
     /// Sent when the reason changes, and every 5 s.
     Waiting { reason: String },
     /// The node holds the lease. Renew it before starting to work.
-    Elected { token: u64 },
+    Elected {
+        /// The fencing token, which every member publishes.
+        token: u64,
+        /// Known only to this client, which passes it to renew and to resign.
+        id: String,
+    },
     /// The voters have extended the lease. Renew it now to get the most time.
     Renewed,
-    /// The node asks for a handover: stop working, then resign. Renewals still succeed.
+    /// A handover is wanted: stop working, then resign. Renewals succeed for a limited time.
     StepDown { reason: String },
     /// The lease cannot be renewed any more: stop working, then resign.
     Lost { reason: String },

@@ -12,6 +12,7 @@ use super::Answer;
 use super::extract::Segments;
 use super::parameters::Parameters;
 use crate::api::access::Caller;
+use crate::api::campaigns::Resignation;
 use crate::api::service::Service;
 use crate::config::cli_lease;
 use crate::model::elections::{CampaignEvent, Leader, Leaders, Renewal};
@@ -134,10 +135,14 @@ pub(in crate::api) async fn campaign(
 ///
 /// Count it from before the request was sent. The node releases the lease when it has run out.
 #[utoipa::path(post, path = "/v1/elections/{election}/renew",
-    params(("election" = String, Path), ("token" = u64, Query, description = "From the `elected` event")),
+    params(
+        ("election" = String, Path),
+        ("token" = u64, Query, description = "From the `elected` event"),
+        ("id" = String, Query, description = "From the `elected` event"),
+    ),
     responses(
         (status = 200, description = "No other client leads for this long", body = Renewal),
-        (status = 409, description = "This node does not hold that grant"),
+        (status = 409, description = "This node does not hold that grant for that id"),
     ),
 )]
 pub(in crate::api) async fn renew(
@@ -145,38 +150,70 @@ pub(in crate::api) async fn renew(
     Segments(name): Segments<String>,
     uri: Uri,
 ) -> Answer<Renewal> {
-    let grant = grant(&name, &uri)?;
-    let remaining = service.campaigns.renew(&grant).await.ok_or_else(|| {
-        let detail = format!("this node does not lead {name} with token {}", grant.1);
-        Problem::new(StatusCode::CONFLICT, "not-leader", detail)
+    let (grant, id) = grant(&name, &uri)?;
+    let id = id.ok_or_else(|| missing("id"))?;
+    let remaining = service.campaigns.renew(&grant, &id).await.ok_or_else(|| {
+        not_leader(format!(
+            "this node does not lead {name} with token {} and that id",
+            grant.1
+        ))
     })?;
     let remaining_ms = remaining.as_millis() as u64;
     Ok(Json(Renewal { remaining_ms }))
 }
 
-/// Release a lease, after its work has stopped
+/// Release a lease after its work has stopped, or ask its holder to step down
+///
+/// Without the holder's `id`, the holder gets `step_down` and can renew for 15 s more. The lease is
+/// released when it resigns or its last renewal has run out.
 #[utoipa::path(post, path = "/v1/elections/{election}/resign",
-    params(("election" = String, Path), ("token" = u64, Query, description = "From the `elected` event")),
-    responses((status = 204, description = "This node no longer holds that grant, and a successor may start at once")),
+    params(
+        ("election" = String, Path),
+        ("token" = u64, Query, description = "The fencing token of the grant"),
+        ("id" = Option<String>, Query, description = "From the `elected` event"),
+    ),
+    responses(
+        (status = 202, description = "The holder has been asked to step down"),
+        (status = 204, description = "This node no longer holds that grant, and a successor may start at once"),
+        (status = 409, description = "No id was given, and this node does not hold that grant"),
+    ),
 )]
 pub(in crate::api) async fn resign(
     State(service): State<Service>,
     Segments(name): Segments<String>,
     uri: Uri,
 ) -> Result<StatusCode, Problem> {
-    service.campaigns.resign(&grant(&name, &uri)?).await;
-    Ok(StatusCode::NO_CONTENT)
+    let (grant, id) = grant(&name, &uri)?;
+    match service.campaigns.resign(&grant, id.as_deref()).await {
+        Resignation::Requested => Ok(StatusCode::ACCEPTED),
+        Resignation::NotHeld if id.is_none() => Err(not_leader(format!(
+            "this node does not lead {name} with token {}: send the current token to the holder's node",
+            grant.1
+        ))),
+        Resignation::Released | Resignation::NotHeld => Ok(StatusCode::NO_CONTENT),
+    }
 }
 
 fn election(name: &str) -> Result<ElectionName, Problem> {
     name.parse().map_err(Problem::malformed)
 }
 
-fn grant(name: &str, uri: &Uri) -> Result<(ElectionName, u64), Problem> {
-    let token = Parameters::only(uri, &["token"])?.one("token", str::parse)?;
-    let missing =
-        || Problem::malformed("the parameter token is missing: pass that of the elected event");
-    Ok((election(name)?, token.ok_or_else(missing)?))
+/// The election and the token, and the id if there is one.
+fn grant(name: &str, uri: &Uri) -> Result<((ElectionName, u64), Option<String>), Problem> {
+    let parameters = Parameters::only(uri, &["token", "id"])?;
+    let token = parameters.one("token", str::parse)?;
+    let grant = (election(name)?, token.ok_or_else(|| missing("token"))?);
+    Ok((grant, parameters.one("id", str::parse)?))
+}
+
+fn missing(parameter: &str) -> Problem {
+    Problem::malformed(format!(
+        "the parameter {parameter} is missing: pass that of the elected event"
+    ))
+}
+
+fn not_leader(detail: String) -> Problem {
+    Problem::new(StatusCode::CONFLICT, "not-leader", detail)
 }
 
 impl From<ElectionError> for Problem {

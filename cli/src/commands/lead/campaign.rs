@@ -25,6 +25,7 @@ const RESIGN_TIMEOUT: Duration = Duration::from_secs(2);
 /// A lease that the node holds for this process.
 pub(super) struct Grant {
     pub(super) token: u64,
+    id: String,
     name: ElectionName,
     client: Client,
     events: Events,
@@ -47,14 +48,14 @@ pub(super) async fn win(
     let lease = format!("{}ms", args.lease.as_millis());
     let url = route(&args.name, "campaign").with("lease", [lease]);
     let mut events = Events::new(client.stream(Method::POST, &url, Vec::new()).await?);
-    let token = loop {
+    let (token, id) = loop {
         let event = timeout(SILENCE_MAX, next_event(&mut events, &client)).await;
         match event
             .ok()
             .with_context(|| format!("{} does not respond", client.name()))??
         {
             CampaignEvent::Waiting { reason } => waiting(&reason),
-            CampaignEvent::Elected { token } => break token,
+            CampaignEvent::Elected { token, id } => break (token, id),
             CampaignEvent::Refused { reason } | CampaignEvent::Lost { reason } => bail!(reason),
             CampaignEvent::Renewed | CampaignEvent::StepDown { .. } => {}
         }
@@ -62,6 +63,7 @@ pub(super) async fn win(
     let name = args.name.clone();
     let grant = Grant {
         token,
+        id,
         name,
         client,
         events,
@@ -120,7 +122,9 @@ impl Grant {
     }
 
     fn url(&self, action: &str) -> Url {
-        route(&self.name, action).with("token", [self.token])
+        route(&self.name, action)
+            .with("token", [self.token])
+            .with("id", [&self.id])
     }
 }
 

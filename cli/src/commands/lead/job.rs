@@ -1,82 +1,107 @@
 //! One run of the command, as `lead` sees it through a [supervisor](super::supervisor).
 
+use std::future::pending;
 use std::io;
 use std::os::fd::AsRawFd as _;
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::bail;
+use futures_util::FutureExt as _;
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::process::{Pid, Signal, kill_process_group};
-use tokio::process::Command;
 
 use super::supervisor::{ARGUMENT, Link, Order, Outcome, Report};
 use super::system::Timer;
 use crate::args::LeadArgs;
-use crate::handlers::this_program;
+use crate::handlers::{Descendants, this_program};
 
 const SEND_TIMEOUT: Duration = Duration::from_millis(10);
 
 /// Dropping it kills the command.
 pub(super) struct Job {
     link: Link,
+    /// The supervisor, and the processes that it leaves behind if it dies.
+    descendants: Descendants,
     group: Option<Pid>,
-    /// Lets this process stand in for a supervisor that is frozen.
+    /// The last one that the supervisor has acknowledged. If it passes, the supervisor is frozen.
     deadline: Option<Duration>,
+    is_overdue: bool,
     timer: Timer,
 }
 
 impl Job {
-    /// Starts a supervisor that waits for [`Order::Start`]. Tokio reaps it when it ends.
+    /// Starts a supervisor that waits for [`Order::Start`].
     pub(super) fn prepare(args: &LeadArgs, node: Option<&str>) -> io::Result<Self> {
         let ((their_input, output), (input, their_output)) = (io::pipe()?, io::pipe()?);
         fcntl_setfd(&their_input, FdFlags::empty())?;
         fcntl_setfd(&their_output, FdFlags::empty())?;
-        Command::new(this_program()?)
+        let mut command = Command::new(this_program()?);
+        command
             // `pkill -9 -f convoke` must not match it, or nothing would end the command.
             .arg0("supervisor")
             .arg(ARGUMENT)
             .args([their_input.as_raw_fd(), their_output.as_raw_fd()].map(|fd| fd.to_string()))
             .args(&args.command)
             .env("CONVOKE_ELECTION", args.name.as_str())
+            .env_remove("CONVOKE_NODE_NAME")
             .envs(node.map(|node| ("CONVOKE_NODE_NAME", node)))
             // Ctrl-Z, and signals for this process's group, must not reach it.
-            .process_group(0)
-            .spawn()?;
+            .process_group(0);
+        let (descendants, _) = Descendants::spawn(&mut command)?;
         Ok(Self {
             link: Link::new(input.into(), output.into())?,
+            descendants,
             group: None,
             deadline: None,
+            is_overdue: false,
             timer: Timer::new()?,
         })
     }
 
     pub(super) async fn order(&mut self, order: &Order) {
-        if let Order::Start { deadline, .. } | Order::Extend(deadline) = order {
-            self.deadline = self.deadline.max(Some(*deadline));
+        if let Order::Start { deadline, .. } = order {
+            self.deadline = Some(*deadline);
         }
         // The pipe of a frozen supervisor fills up. A lost order only makes the command end sooner or by SIGKILL.
         let _ = tokio::time::timeout(SEND_TIMEOUT, self.link.send(order)).await;
     }
 
-    /// Waits until all of the command's processes have ended. Cancel safe.
+    /// Waits until all of the command's processes have ended, also if it fails. Before
+    /// [`Order::Start`], it only fails. Cancel safe.
     pub(super) async fn outcome(&mut self) -> anyhow::Result<Outcome> {
         loop {
             tokio::select! {
                 biased;
                 report = self.link.receive() => match report {
                     Some(Report::Started(leader)) => self.group = Pid::from_raw(leader),
+                    Some(Report::Extended(deadline)) => self.deadline = Some(deadline),
                     Some(Report::Finished(outcome)) => return Ok(outcome),
-                    None => {
-                        self.kill();
-                        bail!("the supervisor process ended unexpectedly, so the command was killed");
-                    }
+                    None => break,
                 },
-                () = self.timer.sleep_until(self.deadline), if self.group.is_some() => self.kill(),
+                () = self.timer.sleep_until(self.deadline), if !self.is_overdue => {
+                    self.is_overdue = true;
+                    self.kill();
+                }
+                // Also reaps the daemons of earlier runs, and what process 1 inherits.
+                () = self.descendants.ended().then(|()| pending()) => {}
+            }
+        }
+        self.kill();
+        self.descendants.ended_except_daemons().await;
+        match (self.is_overdue, self.deadline) {
+            (true, _) => Ok(Outcome::Killed),
+            (false, None) => bail!("the supervisor process ended unexpectedly"),
+            (false, Some(_)) => {
+                bail!("the supervisor process ended unexpectedly, so the command was killed")
             }
         }
     }
 
+    /// Kills the supervisor too, which makes the command's other processes children of this one.
     fn kill(&mut self) {
+        self.descendants.kill();
         if let Some(leader) = self.group.take() {
             // An error means that the group has ended.
             let _ = kill_process_group(leader, Signal::KILL);

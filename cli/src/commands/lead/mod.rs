@@ -2,7 +2,8 @@
 //!
 //! Three processes take part. The agent holds the lease. This one campaigns and renews through it
 //! (`campaign`), and passes each new deadline to a `supervisor`, which is the command's parent. Only
-//! the supervisor has to be running for the command to end in time.
+//! the supervisor has to be running for the command to end in time. If it dies or stops
+//! acknowledging deadlines, this process ends the command instead.
 
 mod campaign;
 mod job;
@@ -26,14 +27,13 @@ use super::Wanted;
 use crate::args::LeadArgs;
 use crate::client::{Channel, Client};
 use crate::exit::Status;
-use crate::{logging, orphans};
+use crate::logging;
 
-/// Delay before a campaign that follows a failed one.
+/// Delay before a campaign that follows a failed one or a term.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 pub(super) async fn run(args: &LeadArgs, wanted: &Wanted) -> anyhow::Result<()> {
     let client = wanted.client().await?;
-    orphans::reap_if_init()?;
     let mut signals = Signals::listen().context("cannot install signal handlers")?;
     let is_local = matches!(client.channel(), Channel::Local { .. });
     let node = is_local.then(|| client.name().to_string());
@@ -54,6 +54,7 @@ pub(super) async fn run(args: &LeadArgs, wanted: &Wanted) -> anyhow::Result<()> 
             Job::prepare(args, node.as_deref()).context("cannot start the supervisor process")?;
         let (grant, deadline) = tokio::select! {
             won = candidate.win() => won?,
+            Err(error) = job.outcome() => return Err(error),
             signal = signals.ending() => break status_after(signal),
         };
         report(&format!("leading {} with token {}", args.name, grant.token));
@@ -83,6 +84,10 @@ impl Candidate<'_> {
     /// Campaigns until a grant has been renewed once. Returns it with its deadline.
     async fn win(&mut self) -> anyhow::Result<(Grant, Duration)> {
         self.last_reason.clear();
+        if self.was_accepted {
+            // After a handover, the candidates that were waiting go first.
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
         loop {
             let client = self.client.clone();
             let waiting = |reason: &str| {
@@ -120,8 +125,7 @@ async fn lead(
     let (mut is_exiting, mut reason) = (false, None);
     let outcome = loop {
         tokio::select! {
-            // Without an outcome the command may be running, so the lease is left to expire.
-            outcome = job.outcome() => break outcome?,
+            outcome = job.outcome() => break outcome,
             signal = signals.next() => {
                 is_exiting |= [Signal::TERM, Signal::INT].contains(&signal);
                 job.order(&Order::Signal(signal.as_raw())).await;
@@ -136,20 +140,25 @@ async fn lead(
         }
     };
     resign.await;
-    match outcome {
-        Outcome::Exited(code) => Ok(Some(code)),
+    let (code, reason) = match outcome? {
+        Outcome::Exited(code) => return Ok(Some(code)),
         Outcome::NotRun { code, reason } => {
             report(&reason);
-            Ok(Some(code))
+            return Ok(Some(code));
         }
-        Outcome::Stopped(code) => {
-            let reason = reason
+        Outcome::Stopped(code) => (
+            code,
+            reason
                 .as_deref()
-                .unwrap_or("the lease was not renewed in time");
-            report(&format!("no longer leading {}: {reason}", args.name));
-            Ok(is_exiting.then_some(code))
-        }
-    }
+                .unwrap_or("the lease was not renewed in time"),
+        ),
+        Outcome::Killed => (
+            status_after(Signal::KILL),
+            "the supervisor process did not respond",
+        ),
+    };
+    report(&format!("no longer leading {}: {reason}", args.name));
+    Ok(is_exiting.then_some(code))
 }
 
 fn report_wait(args: &LeadArgs, last: &mut String, reason: &str) {

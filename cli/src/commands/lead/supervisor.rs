@@ -36,7 +36,7 @@ pub(super) enum Order {
         lease: Duration,
     },
     Extend(Duration),
-    /// Sends SIGTERM. The command may take for as long as its deadline is extended.
+    /// Sends SIGTERM, unless one has been forwarded. The command may take for as long as its deadline is extended.
     Stop,
     Signal(i32),
 }
@@ -46,6 +46,8 @@ pub(super) enum Order {
 pub(super) enum Report {
     /// The id of the command's process and process group.
     Started(i32),
+    /// Acknowledges [`Order::Extend`].
+    Extended(Duration),
     /// None of its processes runs any more.
     Finished(Outcome),
 }
@@ -56,6 +58,8 @@ pub(super) enum Outcome {
     Exited(u8),
     /// By [`Order::Stop`] or the deadline.
     Stopped(u8),
+    /// By `lead`, together with a supervisor that had not reported by the deadline.
+    Killed,
     NotRun {
         code: u8,
         reason: String,
@@ -130,6 +134,7 @@ async fn supervise(link: &mut Link, command: &mut Command) -> io::Result<()> {
         lease,
         is_stopping: false,
         is_final: false,
+        got_sigterm: false,
     };
     command
         .env("CONVOKE_FENCING_TOKEN", token.to_string())
@@ -165,10 +170,12 @@ async fn supervise(link: &mut Link, command: &mut Command) -> io::Result<()> {
 struct Plan {
     deadline: Duration,
     lease: Duration,
-    /// SIGTERM has been sent.
+    /// The command has been told to stop, and the next step is SIGKILL.
     is_stopping: bool,
     /// The deadline is no longer extended.
     is_final: bool,
+    /// `lead` has received SIGTERM.
+    got_sigterm: bool,
 }
 
 impl Plan {
@@ -193,7 +200,7 @@ struct Run {
 impl Run {
     async fn finish(mut self, link: &mut Link) -> Outcome {
         let status = self.run_command(link).await;
-        // Also if `lead` has killed it for a supervisor that was frozen.
+        // Also if `lead` has killed it at the deadline.
         let was_stopped = self.plan.is_stopping || system::now() >= self.plan.deadline;
         if status.is_some() {
             self.end_background_jobs(link).await;
@@ -222,8 +229,10 @@ impl Run {
                 order = link.receive() => match order? {
                     Order::Extend(deadline) if !self.plan.is_final => {
                         self.plan.deadline = self.plan.deadline.max(deadline);
+                        link.send(&Report::Extended(self.plan.deadline)).await;
                     }
                     Order::Stop => self.terminate(),
+                    Order::Signal(number) if number == Signal::TERM.as_raw() => self.forward_sigterm(),
                     Order::Signal(number) => self.forward(number),
                     Order::Start { .. } | Order::Extend(_) => {}
                 },
@@ -243,6 +252,7 @@ impl Run {
     /// Gives the processes that the command has left behind a fifth of the lease to end.
     async fn end_background_jobs(&mut self, link: &mut Link) {
         self.terminate();
+        self.descendants.terminate_other_groups();
         let limit = self.plan.kill_at().min(system::now() + self.plan.lease / 5);
         tokio::select! {
             () = self.descendants.ended_except_daemons() => {}
@@ -251,8 +261,16 @@ impl Run {
         }
     }
 
+    /// A second SIGTERM would abort the cleanup of many programs.
     fn terminate(&mut self) {
-        if !std::mem::replace(&mut self.plan.is_stopping, true) {
+        if !std::mem::replace(&mut self.plan.is_stopping, true) && !self.plan.got_sigterm {
+            self.forward(Signal::TERM.as_raw());
+        }
+    }
+
+    /// The command gets a second SIGTERM only if `lead` has got two.
+    fn forward_sigterm(&mut self) {
+        if std::mem::replace(&mut self.plan.got_sigterm, true) || !self.plan.is_stopping {
             self.forward(Signal::TERM.as_raw());
         }
     }

@@ -149,13 +149,42 @@ fn a_draining_agent_lets_the_command_finish_and_hands_over() {
 }
 
 #[test]
+fn sigterm_and_a_drain_send_the_command_one_sigterm() {
+    for drains_first in [false, true] {
+        let (_fleet, mut node) = start_single();
+        let script = "trap 'echo got TERM' TERM; trap 'sleep 1; exit 5' USR1; echo ready
+            while :; do sleep 0.1; done";
+        let mut lead = Process::lead(&node, "60s", script);
+        lead.wait_for("ready");
+        let steps: [&dyn Fn(); 2] = [&|| lead.signal(Signal::TERM), &|| node.signal(Signal::TERM)];
+        steps[usize::from(drains_first)]();
+        lead.wait_for("got TERM");
+        steps[usize::from(!drains_first)]();
+        // A second signal would leave no other trace to wait for.
+        std::thread::sleep(std::time::Duration::from_secs(1));
+        lead.signal(Signal::USR1);
+        assert_eq!(lead.exit_code(), Some(5));
+        lead.wait_for("no longer leading job: this node is draining");
+        assert_eq!(
+            lead.output().matches("got TERM").count(),
+            1,
+            "{}",
+            lead.output()
+        );
+        assert_eq!(node.wait_until_ended(), Some(0));
+    }
+}
+
+#[test]
 fn a_remote_lead_hands_over_when_its_node_leaves_the_cluster() {
     let fleet = Fleet::new();
     let nodes = fleet.start_cluster(3);
     let url = format!("http://{}", nodes[0].http_address());
     let remote = |token: String| {
         let mut lead = fleet.command(&["--url", &url, "lead", "job", "--lease", "60s", "--"]);
-        lead.args(["sh", "-c", HOLD]).env("CONVOKE_TOKEN", token);
+        let script = format!(r#"echo "node ${{CONVOKE_NODE_NAME-unset}}"; {HOLD}"#);
+        lead.args(["sh", "-c", &script]).env("CONVOKE_TOKEN", token);
+        lead.env("CONVOKE_NODE_NAME", "inherited");
         lead
     };
     run(&mut remote(nodes[0].http_read_token()))
@@ -163,6 +192,7 @@ fn a_remote_lead_hands_over_when_its_node_leaves_the_cluster() {
         .expect_complaint(&["read-only"]);
     let first = Process::start(&mut remote(nodes[0].http_token()));
     let token = first.number("token", 0);
+    first.wait_for("node unset");
     let second = Process::lead(&nodes[1], "5s", HOLD);
     second.wait_for("waiting to lead job");
     nodes[0].convoke(&["cluster", "leave"]).expect_code(0);

@@ -89,7 +89,10 @@ fn a_member_without_quorum_does_not_claim_that_there_is_no_leader() {
     let mut nodes = Fleet::new().start_cluster(3);
     let watch = Process::start(&mut nodes[0].command(&["leader", "job", "--watch"]));
     watch.wait_for("none\n");
+    let json = Process::start(&mut nodes[0].command(&["leader", "job", "--watch", "--json"]));
+    json.wait_for("null\n");
     nodes[1..].iter_mut().for_each(|node| node.kill());
+    json.wait_for("\"unknown\"\n");
     watch.wait_for("unknown\n");
     nodes[0]
         .convoke(&["leader", "job"])

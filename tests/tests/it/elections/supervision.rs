@@ -3,11 +3,15 @@
 use convoke_tests::{Fleet, Node};
 use rustix::process::{Signal, kill_process};
 
-use super::{Process, is_running, pid, start_single, wait_until_gone};
+use super::{HOLD, Process, is_running, pid, start_single, wait_until_gone};
 
 /// Only SIGKILL ends it and its background job.
 const STUBBORN: &str =
     r#"trap '' TERM; sleep 600 & echo "job $!"; echo "supervisor $PPID"; echo "pid $$"; wait"#;
+
+/// `timeout` puts itself and the job into another process group.
+const IN_ANOTHER_GROUP: &str = r#"echo "supervisor $PPID"; echo "pid $$"
+    timeout 120 sh -c 'echo "job $$"; exec sleep 120'; echo done"#;
 
 /// Applies a fault to the leader of three nodes. Its successor must find the first command gone.
 fn succeeds_after(fault: impl FnOnce(&mut Node, &Process)) -> (Vec<Node>, Process, Process) {
@@ -92,9 +96,67 @@ fn when_the_supervisor_and_the_agent_are_frozen() {
     kill_process(supervisor, Signal::STOP).unwrap();
     node.freeze();
     wait_until_gone(command);
-    kill_process(supervisor, Signal::CONT).unwrap();
     node.thaw();
     lead.number("pid", 1);
+}
+
+#[test]
+fn jobs_in_other_groups_end_when_the_supervisor_is_killed_or_frozen() {
+    for signal in [Signal::KILL, Signal::STOP] {
+        let (_fleet, node) = start_single();
+        let first = Process::lead(&node, "4s", IN_ANOTHER_GROUP);
+        let second = successor(&node, &first);
+        kill_process(pid(first.number("supervisor", 0)), signal).unwrap();
+        assert_eq!(second.number("running", 0), 0, "{}", first.output());
+    }
+}
+
+#[test]
+fn a_frozen_supervisor_does_not_keep_the_lease_of_a_dead_command() {
+    let (_fleet, node) = start_single();
+    let first = Process::lead(&node, "4s", STUBBORN);
+    let second = successor(&node, &first);
+    kill_process(pid(first.number("supervisor", 0)), Signal::STOP).unwrap();
+    kill_process(pid(first.number("pid", 0)), Signal::KILL).unwrap();
+    assert_eq!(second.number("running", 0), 0, "{}", first.output());
+    first.wait_for("no longer leading job: the supervisor process did not respond");
+}
+
+#[test]
+fn a_waiting_lead_exits_when_its_supervisor_is_killed() {
+    let (_fleet, node) = start_single();
+    let first = Process::lead(&node, "60s", HOLD);
+    first.number("pid", 0);
+    let mut waiting = Process::lead(&node, "60s", HOLD);
+    waiting.wait_for("waiting to lead job");
+    let parent = format!("PPid:\t{}\n", waiting.child.id());
+    let supervisor = std::fs::read_dir("/proc")
+        .unwrap()
+        .flatten()
+        .find_map(|entry| {
+            let status = std::fs::read_to_string(entry.path().join("status")).ok()?;
+            entry
+                .file_name()
+                .to_str()?
+                .parse()
+                .ok()
+                .filter(|_| status.contains(&parent))
+        });
+    kill_process(pid(supervisor.expect("it has a child")), Signal::KILL).unwrap();
+    assert_eq!(waiting.exit_code(), Some(1));
+    waiting.wait_for("the supervisor process ended unexpectedly\n");
+}
+
+#[test]
+fn a_remaining_job_in_another_group_gets_sigterm_first() {
+    let (_fleet, node) = start_single();
+    let script = r#"timeout 120 sh -c 'trap "echo cleaned up; exit" TERM; echo ready
+        while :; do sleep 0.1; done'; echo done"#;
+    let mut lead = Process::lead(&node, "60s", script);
+    lead.wait_for("ready");
+    lead.signal(Signal::TERM);
+    assert_eq!(lead.exit_code(), Some(143));
+    assert!(lead.output().contains("cleaned up"), "{}", lead.output());
 }
 
 #[test]

@@ -14,15 +14,17 @@ pub(super) fn exercise(api: &Api, node: &Node) {
     let post = |path: &str| request("POST", &format!("/v1/elections/{path}"), "", node);
     let (_, stream) = post("held/campaign?lease=60s").open(api.address);
     let mut lines = stream.lines().map_while(Result::ok);
-    let token = lines
-        .find_map(|line| line.strip_prefix("data: ")?.parse::<Value>().ok()?["token"].as_u64());
-    let token = token.expect("the node is elected");
-    api.expect(200, &post(&format!("held/renew?token={token}")));
+    let elected = lines.find_map(|line| {
+        let event = line.strip_prefix("data: ")?.parse::<Value>().ok()?;
+        Some((event["token"].as_u64()?, event["id"].as_str()?.to_owned()))
+    });
+    let (token, id) = elected.expect("the node is elected");
+    api.expect(200, &post(&format!("held/renew?token={token}&id={id}")));
     assert_eq!(
         api.expect(200, &post("held/campaign")).json()["event"],
         "waiting"
     );
-    api.expect(204, &post("held/resign?token=1"));
+    api.expect(204, &post("held/resign?token=1&id=0"));
     assert_eq!(
         api.expect(200, &Request::get("/v1/elections/held")).json()["token"],
         token
@@ -44,7 +46,9 @@ fn bad_requests_are_refused() {
         (400, "malformed", "POST", "job/campaign?ttl=5s"),
         (400, "malformed", "POST", "job/renew"),
         (400, "malformed", "POST", "job/resign?token=-1"),
-        (409, "not-leader", "POST", "job/renew?token=1"),
+        (400, "malformed", "POST", "job/renew?token=1"),
+        (409, "not-leader", "POST", "job/renew?token=1&id=0"),
+        (409, "not-leader", "POST", "job/resign?token=1"),
     ] {
         api.expect_problem(
             status,
