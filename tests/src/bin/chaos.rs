@@ -21,7 +21,7 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
 /// Runs random storms over fleets of the engine in virtual time: crashes, restarts, pauses, cuts,
 /// loss, joins, leaves, removals. Checks after every step what must always hold, and at the end
-/// that those who belong together find together. Each seed also runs the three quorum trials.
+/// that those who belong together find together. Each seed also runs the quorum and election trials.
 /// Exits with status 1 on a violation.
 #[derive(Parser)]
 #[command(name = "tests/chaos", allow_negative_numbers = true)]
