@@ -16,7 +16,7 @@ use super::peers;
 use super::report::{Report, Source};
 use super::scan::Scan;
 use super::suspects::Suspects;
-use super::targets::Targets;
+use super::targets::{Targets, random_ping_silence};
 use crate::case::Way;
 use crate::config::{PROBE_DURATION_MIN, ProbeTargets};
 use crate::context::{Context, Purpose, Timer};
@@ -36,8 +36,6 @@ const REFUSED_WAIT: Duration = Duration::from_millis(50);
 const JOINER_DELAY: Duration = Duration::from_secs(1);
 /// Number of random members that a node pings when it receives nothing.
 const RANDOM_PINGS: usize = 3;
-/// It does so on every probe timer once the silence is this many times the usual one.
-const RANDOM_PING_SILENCES: u32 = 2;
 /// Two failed probes within this many probe intervals start a scan.
 const SCAN_TRIGGER_INTERVALS: u32 = 3;
 
@@ -125,11 +123,11 @@ impl Prober {
             for target in self.targets.take_due(cx) {
                 self.start(cx, seen, suspects, target);
             }
-            let usual = cx.config.silence_min.max(cx.config.probe_interval);
-            if seen.awareness.silence(cx.now) >= usual * RANDOM_PING_SILENCES {
+            let silence = seen.awareness.silence(cx.now);
+            if silence >= random_ping_silence(cx) {
                 ping_random_members(cx, suspects);
             }
-            next = self.targets.next(cx).unwrap_or(next);
+            next = self.targets.next(cx, silence).unwrap_or(next);
         }
         cx.timers.set(Timer::Probe, next);
     }

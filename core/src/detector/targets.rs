@@ -9,6 +9,9 @@ use crate::members::OBSERVERS_MAX;
 use crate::name::NodeId;
 use crate::time::Instant;
 
+/// In multiples of the usual silence. One more counts as isolation.
+const RANDOM_PING_SILENCES: u32 = 2;
+
 #[derive(Debug, Default)]
 pub(super) struct Targets {
     schedule: Schedule,
@@ -73,9 +76,17 @@ impl Targets {
         })
     }
 
-    /// When the next neighbor is due.
-    pub(super) fn next(&self, cx: &Context<'_>) -> Option<Instant> {
-        self.schedule.next(interval(cx))
+    /// When the next neighbor is due. If most neighbors have just gone, the others' slots can be so
+    /// far off that the node would take the `silence` for isolation. Random pings then come first.
+    pub(super) fn next(&self, cx: &Context<'_>, silence: Duration) -> Option<Instant> {
+        let (next, heard) = (self.schedule.next(interval(cx))?, cx.now.before(silence));
+        let ping_at = heard + random_ping_silence(cx);
+        let is_too_late = next > ping_at + cx.config.silence_min.max(cx.config.probe_interval);
+        Some(if is_too_late && ping_at > cx.now {
+            ping_at
+        } else {
+            next
+        })
     }
 
     /// The occupied slots to list in a ping to `target`.
@@ -107,10 +118,15 @@ impl Targets {
     }
 
     fn reschedule(&self, cx: &mut Context<'_>) {
-        if let Some(next) = self.next(cx) {
+        if let Some(next) = self.next(cx, Duration::ZERO) {
             cx.timers.set(Timer::Probe, next.max(cx.now));
         }
     }
+}
+
+/// The silence after which a node pings random members on every probe timer.
+pub(super) fn random_ping_silence(cx: &Context<'_>) -> Duration {
+    cx.config.silence_min.max(cx.config.probe_interval) * RANDOM_PING_SILENCES
 }
 
 /// How often each member is to be checked. Few neighbors leave longer gaps, so small clusters probe

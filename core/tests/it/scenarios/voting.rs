@@ -67,6 +67,13 @@ fn the_quorum_campaign_passes() {
     }
 }
 
+/// Eight of eleven members are removed at once, and the probe slots of the rest are seconds away.
+#[test]
+fn a_node_whose_neighbors_are_removed_does_not_take_itself_for_isolated() {
+    let report = operations(3465, Rule::Voting);
+    assert_eq!(report.violation, None, "{}", report.log);
+}
+
 #[test]
 fn both_checkers_reject_counting_members() {
     let unsafe_runs = || (0..200).filter_map(|seed| partitions(seed, Rule::MemberCount).violation);
