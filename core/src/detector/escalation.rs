@@ -18,8 +18,7 @@ const DETOUR_RELAYS: usize = 6;
 const STEP_DIVISOR: u32 = 3;
 /// Observers added per step. Each may be dead too, and needs a new connection.
 const OBSERVERS_PER_STEP: usize = 2;
-/// For this many times `suspicion_min`, escalation is left to the first primary observer that
-/// reported, and opens no connections while many members fail.
+/// For this many times `suspicion_min`, escalation opens no connections while many members fail.
 const RESTRAINT: u32 = 2;
 
 /// Sends a new local report to the suspect, earlier reporters and primary observers.
@@ -104,9 +103,6 @@ fn ask_more_observers(
     if enough {
         return false;
     }
-    if !refused && is_left_to_another(cx, id, suspicion) {
-        return true;
-    }
     let mut others = peers::healthy_observers(cx, id);
     others.retain(|&to| to != cx.me && !suspicion.was_notified(to, refused));
     let any_left = !others.is_empty();
@@ -120,18 +116,6 @@ fn ask_more_observers(
         notify(cx, id, suspicion, to);
     }
     any_left
-}
-
-/// Whether the first primary observer that reported, or one that still may, is to escalate. If
-/// every reporter did, each would open its own connections.
-fn is_left_to_another(cx: &Context<'_>, id: NodeId, suspicion: &Suspicion) -> bool {
-    let mut primary = peers::primary_observers(cx, id).into_iter();
-    let first = primary.find(|observer| suspicion.reporters().contains(observer));
-    let wait = match first {
-        Some(_) => cx.config.suspicion_min * RESTRAINT,
-        None => cx.config.suspicion_min / 2,
-    };
-    first != Some(cx.me) && cx.now.since(suspicion.since()) < wait
 }
 
 /// Probes the suspect through members that do not observe it, neighbors first. If one gets through,

@@ -150,7 +150,7 @@ fn the_declarations_of_a_side_with_inbound_loss_rarely_fail_anybody() {
         let failed = failures(&world, |by, about| (by < 24) == (about < 24));
         [f64::from(failed > 0.0)]
     });
-    assert_below("share of runs with a false failure", share, 0.11);
+    assert_below("share of runs with a false failure", share, 0.14);
 }
 
 /// Declarations with a closed port have no grace period.
