@@ -58,7 +58,7 @@ fn answer(c: &mut Criterion) {
     }
 }
 
-/// What the first query after a change pays in addition. By turns, a member goes and comes.
+/// The extra cost of the first query after a change. One member alternately leaves and joins.
 fn update(c: &mut Criterion) {
     let mut group = c.benchmark_group("update the zone");
     for size in SIZES {

@@ -38,6 +38,7 @@ type Update = Result<CampaignEvent, ElectionError>;
 type GrantId = (ElectionName, u64);
 
 /// The grants that clients hold. Clones share them.
+/// Only HTTP tasks take the lock, and never across an `await`.
 #[derive(Clone, Default)]
 pub(super) struct Campaigns(Arc<Mutex<BTreeMap<GrantId, Holder>>>);
 

@@ -44,7 +44,7 @@ fn without_autoheal_sides_wait_for_a_join_and_one_makes_all_one() {
     // One that is started anew is back on its own side, and sees what it lacks as the others do.
     nodes[5].kill();
     nodes[5].restart();
-    eventually("the one that was started anew is back", || apart(&nodes));
+    eventually("the restarted node has rejoined", || apart(&nodes));
     throughout("they stay apart after that", UNDER_WAY, || apart(&nodes));
     nodes[0].join(&nodes[4].name);
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
