@@ -70,7 +70,7 @@ pub enum What {
     /// The member refuted a suspicion. [`Finding::incarnation`] is its new incarnation.
     Refuted,
     /// This node withdrew its suspicion, because it had received nothing from any other member
-    /// either.
+    /// either. Only releases 0.1.0 and 0.1.1 record this.
     Withdrawn,
     /// The suspicion ended without a refutation, and this node declared the member failed.
     #[doc(alias = "failure declaration")]

@@ -106,6 +106,12 @@ impl Requests {
         self.pending.values().filter(is_relay).count()
     }
 
+    /// Whether no ping of the last `window` is unanswered.
+    pub(crate) fn is_idle_for(&self, window: Duration, now: Instant) -> bool {
+        self.streak
+            .is_none_or(|streak| now.since(streak.last) >= window)
+    }
+
     pub(crate) fn end_streak(&mut self) {
         (self.streak, self.suspected) = (None, None);
     }

@@ -302,7 +302,7 @@ impl Detector {
                 }
                 // Under overload a refutation is slow. Otherwise it is awaited, to count as a flap.
                 Acked::Late if cx.overload.is_slowed() && self.suspects().get(from).is_some() => {
-                    return vec![self.withdraw(cx, from, What::AnsweredLate)];
+                    return vec![self.withdraw(cx, from)];
                 }
                 _ => {}
             },
@@ -389,10 +389,10 @@ impl Detector {
         }
     }
 
-    /// Drops a suspicion without a refutation.
-    fn withdraw(&mut self, cx: &mut Context<'_>, id: NodeId, why: What) -> Decision {
+    /// Drops the suspicion of a member that answered late.
+    fn withdraw(&mut self, cx: &mut Context<'_>, id: NodeId) -> Decision {
         if let Some(life) = cx.roster.present_life(id) {
-            cx.record(id, life, why);
+            cx.record(id, life, What::AnsweredLate);
         }
         self.investigations.close(cx, &mut self.seen, id);
         Decision::Clear(id)
@@ -524,28 +524,12 @@ impl Detector {
         cx.record(cx.me, cx.local.life(), What::Denied { by });
     }
 
-    /// After a long silence, withdraws the suspicions that only the local node reported and extends
-    /// the other deadlines, unless the cluster is too small for silence to indicate a local fault.
-    pub(crate) fn on_silence_ended(
-        &mut self,
-        cx: &mut Context<'_>,
-        silence: Duration,
-    ) -> Vec<Decision> {
-        if !self.seen.awareness.is_gated(cx.roster.present()) {
-            return Vec::new();
+    /// Extends the deadlines after a long silence, unless the cluster is too small for that to
+    /// indicate a local fault.
+    pub(crate) fn on_silence_ended(&mut self, cx: &mut Context<'_>, silence: Duration) {
+        if self.seen.awareness.is_gated(cx.roster.present()) {
+            self.extend_deadlines(cx, silence);
         }
-        let is_own = |id: &NodeId| {
-            self.suspects()
-                .get(*id)
-                .is_some_and(|it| it.reporters() == [cx.me])
-        };
-        let own: Vec<_> = self.suspects().ids().filter(is_own).collect();
-        let withdrawn = own
-            .into_iter()
-            .map(|id| self.withdraw(cx, id, What::Withdrawn));
-        let withdrawn = withdrawn.collect();
-        self.extend_deadlines(cx, silence);
-        withdrawn
     }
 
     pub(crate) fn on_stall(&mut self, cx: &mut Context<'_>, stall: Duration) {

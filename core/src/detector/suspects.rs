@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::flaps::Flaps;
 use super::hints::REFUSED_WAIT;
 use super::observations::{Observations, unconfirmed_wait};
-use super::peers::failure_quorum;
+use super::peers::{failure_quorum, send_control_ping};
 use super::report::{Report, Source};
 use super::suspicion::Suspicion;
 use crate::case::What;
@@ -153,6 +153,10 @@ impl Suspects {
         // The slowdown may have begun after the timer was set.
         let is_early = cx.overload.is_slowed() && now < deadline(cx, &self.flaps, id, suspicion);
         let is_overloaded = is_early || cx.overload.is_saturated(now);
+        if !connected && cx.requests.is_idle_for(cx.config.silence_min, now) {
+            // A node whose neighbors start all probes gets no reply unless it asks for one.
+            send_control_ping(cx, id);
+        }
         if !connected || must_wait || is_overloaded {
             // A conclusive hint can be faster than the reply that shows connectivity.
             let retry = match refused && suspicion.conclusive {

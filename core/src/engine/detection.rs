@@ -112,10 +112,8 @@ impl Engine {
         let silence = self.detector.on_packet(now);
         if is_deaf(&self.shared.config, silence) {
             self.shared.requests.end_streak();
-            let withdrawn = self
-                .detector
+            self.detector
                 .on_silence_ended(&mut self.shared.at(now), silence);
-            self.apply(now, withdrawn);
         }
         if self.partitions.reachability().isolated {
             self.assess_partition(now);

@@ -30,11 +30,6 @@ fn storm(seed: u64) -> Option<String> {
 }
 
 #[test]
-fn a_node_whose_packets_were_all_lost_keeps_no_suspicion() {
-    assert_eq!(storm(6086), None);
-}
-
-#[test]
 fn those_who_belong_together_find_together() {
     let (next, count) = (&AtomicU64::new(0), seeds());
     let jobs = thread::available_parallelism().map_or(1, NonZeroUsize::get);

@@ -57,6 +57,20 @@ fn a_node_whose_packets_were_lost_fails_nobody_afterwards() {
     }
 }
 
+/// In about one run of a hundred, the node starts no probe afterwards and has a suspect that is no
+/// neighbor. The limit allows for the 24 s that a suspicion with few reporters waits.
+#[test]
+fn a_node_whose_packets_were_lost_keeps_no_suspicion() {
+    for seed in 0..256 {
+        let mut world = cluster(seed, 24);
+        world.network.cut_into_one_way(&[group(1, 24), vec![0]]);
+        world.run_for(s(12));
+        world.network.mend();
+        let cleared = |world: &World| (1..24).all(|other| world.health(0, other) == Health::Alive);
+        assert!(world.run_until(s(40), cleared).is_some(), "seed {seed}");
+    }
+}
+
 #[test]
 fn a_pause_of_all_hosts_does_not_count_against_a_suspect() {
     for seed in 0..20 {
