@@ -74,7 +74,7 @@ pub enum Event {
     MemberJoined(Arc<Profile>),
     /// This node started to suspect a member.
     MemberSuspected(MemberEvent),
-    /// A suspected member responded, which cleared the suspicion.
+    /// A suspected member refuted the suspicion or, under overload, answered a probe late.
     MemberRefuted(MemberEvent),
     /// A member was declared failed.
     MemberFailed {

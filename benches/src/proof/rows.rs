@@ -46,8 +46,8 @@ pub(super) struct Row {
 pub(super) struct Case {
     scenario: String,
     pub(super) size: Size,
-    /// Whether memberlist and SWIM are simulated too.
-    compared: bool,
+    /// The most seeds for memberlist and SWIM, which are slower to simulate. With 0 they are omitted.
+    model_seeds_max: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -83,21 +83,33 @@ pub(super) fn plan(groups: &[u8], quick: bool, seeds: Option<u64>) -> Vec<Row> {
 impl Case {
     /// The arguments of `convoke simulate` for each column.
     pub(super) fn commands(&self) -> Vec<String> {
-        let Size { nodes, seeds } = self.size;
-        let common = format!("{} --nodes {nodes} --seeds {seeds}", self.scenario);
-        let protocols = ["", " --protocol lifeguard", " --protocol swim"].into_iter();
-        let protocols = protocols.take(if self.compared { 3 } else { 1 });
-        protocols.map(|flag| common.clone() + flag).collect()
+        let protocols = ["", " --protocol lifeguard", " --protocol swim"];
+        let (scenario, nodes) = (&self.scenario, self.size.nodes);
+        let columns = protocols.into_iter().zip(self.seeds());
+        columns
+            .map(|(flag, seeds)| format!("{scenario} --nodes {nodes} --seeds {seeds}{flag}"))
+            .collect()
     }
 
-    fn compared_if(self, compared: bool) -> Self {
-        Self { compared, ..self }
+    /// The number of seeds for each column.
+    pub(super) fn seeds(&self) -> Vec<u64> {
+        match self.size.seeds.min(self.model_seeds_max) {
+            0 => vec![self.size.seeds],
+            models => vec![self.size.seeds, models, models],
+        }
+    }
+
+    fn with_model_seeds(self, model_seeds_max: u64) -> Self {
+        Self {
+            model_seeds_max,
+            ..self
+        }
     }
 
     /// Convoke alone, tuned for fast detection.
     fn fast(mut self) -> Self {
         self.scenario += " --set detect_within=2500ms";
-        self.compared_if(false)
+        self.with_model_seeds(0)
     }
 }
 
@@ -112,7 +124,7 @@ impl Plan {
         Case {
             scenario: scenario.into(),
             size: Size { nodes, seeds },
-            compared: true,
+            model_seeds_max: u64::MAX,
         }
     }
 
@@ -164,10 +176,12 @@ fn leave(plan: &mut Plan) {
 }
 
 fn crash(plan: &mut Plan) {
-    for scale in [SMALL, MEDIUM, LARGE, [(10_000, 40), (1000, 2)]] {
-        let case = plan
-            .case("crash", scale)
-            .compared_if(scale[0] != (10_000, 40));
+    let large = plan.case("crash", [(10_000, 40), (1000, 2)]);
+    for case in [
+        plan.case("crash", SMALL),
+        plan.case("crash", MEDIUM),
+        large.with_model_seeds(plan.pick(LARGE).1),
+    ] {
         plan.row("detected by all", case, Failed, DETECTION);
     }
     for scale in [SMALL, MEDIUM, LARGE] {
@@ -258,10 +272,11 @@ fn partitions(plan: &mut Plan) {
             ("single pairs of nodes", "cut=pairs", scale),
         ] {
             let scenario = format!("partition --set {cut} --set duration={minutes}m");
+            let mut case = plan.case(scenario, scale);
             // The other protocols take minutes for each large or long partition.
-            let case = plan
-                .case(scenario, scale)
-                .compared_if(index == 0 || name == "halves");
+            if index > 0 && name != "halves" {
+                case = case.with_model_seeds(0);
+            }
             let what = format!("{name}, {length}: time to merge");
             plan.row(
                 what,
@@ -278,21 +293,19 @@ fn partitions(plan: &mut Plan) {
 }
 
 fn storms(plan: &mut Plan) {
-    for (scale, compared) in [
-        ([(1000, 2), (200, 2)], true),
-        ([(1000, 16), (200, 4)], false),
-    ] {
-        let [join, free, restart] = ["join-storm", "join-storm --set cpu=off", "restart-all"]
-            .map(|scenario| plan.case(scenario, scale).compared_if(compared));
-        let what = "all join one node, with CPU costs: convergence";
-        plan.row(what, join.clone(), Known, &[Below(2000.0)]);
-        let what = "all join one node, without CPU costs: convergence";
-        plan.row(what, free, Known, &[Below(1000.0)]);
-        let what = "all join one node: sent by the busiest node, max";
-        plan.row(what, join, BusiestBytes, &[AtMost(8e6)]);
-        let what = "all restart within a second: convergence after the first stop";
-        plan.row(what, restart, Healed, &[AtMost(3000.0)]);
-    }
+    let [join, free, restart] =
+        ["join-storm", "join-storm --set cpu=off", "restart-all"].map(|scenario| {
+            plan.case(scenario, [(1000, 16), (200, 4)])
+                .with_model_seeds(2)
+        });
+    let what = "all join one node, with CPU costs: convergence";
+    plan.row(what, join.clone(), Known, &[Below(2000.0)]);
+    let what = "all join one node, without CPU costs: convergence";
+    plan.row(what, free, Known, &[Below(1000.0)]);
+    let what = "all join one node: sent by the busiest node, max";
+    plan.row(what, join, BusiestBytes, &[AtMost(8e6)]);
+    let what = "all restart within a second: convergence after the first stop";
+    plan.row(what, restart, Healed, &[AtMost(3000.0)]);
 }
 
 fn idle(plan: &mut Plan) {

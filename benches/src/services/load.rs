@@ -13,7 +13,7 @@ use crate::harness::meter::Scope;
 use crate::harness::namespace::{report, submit};
 use crate::harness::record::{Limit, Record};
 
-pub(super) const IDLE_RATIO: Limit = Limit::Below(1.1);
+const IDLE_RATIO: Limit = Limit::Below(1.1);
 const WRITES_PER_SECOND: u32 = 1000;
 /// Requests in progress at a time. At this limit the load falls behind its schedule.
 const WRITERS_MAX: usize = 256;

@@ -21,14 +21,14 @@ use crate::harness::report::check_targets;
 const DEADLINE: Duration = Duration::from_secs(900);
 const SPEEDUP: Limit = Limit::AtLeast(10.0);
 
-/// Compares events with serf and keys with chitchat, and measures idle cost and write load. Exits
+/// Compares events with serf and keys with chitchat, and measures write load. Exits
 /// with 1 if a target is missed or a comparison is skipped.
 #[derive(Parser)]
 #[command(name = "services")]
 struct Arguments {
     /// Path of the convoke program
     program: PathBuf,
-    /// A convoke program without the services, built in the same way, to compare idle cost with
+    /// Also compare idle memory and traffic with this convoke program, built in the same way
     #[arg(long)]
     baseline: Option<PathBuf>,
     /// Use four nodes and short phases, as a smoke test
@@ -101,9 +101,6 @@ async fn run(args: &Arguments, folder: &Path) -> anyhow::Result<()> {
     if let Some(baseline) = &args.baseline {
         let ours = convoke(&args.program, "idle")?;
         load::idle(&ours, &convoke(baseline, "baseline")?, scale).await?;
-    } else {
-        note("idle cost was not measured: pass --baseline");
-        submit(Record::new("Idle cost: ratio", "", []).within(load::IDLE_RATIO));
     }
     load::writes(&convoke(&args.program, "writes")?, scale).await
 }

@@ -95,7 +95,8 @@ macro_rules! detector_settings {
             cut_window: Duration [1, 3_600_000],
             /// Number of hash ring neighbors that receive each new update immediately.
             ///
-            /// One more is used under heavy packet loss. Default 4.
+            /// One more is used under heavy packet loss. On a healthy LAN, joins, leaves and tags
+            /// go to at most two. Default 4.
             fanout: usize [1, 64],
             /// No effect: a leave message is gossiped with detector.fanout. Accepted for
             /// compatibility.

@@ -11,8 +11,7 @@ use crate::time::Instant;
 
 const PEERS_MAX: usize = 64;
 /// Limit for adding a member whose return was only gossiped. Each peer costs every node a handshake
-/// and a copy of all rumors: four doubled the time to merge on two cores. With none it grows up to
-/// eightfold.
+/// and a copy of all rumors, which delays a merge on busy hosts. Without any, sides merge slowly.
 const INDIRECT_MAX: usize = 1;
 /// Approximate number of nodes that add such a member. Handshakes from all could overload it.
 const INDIRECT_SAMPLE: usize = 16;
