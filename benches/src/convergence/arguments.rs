@@ -142,6 +142,9 @@ impl Arguments {
             (false, true) => (at_once, Times::QUICK),
             (false, false) => (at_once, Times::FULL),
         };
+        if nodes >= targets::LARGE && !self.quick {
+            times.settle = Times::LARGE.settle;
+        }
         times.join = self.join_within.map_or(times.join, Duration::from_secs);
         times.idle = self.idle.map_or(times.idle, Duration::from_secs);
         // All engines idle for whole multiples of the longest interval, once the first has begun.

@@ -48,9 +48,11 @@ impl Times {
         partition: Duration::from_secs(60),
     };
 
-    /// For the largest size that has targets.
+    /// For the largest size that has targets. The work that its join defers saturates the host for
+    /// another 20 s.
     pub(super) const LARGE: Self = Self {
         join: Duration::from_secs(300),
+        settle: Duration::from_secs(60),
         idle: Duration::from_secs(600),
         ..Self::FULL
     };
