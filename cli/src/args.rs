@@ -58,7 +58,8 @@ pub(crate) enum Command {
     /// Run a node in the foreground
     ///
     /// On SIGTERM or SIGINT the node leaves the cluster gracefully and exits. SIGHUP reloads
-    /// log.level, cluster.autoclean, cluster.static.seeds and security.*; other changes require a restart.
+    /// log.level, cluster.autoclean, cluster.expect, cluster.static.seeds and security.*; other
+    /// changes require a restart.
     Start(Box<StartArgs>),
     /// Stop a node gracefully, as SIGTERM does, and wait until it has exited
     Stop(StopArgs),

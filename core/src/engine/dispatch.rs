@@ -86,7 +86,9 @@ impl Engine {
             return self.screen_non_member(now, from, packet, joins);
         };
         let (standing, moved) = (member.standing, member.profile.address != from.address);
-        if standing.state == State::Failed && !joins {
+        // Without autoheal, a leave message also goes to the other side. A reply would merge the two.
+        let leaves = || rumors(packet).any(|rumor| rumor.id() == id && rumor.is_leave());
+        if standing.state == State::Failed && !joins && (self.shared.config.autoheal || !leaves()) {
             self.on_packet_from_failed(now, id, packet);
             // A sender that considers the local node removed would not listen.
             let me = self.shared.local.id();

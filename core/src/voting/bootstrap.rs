@@ -6,6 +6,9 @@ use std::net::SocketAddr;
 use crate::member::Profile;
 use crate::name::NodeName;
 
+/// The start of the name of a [`Seed::unresolved`]. The port follows.
+const UNRESOLVED: &str = "unresolved-";
+
 /// What a node that has never been in a cluster waits for before it has quorum. Joining a member
 /// that has quorum always ends the wait.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -72,12 +75,26 @@ impl Seed {
             Self::Address(address) => *address == node.address,
         }
     }
+
+    /// A seed that stands in for the node at a host until the host is resolved. It is displayed as
+    /// `host:port`. `None` if the host is invalid.
+    #[doc(hidden)]
+    pub fn unresolved(host: &str, port: u16) -> Option<Self> {
+        let name = format!("{UNRESOLVED}{port}@{host}").parse().ok()?;
+        Some(Self::Name(name))
+    }
 }
 
 impl fmt::Display for Seed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Name(name) => name.fmt(f),
+            Self::Name(name) => {
+                let port = name.local_part().strip_prefix(UNRESOLVED);
+                match port.and_then(|port| port.parse::<u16>().ok()) {
+                    Some(port) => write!(f, "{}:{port}", name.host()),
+                    None => name.fmt(f),
+                }
+            }
             Self::Address(address) => address.fmt(f),
         }
     }

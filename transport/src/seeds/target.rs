@@ -11,9 +11,6 @@ use convoke_core::{Host, NodeName};
 use crate::excerpt;
 use crate::peer::Peer;
 
-/// The name part that stands in for a host's node until the host is resolved.
-const UNRESOLVED: &str = "unresolved";
-
 /// A seed or the target of a join. Parse it from a string.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
@@ -66,10 +63,8 @@ impl Target {
             Self::Peer(Peer::Name(name)) | Self::NameAt(name, _) | Self::Word(name) => {
                 BootstrapSeed::Name(name.clone())
             }
-            Self::Domain(domain, port) => {
-                let name = format!("{UNRESOLVED}-{port}@{domain}").parse();
-                BootstrapSeed::Name(name.expect("the domain was validated when it was parsed"))
-            }
+            Self::Domain(domain, port) => BootstrapSeed::unresolved(domain, *port)
+                .expect("the domain was validated when it was parsed"),
         }
     }
 
@@ -110,7 +105,7 @@ impl FromStr for Target {
 }
 
 fn parse_host(text: &str) -> Option<Host> {
-    let name: NodeName = format!("{UNRESOLVED}@{text}").parse().ok()?;
+    let name: NodeName = format!("node@{text}").parse().ok()?;
     Some(name.host())
 }
 
@@ -138,6 +133,14 @@ impl fmt::Display for Target {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_bootstrap_seed_is_displayed_as_its_target() {
+        for text in ["late.invalid:4371", "a2@late.invalid", "10.0.0.1:4370"] {
+            let target: Target = text.parse().unwrap();
+            assert_eq!(target.bootstrap_seed().to_string(), text);
+        }
+    }
 
     #[test]
     fn every_form_is_read_and_survives_printing() {

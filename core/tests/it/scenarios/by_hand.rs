@@ -215,6 +215,26 @@ fn who_is_started_anew_meanwhile_returns_to_its_own_side() {
     }
 }
 
+/// The leave message goes to the other side too, which must not answer it.
+#[test]
+fn a_graceful_restart_does_not_merge_the_sides() {
+    for seed in 0..60 {
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let size = rng.usize(4..=8);
+        let sides = [group(0, size - 2), group(size - 2, size)];
+        let mut world = parted(seed, &sides);
+        for _ in 0..4 {
+            let number = rng.usize(..size);
+            world.shut_down(number);
+            world.run_for(Duration::from_millis([0, 100, 3000][rng.usize(..3)]));
+            world.start(number);
+            world.run_for(s(10));
+            let apart = sides.iter().all(|side| world.agree(side));
+            assert!(apart, "seed {seed}, n{number}: {}", world.describe());
+        }
+    }
+}
+
 #[test]
 fn a_side_that_is_started_anew_as_a_whole_stays_apart() {
     for seed in 14..18 {
