@@ -273,8 +273,8 @@ fn partitions(plan: &mut Plan) {
         ] {
             let scenario = format!("partition --set {cut} --set duration={minutes}m");
             let mut case = plan.case(scenario, scale);
-            // The other protocols take minutes for each large or long partition.
-            if index > 0 && name != "halves" {
+            // The models do not reconnect to failed members, which one row shows.
+            if (index, name) != (0, "halves") {
                 case = case.with_model_seeds(0);
             }
             let what = format!("{name}, {length}: time to merge");
