@@ -15,5 +15,5 @@ fn a_group_of_rows_is_simulated_with_all_three_protocols() {
     let row = table.lines().find(|line| line.starts_with("| crash: "));
     let cells = Vec::from_iter(row.expect(&table).split(" | "));
     assert!(cells[1..4].iter().all(|it| it.ends_with(" s")), "{table}");
-    assert_eq!(cells[5], "`crash --net wan --nodes 32 --seeds 1` |");
+    assert_eq!(cells[4], "`crash --net wan --nodes 32 --seeds 1` |");
 }
