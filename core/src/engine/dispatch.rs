@@ -82,13 +82,20 @@ impl Engine {
     /// removed, in which case its messages are ignored.
     fn screen_sender(&mut self, now: Instant, from: &Contact, packet: &Packet) -> bool {
         let (id, joins) = (from.id(), packet.messages.iter().any(is_about_joining));
+        // Without autoheal, a leave message also goes to the other side. A reply would merge the two.
+        let is_own_leave = |rumor: &Rumor| rumor.id() == id && rumor.is_leave();
+        if !self.shared.config.autoheal
+            && !self.shared.roster.is_present(id)
+            && self.shared.roster.tombstone(id).is_none()
+            && rumors(packet).any(is_own_leave)
+        {
+            return true;
+        }
         let Some(member) = self.member(id) else {
             return self.screen_non_member(now, from, packet, joins);
         };
         let (standing, moved) = (member.standing, member.profile.address != from.address);
-        // Without autoheal, a leave message also goes to the other side. A reply would merge the two.
-        let leaves = || rumors(packet).any(|rumor| rumor.id() == id && rumor.is_leave());
-        if standing.state == State::Failed && !joins && (self.shared.config.autoheal || !leaves()) {
+        if standing.state == State::Failed && !joins {
             self.on_packet_from_failed(now, id, packet);
             // A sender that considers the local node removed would not listen.
             let me = self.shared.local.id();

@@ -218,11 +218,15 @@ fn who_is_started_anew_meanwhile_returns_to_its_own_side() {
 /// The leave message goes to the other side too, which must not answer it.
 #[test]
 fn a_graceful_restart_does_not_merge_the_sides() {
-    for seed in 0..60 {
+    for seed in 0..120 {
         let mut rng = fastrand::Rng::with_seed(seed);
         let size = rng.usize(4..=8);
         let sides = [group(0, size - 2), group(size - 2, size)];
         let mut world = parted(seed, &sides);
+        if seed >= 60 {
+            // The sides reap each other.
+            world.run_for(s(340));
+        }
         for _ in 0..4 {
             let number = rng.usize(..size);
             world.shut_down(number);
