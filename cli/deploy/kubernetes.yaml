@@ -15,7 +15,7 @@ metadata:
   name: convoke
   labels:
     app.kubernetes.io/name: convoke
-    app.kubernetes.io/version: 0.1.2
+    app.kubernetes.io/version: 0.1.3
 spec:
   maxUnavailable: 1
   # A cluster without quorum has no ready pod, and would otherwise block every drain.
@@ -30,7 +30,7 @@ metadata:
   name: convoke
   labels:
     app.kubernetes.io/name: convoke
-    app.kubernetes.io/version: 0.1.2
+    app.kubernetes.io/version: 0.1.3
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -38,7 +38,7 @@ metadata:
   name: convoke
   labels:
     app.kubernetes.io/name: convoke
-    app.kubernetes.io/version: 0.1.2
+    app.kubernetes.io/version: 0.1.3
 data:
   # cluster.expect is the initial number of replicas: a new pod has no quorum on its own.
   convoke.toml: |
@@ -69,7 +69,7 @@ metadata:
   name: convoke
   labels:
     app.kubernetes.io/name: convoke
-    app.kubernetes.io/version: 0.1.2
+    app.kubernetes.io/version: 0.1.3
 rules:
   - apiGroups: ["discovery.k8s.io"]
     resources: ["endpointslices"]
@@ -81,7 +81,7 @@ metadata:
   name: convoke
   labels:
     app.kubernetes.io/name: convoke
-    app.kubernetes.io/version: 0.1.2
+    app.kubernetes.io/version: 0.1.3
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -97,7 +97,7 @@ metadata:
   name: convoke
   labels:
     app.kubernetes.io/name: convoke
-    app.kubernetes.io/version: 0.1.2
+    app.kubernetes.io/version: 0.1.3
     convoke/service: headless
 spec:
   clusterIP: None
@@ -125,7 +125,7 @@ metadata:
   name: convoke
   labels:
     app.kubernetes.io/name: convoke
-    app.kubernetes.io/version: 0.1.2
+    app.kubernetes.io/version: 0.1.3
 spec:
   serviceName: convoke
   replicas: 3
@@ -156,7 +156,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: convoke
-          image: "convoke:0.1.2"
+          image: "convoke:0.1.3"
           imagePullPolicy: IfNotPresent
           args: ["start", "--config", "/etc/convoke/convoke.toml"]
           env:
