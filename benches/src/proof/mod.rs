@@ -1,4 +1,4 @@
-//! Makes the table of simulated clusters in `benches/README.md`, and checks its targets.
+//! Makes the table of simulated clusters in `benches/docs/simulated.md`, and checks its targets.
 //!
 //! Each cell comes from one `convoke simulate --json` command, so the table is the same on every
 //! machine.
@@ -18,7 +18,7 @@ use clap::Parser;
 
 use crate::harness::{exit_code, program};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/README.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/simulated.md");
 
 /// Simulates Convoke, memberlist and SWIM, and prints a Markdown table. Takes more than an hour on
 /// two cores, and 13 GB of memory. Exits with 1 if a target is missed or an invariant is violated.
@@ -34,7 +34,7 @@ struct Arguments {
     /// Number of seeds for every row [default: each row's own]
     #[arg(long, value_name = "K", value_parser = clap::value_parser!(u64).range(1..=10_000))]
     seeds: Option<u64>,
-    /// Put the table into benches/README.md, between its markers
+    /// Put the table into benches/docs/simulated.md, between its markers
     #[arg(long, conflicts_with_all = ["quick", "rows"])]
     write: bool,
     /// The `convoke` program [default: the one beside this program, which `cargo run` builds]
