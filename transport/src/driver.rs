@@ -43,22 +43,22 @@ use crate::seeds::status::SeedTable;
 use crate::storage::checkpoint::Checkpointer;
 use crate::view::publish::Publisher;
 
-/// Inputs that are handed in before outputs are drained …
+/// Inputs handled before the outputs are drained.
 const BATCH_MAX: usize = 256;
-/// … and before a timer is judged, however many more wait.
+/// Queued inputs handled before an expired timer runs, even if more are waiting.
 const BEFORE_JUDGING_MAX: usize = 64 * BATCH_MAX;
-/// A timer this late tells of a pause.
+/// A timer that is this late indicates that the process was paused.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
-/// After a pause: time for the readers of sockets, so often, until nothing more comes.
+/// After a pause, the driver sleeps in steps of this length while the socket readers catch up.
 const CATCH_UP_STEP: Duration = Duration::from_millis(2);
 const CATCH_UP_STEPS_MIN: u32 = 2;
 const CATCH_UP_STEPS_MAX: u32 = 25;
-/// Time between two looks at the connections, where there is something else to do then …
+/// Time between two sweeps of the connection pool, if the driver is awake anyway.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
-/// … and where there is not.
+/// Time after which an idle driver wakes up for a sweep.
 const SWEEP_INTERVAL_MAX: Duration = Duration::from_millis(2500);
 
-/// The engine, and everything that its outputs go to.
+/// The engine and the components that execute its outputs.
 pub(crate) struct Driver {
     shared: Arc<Shared>,
     engine: Engine,
@@ -80,7 +80,6 @@ pub(crate) struct Driver {
 }
 
 impl Driver {
-    /// A driver that is about to [`Driver::run`].
     pub(crate) fn new(
         shared: Arc<Shared>,
         engine: Engine,
@@ -115,7 +114,8 @@ impl Driver {
         }
     }
 
-    /// Runs until the node ends. Boxed, for its future would hold room for it twice.
+    /// Runs until the node ends. `self` is boxed because the future would otherwise reserve space
+    /// for it twice.
     pub(crate) async fn run(mut self: Box<Self>, mut inputs: mpsc::Receiver<Input>) {
         // The engine's state is never read after a panic.
         let serving = AssertUnwindSafe(self.serve(&mut inputs));
@@ -173,7 +173,7 @@ impl Driver {
         }
     }
 
-    /// Lets time pass, after everything that already waits.
+    /// Runs the engine's expired timers after the queued inputs, then the periodic housekeeping.
     async fn judge(&mut self, inputs: &mut mpsc::Receiver<Input>) {
         let now = self.shared.now();
         if let Some(deadline) = self.deadline.filter(|deadline| *deadline <= now) {
@@ -199,8 +199,7 @@ impl Driver {
         }
     }
 
-    /// After a pause the sockets hold what came during it: waits for it to be read, until nothing
-    /// more comes.
+    /// Handles the packets that arrived during a pause, until a step passes without input.
     async fn catch_up(&mut self, inputs: &mut mpsc::Receiver<Input>) {
         for step in 0..CATCH_UP_STEPS_MAX {
             tokio::time::sleep(CATCH_UP_STEP).await;
@@ -211,7 +210,8 @@ impl Driver {
         }
     }
 
-    /// Hands in what waits: datagrams and the rest by turns, so that neither keeps the other waiting.
+    /// Handles queued inputs and returns their number. Datagrams alternate with other inputs, so
+    /// that neither starves.
     fn take_waiting(&mut self, inputs: &mut mpsc::Receiver<Input>, inputs_max: usize) -> usize {
         let mut taken = 0;
         while taken < inputs_max {

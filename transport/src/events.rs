@@ -15,7 +15,8 @@ use futures_util::{Stream, StreamExt};
 
 /// The number of events that a subscriber may fall behind before it misses some.
 pub const NOTICES_MAX: usize = 2048;
-/// The room for notices that a node starts with. It doubles whenever a subscriber lies that far behind.
+/// Initial capacity of the queue. It doubles whenever a subscriber falls that far behind, up to
+/// [`NOTICES_MAX`].
 const NOTICES_ROOM: usize = 16;
 
 /// An [`Event`] that this node observed, with its sequence number and time.
@@ -42,34 +43,34 @@ pub enum Received {
     Missed(u64),
 }
 
-/// The driver's end of the queue. With it the subscriptions end.
+/// The driver's end of the queue. Dropping it ends all subscriptions.
 #[derive(Debug)]
 pub(crate) struct Notices(Sender<Arc<Notice>>);
 
-/// Where one subscribes.
+/// The source of new subscriptions.
 #[derive(Debug)]
 pub(crate) struct Subscriptions(InactiveReceiver<Arc<Notice>>);
 
 impl Notices {
-    /// A queue that nobody listens to yet.
+    /// Creates a queue without subscribers.
     pub(crate) fn new() -> (Self, Subscriptions) {
         let (mut sender, receiver) = broadcast(NOTICES_ROOM);
         sender.set_overflow(true);
         (Self(sender), Subscriptions(receiver.deactivate()))
     }
 
-    /// Tells all who listen now.
+    /// Sends a notice to all current subscribers.
     pub(crate) fn send(&mut self, notice: Notice) {
         if self.0.is_full() && self.0.capacity() < NOTICES_MAX {
             self.0.set_capacity(NOTICES_MAX.min(2 * self.0.capacity()));
         }
-        // An error means that nobody listens.
+        // An error means that there are no subscribers.
         let _ = self.0.try_broadcast(Arc::new(notice));
     }
 }
 
 impl Subscriptions {
-    /// Yields all notices from now on.
+    /// Subscribes to all notices from now on.
     pub(crate) fn subscribe(&self) -> Subscription {
         Subscription(self.0.activate_cloned())
     }

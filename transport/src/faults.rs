@@ -124,7 +124,7 @@ impl Faults {
         dropped
     }
 
-    /// The next of a sequence of numbers in 0..1 that the seed decides (SplitMix64).
+    /// The next pseudorandom number in 0..1 (SplitMix64).
     fn draw(&self) -> f64 {
         const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
         let mut z = self
@@ -162,7 +162,7 @@ impl Network for FaultyNetwork {
     }
 }
 
-/// A socket that sends one datagram at a time, so that each one is dropped or not by itself.
+/// A socket without segmentation offload, so that each datagram is dropped independently.
 struct FaultySocket {
     inner: Arc<dyn AsyncUdpSocket>,
     local: SocketAddr,

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use quinn::{AsyncUdpSocket, Runtime, TokioRuntime};
 use socket2::SockRef;
 
-/// Bytes of socket buffer that are asked for, each way. The system's limit may be lower; then
-/// that is taken. Large enough for the burst of a join storm of some hundred nodes.
+/// Requested size of the send and receive buffers, which the system may reduce. It holds the burst
+/// of a few hundred simultaneous joins.
 const SOCKET_BUFFER_BYTES: usize = 4 << 20;
 
 /// Creates the sockets that carry a node's QUIC traffic. Set it in

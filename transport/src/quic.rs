@@ -32,7 +32,7 @@ pub(crate) fn address_of(target: &Target) -> SocketAddr {
     }
 }
 
-/// An address in the family of the socket that sends: an IPv6 socket reaches IPv4 by mapping.
+/// Maps an IPv4 address into IPv6 if the sending socket is IPv6.
 pub(crate) fn as_family_of(socket: SocketAddr, address: SocketAddr) -> SocketAddr {
     match (socket, address.ip()) {
         (SocketAddr::V6(_), IpAddr::V4(v4)) => {
@@ -42,7 +42,7 @@ pub(crate) fn as_family_of(socket: SocketAddr, address: SocketAddr) -> SocketAdd
     }
 }
 
-/// The address without that mapping.
+/// Converts an IPv4-mapped address back to IPv4.
 pub(crate) fn canonical(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(address.ip().to_canonical(), address.port())
 }

@@ -9,7 +9,7 @@ pub(crate) mod timer;
 
 use ring::rand::{SecureRandom, SystemRandom};
 
-/// Random bytes of the system.
+/// Random bytes from the operating system.
 pub(crate) fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     SystemRandom::new()

@@ -180,7 +180,7 @@ pub struct LimitStats {
     pub messages_limited: u64,
 }
 
-/// The transport's share, counted by whichever task meets the case.
+/// The transport's counters, which any task may update.
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
     pub(crate) dials: Counter,
@@ -198,7 +198,7 @@ pub(crate) struct Counters {
     pub(crate) crash_hint_connections: AtomicU64,
 }
 
-/// A number that only grows.
+/// A monotonic counter.
 #[derive(Debug, Default)]
 pub(crate) struct Counter(AtomicU64);
 

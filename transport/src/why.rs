@@ -17,7 +17,7 @@ use crate::view::{MemberView, View};
 
 /// The maximum number of nodes that are asked, including the local node.
 pub const WITNESSES_MAX: usize = 16;
-/// The most bytes of one node's findings: they must fit into one answer. The oldest are left out.
+/// Size limit of one node's findings, which must fit in one response. The oldest are left out.
 const FINDINGS_BYTES_MAX: usize = 48 << 10;
 
 /// One node's decision log about a member.
@@ -42,7 +42,7 @@ pub struct Testimony {
     pub what: What,
 }
 
-/// A finding on the wire.
+/// The wire format of a finding.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Told {
     age_us: u64,
@@ -50,8 +50,8 @@ struct Told {
     what: What,
 }
 
-/// This node's findings about a member, each in postcard for itself, so that a reader can pass over
-/// those that its version does not know; the oldest first.
+/// Encodes this node's findings about a member, oldest first. Each is encoded separately, so that a
+/// reader can skip those that its version does not know.
 pub(crate) fn tell(findings: &[Arc<Finding>], about: &NodeName, now: Instant) -> Vec<Vec<u8>> {
     let mut room = FINDINGS_BYTES_MAX;
     let newest_first = findings.iter().rev().filter(|held| held.about == *about);
@@ -74,7 +74,7 @@ pub(crate) fn tell(findings: &[Arc<Finding>], about: &NodeName, now: Instant) ->
     told
 }
 
-/// What a peer told at `moment`. What is not understood, and what is too much, is passed over.
+/// Decodes findings that were received at `moment`. Unknown and excess ones are skipped.
 pub(crate) fn read(told: &[Vec<u8>], moment: SystemTime) -> Vec<Testimony> {
     let known = told.iter().take(FINDINGS_A_MEMBER_MAX);
     let known = known.filter_map(|bytes| postcard::from_bytes(bytes).ok());
@@ -90,8 +90,9 @@ pub(crate) fn read(told: &[Vec<u8>], moment: SystemTime) -> Vec<Testimony> {
         .collect()
 }
 
-/// The running members other than this node to be asked about one: itself, its observers, those
-/// whom this node's own findings name as accusers, and others up to [`WITNESSES_MAX`].
+/// Chooses the running members to ask about a member, up to [`WITNESSES_MAX`] with this node. The
+/// member itself comes first, then its observers, then those that suspected it according to the
+/// local findings.
 pub(crate) fn witnesses(
     view: &View,
     about: &NodeName,

@@ -18,8 +18,9 @@ use super::{BANNER, OPEN_TIMEOUT, bind, descriptor, digest, is_closed_in_order};
 use crate::quic::shared::Shared;
 use crate::runtime::timeout::within;
 
-/// Connections without a proof, and separately those with one. The oldest gives way, so strangers
-/// can neither use up descriptors nor close the connection of an observer.
+/// Limit on connections without a proof, and separately on those with one. A further one evicts the
+/// oldest, so unauthenticated clients can neither use up descriptors nor close the connection of an
+/// observer.
 const CONNECTIONS_MAX: usize = 8;
 const BACKLOG: u32 = 32;
 /// Pause after each connection, which limits the CPU time that a flood takes.

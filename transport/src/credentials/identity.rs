@@ -122,7 +122,7 @@ impl Identity {
         self.tls_server_for(protocols)
     }
 
-    /// Whether the other end of a connection is this very process.
+    /// Whether the peer of a connection is this process.
     pub(crate) fn is_own(&self, connection: &quinn::Connection) -> bool {
         peer_chain(connection) == self.credentials().own.cert
     }
@@ -208,8 +208,8 @@ pub(crate) fn certified_name(certificate: &CertificateDer<'_>) -> Result<NodeNam
     is_consistent.then_some(name).ok_or(Unnamed)
 }
 
-/// The cheapest suite first: its hash has instructions of its own on most processors, and 128 bits
-/// are as good as the keys that it is agreed on with.
+/// Prefers AES-128-GCM with SHA-256, the cheapest suite: most processors have SHA-256 instructions,
+/// and the key exchange offers no more than 128 bits of security.
 fn provider() -> CryptoProvider {
     let mut provider = rustls::crypto::ring::default_provider();
     provider

@@ -145,8 +145,8 @@ impl Secret {
         &self.0
     }
 
-    /// Makes the file appear whole and at once, or not at all when there is one already (false):
-    /// written beside it, then linked, which fails where a rename would replace.
+    /// Creates the file atomically, and returns false if it already exists. A temporary file is
+    /// hard-linked into place, because a rename would replace an existing file.
     fn create(&self, path: &Path) -> io::Result<bool> {
         let parent = path
             .parent()

@@ -15,15 +15,15 @@ use crate::options::{BoxFuture, Callbacks};
 use crate::quic::input::Input;
 use crate::quic::shared::Shared;
 
-/// How long a callback is waited for. A join as a whole may take 10 s.
+/// Time limit of one callback. It leaves room within the 10 s limit of a join.
 const CALLBACK_TIMEOUT: Duration = Duration::from_secs(8);
 /// The same, including its time in the queue. A callback that blocks its thread cannot be
 /// cancelled, so it holds up the queue.
 const QUEUED_TIMEOUT: Duration = CALLBACK_TIMEOUT.saturating_mul(2);
-/// Callbacks that may wait for the one that runs.
+/// Callbacks that may be queued behind the running one.
 const CALLS_MAX: usize = 16;
 
-/// A callback that is due.
+/// A callback to run, with its arguments.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Call {
     Prepare(Change),
@@ -34,7 +34,7 @@ pub(crate) enum Call {
 /// A call, and a sender that is dropped when the call has ended or timed out.
 type Queued = (Call, oneshot::Sender<()>);
 
-/// The way to the task that runs them.
+/// The handle of the task that runs callbacks.
 #[derive(Debug)]
 pub(crate) struct CallbackRunner {
     shared: Arc<Shared>,

@@ -10,17 +10,17 @@ use crate::driver::callbacks::Call;
 use crate::quic::input::Input;
 use crate::quic::link::Close;
 
-/// How long the connections to a member that left stay open, for what is under way.
+/// How long connections to a departed member stay open for packets in transit.
 const PARTING: Duration = Duration::from_millis(500);
 
-/// The end of something that a program waits for.
+/// The result of a join or leave that the application may be waiting for.
 enum Outcome {
     Join(Result<(), JoinError>),
     Leave,
 }
 
 impl Driver {
-    /// Does what the engine wants done, then shows what has changed.
+    /// Executes the engine's outputs, then publishes the changes.
     pub(super) fn drain(&mut self) {
         let now = self.shared.now();
         self.checkpointer.store_votes(&mut self.engine, now);
@@ -64,11 +64,11 @@ impl Driver {
         }
         self.absent.store();
         self.publisher.publish(&self.engine, now);
-        // Whoever waits for a join or a leave finds it in the view.
+        // Replies follow publication, so that a caller finds its join or leave in the view.
         for outcome in ended {
             match outcome {
                 Outcome::Join(result) => {
-                    // Whom it met there, it finds again after a crash.
+                    // Store the new peers, so that the node can rejoin them after a crash.
                     self.checkpointer.write(&self.engine);
                     self.replies.end_join(result);
                 }
@@ -92,7 +92,8 @@ impl Driver {
                 self.absent.on_reaped(member, self.shared.clock.wall(now));
             }
             Event::MemberSuspected(_) => self.dials.expect_silence(now),
-            // Another try at it is to be a fresh connection: an old one would be backing off.
+            // The next attempt should use a new connection, because the old one is in
+            // retransmission backoff.
             Event::MemberFailed { member, .. } => {
                 self.dials.expect_silence(now);
                 self.shared.pool.close(
@@ -108,7 +109,7 @@ impl Driver {
                     self.checkpointer.on_removed(now);
                     self.shared.pool.on_removed(id);
                 }
-                // Most nodes have none to it.
+                // Most nodes have no connection to this member.
                 if self.shared.pool.knows(id) {
                     // A leaving voter needs its connections for a vote. It redials for a slow one.
                     let linger = match event {

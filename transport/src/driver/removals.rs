@@ -15,12 +15,12 @@ use super::Driver;
 use crate::runtime::random;
 use crate::security::Security;
 
-/// Time between two questions about one name.
+/// Minimum time between two queries about one name.
 const ASK_INTERVAL: Duration = Duration::from_secs(1);
-/// Names asked about within that time. Anti-entropy brings up the others again.
+/// Names queried within [`ASK_INTERVAL`]. Anti-entropy brings up the others again.
 const ASKED_MAX: usize = 256;
 
-/// When each name was last asked about.
+/// When each name was last queried.
 #[derive(Default)]
 pub(super) struct Asked(BTreeMap<NodeId, Instant>);
 
@@ -60,7 +60,7 @@ impl Driver {
         }
     }
 
-    /// A random one, other than this node.
+    /// A random member that may remove others, excluding this node.
     fn permitted_member(&self, settings: &Security) -> Option<Contact> {
         let salt = u64::from_le_bytes(random());
         let (_, member) = self

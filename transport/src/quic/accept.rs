@@ -16,7 +16,7 @@ use crate::quic::peers::{Admitted, Port};
 use crate::quic::shared::Shared;
 use crate::view::publish::Published;
 
-/// Takes connections until the endpoint closes.
+/// Accepts connections until the endpoint closes.
 pub(crate) async fn accept(shared: Arc<Shared>, published: Arc<Published>) {
     let Some(endpoints) = shared.endpoints() else {
         return;
@@ -71,8 +71,8 @@ pub(crate) async fn authenticate(
     Some(connection)
 }
 
-/// Enters a connection into the pool and reads it until it ends. `dialed` is whom this node
-/// dialed, if it did.
+/// Adds a connection to the pool and reads it until it ends. `dialed` is the target of an outgoing
+/// connection.
 pub(crate) fn establish(
     shared: &Arc<Shared>,
     connection: Admitted,
@@ -93,14 +93,14 @@ pub(crate) fn establish(
         task_shared.submit(Input::Opened(read.clone())).await;
         let ended = read.read(&task_shared).await;
         task_shared.pool.remove(&read);
-        // Boxed, for the task would hold room for it as long as the connection lasts.
+        // Boxed, so that the task does not reserve space for it while the connection lasts.
         Box::pin(report(&task_shared, &read, &ended)).await;
     });
     link
 }
 
-/// The end of a connection is a hint for the engine where the peer refused this node, or where its
-/// process has ended. Why a peer refuses a connection is seen only now, after the handshake.
+/// Tells the engine if a connection ended because the peer refused this node, declared it failed,
+/// or restarted. A client learns of a refusal only here, after its own side of the handshake.
 async fn report(shared: &Shared, link: &Link, ended: &ConnectionError) {
     if errors::is_refusal(ended) {
         shared.log_limited(link.contact().address, || errors::describe(ended));

@@ -79,7 +79,8 @@ pub(super) struct Attempt {
     pub(super) target: Target,
     pub(super) config: ClientConfig,
     pub(super) datagram_timeout: Duration,
-    /// The factor that overload has applied to that, and applies to the other limits.
+    /// The overload factor. `datagram_timeout` already includes it; the other limits are multiplied
+    /// by it.
     pub(super) slowdown: u32,
     pub(super) waiting: Arc<Waiting>,
     pub(super) checker: Arc<PeerChecker>,
@@ -135,7 +136,8 @@ impl Attempt {
                 let cause = errors::describe(&error);
                 if errors::is_refusal(&error) {
                     shared.log_limited(address, || cause.clone());
-                    // A peer with other credentials answers no probe, and its reason is worth hearing.
+                    // A peer with other credentials answers no reset probe, so only a handshake
+                    // reveals why it refuses.
                     self.probe_policy.on_try(true);
                 }
                 Err(DialError::Failed(format!("{address} {cause}")))

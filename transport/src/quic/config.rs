@@ -89,7 +89,7 @@ fn no_tokens() -> ValidationTokenConfig {
     config
 }
 
-/// Gossip travels in datagrams and one-way streams, calls in streams both ways.
+/// Gossip uses datagrams and unidirectional streams. Calls use bidirectional streams.
 fn transport(alpn: &[u8]) -> TransportConfig {
     let calls = alpn == RPC_ALPN || alpn == SERVICES_ALPN;
     let (uni_streams, bidi_streams) = if calls {

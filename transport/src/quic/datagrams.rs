@@ -16,17 +16,17 @@ use crate::quic::input::Input;
 use crate::quic::link::Link;
 use crate::quic::shared::Shared;
 
-/// What comes as datagrams on all connections. Each buffers a bounded number of bytes.
+/// The incoming datagrams of all connections. Each connection buffers a bounded number of bytes.
 pub(crate) struct Datagrams(SelectAll<BoxStream<'static, Input>>);
 
 impl Datagrams {
     pub(crate) fn new() -> Self {
-        // Where all of a set were ready, it lets other tasks run first. One that never is keeps it
-        // from that: after a few packets there is nothing to wait for.
+        // The set yields to other tasks whenever it has polled all of its streams. A stream that is
+        // never woken prevents that needless yield.
         Self(stream::select_all([stream::pending().boxed()]))
     }
 
-    /// Reads this connection too, until it ends.
+    /// Adds a connection, until it ends.
     pub(crate) fn open(&mut self, shared: &Arc<Shared>, link: Arc<Link>) {
         self.0.push(link.datagrams(shared.clone()).boxed());
     }
@@ -36,7 +36,7 @@ impl Datagrams {
         self.0.next().await
     }
 
-    /// A packet that is there.
+    /// Returns a packet if one is ready.
     pub(crate) fn take(&mut self) -> Option<Input> {
         self.0.next().now_or_never()?
     }

@@ -24,32 +24,32 @@ use crate::quic::link::Link;
 use crate::quic::shared::Shared;
 use crate::reachability::reset_probe::ProbePolicy;
 
-/// Handshakes that this node begins at a time. A handshake costs a millisecond of CPU.
+/// Concurrent outgoing handshakes. Each costs about a millisecond of CPU time.
 const DIALS_MAX: usize = 64;
 /// Dials that may be in their first [`STARTING_TIME`]. A burst of handshakes would keep a process
 /// that gets little CPU time from answering probes for seconds.
 const STARTING_MAX: usize = 4;
 const STARTING_TIME: Duration = Duration::from_millis(10);
-/// Peers that may wait for their dial. Packets for more are dropped and counted.
+/// Dials that may be running or queued. Packets for further peers are dropped and counted.
 const WAITING_MAX: usize = 4096;
-/// Packets that wait for one connection. The oldest datagram is dropped for a newer one.
+/// Packets queued for one dial. A full queue drops its oldest datagram first.
 const PACKETS_MAX: usize = 16;
-/// Time between two dials beside a connection that has gone stale.
+/// Minimum time between two dials to replace a peer's stale connection.
 const REDIAL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The dials of one node.
+/// A node's running and queued dials.
 pub(crate) struct Dials {
     shared: Arc<Shared>,
     named: ClientConfig,
     unnamed: ClientConfig,
     open: HashMap<Key, Dial>,
-    /// Peers that a stream or a join waits for; they go first.
+    /// Queued dials with a reliable packet, such as a join. They start first.
     urgent: VecDeque<Key>,
-    /// Peers that only datagrams wait for.
+    /// Queued dials with only datagrams.
     ordinary: VecDeque<Key>,
     running: usize,
     starting: Arc<Semaphore>,
-    /// How long datagrams wait for a dial to begin, and then for its end.
+    /// How long datagrams wait for a dial to start, and again for it to finish.
     datagram_timeout: Duration,
     checker: Arc<PeerChecker>,
     probe_policy: Arc<ProbePolicy>,
@@ -57,7 +57,7 @@ pub(crate) struct Dials {
     redialed: HashMap<NodeId, Instant>,
 }
 
-/// Whom a dial is for: a node at an address, or whoever is there.
+/// The target of a dial. Without an id, any node at the address is accepted.
 type Key = (Option<NodeId>, SocketAddr);
 
 type Packets = VecDeque<(Class, Vec<u8>)>;
@@ -67,7 +67,7 @@ struct Dial {
     packets: Packets,
     since: Instant,
     waiting: Arc<Waiting>,
-    /// Whether its task runs. Until then its key waits in a queue, or in both.
+    /// Whether its task has started. Until then its key is in one queue or both.
     begun: bool,
 }
 
@@ -97,7 +97,7 @@ impl Dials {
         }
     }
 
-    /// Sends a packet as soon as there is a connection for it.
+    /// Queues a packet until the dial to `target` succeeds, and opens that dial if necessary.
     pub(crate) fn send(&mut self, target: Target, class: Class, bytes: Vec<u8>) {
         let key = key(&target);
         if !self.open.contains_key(&key) {
@@ -130,7 +130,8 @@ impl Dials {
         self.open.len()
     }
 
-    /// Somebody is silent, as the engine found: what it sends next may be for nobody.
+    /// Notes that the engine found a member unresponsive, so the next dials start with a reset
+    /// probe.
     pub(crate) fn expect_silence(&self, now: Instant) {
         self.probe_policy.note(now);
     }
@@ -153,7 +154,7 @@ impl Dials {
         self.open.insert(key, dial);
     }
 
-    /// Whether a connection that has gone stale may be doubled by a fresh one now.
+    /// Whether a stale connection may be redialed now. If so, records the redial.
     pub(crate) fn may_redial(&mut self, id: NodeId, now: Instant) -> bool {
         if self.redialed.len() >= WAITING_MAX {
             self.redialed
@@ -168,8 +169,8 @@ impl Dials {
         may
     }
 
-    /// A dial has ended: what waited for it is sent or dropped. False where it begins again, for
-    /// something worth the whole time came when it had been given up.
+    /// Sends or drops the packets of a finished dial. Returns false if the dial restarts instead,
+    /// because a reliable packet was queued after it had given up on its datagrams.
     pub(crate) fn end(&mut self, target: &Target, result: Result<&Arc<Link>, ()>) -> bool {
         self.running -= 1;
         let dial = self
@@ -244,8 +245,8 @@ impl Dials {
 }
 
 impl Dial {
-    /// Whether nobody waits for its packets any more: where many peers are silent, datagrams for
-    /// them must not keep the dials to others waiting.
+    /// Whether it holds only expired datagrams. When many peers are down, dials to them must not
+    /// delay the others.
     fn is_late(&self, datagram_timeout: Duration, now: Instant) -> bool {
         now - self.since > datagram_timeout && !self.has_reliable()
     }
@@ -255,7 +256,7 @@ impl Dial {
         self.packets.iter().any(reliable)
     }
 
-    /// Whether a packet was dropped for it.
+    /// Queues a packet. Returns whether the queue was full, so that one packet was dropped.
     fn push(&mut self, class: Class, bytes: Vec<u8>) -> bool {
         let full = self.packets.len() >= PACKETS_MAX;
         if full {

@@ -11,11 +11,11 @@ use quinn::{ConnectionError, TransportErrorCode};
 
 use crate::identity::rejection::Rejection;
 
-/// Time between two log lines about one address.
+/// Minimum time between two log lines about one address.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// Characters of a peer's reason that are shown.
+/// A peer's close reason is truncated to this many characters.
 const REASON_CHARS_MAX: usize = 200;
-/// Addresses that are remembered for that; more are not logged within the interval.
+/// Addresses logged within one [`INTERVAL`]. Further ones are not logged.
 const ADDRESSES_MAX: usize = 64;
 
 const TLS_ALERTS: std::ops::Range<u64> = 0x100..0x200;
@@ -27,7 +27,7 @@ const DECRYPT_ERROR: u64 = 51;
 const CERTIFICATE_REQUIRED: u64 = 116;
 const NO_APPLICATION_PROTOCOL: u64 = 120;
 
-/// The end of a connection, as a clause that follows the peer's address.
+/// Why a connection ended, as a clause that follows the peer's address.
 pub(crate) fn describe(error: &ConnectionError) -> String {
     if let Some(rejection) = rejection(error) {
         let by_us = matches!(error, ConnectionError::TransportError(_));
@@ -71,21 +71,21 @@ fn rejection(error: &ConnectionError) -> Option<Rejection> {
 /// Why a connection was refused, by either side.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Refused {
-    /// The certificate is not by this secret.
+    /// The certificate derives from a different secret.
     Secret,
     /// The certificate was rejected for a stated reason.
     Certificate(Rejection),
-    /// The certificate is not valid now.
+    /// The certificate is expired or not yet valid.
     Clock,
-    /// There is no protocol in common.
+    /// The two sides share no ALPN protocol.
     Protocol,
-    /// The other end has too much to do.
+    /// The peer is stopping or overloaded.
     Busy,
-    /// Anything else.
+    /// Any other error.
     Otherwise,
 }
 
-/// Why a handshake ended.
+/// Classifies a failed handshake.
 pub(crate) fn kind(error: &ConnectionError) -> Refused {
     if let Some(rejection) = rejection(error) {
         return Refused::Certificate(rejection);
@@ -104,8 +104,8 @@ pub(crate) fn kind(error: &ConnectionError) -> Refused {
     }
 }
 
-/// What a peer, perhaps a stranger, gave as its reason: without control characters, which would
-/// reach the operator's terminal, and not too long.
+/// Truncates a close reason and removes its control characters. It may come from an unauthenticated
+/// peer, and is shown on the operator's terminal.
 fn printable(reason: &[u8]) -> String {
     let text = String::from_utf8_lossy(reason);
     text.chars()
@@ -114,7 +114,7 @@ fn printable(reason: &[u8]) -> String {
         .collect()
 }
 
-/// Whether the end of a connection is a refusal, in either direction.
+/// Whether either side refused the connection.
 pub(crate) fn is_refusal(error: &ConnectionError) -> bool {
     match error {
         ConnectionError::TransportError(ours) => alert(ours.code).is_some(),
@@ -170,12 +170,12 @@ fn alert(code: TransportErrorCode) -> Option<u64> {
     TLS_ALERTS.contains(&code).then(|| code - TLS_ALERTS.start)
 }
 
-/// Which addresses were logged about of late. Touched only when a handshake fails.
+/// When each address was last logged.
 #[derive(Debug, Default)]
 pub(crate) struct LogLimit(DashMap<SocketAddr, Instant>);
 
 impl LogLimit {
-    /// Whether to log about this address now.
+    /// Whether to log about this address now. If so, records the time.
     pub(crate) fn allows(&self, now: Instant, address: SocketAddr) -> bool {
         if self
             .0

@@ -19,45 +19,45 @@ use crate::reachability::port_check;
 use crate::reachability::reset_probe::ResetProbe;
 use crate::view::publish::Published;
 
-/// The longest introduction that is read. Later versions may add to its end.
+/// Size limit of a received hello. Later versions may append fields.
 const BYTES_MAX: usize = 4096;
-/// How long it may take to be heard.
+/// Time limit for sending or receiving a hello.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the asker may take to answer small datagrams.
+/// Time limit for the client to answer the reset probe.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(700);
 
-/// What a node says of itself.
+/// A node's description of itself, and of the client as it sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Hello {
-    /// The version of its software.
+    /// The software version.
     pub(crate) version: String,
-    /// The protocol of the membership that it speaks.
+    /// The gossip protocol, as its ALPN name.
     pub(crate) protocol: String,
     pub(crate) cluster_name: String,
     pub(crate) cluster: ClusterId,
-    /// How many members run there.
+    /// The number of running members.
     pub(crate) size: u32,
-    /// Where it has a running member of the asker's name.
+    /// The address of a running member with the client's name, if there is one.
     pub(crate) same_name_at: Option<SocketAddr>,
-    /// Where the asker's packets come from.
+    /// The source address of the client's packets.
     pub(crate) seen_at: SocketAddr,
-    /// Whether the asker answers there to somebody whom it has not just talked to.
+    /// Whether the client answered a reset probe from a new socket at `seen_at`.
     pub(crate) reached_back: bool,
 }
 
-/// Whether a connection is for this.
+/// Whether a connection negotiated the hello protocol.
 pub(crate) fn is_asked(connection: &Connection) -> bool {
     protocol(connection).is_some_and(|protocol| protocol == HELLO_ALPN)
 }
 
-/// The protocol that both ends agreed on.
+/// The negotiated ALPN protocol.
 pub(crate) fn protocol(connection: &Connection) -> Option<Vec<u8>> {
     let agreed = connection.handshake_data()?;
     let agreed = agreed.downcast::<quinn::crypto::rustls::HandshakeData>();
     agreed.ok()?.protocol
 }
 
-/// Introduces this node.
+/// Sends this node's hello and closes the connection.
 pub(crate) async fn send(shared: &Shared, connection: &Connection, published: &Arc<Published>) {
     let view = published.view.load_full();
     let Ok(asker) = identity::peer_name(connection) else {
@@ -88,13 +88,13 @@ pub(crate) async fn send(shared: &Shared, connection: &Connection, published: &A
         stream.finish().ok()?;
         stream.stopped().await.ok()
     };
-    // Whoever does not listen has asked in vain.
+    // A client that does not read in time gets no hello.
     let _ = timeout(TIMEOUT, telling).await;
     connection.close(VarInt::from_u32(0), b"introduced");
 }
 
-/// Whether a node answers to a socket that it has never heard of: one that is open to nobody but
-/// those it calls itself is no member that others can watch.
+/// Whether a node answers packets from a new socket. If its firewall admits only replies, other
+/// members cannot probe it.
 async fn is_reached(shared: &Shared, name: &NodeName, at: SocketAddr) -> bool {
     let local = shared
         .endpoints()
@@ -112,7 +112,7 @@ async fn is_reached(shared: &Shared, name: &NodeName, at: SocketAddr) -> bool {
     }
 }
 
-/// Hears the other end's; `None` where it says nothing, or nothing that can be understood.
+/// Reads the server's hello. `None` if it is late or malformed.
 pub(crate) async fn receive(connection: &Connection) -> Option<Hello> {
     let hearing = async {
         let mut stream = connection.accept_uni().await.ok()?;

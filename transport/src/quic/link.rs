@@ -19,13 +19,14 @@ use crate::quic::peers::Admitted;
 use crate::quic::shared::Shared;
 use crate::quic::{address_of, errors};
 
-/// The longest time that a packet on a stream may take, to be written or to be read.
+/// Time limit for writing or reading one packet on a stream.
 const STREAM_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Why this node closes a connection. The reason travels with it in words.
+/// The application error code with which this node closes a connection. A reason phrase accompanies
+/// it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Close {
-    /// The process ends.
+    /// The node is stopping.
     Shutdown = 0,
     /// The peer is not the node that was dialed.
     OtherNode = 1,
@@ -33,11 +34,11 @@ pub(crate) enum Close {
     Duplicate = 2,
     /// The peer left or was removed.
     Gone = 3,
-    /// There are too many connections, and this one was idle the longest.
+    /// The pool, or this peer's share of it, is full.
     Crowded = 4,
-    /// The peer's certificate names nobody.
+    /// The peer's certificate has no valid node name.
     Unnamed = 5,
-    /// The peer is held as failed.
+    /// The peer was declared failed.
     Failed = 6,
     /// The peer's certificate is no longer accepted.
     Rejected = 7,
@@ -48,14 +49,14 @@ pub(crate) enum Close {
 }
 
 impl Close {
-    /// Whether a peer closed a connection for this reason.
+    /// Whether the peer closed the connection with this code.
     pub(crate) fn ended(self, error: &ConnectionError) -> bool {
         let code = VarInt::from_u32(self as u32);
         matches!(error, ConnectionError::ApplicationClosed(close) if close.error_code == code)
     }
 }
 
-/// A connection that is open, or was until a moment ago.
+/// A gossip connection. It may have closed since it was taken from the pool.
 #[derive(Debug)]
 pub(crate) struct Link {
     connection: Admitted,
@@ -67,12 +68,12 @@ pub(crate) struct Link {
     cluster: AtomicU64,
     closed: AtomicBool,
     liveness: Liveness,
-    /// How many had come when the first packet was sent that was not answered.
+    /// The value of [`Self::arrivals`] when the first unanswered packet was sent.
     datagrams_seen: AtomicU64,
 }
 
 impl Link {
-    /// A connection of which the handshake is done. `dialed` is whom this node dialed, if it did.
+    /// Wraps a connection after its handshake. `dialed` is the target of an outgoing connection.
     pub(crate) fn new(
         connection: Admitted,
         contact: Contact,
@@ -97,12 +98,12 @@ impl Link {
         }
     }
 
-    /// The peer: its certified name, and the address that its packets come from.
+    /// The peer's certified name and source address.
     pub(crate) fn contact(&self) -> &Contact {
         &self.contact
     }
 
-    /// Whether packets for this address can go this way.
+    /// Whether this connection can carry packets for `address`.
     pub(crate) fn leads_to(&self, address: SocketAddr) -> bool {
         self.contact.address == address
             || self.dialed.as_ref().map(address_of) == Some(address)
@@ -130,7 +131,6 @@ impl Link {
         !self.closed.load(Ordering::Relaxed)
     }
 
-    /// Whether it answers, and which of two connections is to be used.
     pub(crate) fn liveness(&self) -> &Liveness {
         &self.liveness
     }
@@ -144,13 +144,13 @@ impl Link {
         exported.ok().map(|()| secret)
     }
 
-    /// QUIC's estimate of the round trip.
+    /// QUIC's estimate of the round-trip time.
     pub(crate) fn rtt(&self) -> Duration {
         self.connection.rtt()
     }
 
-    /// Before a connection is taken for stale: notes whether anything came since the first packet
-    /// that was not answered was sent, acknowledgements included.
+    /// Clears a stale state if any UDP datagram, even a bare acknowledgement, has arrived since the
+    /// first unanswered packet was sent.
     pub(crate) fn look(&self, now: Instant) {
         if self.liveness.is_stale(now)
             && self.datagrams_seen.load(Ordering::Relaxed) != self.arrivals()
@@ -159,7 +159,7 @@ impl Link {
         }
     }
 
-    /// How many datagrams came, of whatever they were.
+    /// The number of UDP datagrams received on this connection.
     fn arrivals(&self) -> u64 {
         self.connection.stats().udp_rx.datagrams
     }
@@ -170,7 +170,7 @@ impl Link {
             .close(VarInt::from_u32(why as u32), reason.as_bytes());
     }
 
-    /// Sends a packet; never waits. A datagram that is too large goes on a stream.
+    /// Sends a packet without waiting. One that is too large for a datagram is sent on a stream.
     pub(crate) fn send(self: &Arc<Self>, shared: &Arc<Shared>, class: Class, bytes: Vec<u8>) {
         if self.liveness.sends(shared.clock.now()) {
             self.datagrams_seen
@@ -231,14 +231,14 @@ impl Link {
             quinn::WriteError::ConnectionLost(error) => lost(&error),
             other => format!("{}: {other}", self.contact.address),
         })?;
-        // Finishing fails only for a stream that is finished or reset, and this one is neither.
+        // This fails only if the stream is already finished or reset, and it is neither.
         let _ = stream.finish();
-        // The stream must outlive its last byte: wait until all is acknowledged.
+        // Keep the stream until the peer has acknowledged all of it.
         let _ = stream.stopped().await;
         Ok(())
     }
 
-    /// Reads streams until the connection ends; says why it did.
+    /// Reads streams until the connection ends, and returns the reason.
     pub(crate) async fn read(self: &Arc<Self>, shared: &Arc<Shared>) -> ConnectionError {
         let ended = loop {
             match self.connection.accept_uni().await {
@@ -250,7 +250,7 @@ impl Link {
         ended
     }
 
-    /// The packets that come as datagrams, until the connection ends.
+    /// The packets that arrive as datagrams, until the connection ends.
     pub(crate) fn datagrams(
         self: Arc<Self>,
         shared: Arc<Shared>,
@@ -265,7 +265,7 @@ impl Link {
         })
     }
 
-    /// Whom to tell the engine about when this connection was refused after all.
+    /// The dialed target, if no packet has arrived from it. A close then counts as a failed dial.
     pub(crate) fn refused_target(&self) -> Option<Target> {
         self.dialed.clone().filter(|_| !self.liveness.is_proven())
     }

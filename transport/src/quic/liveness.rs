@@ -10,24 +10,25 @@ use std::time::Duration;
 
 use convoke_core::{Instant, NodeId};
 
-/// Sent something and heard nothing for so long: the connection may be dead.
+/// A connection is stale once a sent packet has had no response for this long.
 const STALE_AFTER: Duration = Duration::from_millis(1500);
 
-/// What is known about one connection. Noted by the tasks that send and read, with atomics.
+/// The activity of one connection. The fields are atomic because sending and reading tasks update
+/// them.
 #[derive(Debug)]
 pub(crate) struct Liveness {
     initiator: NodeId,
     opened: Instant,
     proven: AtomicInstant,
     heard: AtomicInstant,
-    /// The first packet sent since one was heard.
+    /// When the first packet since the last received one was sent.
     unanswered: AtomicInstant,
-    /// When acknowledgements or anything else were last seen to have come.
+    /// When any traffic, including QUIC acknowledgements, was last noticed.
     stirred: AtomicInstant,
 }
 
 impl Liveness {
-    /// A connection that was opened just now, by this end or the other.
+    /// `initiator` is the node that dialed.
     pub(crate) fn new(initiator: NodeId, now: Instant) -> Self {
         Self {
             initiator,
@@ -39,19 +40,19 @@ impl Liveness {
         }
     }
 
-    /// A packet is being sent. True where it is the first since one was heard.
+    /// Records a sent packet. Returns whether it is the first since the last received one.
     pub(crate) fn sends(&self, now: Instant) -> bool {
         self.unanswered.store_first(now)
     }
 
-    /// A packet came.
+    /// Records a received packet.
     pub(crate) fn hears(&self, now: Instant) {
         self.heard.store(now);
         self.unanswered.clear();
         self.proven.store_first(now);
     }
 
-    /// Something came, be it only an acknowledgement.
+    /// Records incoming traffic of any kind, such as a QUIC acknowledgement.
     pub(crate) fn stirs(&self, now: Instant) {
         self.stirred.store(now);
     }
@@ -68,30 +69,30 @@ impl Liveness {
         self.opened
     }
 
-    /// When a packet last came, or was last sent in vain; else when it was opened.
+    /// The time of the last received packet, the first unanswered one or the handshake, whichever
+    /// is latest.
     pub(crate) fn used(&self) -> Instant {
         let used = self.heard.load().max(self.unanswered.load());
         used.map_or(self.opened, |used| used.max(self.opened))
     }
 
-    /// Whether something was sent and nothing at all has come since, for longer than is normal.
+    /// Whether a sent packet has had no response for [`STALE_AFTER`].
     pub(crate) fn is_stale(&self, now: Instant) -> bool {
         let sent = self.unanswered.load();
         sent.is_some_and(|sent| now - sent > STALE_AFTER) && self.may_be_stale()
     }
 
-    /// Whether something was sent and nothing at all was seen to come since.
+    /// Whether no traffic has been noticed since the first unanswered packet was sent.
     pub(crate) fn may_be_stale(&self) -> bool {
         let sent = self.unanswered.load();
         sent.is_some_and(|sent| self.stirred.load().is_none_or(|stirred| stirred < sent))
     }
 
-    /// Whether this connection is to be used rather than the other one, to the same peer.
+    /// Whether to use this connection rather than `other`, which leads to the same peer.
     ///
-    /// A connection that goes unanswered loses; one that is proven wins over one that is not. Of
-    /// two that are both known to live, both ends prefer the one whose initiator has the smaller
-    /// id, then the newer one. A peer that was restarted is told by this: its new connection is
-    /// proven after the old one was last heard.
+    /// A stale connection loses, and a proven one beats an unproven one. Otherwise both ends prefer
+    /// the initiator with the smaller id, then the newer connection. The preferred one still loses
+    /// if its last packet arrived before the other was proven, as happens when the peer restarts.
     pub(crate) fn outranks(&self, other: &Self, now: Instant) -> bool {
         let stale = (self.is_stale(now), other.is_stale(now));
         if stale.0 != stale.1 {
@@ -107,14 +108,14 @@ impl Liveness {
         }
     }
 
-    /// Whether this connection has been heard since the other one was opened: then the other one,
-    /// where it is outranked, is not needed.
+    /// Whether a packet has arrived on this connection since `other` was opened. If this one also
+    /// outranks it, `other` can be closed.
     pub(crate) fn makes_needless(&self, other: &Self) -> bool {
         self.heard.load() >= Some(other.opened)
     }
 }
 
-/// A moment that several tasks note, or none yet.
+/// An atomic `Option<Instant>`.
 #[derive(Debug, Default)]
 struct AtomicInstant(AtomicU64);
 
@@ -130,7 +131,7 @@ impl AtomicInstant {
         self.0.store(at.as_micros() + 1, Ordering::Relaxed);
     }
 
-    /// Stores, unless there is a moment already. True where it stored.
+    /// Stores `at` unless a value is present. Returns whether it did.
     fn store_first(&self, at: Instant) -> bool {
         let stored = at.as_micros() + 1;
         self.0
@@ -160,7 +161,7 @@ mod tests {
         liveness
     }
 
-    /// Whether `winner` is used, whichever way it is asked.
+    /// Whether `winner` outranks `loser`. Also asserts that the ranking is antisymmetric.
     fn wins(winner: &Liveness, loser: &Liveness, now: u64) -> bool {
         let way = winner.outranks(loser, ms(now));
         assert_ne!(way, loser.outranks(winner, ms(now)), "one of two wins");
@@ -191,7 +192,7 @@ mod tests {
 
     #[test]
     fn a_restarted_peers_connection_takes_the_place_of_its_former_one() {
-        // The old one would be preferred if it lived, but was last heard before the restart.
+        // The old connection has the preferred initiator, but has been silent since the restart.
         let (old, new) = (heard(SMALL, 0, &[10, 500]), heard(LARGE, 1000, &[1010]));
         assert!(wins(&new, &old, 1020));
         old.hears(ms(1015));

@@ -15,21 +15,20 @@ use dashmap::DashMap;
 
 use crate::quic::link::{Close, Link};
 
-/// Connections that are open at a time. The one that was idle the longest gives way.
+/// Open connections. A further one evicts the connection that has been idle longest.
 const CONNECTIONS_MAX: usize = 1024;
-/// Connections to one peer. The oldest gives way.
+/// Connections to one peer. A further one evicts the oldest.
 const CONNECTIONS_OF_PEER_MAX: usize = 4;
-/// Below so many peers there are fewer connections than that.
+/// With fewer peers than this, the pool cannot be full.
 const PEERS_FEW: usize = CONNECTIONS_MAX / CONNECTIONS_OF_PEER_MAX;
-/// How long a connection that is not needed stays open, for what is under way on it.
+/// Minimum age at which a redundant connection is closed, so that packets in transit arrive.
 const SETTLE_AFTER: Duration = Duration::from_secs(2);
 
-/// The table.
 #[derive(Debug)]
 pub(crate) struct Pool {
     local: NodeId,
     peers: DashMap<NodeId, Vec<Arc<Link>>>,
-    /// Whether a peer may have several.
+    /// Whether any peer may have several connections. If not, a sweep has nothing to do.
     doubled: AtomicBool,
 }
 
@@ -42,13 +41,13 @@ impl Pool {
         }
     }
 
-    /// How many connections are open.
+    /// The number of connections.
     pub(crate) fn len(&self) -> usize {
         self.peers.iter().map(|links| links.len()).sum()
     }
 
     pub(crate) fn insert(&self, link: Arc<Link>) {
-        // Counting them is left out where there can't be so many.
+        // Counting visits every peer, so it is skipped while the pool cannot be full.
         if self.peers.len() >= PEERS_FEW && self.len() >= CONNECTIONS_MAX {
             self.evict();
         }
@@ -77,7 +76,7 @@ impl Pool {
         self.peers.contains_key(&id)
     }
 
-    /// The connection for packets to this peer at this address.
+    /// The best connection to this peer at this address.
     pub(crate) fn best(&self, id: NodeId, address: SocketAddr, now: Instant) -> Option<Arc<Link>> {
         let links = self.peers.get(&id)?;
         best(links.iter().filter(|link| link.leads_to(address)), now).cloned()
@@ -88,7 +87,7 @@ impl Pool {
         self.peers.get(&id).map_or_else(Vec::new, |it| it.clone())
     }
 
-    /// A connection to this peer at whatever address.
+    /// The best connection to this peer at any address.
     pub(crate) fn any(&self, id: NodeId, now: Instant) -> Option<Arc<Link>> {
         best(self.peers.get(&id)?.iter(), now).cloned()
     }
@@ -105,8 +104,9 @@ impl Pool {
         (!link.liveness().is_stale(now)).then(|| link.clone())
     }
 
-    /// Keeps the connections to a removed process from standing in for the next holder of its name.
-    /// It would read about that one before it reads of its own removal, and take the name back.
+    /// Prevents the connections to a removed process from carrying packets for the next holder of
+    /// its name. The removed process would learn of its successor before its own removal, and
+    /// reclaim the name.
     pub(crate) fn on_removed(&self, id: NodeId) {
         if let Some(links) = self.peers.get(&id) {
             links.iter().for_each(|link| link.forget_cluster());
@@ -133,12 +133,12 @@ impl Pool {
             .for_each(|link| link.close(why, reason));
     }
 
-    /// Forgets all connections without a word.
+    /// Drops all connections from the pool without closing them.
     pub(crate) fn clear(&self) {
         self.peers.clear();
     }
 
-    /// Closes what is not needed; to be called every second or two.
+    /// Closes redundant connections. The driver calls it every 1 to 2.5 s.
     pub(crate) fn sweep(&self, now: Instant) {
         if !self.doubled.swap(false, Ordering::Relaxed) {
             return;

@@ -29,10 +29,10 @@ use crate::security::Limits;
 use crate::stats::Counters;
 use crate::storage::health::DiskHealth;
 
-/// Kilobytes that may be on their way out on streams at a time, each packet's rounded up. More are
-/// dropped and counted. A thousand that join one host at once are answered at once.
+/// Limit on unacknowledged stream data, with each packet rounded up to a kilobyte. Further packets
+/// are dropped and counted. It lets a seed answer 1,000 simultaneous joins.
 const STREAMS_KILOBYTES_MAX: usize = 32 << 10;
-/// Introductions at a time: each lasts for a moment. Whoever asks beyond is told to come again.
+/// Concurrent hello requests. Each is brief, and further ones are refused.
 const HELLOS_MAX: usize = 16;
 /// Minimum time between two periodic checks. The driver sweeps every 1 to 2.5 s.
 const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(1500);
@@ -52,12 +52,12 @@ pub(crate) struct Shared {
     pub(crate) disk: DiskHealth,
     pub(crate) elections: watch::Sender<Arc<Elections>>,
     pub(crate) streams: Arc<Semaphore>,
-    /// Room for hellos.
+    /// Permits for hello requests.
     pub(crate) hellos: Semaphore,
     /// Signalled by each sweep of the driver.
     pub(crate) swept: Notify,
     log_limit: LogLimit,
-    /// The sockets live as long as these do.
+    /// Dropping these closes the sockets.
     endpoints: ArcSwapOption<Endpoints>,
     bound: ArcSwap<Bound>,
     ended: AtomicBool,
@@ -72,7 +72,6 @@ pub(crate) struct Bound {
     pub(crate) rpc: SocketAddr,
 }
 
-/// The two QUIC endpoints of a node.
 #[derive(Debug)]
 pub(crate) struct Endpoints {
     pub(crate) gossip: quinn::Endpoint,
@@ -154,13 +153,13 @@ impl Shared {
         self.endpoints.load_full()
     }
 
-    /// Hands an input to the driver: at once, or where there is no room, when it is waited for. Lost when
-    /// the driver has ended.
+    /// Queues an input for the driver. If the queue is full, the input is sent only when the
+    /// returned future is awaited. It is dropped if the driver has ended.
     pub(crate) fn submit(&self, input: Input) -> impl Future<Output = ()> + Send {
         match self.inputs.try_send(input) {
             Err(TrySendError::Full(input)) => {
                 let inputs = self.inputs.clone();
-                // Boxed, for every connection's task would hold room for it.
+                // Boxed, so that not every connection's task reserves space for it.
                 Either::Left(Box::pin(async move { drop(inputs.send(input).await) }))
             }
             Ok(()) | Err(TrySendError::Closed(_)) => Either::Right(ready(())),
@@ -180,7 +179,7 @@ impl Shared {
         (STREAMS_KILOBYTES_MAX - self.streams.available_permits()) << 10
     }
 
-    /// Logs about a peer, unless that was done a moment ago.
+    /// Logs a warning about a peer, rate-limited per address.
     pub(crate) fn log_limited(&self, address: SocketAddr, words: impl FnOnce() -> String) {
         if self.log_limit.allows(self.now(), address) {
             tracing::warn!(node = %self.name(), "{address} {}", words());

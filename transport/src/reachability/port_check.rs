@@ -18,33 +18,33 @@ use tokio::net::UdpSocket;
 
 use crate::runtime::random;
 
-/// How long a host has to refuse; a probe does not wait for that. Linux refuses a sender once a
-/// second where it has spent its first six, and what QUIC repeats competes for that one: so the
-/// knock is repeated for a little longer than a second.
+/// Time limit of a port check, which may outlast the probe that started it. After a burst of six,
+/// Linux sends one ICMP error per second to each source, and QUIC's retransmissions compete for it.
+/// The packet is therefore repeated for slightly more than a second.
 const TIMEOUT: Duration = Duration::from_millis(1100);
 const REPEAT_EVERY: Duration = Duration::from_millis(200);
-/// To QUIC it looks like a packet of a connection that is forgotten, and is too short to be answered by a
-/// stateless reset: that takes more than 21 bytes.
+/// QUIC sees a packet of an unknown connection, but sends a stateless reset only in response to
+/// more than 21 bytes.
 const PACKET_BYTES: usize = 17;
-/// The most refusals that are looked at together. A flood of forged ones is over sooner or later.
+/// ICMP errors read at a time, so that a flood of forged ones cannot block the task.
 #[cfg(target_os = "linux")]
 const QUOTES_MAX: usize = 64;
 
-/// What comes of a knock.
+/// The result of a port check.
 #[derive(Debug)]
 pub(crate) enum PortState {
-    /// The host says that nothing listens there. Not `proven`: whoever says so does not quote what
-    /// was sent, and may be anybody.
+    /// The host reported the port closed. Unless `proven`, the ICMP error did not quote the packet
+    /// and may be forged.
     Refused { proven: bool },
-    /// Something answers. A node does not.
+    /// Something replied, so the port belongs to another program: a node never replies.
     Answered,
-    /// It could not even be sent, or there is no way to the host.
+    /// The packet could not be sent, or the host is unreachable.
     Failed(io::Error),
-    /// Nothing comes back.
+    /// No response arrived in time.
     Silent,
 }
 
-/// Knocks, and waits for what comes of it.
+/// Runs a port check.
 pub(crate) async fn check(local: IpAddr, to: SocketAddr) -> PortState {
     let mut trouble = None;
     match tokio::time::timeout(TIMEOUT, send_and_wait(local, to, &mut trouble)).await {
@@ -58,12 +58,13 @@ pub(crate) async fn check(local: IpAddr, to: SocketAddr) -> PortState {
     }
 }
 
-/// Whether the host of an address says that nothing listens there.
+/// Whether a port check proves that the port is closed.
 pub(crate) async fn is_refused(local: IpAddr, to: SocketAddr) -> bool {
     matches!(check(local, to).await, PortState::Refused { proven: true })
 }
 
-/// `trouble`: the last error that proves nothing. Anybody may have sent it, and a refusal may still come.
+/// Repeats the packet until there is a reply or a proven refusal. Any other error may be forged, so
+/// it is stored in `trouble` and the check continues.
 async fn send_and_wait(
     local: IpAddr,
     to: SocketAddr,
@@ -76,7 +77,7 @@ async fn send_and_wait(
     let mut answer = [0];
     let mut repeat = tokio::time::interval(REPEAT_EVERY);
     loop {
-        // Either is told of an error that came before.
+        // Either call can return the error that an earlier packet caused.
         let told = tokio::select! {
             _ = repeat.tick() => socket.send(&knock).await.map(|_| None),
             heard = socket.recv(&mut answer) => heard.map(|_| Some(PortState::Answered)),
@@ -96,10 +97,10 @@ fn is_refusal(error: &io::Error) -> bool {
     error.kind() == ErrorKind::ConnectionRefused
 }
 
-/// Has the system keep what ICMP errors quote.
+/// Makes the kernel queue ICMP errors with the packets that they quote.
 #[cfg(target_os = "linux")]
 fn ask_for_quotes(socket: &UdpSocket, to: SocketAddr) -> io::Result<()> {
-    // A socket of IPv6 may be connected to a mapped address of IPv4.
+    // Always set, because an IPv6 socket may be connected to an IPv4-mapped address.
     setsockopt(socket, sockopt::Ipv4RecvErr, &true)?;
     if to.is_ipv6() {
         setsockopt(socket, sockopt::Ipv6RecvErr, &true)?;
@@ -107,7 +108,7 @@ fn ask_for_quotes(socket: &UdpSocket, to: SocketAddr) -> io::Result<()> {
     Ok(())
 }
 
-/// Whether an ICMP error that came for a socket quotes this packet.
+/// Whether one of the socket's queued ICMP errors quotes this packet.
 #[cfg(target_os = "linux")]
 fn is_quoted(socket: &UdpSocket, packet: &[u8; PACKET_BYTES]) -> bool {
     let flags = MsgFlags::MSG_ERRQUEUE | MsgFlags::MSG_DONTWAIT;
@@ -119,7 +120,7 @@ fn is_quoted(socket: &UdpSocket, packet: &[u8; PACKET_BYTES]) -> bool {
     (0..QUOTES_MAX).map_while(next).any(|is_it| is_it)
 }
 
-/// Other systems tell that a packet was refused, and not which.
+/// Other systems do not report which packet was refused.
 #[cfg(not(target_os = "linux"))]
 fn ask_for_quotes(_: &UdpSocket, _: SocketAddr) -> io::Result<()> {
     Ok(())
@@ -130,14 +131,15 @@ fn is_quoted(_: &UdpSocket, _: &[u8; PACKET_BYTES]) -> bool {
     true
 }
 
-/// A socket of its own that is connected to an address.
+/// A new socket that is connected to `to`.
 pub(crate) async fn connected(local: IpAddr, to: SocketAddr) -> io::Result<UdpSocket> {
     let socket = UdpSocket::bind((source(local, to), 0)).await?;
     socket.connect(to).await?;
     Ok(socket)
 }
 
-/// The address that gossip comes from; any where that is any, or of the other family.
+/// The source address for `to`: the gossip address if it is in the same family, or else the
+/// wildcard.
 pub(crate) fn source(local: IpAddr, to: SocketAddr) -> IpAddr {
     match (local, to) {
         (IpAddr::V4(_), SocketAddr::V4(_)) | (IpAddr::V6(_), SocketAddr::V6(_)) => local,
@@ -155,7 +157,7 @@ mod tests {
         for host in ["127.0.0.1", "::1"] {
             let local: IpAddr = host.parse().unwrap();
             let Ok(held) = UdpSocket::bind((local, 0)).await else {
-                // A host without IPv6 can't be asked about it.
+                // Skip IPv6 on a host without it.
                 assert!(local.is_ipv6());
                 continue;
             };

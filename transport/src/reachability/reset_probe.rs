@@ -18,15 +18,14 @@ use crate::identity::Identity;
 use crate::runtime::random;
 use crate::runtime::timeout::within;
 
-/// Between what a stateless reset takes (more than 21 bytes in answer to more than that) and what
-/// every network carries. No answer is larger than what it answers.
+/// Large enough to elicit a stateless reset, which takes more than 21 bytes, and small enough for
+/// any network. A reset is never larger than its probe.
 const PROBE_BYTES: usize = 45;
-/// What proves an answer, at its end.
+/// Length of the reset token that ends a response.
 const TOKEN_BYTES: usize = 16;
-/// How often a peer is probed, in pauses that double, and together are what a dial's datagrams are
-/// worth waiting.
+/// Transmissions of one probe. The wait doubles after each, and the waits add up to the timeout.
 const TIMES: u32 = 3;
-/// After a dial or a reset probe went unanswered, other dials begin with a reset probe for so long.
+/// How long dials start with a reset probe after a peer was found unresponsive.
 const ACTIVE_FOR: Duration = Duration::from_secs(30);
 
 /// A reset probe for one peer.
@@ -42,19 +41,19 @@ impl ResetProbe {
         let (id, tag) = identity.credentials().probe(name);
         let token = tag.and_then(|tag| tag.as_ref().first_chunk().copied());
         let mut packet = random::<PROBE_BYTES>();
-        // A short header: the fixed bit is set, the long form's is not.
+        // A QUIC short header: the fixed bit is set and the long header bit is clear.
         packet[0] = 0x40 | packet[0] & 0x3f;
         packet[1..=id.len()].copy_from_slice(&id);
         Self { packet, token }
     }
 
-    /// Whether a peer answers on a socket that is connected to it, within a time.
+    /// Sends the probe on a connected socket, and returns whether the peer answers in time.
     pub(crate) async fn is_answered(&self, socket: &UdpSocket, timeout: Duration) -> bool {
         self.is_answered_at_length::<PROBE_BYTES>(socket, timeout)
             .await
     }
 
-    /// The same of a reset probe that is so many bytes long. No answer is longer.
+    /// Like [`Self::is_answered`], with the probe padded to `BYTES`.
     pub(crate) async fn is_answered_at_length<const BYTES: usize>(
         &self,
         socket: &UdpSocket,
@@ -64,7 +63,7 @@ impl ResetProbe {
         packet[..PROBE_BYTES].copy_from_slice(&self.packet);
         let pause = timeout / ((1 << TIMES) - 1);
         for turn in 0..TIMES {
-            // What can't be sent now may be sent by the next one.
+            // A failed send counts as a lost packet.
             let _ = socket.send(&packet).await;
             let answer = within(pause * (1 << turn), self.hear::<BYTES>(socket)).await;
             if answer == Some(true) {
@@ -74,8 +73,8 @@ impl ResetProbe {
         false
     }
 
-    /// Waits for the answer. A refusal is none, and nothing comes after it before the next reset probe:
-    /// it may be forged, and then the peer is to be dialed.
+    /// Waits for the reset. After an ICMP error it never completes: the error may be forged, so the
+    /// caller repeats the probe at its usual time.
     async fn hear<const BYTES: usize>(&self, socket: &UdpSocket) -> bool {
         let mut packet = [0; BYTES];
         while let Ok(bytes) = socket.recv(&mut packet).await {
@@ -95,16 +94,17 @@ impl ResetProbe {
     }
 }
 
-/// One in so many of those who do not answer is dialed all the same: a firewall may let nothing but
-/// handshakes pass to strangers. Fewer each time that it is in vain; all, once it was not.
+/// One in this many peers that ignore a reset probe is dialed anyway, because a firewall may admit
+/// only handshakes from unknown sources. The number doubles after each such dial that fails, and
+/// drops to 1 after one that is answered.
 const TRIED_EVERY: u32 = 8;
 const TRIED_EVERY_MAX: u32 = 64;
 
-/// Whether somebody did not answer of late: then a handshake may be for nobody.
+/// Decides when dials start with a reset probe: only while some peer was recently unresponsive.
 #[derive(Debug)]
 pub(crate) struct ProbePolicy {
     last: AtomicU64,
-    /// How many did not answer since one was tried all the same.
+    /// Unanswered reset probes since the last dial that went ahead anyway.
     silent: AtomicU32,
     tried_every: AtomicU32,
 }
@@ -124,7 +124,7 @@ impl ProbePolicy {
         self.last.fetch_max(now.as_micros(), Relaxed);
     }
 
-    /// Nobody answered a reset probe. Whether the peer is to be dialed all the same.
+    /// Records an unanswered reset probe. Returns whether to dial the peer anyway.
     pub(crate) fn on_silence(&self, now: Instant) -> bool {
         self.note(now);
         let is_due = self.silent.fetch_add(1, Relaxed) + 1 >= self.tried_every.load(Relaxed);
@@ -134,7 +134,8 @@ impl ProbePolicy {
         is_due
     }
 
-    /// Whether somebody was there who had not answered reset probes: then they tell nothing here.
+    /// Records the result of such a dial. If the peer answered it, reset probes are unreliable on
+    /// this network.
     pub(crate) fn on_try(&self, answered: bool) {
         let every = match answered {
             true => 1,

@@ -22,9 +22,9 @@ const ENTRY_BYTES: usize = 17;
 /// Enough for the default limit of members, with the longest names.
 const PAGES_MAX: usize = 1024;
 
-/// What a member says of the absent ones.
+/// A member's response to the request.
 pub(crate) enum Answer {
-    /// It has no entries if the caller knows the same.
+    /// The list, which is empty if it equals the caller's.
     Listed(Absentees),
     /// The member does not list the caller as running.
     NotAMember,

@@ -21,12 +21,11 @@ use crate::quic::{as_family_of, canonical, errors};
 use crate::view::{MemberView, View};
 use crate::why::{self, Testimony, Witness};
 
-/// Members that are asked at a time.
+/// Members queried concurrently.
 const ASKED_MAX: usize = 32;
-/// Connections that are kept for the next call. They end after some idle seconds.
+/// Connections cached for later calls. The server closes them after a few idle seconds.
 const KEPT_MAX: usize = 128;
 
-/// The calling side.
 #[derive(Debug)]
 pub(crate) struct RpcClient {
     pub(super) shared: Arc<Shared>,
@@ -43,7 +42,7 @@ impl RpcClient {
         }
     }
 
-    /// Asks every running member of a view what it holds, this node included.
+    /// Collects the fingerprint of every running member, including this node.
     pub(crate) async fn fingerprints(
         &self,
         view: &View,
@@ -79,7 +78,7 @@ impl RpcClient {
         }
     }
 
-    /// Asks members of a view what they found about one.
+    /// Collects the decision logs of `members` about one member.
     pub(crate) async fn why(
         &self,
         view: &View,
@@ -150,7 +149,7 @@ impl RpcClient {
         }
     }
 
-    /// Forgets the connections that are kept.
+    /// Drops the cached connections.
     pub(crate) fn clear(&self) {
         self.kept.clear();
     }
@@ -245,7 +244,7 @@ async fn exchange(
     send.write_all(&bytes)
         .await
         .map_err(|error| unreachable(error.to_string()))?;
-    // Finishing fails only for a stream that is finished or reset, and this one is neither.
+    // This fails only if the stream is already finished or reset, and it is neither.
     let _ = send.finish();
     let bytes = receive.read_to_end(MESSAGE_BYTES_MAX).await;
     let bytes = bytes.map_err(|error| unreachable(error.to_string()))?;

@@ -22,11 +22,11 @@ use crate::why;
 
 /// How long a caller may take for one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
-/// Calls that are answered at a time. More wait in QUIC.
+/// Requests handled concurrently. Further ones wait in their QUIC streams.
 const CALLS_MAX: usize = 64;
 /// Clients that may be connected at a time.
 const CALLERS_MAX: usize = 128;
-/// A caller that has asked nothing for this long gives its place to others.
+/// An idle client is disconnected after this long, to make room for others.
 const CALLER_IDLE_MAX: Duration = Duration::from_secs(5);
 
 /// Answers calls until the endpoint closes. Connections for the services are passed to `services`.

@@ -12,14 +12,14 @@ use crate::absent::Absentees;
 use crate::credentials::keeper::{Step, StepError};
 use crate::security::CredentialStatus;
 
-/// The longest request or response.
+/// Size limit of a request or response.
 pub(super) const MESSAGE_BYTES_MAX: usize = 64 << 10;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Request {
-    /// What do you hold?
+    /// The fingerprint of the node's member list.
     Fingerprint,
-    /// What did you find about this member?
+    /// The node's decision log about this member.
     Why(NodeName),
     /// The address of a named service. Since 0.1.1.
     Service(String),
@@ -36,7 +36,7 @@ pub(super) enum Request {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Response {
-    /// The request is not known.
+    /// The node does not support the request.
     Unknown,
     /// The answer to [`Request::Fingerprint`].
     Fingerprint {
@@ -44,7 +44,7 @@ pub(super) enum Response {
         fingerprint: Fingerprint,
         size: u32,
     },
-    /// The answer to [`Request::Why`]: findings, each for itself in bytes.
+    /// The answer to [`Request::Why`]. Each finding is encoded separately.
     Why {
         cluster: ClusterId,
         findings: Vec<Vec<u8>>,

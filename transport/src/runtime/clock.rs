@@ -7,8 +7,8 @@ use std::time::{Duration, SystemTime};
 
 use convoke_core::Instant;
 
-/// How far the engine's origin lies before 1970: where the wall clock begins there at each start of the
-/// machine, what others tell of happened earlier, and has a moment too.
+/// How far the engine's origin lies before 1970. On a host whose clock starts at 1970 with each
+/// boot, events that peers report from before the boot still have a valid engine time.
 const PAST: Duration = Duration::from_secs(100 * 24 * 3600);
 /// The largest difference from the system clock that displayed times ignore.
 const STEP_MIN: Duration = Duration::from_millis(250);
@@ -37,7 +37,7 @@ impl Clock {
         self.shown + self.started.elapsed()
     }
 
-    /// The moment for tokio's timers.
+    /// Converts engine time to Tokio time.
     pub(crate) fn timer(&self, at: Instant) -> tokio::time::Instant {
         self.started + at.since(self.shown)
     }
@@ -59,7 +59,7 @@ impl Clock {
         stepped
     }
 
-    /// The start in milliseconds since 1970.
+    /// When the clock was started, in milliseconds since 1970.
     pub(crate) fn started_ms(&self) -> u64 {
         let since = self.shown.since(Instant::ORIGIN + PAST);
         u64::try_from(since.as_millis()).unwrap_or(u64::MAX)

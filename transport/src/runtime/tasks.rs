@@ -24,14 +24,14 @@ use crate::runtime::timer::Timer;
 /// How long blocking work can delay the end of a node.
 const BLOCKING_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The tasks that run now. Touched when a task begins or ends.
+/// A node's running tasks. The tables change only when a task starts or ends.
 #[derive(Clone, Debug)]
 pub(crate) struct Tasks(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    /// Where the node was started. Who asks it something may do so from a runtime that soon ends, and what is
-    /// begun for that outlives it.
+    /// The runtime that started the node. All tasks run there, because a caller's own runtime may
+    /// end before they do.
     home: Handle,
     tracker: TaskTracker,
     quic: DashMap<Id, AbortHandle>,
@@ -46,7 +46,7 @@ enum Kind {
 }
 
 impl Tasks {
-    /// None yet. They are to run on the runtime that this is called on.
+    /// An empty set, whose tasks will run on the current runtime.
     pub(crate) fn new() -> Self {
         Self(Arc::new(Inner {
             home: Handle::current(),
@@ -57,7 +57,7 @@ impl Tasks {
         }))
     }
 
-    /// Runs a task until it ends or all are aborted.
+    /// Spawns a task that [`Tasks::abort`] ends.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.spawn_as(Kind::Own, task);
     }
@@ -78,14 +78,14 @@ impl Tasks {
         })
     }
 
-    /// What a quinn endpoint is to run its own tasks with.
+    /// A runtime for Quinn that spawns its tasks into this set.
     pub(crate) fn runtime(&self) -> Arc<dyn Runtime> {
         Arc::new(TrackedRuntime {
             tasks: self.clone(),
         })
     }
 
-    /// Ends all tasks, at the next point where each waits.
+    /// Aborts all tasks at their next await point, and any that are spawned later.
     pub(crate) fn abort(&self) {
         self.0.ended.store(true, Ordering::SeqCst);
         for table in [&self.0.quic, &self.0.own] {
@@ -106,12 +106,12 @@ impl Tasks {
             kind,
             ended: ended.clone(),
         };
-        // No `async` block: it would hold room for the task twice.
+        // An `async` block would reserve space for the task twice.
         let task = task.map(move |()| drop(listed));
         let handle = self.0.home.spawn(self.0.tracker.track_future(task));
         let table = self.0.table(kind);
         table.insert(handle.id(), handle.abort_handle());
-        // It may have ended before it was listed.
+        // The task may have ended before it was inserted.
         if ended.load(Ordering::SeqCst) {
             table.remove(&handle.id());
         }
@@ -130,7 +130,7 @@ impl Inner {
     }
 }
 
-/// Strikes its task off the list when it ends.
+/// Removes its task from the table when the task ends.
 struct Listed {
     tasks: Tasks,
     kind: Kind,
@@ -146,7 +146,7 @@ impl Drop for Listed {
     }
 }
 
-/// Tokio, with every task on the list.
+/// Tokio's runtime, with every task tracked in [`Tasks`].
 struct TrackedRuntime {
     tasks: Tasks,
 }

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-/// How many steps a limit has.
+/// The number of steps in a time limit.
 const STEPS: u32 = 8;
 
-/// What comes of a future within a time; `None` where it is not done by then.
+/// Runs a future with a time limit. Returns `None` on timeout.
 pub(crate) async fn within<F: Future>(limit: Duration, future: F) -> Option<F::Output> {
     let mut future = pin!(future);
     for _ in 0..STEPS {
@@ -48,7 +48,7 @@ mod tests {
         let answer = sleep(LIMIT * 11 / 2);
         let waiting = tokio::spawn(within(LIMIT, answer));
         tokio::task::yield_now().await;
-        // All that was due in a pause is found due at its end.
+        // Like a stall, this makes all timers expire at once.
         advance(LIMIT * 5).await;
         assert_eq!(waiting.await.unwrap(), Some(()));
     }

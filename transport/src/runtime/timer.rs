@@ -11,7 +11,6 @@ use std::time::Instant;
 use quinn::AsyncTimer;
 use tokio::time::{Sleep, sleep_until};
 
-/// Ends at its deadline, and wakes nobody before.
 #[derive(Debug)]
 pub(crate) struct Timer(Pin<Box<Sleep>>);
 
@@ -20,12 +19,12 @@ impl Timer {
         Self(Box::pin(sleep_until(deadline)))
     }
 
-    /// Sets it anew, whether it has ended or not.
+    /// Sets a new deadline, even if the timer has expired.
     pub(crate) fn change(&mut self, deadline: tokio::time::Instant) {
         self.0.set(sleep_until(deadline));
     }
 
-    /// Whether it still is to end then.
+    /// Whether the timer is pending with this deadline.
     pub(crate) fn awaits(&self, deadline: tokio::time::Instant) -> bool {
         self.0.deadline() == deadline && !self.0.is_elapsed()
     }

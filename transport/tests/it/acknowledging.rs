@@ -1,4 +1,4 @@
-//! Who acknowledges at once, and who takes its time.
+//! Which side of a connection asks for immediate QUIC acknowledgements.
 #![allow(clippy::unwrap_used)] // A failing test is to panic.
 
 use std::net::UdpSocket;

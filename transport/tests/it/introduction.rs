@@ -1,5 +1,5 @@
-//! Introductions have a bound: whoever holds the secret and asks without end gets few at a time,
-//! and the membership does not notice.
+//! Hello requests are limited: a client with the secret gets only a few at a time, and membership
+//! is unaffected.
 #![allow(clippy::unwrap_used)] // A failing test is to panic.
 
 use std::net::SocketAddr;
@@ -10,7 +10,7 @@ use convoke::{Identity, Node, Secret};
 use quinn::{Connection, ConnectionError, Endpoint};
 
 const PROTOCOL: &[u8] = b"convoke-hello/1";
-/// Far more than get an answer at a time.
+/// Far more than are served at a time.
 const ASKERS: usize = 100;
 
 async fn ask(endpoint: &Endpoint, identity: &Identity, node: &Node) -> Connection {
@@ -35,7 +35,7 @@ async fn of_many_who_ask_at_once_few_are_answered_and_the_rest_is_put_off() {
     nodes[1].join(&address(&nodes[0])).await.unwrap();
     let endpoint = Endpoint::client(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
     let identity = Identity::new(&name("asker@127.0.0.1"), &secret).unwrap();
-    // Nobody listens to what is said: each would keep its place until the node gives it up.
+    // The clients never read, so each hello holds its slot until the node closes the connection.
     let mut asking = Vec::new();
     for _ in 0..ASKERS {
         asking.push(ask(&endpoint, &identity, &nodes[0]).await);

@@ -1,4 +1,5 @@
-//! Processes that end on hosts that live: the port refuses, and nobody waits for an answer.
+//! A process that dies on a live host is detected by its closed port, without waiting for the
+//! suspicion timeout.
 #![allow(clippy::unwrap_used)] // A failing test is to panic.
 
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use convoke::faults::FaultyNetwork;
 use convoke::{EngineConfig, Event, MemberState, Node, NodeName, Received, Subscription};
 use tokio::net::UdpSocket;
 
-/// A detector that waits far longer for a silent member than a test does.
+/// Suspicion timeouts far longer than a test waits.
 fn patient() -> EngineConfig {
     EngineConfig {
         suspicion_min: Duration::from_secs(120),
@@ -18,7 +19,7 @@ fn patient() -> EngineConfig {
     }
 }
 
-/// Whether the verdict about a member was by refusal, as a node tells it.
+/// Waits until a member is declared failed, and returns whether that was by a closed port.
 async fn refused(events: &mut Subscription, of: &NodeName) -> bool {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -34,7 +35,8 @@ async fn refused(events: &mut Subscription, of: &NodeName) -> bool {
     }
 }
 
-/// Ends the last node without a word, and waits until the others hold it as failed.
+/// Kills the last node, and waits until the others declare it failed. Returns whether each did so
+/// by a closed port.
 async fn abort_last(nodes: &mut Vec<Node>) -> Vec<bool> {
     let victim = nodes.pop().unwrap();
     let mut events: Vec<_> = nodes.iter().map(Node::subscribe).collect();

@@ -1,4 +1,4 @@
-//! Nodes over real QUIC on loopback: they come, go, fail, and agree.
+//! Membership over real QUIC on loopback: joins, leaves, failures and convergence.
 #![allow(clippy::unwrap_used)] // A failing test is to panic.
 
 use std::collections::BTreeMap;
@@ -90,7 +90,7 @@ async fn a_node_that_dies_is_failed_everywhere_and_revives_by_a_new_start() {
     dead.abort();
     dead.closed().await;
     all_hold(&nodes, &victim, Some(MemberState::Failed)).await;
-    // Nobody else: whoever a busy host made look dead for a moment has said that it lives.
+    // Only the victim stays failed. A member that a busy host delayed refutes its failure.
     until("it alone is stopped", || {
         nodes.iter().find_map(|node| {
             let view = node.view();
@@ -213,7 +213,7 @@ async fn a_shutdown_frees_the_ports_and_ends_the_handle() {
         assert!(matches!(received, Received::Notice(_)));
     }
     all_hold(&nodes[..1], nodes[1].name(), Some(MemberState::Left)).await;
-    // Alone, too.
+    // A single-node cluster shuts down too.
     nodes[0].shutdown().await;
 }
 
@@ -354,7 +354,7 @@ async fn a_storm_of_joins_settles_on_one_connection_a_pair() {
         join.await.unwrap().unwrap();
     }
     converged(&nodes).await;
-    // So few are all ring neighbours of each other.
+    // In a cluster this small, all nodes are ring neighbors.
     until("there is one connection a pair", || {
         let open: Vec<_> = nodes
             .iter()

@@ -1,4 +1,4 @@
-//! Ports that a service of the program knows, in place of the rule.
+//! A custom port map in place of the port rule.
 #![allow(clippy::unwrap_used)] // A failing test is to panic.
 
 use std::collections::HashMap;
@@ -14,10 +14,10 @@ use convoke::{
 };
 use convoke_core::name::OffsetError;
 
-/// Ports of a directory at the most.
+/// Maximum number of ports in a `Directory`.
 const BLOCK: u16 = 16;
 
-/// Who has which port, on one host.
+/// An in-memory port map for one host.
 #[derive(Debug)]
 struct Directory {
     ports: RangeInclusive<u16>,
@@ -25,11 +25,11 @@ struct Directory {
 }
 
 impl Directory {
-    /// Of so many ports that are free now, one after the other: [`BLOCK`] at the most.
+    /// Uses `size` consecutive ports that are free now, at most [`BLOCK`].
     fn new(size: u16) -> Arc<Self> {
         static TAKEN: AtomicU32 = AtomicU32::new(0);
         let free = |port: u16| std::net::UdpSocket::bind(("127.0.0.1", port)).is_ok();
-        // Others for every test of every process, below those that the system gives away.
+        // Each test and process gets different ports, below the ephemeral range.
         let blocks = (0..).map(|_| {
             let nth = std::process::id() * 7 + TAKEN.fetch_add(1, Ordering::Relaxed);
             12_000 + (nth % 1200) as u16 * BLOCK
@@ -131,13 +131,13 @@ async fn a_node_that_the_map_refuses_does_not_start() {
         matches!(refused, Err(StartError::PortMap(_))),
         "{refused:?}"
     );
-    // It has left its port.
+    // The refused node has released its port.
     Node::start(directory.options("wanted@127.0.0.1", &secret))
         .await
         .unwrap();
 }
 
-/// All go, and come back at ports that nobody remembers.
+/// All nodes stop, and restart on ports that differ from the stored ones.
 #[tokio::test]
 async fn remembered_nodes_are_looked_up_again_at_a_start() {
     let secret = Secret::generate();

@@ -1,4 +1,4 @@
-//! Who does not belong is kept out, and both sides say why in plain words.
+//! Peers with the wrong secret, protocol or cluster name are refused, and both sides report why.
 #![allow(clippy::unwrap_used)] // A failing test is to panic.
 
 use std::net::SocketAddr;
@@ -14,12 +14,12 @@ use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{DigitallySignedStruct, SignatureScheme};
 
-/// A bare QUIC endpoint that may dial.
+/// A plain QUIC client endpoint.
 fn dialer() -> Endpoint {
     Endpoint::client(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap()
 }
 
-/// How a connection ends that this identity opens to a node with this protocol.
+/// Connects to a node with this identity and protocol, and returns why the connection ended.
 async fn end_of(identity: &Identity, alpn: &[u8], node: &Node) -> ConnectionError {
     end_with(identity.client_config(alpn), node).await
 }
@@ -86,7 +86,7 @@ async fn a_client_that_trusts_the_node_but_is_not_trusted_gets_no_further() {
     let here = Node::start(options("here@127.0.0.1", &Secret::generate()))
         .await
         .unwrap();
-    // It ignores who the node is, as an attacker would, and shows a certificate of its own.
+    // The client skips verifying the node, and presents a certificate from another secret.
     let intruder = Identity::new(&name("here@127.0.0.1"), &Secret::generate()).unwrap();
     let error = end_of_gullible(&intruder, &here).await;
     let ConnectionError::ConnectionClosed(close) = &error else {
@@ -101,7 +101,7 @@ async fn a_client_that_trusts_the_node_but_is_not_trusted_gets_no_further() {
     nobody_came(&here);
 }
 
-/// As [`end_of`], but the client believes every certificate, and shows this identity's.
+/// Like [`end_of`], but the client accepts any server certificate.
 async fn end_of_gullible(identity: &Identity, node: &Node) -> ConnectionError {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let mut tls = rustls::ClientConfig::builder_with_provider(provider.clone())
@@ -119,7 +119,7 @@ async fn end_of_gullible(identity: &Identity, node: &Node) -> ConnectionError {
     end_with(quinn::ClientConfig::new(Arc::new(tls)), node).await
 }
 
-/// Believes every certificate.
+/// Accepts every certificate.
 #[derive(Debug)]
 struct Gullible(Arc<CryptoProvider>);
 
@@ -246,7 +246,7 @@ async fn bytes_that_are_no_packet_harm_nothing() {
             .unwrap();
     }
     let mut stream = connection.open_uni().await.unwrap();
-    // Beyond what one packet may have: the node stops reading, and the connection stands.
+    // Beyond the packet size limit the node stops reading the stream, but keeps the connection.
     let mut sent = 0;
     while sent < 3 << 20 && stream.write_all(&[7; 1 << 16]).await.is_ok() {
         sent += 1 << 16;

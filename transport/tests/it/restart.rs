@@ -1,4 +1,4 @@
-//! What a node remembers over its own death.
+//! The state that a node keeps across a restart.
 #![allow(clippy::unwrap_used)] // A failing test is to panic.
 
 use std::fs;
@@ -39,7 +39,7 @@ impl Hosts {
         Node::start(self.options(text)).await.unwrap()
     }
 
-    /// As the operator starts it again: same port, same data directory.
+    /// Restarts a node on the same port, with the same data directory.
     async fn restart(&self, ended: &Node) -> Node {
         self.restart_subscribed(ended).await.0
     }
@@ -71,7 +71,7 @@ async fn a_killed_node_returns_by_itself_with_a_higher_incarnation() {
     nodes[1].join(&address(&nodes[0])).await.unwrap();
     nodes[2].join(&address(&nodes[0])).await.unwrap();
     converged(&nodes).await;
-    // The address book of the killed one is written within a few seconds.
+    // The node stores its address book within a few seconds.
     let file = hosts.dir.path().join("c@127.0.0.1/state.json");
     until("the address book is written", || {
         let text = fs::read_to_string(&file).unwrap();
@@ -88,7 +88,7 @@ async fn a_killed_node_returns_by_itself_with_a_higher_incarnation() {
     assert_eq!(nodes[2].view().cluster_id(), nodes[0].view().cluster_id());
 }
 
-/// Who returns at once has met everybody before its program could subscribe.
+/// A node that rejoins at once would otherwise see its peers before the application can subscribe.
 #[tokio::test]
 async fn a_subscription_from_the_start_tells_who_was_there() {
     let hosts = Hosts::new();
@@ -130,7 +130,7 @@ async fn a_shut_down_node_is_left_and_returns_and_a_leaver_does_not() {
     nodes[1] = hosts.restart(&nodes[1]).await;
     converged(&nodes).await;
 
-    // The return goes on for a moment after everybody is seen.
+    // The rejoin ends shortly after all members are visible.
     let busy = LeaveError::Cluster(output::LeaveError::Busy);
     let left = async { while nodes[1].leave().await == Err(busy.clone()) {} };
     tokio::time::timeout(PATIENCE, left).await.unwrap();
@@ -192,7 +192,7 @@ async fn a_data_directory_serves_one_process_and_one_name() {
         matches!(other, StartError::Store(StoreError::OtherName { .. })),
         "{other}"
     );
-    // The refusals left nothing behind that would keep the right one out.
+    // The failed starts have left nothing behind that blocks the rightful node.
     hosts.start("a@127.0.0.1").await;
 }
 

@@ -1,4 +1,4 @@
-//! A node whose process stands still, as under SIGSTOP or on a starved host.
+//! A node whose process is paused, as by SIGSTOP or on an overloaded host.
 #![allow(clippy::unwrap_used)] // A failing test is to panic.
 
 use std::sync::mpsc;
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use crate::common::{address, all_hold, converged, options, until};
 use convoke::{EngineConfig, Event, MemberState, Node, NodeName, Options, Peer, Received, Secret};
 
-/// A node on a thread of its own, which can be made to stand still.
+/// A node on its own thread, which a test can block.
 struct Stallable {
     node: Node,
     stalls: mpsc::Sender<Duration>,
@@ -28,7 +28,7 @@ impl Stallable {
                 started.send(node).unwrap();
                 loop {
                     match stall.try_recv() {
-                        // Nothing else runs on this thread's runtime meanwhile.
+                        // Blocks every task of this thread's runtime.
                         Ok(stall) => thread::sleep(stall),
                         Err(mpsc::TryRecvError::Empty) => {
                             tokio::time::sleep(Duration::from_millis(5)).await;

@@ -24,7 +24,7 @@ pub(super) fn is_issuer_of(certificate: &webpki::Cert<'_>) -> bool {
     certificate.issuer() == SUBJECT
 }
 
-/// The authority that all nodes of the cluster derive alike.
+/// The cluster's certificate authority, which is the same on every node with this secret.
 pub(super) fn authority(derived: &DerivedKeys) -> Result<Authority, rcgen::Error> {
     let seed = Zeroizing::new(derived.key::<32>(&[b"authority"]));
     let key = ed25519_from_seed(&seed)?;
@@ -38,7 +38,7 @@ pub(super) fn authority(derived: &DerivedKeys) -> Result<Authority, rcgen::Error
     Ok((Issuer::new(params, key), certificate))
 }
 
-/// A seed in the frame of PKCS#8 (RFC 8410 §7), which is what the library takes.
+/// Wraps a seed in PKCS#8 (RFC 8410 §7), the format that rcgen accepts.
 fn ed25519_from_seed(seed: &[u8; 32]) -> Result<KeyPair, rcgen::Error> {
     const FRAME: [u8; 16] = [
         0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20,

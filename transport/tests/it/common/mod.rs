@@ -1,4 +1,4 @@
-//! Nodes on loopback, and waiting for what is to become true.
+//! Starts nodes on loopback, and waits for conditions.
 #![allow(dead_code)] // Each test file uses its own part.
 #![allow(clippy::unwrap_used)] // A failing test is to panic.
 
@@ -20,7 +20,7 @@ pub(crate) fn any_port() -> Option<SocketAddr> {
     Some(SocketAddr::from(([127, 0, 0, 1], 0)))
 }
 
-/// A node on free ports, with the timing for nodes on one machine.
+/// Options for a node on free ports, with the timing for a cluster on one machine.
 pub(crate) fn options(text: &str, secret: &Secret) -> Options {
     Options {
         listen: any_port(),
@@ -34,7 +34,7 @@ pub(crate) fn address(node: &Node) -> Peer {
     Peer::Address(node.gossip_address())
 }
 
-/// So many nodes, each of which joined the first.
+/// Starts `size` nodes, joins them to the first, and waits for convergence.
 pub(crate) async fn fleet(size: usize, change: impl Fn(&mut Options)) -> Vec<Node> {
     let secret = Secret::generate();
     let mut nodes = Vec::new();
@@ -50,7 +50,7 @@ pub(crate) async fn fleet(size: usize, change: impl Fn(&mut Options)) -> Vec<Nod
     nodes
 }
 
-/// Waits until a condition holds, or panics with what it last said.
+/// Waits until `unmet` returns `None`. On timeout, panics with its last reason.
 pub(crate) async fn until(what: &str, mut unmet: impl FnMut() -> Option<String>) {
     let deadline = Instant::now() + PATIENCE;
     while let Some(reason) = unmet() {
@@ -59,7 +59,7 @@ pub(crate) async fn until(what: &str, mut unmet: impl FnMut() -> Option<String>)
     }
 }
 
-/// Waits until these nodes, and no others, hold each other as running.
+/// Waits until these nodes list exactly each other as running.
 pub(crate) async fn converged(nodes: &[Node]) {
     until("all hold the same", || {
         let first = nodes[0].view().fingerprint();
@@ -90,7 +90,7 @@ pub(crate) fn state(of: &NodeName, at: &Node) -> Option<MemberState> {
     at.view().member(of).map(|member| member.state)
 }
 
-/// Waits until all these nodes hold a member in this state (`None`: not at all).
+/// Waits until all these nodes list a member in this state, or with `None` do not list it.
 pub(crate) async fn all_hold(nodes: &[Node], member: &NodeName, wanted: Option<MemberState>) {
     until(&format!("{member} is {wanted:?} everywhere"), || {
         nodes.iter().find_map(|node| {
@@ -101,7 +101,7 @@ pub(crate) async fn all_hold(nodes: &[Node], member: &NodeName, wanted: Option<M
     .await;
 }
 
-/// What is logged in this thread while this lives.
+/// Captures this thread's log while it exists.
 pub(crate) struct Log {
     text: Arc<Mutex<Vec<u8>>>,
     _guard: tracing::subscriber::DefaultGuard,
@@ -126,7 +126,7 @@ impl Log {
         String::from_utf8_lossy(&self.text.lock().unwrap()).into_owned()
     }
 
-    /// Waits until a line holds all these words.
+    /// Waits until a line contains all these words.
     pub(crate) async fn says(&self, words: &[&str]) {
         until(&format!("the log says {words:?}"), || {
             let text = self.text();
