@@ -1,29 +1,28 @@
-//! When to ask again.
+//! The delay between two discovery passes.
 //!
-//! A fleet that starts together must not ask its directory together for ever, and a directory
-//! that is down must not be met by everyone at once when it returns: every wait is jittered, and
-//! the waits after failures double up to a bound.
+//! Every delay is jittered, so that nodes that start together do not keep querying together. After
+//! failures it doubles up to a limit, so that a service that recovers is not flooded.
 
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
-/// The wait after the first failure.
+/// Delay after the first failure.
 pub(crate) const RETRY_MIN: Duration = Duration::from_secs(1);
-/// The longest wait after failures in a row.
+/// Maximum delay after consecutive failures.
 pub(crate) const RETRY_MAX: Duration = Duration::from_secs(60);
 
-/// A seed that no other node has, and that differs at every call.
+/// A random seed that differs between nodes and between calls.
 pub(crate) fn jitter_seed() -> u64 {
     RandomState::new().hash_one(0)
 }
 
-/// The wait after a success: the interval, a quarter more or less.
+/// The interval, with a jitter of ±25%.
 pub(crate) fn after_success(interval: Duration, rng: &mut fastrand::Rng) -> Duration {
     interval.mul_f64(0.75 + 0.5 * rng.f64())
 }
 
-/// The wait after the `failures`-th failure in a row (1 is the first): doubling from
-/// [`RETRY_MIN`] to [`RETRY_MAX`], of which half is random.
+/// The delay after `failures` consecutive failures, counted from 1. It doubles from [`RETRY_MIN`]
+/// to [`RETRY_MAX`], and jitter takes off up to half.
 pub(crate) fn after_failure(failures: u32, rng: &mut fastrand::Rng) -> Duration {
     let doublings = failures.saturating_sub(1).min(16);
     let wait = RETRY_MIN.saturating_mul(1 << doublings).min(RETRY_MAX);

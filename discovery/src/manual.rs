@@ -1,4 +1,4 @@
-//! No discovery: operators join nodes by hand.
+//! The strategy that finds nothing, for clusters that operators join by hand.
 
 use crate::seed::Seed;
 use crate::strategy::{BoxFuture, DiscoverError, Strategy};

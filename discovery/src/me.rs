@@ -1,4 +1,4 @@
-//! The own node, as a strategy tells others of it.
+//! The local node, as strategies register it.
 
 use std::net::SocketAddr;
 

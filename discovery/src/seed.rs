@@ -1,4 +1,4 @@
-//! An address where a member might answer.
+//! A node name or address at which a member may be found.
 
 use std::fmt;
 use std::net::SocketAddr;

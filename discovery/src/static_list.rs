@@ -1,4 +1,4 @@
-//! A fixed list of seeds from the configuration.
+//! The strategy that returns the seeds from the configuration.
 
 use arc_swap::ArcSwap;
 

@@ -1,4 +1,4 @@
-//! What every way of finding seeds has in common.
+//! The trait that every discovery strategy implements.
 
 use std::error::Error;
 use std::future::Future;

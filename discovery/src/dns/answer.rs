@@ -1,4 +1,4 @@
-//! An answer, for as long as it may be used.
+//! Caches a DNS answer for its TTL.
 
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
@@ -8,27 +8,25 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::seed::Seed;
 
-/// An answer is used for this long, however short its records live: several who want to know at
-/// once ask once.
+/// Minimum cache time, so that passes in quick succession share one query.
 const USE_MIN: Duration = Duration::from_secs(1);
-/// It is used no longer than this, whatever its records say: the file of hosts names no time at all.
+/// Maximum cache time, whatever the TTL.
 const USE_MAX: Duration = Duration::from_secs(300);
-/// Records that live shorter than this are asked for anew after this: those of time to live 0 are
-/// not to be kept, and no server is to be hammered for them. Passes at the interval come sooner
-/// where the interval is shorter.
+/// Minimum time until an expired answer triggers a pass, so that a TTL of 0 does not flood the
+/// server. Regular passes may still come sooner.
 const AGAIN_MIN: Duration = Duration::from_secs(5);
-/// A fleet whose answers run out together asks over this part of their time.
+/// Jitter added to that time, as a fraction of it, so that nodes do not all query at once.
 const SPREAD: f64 = 0.1;
 
-/// What a server said.
+/// The result of a lookup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Answer {
     pub(super) seeds: Vec<Seed>,
-    /// The shortest time to live of the records that it was made of.
+    /// The shortest TTL of the records that it is based on.
     pub(super) time_to_live: Duration,
 }
 
-/// The last answer, while it may be used, and until when it need not be asked for again.
+/// The cached answer, and the time at which to refresh it.
 #[derive(Debug)]
 pub(super) struct Kept(watch::Sender<Option<Held>>);
 
@@ -36,7 +34,7 @@ pub(super) struct Kept(watch::Sender<Option<Held>>);
 struct Held {
     seeds: Vec<Seed>,
     used_until: Instant,
-    /// When it is news that it ran out; `None` once that was told, or it was asked for again.
+    /// When to signal the expiry. `None` once it was signalled or a new query has started.
     again_at: Option<Instant>,
 }
 
@@ -47,7 +45,7 @@ impl Default for Kept {
 }
 
 impl Kept {
-    /// The seeds of an answer that may still be used.
+    /// The cached seeds, unless they have expired.
     pub(super) fn fresh(&self, now: Instant) -> Option<Vec<Seed>> {
         let held = self.0.borrow();
         let held = held.as_ref().filter(|held| now < held.used_until);
@@ -69,7 +67,7 @@ impl Kept {
         }));
     }
 
-    /// It is being asked for again: that it ran out is no news any more, even if nobody answers.
+    /// Cancels the expiry signal because a new query is starting, even if that query then fails.
     pub(super) fn on_asked(&self) {
         self.0.send_if_modified(|held| {
             let told = held.as_mut().and_then(|held| held.again_at.take());
@@ -77,7 +75,7 @@ impl Kept {
         });
     }
 
-    /// Returns when the answer has run out, once an answer. Cancel safe.
+    /// Completes when the answer is due for a refresh, once per answer. Cancel safe.
     pub(super) async fn ran_out(&self) {
         let mut held = self.0.subscribe();
         loop {
@@ -87,7 +85,7 @@ impl Kept {
                     self.on_asked();
                     return;
                 }
-                // The other end is part of this value.
+                // This cannot fail, because `self` holds the sender.
                 _ = held.changed() => {}
             }
         }

@@ -1,4 +1,4 @@
-//! Why a question has no answer.
+//! DNS lookup errors.
 
 use std::net::IpAddr;
 
@@ -68,7 +68,7 @@ pub enum DnsError {
 }
 
 impl DnsError {
-    /// What the resolver's error means; `None` where it says that there are no such records.
+    /// Converts a resolver error. Returns `None` if it only says that there are no such records.
     pub(super) fn of(
         error: &NetError,
         server: &str,
@@ -85,7 +85,7 @@ impl DnsError {
                 code: words(*code),
                 hint: hint(*code),
             },
-            // A port that refuses is told of by some systems, and ends as silence on others.
+            // A closed port is an I/O error on some systems and a timeout on others.
             NetError::Timeout | NetError::NoConnections | NetError::Io(_) => Self::Silent {
                 server,
                 name,

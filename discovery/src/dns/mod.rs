@@ -1,14 +1,13 @@
-//! Seeds from the domain name system: A, AAAA or SRV records of one name.
+//! Finds seeds in the A, AAAA or SRV records of one name.
 //!
-//! Whoever runs the fleet keeps a name whose records are its nodes: a headless service, a zone file.
-//! Addresses alone say nothing of ports and names, so A and AAAA records give nodes of one name,
-//! `app@address`, whose port follows from the port rule. SRV records (RFC 2782) bring their port,
-//! and give addresses; priority and weight mean nothing here, for every member is as good.
+//! The operator maintains the records, for example as a headless Service or a zone file. A and AAAA
+//! records have no port or node name, so they yield `app@address`, and the port rule supplies the
+//! port. SRV records (RFC 2782) yield addresses with ports. Their priority and weight are ignored,
+//! because any member can serve as a seed.
 //!
-//! An answer is used for as long as its records live, and then asked for anew, at once: a record
-//! that lives shorter than the interval between passes is not waited for, and one that lives longer
-//! costs the server nothing meanwhile. That there is *nothing* is never remembered: a node that
-//! starts before its records are written finds them at its next pass.
+//! An answer is cached for its TTL, and its expiry triggers a pass. A short TTL therefore does not
+//! wait for the next interval, and a long one saves queries. An empty answer is never cached, so a
+//! node that starts before its records exist finds them in its next pass.
 
 mod answer;
 mod error;

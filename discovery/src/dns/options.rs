@@ -1,4 +1,4 @@
-//! What is asked, and whom.
+//! The DNS strategy's settings and their validation.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -80,7 +80,7 @@ impl DnsOptions {
         if self.name.trim_end_matches('.').is_empty() {
             return Err(wrong("it is empty".to_owned()));
         }
-        // Underscores are no letters of host names, and are in the names of services.
+        // `from_ascii` accepts underscores, which occur in service names but not in host names.
         Name::from_ascii(&self.name).map_err(|cause| wrong(cause.to_string()))
     }
 }

@@ -1,4 +1,4 @@
-//! One question and what follows from it.
+//! One lookup, including the follow-up queries for SRV targets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -17,14 +17,14 @@ use super::resolver::Resolver;
 use crate::seed::Seed;
 use crate::{backoff, family};
 
-/// Hosts of SRV records whose addresses are asked for, where the answer does not have them: others
-/// each time, where there are more.
+/// SRV targets resolved per pass, if the response lacks their addresses. Of a larger number, each
+/// pass takes a random sample.
 const HOSTS_MAX: usize = 64;
-/// How many of them at once.
+/// SRV targets resolved concurrently.
 const HOSTS_AT_ONCE: usize = 16;
 
-/// A question, and the resolver that carries it. Made anew every time: the system's resolver may
-/// have changed.
+/// A lookup with its resolver. Each pass creates one, because the system's configuration may
+/// change.
 pub(super) struct Question<'a> {
     options: &'a DnsOptions,
     /// The hosts file works even if there is no usable name server.
@@ -157,10 +157,10 @@ impl<'a> Question<'a> {
     }
 }
 
-/// The addresses of hosts.
+/// IP addresses by host name.
 type Addresses = BTreeMap<Name, BTreeSet<IpAddr>>;
 
-/// The ports of the services on each host. A root for a host says that there is no service.
+/// The ports of each SRV target. The target `.` means that the service is not available.
 fn ports(records: &[Record]) -> BTreeMap<Name, BTreeSet<u16>> {
     let mut ports = BTreeMap::<Name, BTreeSet<u16>>::new();
     for record in records {
@@ -175,7 +175,7 @@ fn ports(records: &[Record]) -> BTreeMap<Name, BTreeSet<u16>> {
     ports
 }
 
-/// The addresses of these hosts among records.
+/// The addresses that `records` give for `hosts`.
 fn addresses<'a>(records: &[Record], hosts: impl Iterator<Item = &'a Name>) -> Addresses {
     let mut found = Addresses::new();
     for host in hosts {

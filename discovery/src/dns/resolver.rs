@@ -128,8 +128,8 @@ impl Resolver {
     }
 }
 
-/// The names to try, as resolvers do: a name with enough dots is tried as it is first, another one
-/// in the search domains first.
+/// The names to query, in the C library's order. A name with at least `dots` dots is tried
+/// unchanged before the search domains, and any other name after them.
 fn candidates(name: Name, config: &ResolverConfig, dots: usize) -> Vec<Name> {
     if name.is_fqdn() {
         return vec![name];

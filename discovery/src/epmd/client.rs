@@ -1,4 +1,4 @@
-//! Asking an `epmd`: one connection a question, in bounded time, for an answer of bounded size.
+//! Queries an `epmd`. Each request has its own connection, a time limit and a response size limit.
 
 use std::future::Future;
 use std::io;
@@ -91,7 +91,7 @@ pub(super) async fn send(
     sent.map_err(|error| broken(at, &error))
 }
 
-/// Reads until `decode` is content, and no more than `bytes_max`.
+/// Reads until `decode` has a complete message. Gives up once `bytes_max` bytes have been read.
 pub(super) async fn read_until<T>(
     stream: &mut TcpStream,
     at: SocketAddr,

@@ -26,7 +26,7 @@ const KILL: u8 = 107;
 /// The response that refuses a [`Request::Kill`].
 pub const KILL_DENIED: &[u8] = b"NO";
 
-/// From this version of Erlang's distribution on, a node's creation has 32 bits.
+/// The first version of the Erlang distribution protocol with a 32-bit creation number.
 const LONG_CREATION: u16 = 6;
 
 /// A node's registration record.
@@ -155,7 +155,7 @@ impl Registered {
             let creation = self.creation.to_be_bytes();
             return [&[REGISTERED_LONG, result], creation.as_slice()].concat();
         }
-        // Of two bits, as Erlang's own gives old nodes.
+        // Erlang's `epmd` gives older nodes a two-bit creation number.
         let creation = (self.creation % 3 + 1) as u16;
         [&[REGISTERED, result], creation.to_be_bytes().as_slice()].concat()
     }
@@ -281,7 +281,7 @@ fn entry(reader: &mut Reader<'_>) -> Result<Entry, DecodeError> {
     })
 }
 
-/// Names are listed a line each, so nothing in them may break a line.
+/// Rejects control characters, because the list of names has one name per line.
 fn name(bytes: &[u8]) -> Result<String, DecodeError> {
     let text = std::str::from_utf8(bytes).ok();
     let text = text.filter(|text| {

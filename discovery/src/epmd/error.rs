@@ -1,4 +1,4 @@
-//! What can go wrong between a node and an `epmd`.
+//! Errors of requests to an `epmd`.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,14 +1,14 @@
-//! Where the `epmd` of a host is.
+//! The port and listen addresses of a host's `epmd`.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 /// The default TCP port of `epmd`.
 pub const PORT: u16 = 4369;
-/// Erlang's variable for another one.
+/// Erlang's environment variable for another port.
 const PORT_VARIABLE: &str = "ERL_EPMD_PORT";
-/// Erlang's variable for the addresses that a server listens on.
+/// Erlang's environment variable for the server's listen addresses.
 const ADDRESS_VARIABLE: &str = "ERL_EPMD_ADDRESS";
-/// The most addresses that a server listens on.
+/// Maximum number of listen addresses.
 const ADDRESSES_MAX: usize = 16;
 
 /// The port of `epmd`, and the addresses on which an embedded [`Server`](super::Server) listens.
@@ -57,7 +57,7 @@ impl Place {
         Ok(Self { port, listen })
     }
 
-    /// Where the `epmd` of the own host is asked, in this order.
+    /// The addresses of the local `epmd`, in the order in which to try them.
     pub(crate) fn own(&self) -> [SocketAddr; 2] {
         [
             (Ipv4Addr::LOCALHOST, self.port).into(),

@@ -1,5 +1,4 @@
-//! Staying registered: a connection to the own host's `epmd` that is held open, and made anew
-//! whenever it ends.
+//! Keeps a node registered: holds a connection to the local `epmd`, and reconnects when it ends.
 
 use std::hash::{BuildHasher, RandomState};
 use std::net::SocketAddr;
@@ -18,16 +17,16 @@ use super::error::EpmdError;
 use super::place::Place;
 use super::server::Server;
 
-/// How long one try may take.
+/// Time limit of one attempt.
 const TRY_TIMEOUT: Duration = Duration::from_secs(1);
-/// The wait after the first try that failed; each further one doubles it.
+/// Delay after the first failed attempt. Each further failure doubles it.
 const RETRY_MIN: Duration = Duration::from_millis(50);
-/// The longest: so that names are back soon after `epmd` is.
+/// Maximum delay. It is short, so that nodes register again soon after `epmd` restarts.
 const RETRY_MAX: Duration = Duration::from_secs(2);
-/// A registration that ends sooner counts as a try that failed.
+/// A registration that ends sooner counts as a failed attempt.
 const REGISTERED_LEAST: Duration = Duration::from_secs(1);
-/// How long a name may be taken at the start before that is an error: the former process of this
-/// node may have ended a moment ago.
+/// How long a starting node retries while its name is taken. Its previous process may have only
+/// just exited.
 const TAKEN_PATIENCE: Duration = Duration::from_secs(2);
 
 /// The settings of a [`Registration`].
@@ -106,7 +105,7 @@ impl Registration {
     /// Waits until the state differs from the one that this method last returned, or from the
     /// initial one, and returns it. Cancel safe.
     pub async fn changed(&mut self) -> Standing {
-        // Its end is that of the runtime: nothing changes any more.
+        // The task ends only with the runtime, so the state will not change again.
         if self.standing.changed().await.is_err() {
             std::future::pending::<()>().await;
         }
@@ -138,7 +137,7 @@ impl Keeper {
                 Ok((stream, _)) => {
                     let began = Instant::now();
                     until_it_ends(stream).await;
-                    // One that ends at once is as good as refused: it is not asked without a pause.
+                    // Back off if the server drops the registration at once, to avoid a busy loop.
                     match began.elapsed() < REGISTERED_LEAST {
                         true => self.pause().await,
                         false => self.failures = 0,
@@ -150,18 +149,18 @@ impl Keeper {
         }
     }
 
-    /// One try; where nobody serves and this process may, it begins to.
+    /// One attempt. If no server listens and `embedded` is set, it starts one and tries again.
     async fn register(&mut self) -> Outcome {
         let outcome = self.ask().await;
         let serve = self.registering.embedded && outcome.as_ref().is_err_and(is_nobody);
         if !serve {
             return outcome;
         }
-        // A server of this process at which nobody answers is none.
+        // An existing embedded server that refuses connections is replaced.
         self.server = None;
         match Server::start(&self.registering.place) {
             Ok(server) => self.server = Some(server),
-            // Another process was quicker, and answers now.
+            // Another process started a server first.
             Err(error) if error.kind() == std::io::ErrorKind::AddrInUse => {}
             Err(error) => {
                 if self.failures == 0 {
@@ -211,7 +210,7 @@ impl Keeper {
         }
     }
 
-    /// Logs once a change, not once a try.
+    /// Publishes the state. Only changes are logged, not every attempt.
     fn show(&self, outcome: &Outcome, standing: &watch::Sender<Standing>) {
         let Registering { name, port, .. } = &self.registering;
         let (now, before) = (self.standing(outcome), standing.borrow().clone());
@@ -243,7 +242,7 @@ impl Keeper {
     }
 }
 
-/// Whether nothing listens there at all.
+/// Whether the error means that no server listens at the address.
 fn is_nobody(error: &EpmdError) -> bool {
     use std::io::ErrorKind;
     let nobody = [
@@ -255,7 +254,8 @@ fn is_nobody(error: &EpmdError) -> bool {
     matches!(error, EpmdError::Unreachable { kind, .. } if nobody.contains(kind))
 }
 
-/// An `epmd` says nothing to a node that is registered: whatever comes ends the registration.
+/// Waits for the registration to end. An `epmd` sends nothing to a registered node, so any data
+/// ends it too.
 async fn until_it_ends(mut stream: TcpStream) {
     let _ = stream.read(&mut [0; 1]).await;
 }

@@ -1,14 +1,14 @@
-//! Who is registered at an embedded server.
+//! The nodes that are registered with an embedded server.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::codec::{self, Entry, Registered};
 
-/// The most nodes of one host that are registered; more are refused. Each holds a connection, and
-/// a process may have 1024 files as a rule.
+/// Further registrations are refused. Each holds a connection, and the usual descriptor limit is
+/// 1,024.
 const ENTRIES_MAX: usize = 512;
 
-/// The registered nodes, the newest last. Locked for a look or a change, never longer.
+/// The registered nodes, newest last. The lock is held only for one read or update.
 #[derive(Debug, Default)]
 pub(super) struct Registry {
     inner: Mutex<Inner>,
@@ -20,7 +20,7 @@ struct Inner {
     creation: u32,
 }
 
-/// A registered node; it is registered no more when this is dropped.
+/// Keeps a node registered until it is dropped.
 #[derive(Debug)]
 pub(super) struct Seat {
     registry: Arc<Registry>,
@@ -28,7 +28,7 @@ pub(super) struct Seat {
 }
 
 impl Registry {
-    /// Takes a node in, unless its name is taken or there are too many.
+    /// Registers a node, unless its name is taken or the registry is full.
     pub(super) fn register(self: &Arc<Self>, entry: Entry) -> (Registered, Option<Seat>) {
         let mut inner = self.inner();
         let taken = inner.entries.iter().any(|other| other.name == entry.name);
@@ -45,20 +45,20 @@ impl Registry {
         (Registered { taken_in, creation }, seat)
     }
 
-    /// The answer to a look-up.
+    /// The encoded response to a lookup.
     pub(super) fn found(&self, name: &str) -> Vec<u8> {
         let inner = self.inner();
         let found = inner.entries.iter().find(|entry| entry.name == name);
         codec::encode_found(found)
     }
 
-    /// The list of names, the newest first.
+    /// The encoded list of names, newest first.
     pub(super) fn names(&self, port: u16) -> Vec<u8> {
         codec::encode_names(port, self.inner().entries.iter().rev())
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
-        // Each change is a single call: a panic elsewhere leaves the list whole.
+        // Each update is a single call, so the list is consistent even after a panic.
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

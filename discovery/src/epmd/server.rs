@@ -1,8 +1,7 @@
-//! An `epmd` of our own, for hosts without one.
+//! An embedded `epmd`, for hosts that have none.
 //!
-//! It serves strangers, so each of them gets little: a short time, a short request, and a place
-//! among few, from which whoever waited longest is put out when more come. Only processes of its
-//! own host may register.
+//! Clients are not authenticated, so their time, request size and number are limited. When there
+//! are too many, the oldest connection is closed. Only processes on the same host may register.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -21,13 +20,13 @@ use super::codec::{self, Request};
 use super::place::Place;
 use super::registry::{self, Registry};
 
-/// Connections that have not registered, at a time. Of more the oldest is closed.
+/// Open connections that have not registered. A further one closes the oldest.
 const STRANGERS_MAX: usize = 64;
-/// How long each of them may take.
+/// Time limit of such a connection.
 const STRANGER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Connections that the system keeps for us until we take them.
+/// Length of the kernel's accept queue.
 const BACKLOG: i32 = 128;
-/// Pause after the system had no connection to give, as when files run out.
+/// Pause after `accept` fails, for example for lack of descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// An embedded `epmd`. Dropping it stops the server and ends all registrations.
@@ -72,7 +71,7 @@ impl Drop for Server {
     }
 }
 
-/// Whoever binds the first one is the server of this host.
+/// Binds the listeners. The process that binds the first one is this host's server.
 fn listeners(place: &Place) -> io::Result<(TcpListener, Vec<TcpListener>)> {
     let at = |ip: IpAddr| SocketAddr::new(ip, place.port);
     let listen = |at| listen(at, place.listen.is_empty());
@@ -80,7 +79,7 @@ fn listeners(place: &Place) -> io::Result<(TcpListener, Vec<TcpListener>)> {
     if place.listen.is_empty() {
         let any = listen(at(Ipv6Addr::UNSPECIFIED.into())).or_else(|error| match error.kind() {
             io::ErrorKind::AddrInUse => Err(error),
-            // A host without IPv6.
+            // The host has no IPv6.
             _ => listen(at(Ipv4Addr::UNSPECIFIED.into())),
         });
         return Ok((any?, Vec::new()));
@@ -146,20 +145,20 @@ async fn serve(listener: TcpListener, registry: Arc<Registry>, port: u16) {
     }
 }
 
-/// A node that holds its connection open.
+/// The connection of a registered node.
 struct Registered {
     stream: TcpStream,
     _seat: registry::Seat,
 }
 
 impl Registered {
-    /// It has nothing more to say: anything it says ends the registration, as its end does.
+    /// Waits for the connection to close. Any further data also ends the registration.
     async fn until_it_ends(mut self) {
         let _ = self.stream.read(&mut [0; 1]).await;
     }
 }
 
-/// Answers one request. A registration is answered, and its connection handed back.
+/// Answers one request. Returns the connection if it has registered a node.
 async fn attend(mut stream: TcpStream, registry: Arc<Registry>, port: u16) -> Option<Registered> {
     let length = usize::from(stream.read_u16().await.ok()?);
     if length > codec::REQUEST_BYTES_MAX {
@@ -183,13 +182,14 @@ async fn attend(mut stream: TcpStream, registry: Arc<Registry>, port: u16) -> Op
         Request::Names => stream.write_all(&registry.names(port)).await.ok()?,
         Request::Kill => stream.write_all(codec::KILL_DENIED).await.ok()?,
     }
-    // So that the answer arrives whole where the asker has said more than was read.
+    // Shut down in order, so that the whole response arrives even if the client sent data that was
+    // not read.
     stream.shutdown().await.ok()?;
     None
 }
 
-/// Whether the other end is a process of this host: on loopback, or under the very address that
-/// it talks to.
+/// Whether the client is on this host: it connects from loopback, or from the address that it
+/// connects to.
 fn is_own_host(stream: &TcpStream) -> bool {
     let ends = (stream.peer_addr(), stream.local_addr());
     let (Ok(peer), Ok(local)) = ends else {

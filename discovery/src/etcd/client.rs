@@ -1,7 +1,7 @@
-//! All servers of an etcd as one: whichever answers.
+//! An etcd client that fails over between servers.
 //!
-//! One connection at a time serves every call. When it breaks, or its server can't serve, the
-//! next server is tried at once; so the loss of one is not noticed.
+//! All calls share one connection. When it breaks or its server is unavailable, the call moves to
+//! the next server at once, so callers do not notice the loss of one server.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -15,8 +15,8 @@ use super::server::Server;
 use super::tls::{self, TlsFiles};
 use crate::backoff;
 
-/// How often all servers are tried again while one of them says that it can't serve just now: they
-/// elect another leader, which takes a second or two.
+/// Further rounds over all servers while one reports that it is unavailable. That usually means a
+/// leader election, which takes a second or two.
 const ROUNDS_MAX: u32 = 10;
 const ROUND_PAUSE: Duration = Duration::from_millis(250);
 
@@ -38,34 +38,32 @@ impl std::fmt::Debug for Credentials {
     }
 }
 
-/// All servers of an etcd.
 pub(super) struct Client {
     servers: Vec<Server>,
     files: Option<TlsFiles>,
     credentials: Option<Credentials>,
-    /// The keys that are asked about, for errors.
+    /// The cluster's key prefix, for error messages.
     folder: String,
-    /// Locked to be looked at and changed, never while anything is waited for.
+    /// Never held across an await.
     current: Mutex<Current>,
 }
 
-/// The connection in use, and which server is next.
+/// The connection in use, and the index of its server or of the next one to try.
 #[derive(Default)]
 struct Current {
     connection: Option<Arc<Connection>>,
     server: usize,
 }
 
-/// A verdict that ends a call, as a special case of its caller's or as an error.
+/// Why a call failed. Callers handle some of these cases themselves.
 #[derive(Debug)]
 pub(super) enum Refusal {
-    /// There is no such lease.
+    /// The lease does not exist.
     LeaseGone,
-    /// There is such a lease.
+    /// The lease already exists.
     LeaseExists,
-    /// The answer is larger than is taken.
+    /// The response exceeds the size limit.
     TooLarge,
-    /// Anything else.
     Error(EtcdError),
 }
 
@@ -76,7 +74,7 @@ impl Client {
         credentials: Option<Credentials>,
         folder: &str,
     ) -> Self {
-        // Nodes of one fleet do not all begin with the same server.
+        // Start at a random server, to spread the nodes over all of them.
         let server = match servers.len() {
             0 => 0,
             some => fastrand::Rng::with_seed(backoff::jitter_seed()).usize(..some),
@@ -93,7 +91,7 @@ impl Client {
         }
     }
 
-    /// Asks whichever server answers.
+    /// Makes a unary call on the first server that works.
     pub(super) async fn call<M: Call>(&self, message: M) -> Result<M::Answer, Refusal> {
         let mut tries = Tries::default();
         loop {
@@ -105,7 +103,7 @@ impl Client {
         }
     }
 
-    /// Opens a conversation with whichever server answers.
+    /// Opens a bidirectional stream on the first server that works.
     pub(super) async fn talk<M: Conversation>(&self, first: M) -> Result<Talk<M>, Refusal> {
         let mut tries = Tries::default();
         loop {
@@ -124,12 +122,12 @@ impl Client {
         }
     }
 
-    /// Whom it asks.
+    /// The configured servers.
     pub(super) fn servers(&self) -> impl Iterator<Item = &Server> {
         self.servers.iter()
     }
 
-    /// A connection to ask over, while there are servers that were not tried.
+    /// The connection for the next attempt. Fails once all servers have been tried.
     async fn next(&self, tries: &mut Tries) -> Result<(usize, Arc<Connection>), Refusal> {
         loop {
             if tries.faults.len() >= self.servers.len() {
@@ -165,7 +163,7 @@ impl Client {
         }
     }
 
-    /// Whether to ask again, after a call that failed.
+    /// Handles a failed attempt. Returns `Ok` if the call should be retried.
     fn weigh(
         &self,
         server: usize,
@@ -191,7 +189,7 @@ impl Client {
         }
     }
 
-    /// The connection in use, or a new one to the server that is next.
+    /// The current connection, or a new one to the next server.
     async fn connection(&self) -> Result<(usize, Arc<Connection>), Failed> {
         let server = {
             let current = self.current();
@@ -271,7 +269,7 @@ impl Client {
         })
     }
 
-    /// The next call connects anew, to the same server.
+    /// Makes the next call reconnect to the same server.
     fn forget(&self, connection: &Arc<Connection>) {
         let mut current = self.current();
         if current
@@ -283,7 +281,7 @@ impl Client {
         }
     }
 
-    /// The next call connects to the server after this one, unless somebody else moved on already.
+    /// Makes the next call use the next server, unless a concurrent call has already moved on.
     fn pass_over(&self, server: usize, connection: Option<&Arc<Connection>>) {
         let mut current = self.current();
         let is_used = match (&current.connection, connection) {
@@ -300,17 +298,17 @@ impl Client {
     }
 
     fn current(&self) -> MutexGuard<'_, Current> {
-        // Each change is a single assignment: a panic elsewhere leaves it whole.
+        // Each update is a single assignment, so the value is consistent even after a panic.
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// What a call has tried so far.
+/// The failed attempts of one call.
 #[derive(Default)]
 struct Tries {
-    /// What was wrong with each server that was asked in this round.
+    /// The fault of each server that was tried in this round.
     faults: Vec<(Server, ServerFault)>,
-    /// How many rounds are over.
+    /// Completed rounds.
     rounds: u32,
     /// Whether the token was renewed.
     renewed: bool,
@@ -323,10 +321,10 @@ fn verdict(error: &CallError) -> Verdict {
     }
 }
 
-/// Why there is no connection.
+/// Why a connection could not be opened.
 enum Failed {
-    /// This server can't; the next may.
+    /// This server failed, and the next may work.
     Here(usize, ServerFault),
-    /// No other would do better.
+    /// Every server would fail in the same way.
     Everywhere(EtcdError),
 }

@@ -1,4 +1,4 @@
-//! Calls and conversations with one server of etcd.
+//! Unary and streaming gRPC calls to one etcd server.
 
 use std::time::Duration;
 
@@ -16,13 +16,13 @@ use super::proto::{Call, Conversation};
 use super::server::Server;
 use super::tls::TlsFiles;
 
-/// How long a server may take to take a connection, and to answer a call. Three silent servers
-/// fit into the time that a strategy has for a pass.
+/// Time limit for connecting, and for each call. Three unresponsive servers still fit within the
+/// time limit of a pass.
 pub(super) const PATIENCE: Duration = Duration::from_millis(2500);
-/// The longest answer, in bytes.
+/// Size limit of a response.
 const ANSWER_BYTES_MAX: usize = 4 << 20;
 
-/// A connection that stands, or stood: calls over one that broke fail, it does not connect again.
+/// A connection to one server. It does not reconnect: once it breaks, all calls fail.
 #[derive(Clone, Debug)]
 pub(super) struct Connection {
     http2: Http2,
@@ -30,25 +30,24 @@ pub(super) struct Connection {
     token: Option<MetadataValue<Ascii>>,
 }
 
-/// A conversation with a server.
+/// An open bidirectional stream.
 pub(super) struct Talk<M: Conversation> {
-    /// What is said next. Dropping it ends the conversation.
+    /// Sends further requests. Dropping it ends the stream.
     pub(super) say: mpsc::Sender<M>,
-    /// What is heard.
     pub(super) hear: Streaming<M::Answer>,
 }
 
-/// How a call failed.
+/// Why a call failed.
 #[derive(Debug)]
 pub(super) enum CallError {
-    /// The server can't be spoken to.
+    /// The connection failed or timed out.
     Server(ServerFault),
-    /// What the server answered.
+    /// The server returned an error status.
     Status(Status),
 }
 
 impl Connection {
-    /// Connects; who has a user gives the token later.
+    /// Connects without authentication. [`Self::with_token`] adds it.
     pub(super) async fn open(
         server: &Server,
         files: Option<&TlsFiles>,
@@ -60,7 +59,7 @@ impl Connection {
         })
     }
 
-    /// The same, with the token of a user.
+    /// Attaches an auth token to all further calls.
     pub(super) fn with_token(self, token: &str) -> Result<Self, ServerFault> {
         let token = token
             .parse()
@@ -71,7 +70,7 @@ impl Connection {
         })
     }
 
-    /// Asks, and waits for the answer.
+    /// Makes a unary call.
     pub(super) async fn call<M: Call>(&self, message: M) -> Result<M::Answer, CallError> {
         let mut grpc = self.grpc();
         let codec = ProstCodec::<M, M::Answer>::default();
@@ -83,7 +82,7 @@ impl Connection {
         self.outcome(answer).await
     }
 
-    /// Opens a conversation with its first words; etcd answers them.
+    /// Opens a stream with its first request.
     pub(super) async fn talk<M: Conversation>(&self, first: M) -> Result<Talk<M>, CallError> {
         let mut grpc = self.grpc();
         let codec = ProstCodec::<M, M::Answer>::default();
@@ -92,7 +91,7 @@ impl Connection {
         let next = |mut said: mpsc::Receiver<M>| async move { Some((said.recv().await?, said)) };
         let words = stream::once(async { first }).chain(stream::unfold(said, next));
         let mut request = self.request(words);
-        // A server that lost its leader ends the conversation, and another can be asked.
+        // Makes a server that has lost its leader end the stream, so that another can be tried.
         request
             .metadata_mut()
             .insert("hasleader", MetadataValue::from_static("true"));
@@ -117,8 +116,9 @@ impl Connection {
         request
     }
 
-    /// Waits for an answer, for as long as the connection stands: a request that is made as it ends may
-    /// never be told so. A failure that etcd does not explain may be explained by how the connection ended.
+    /// Waits for a response or for the connection to break, because a request that races with the
+    /// break may never complete. If an error status is not etcd's own, the reason why the
+    /// connection ended is reported instead.
     async fn outcome<T>(
         &self,
         answer: impl Future<Output = Result<Response<T>, Status>>,

@@ -1,11 +1,11 @@
-//! What is written down of a node: a small JSON object.
+//! The value of a node's key: a small JSON object.
 //!
 //! ```json
 //! {"address": "10.0.0.1:4370", "node": "convoke@10.0.0.1", "version": "0.1.0"}
 //! ```
 //!
-//! `address` is where the node gossips, and all that is read; the rest is for people. Whoever
-//! writes a node down by hand may leave the value empty: then its address follows from its name.
+//! Only `address`, the gossip address, is read. The other fields are for operators. A key that is
+//! written by hand may have an empty value; the address then follows from the node name.
 
 use std::net::SocketAddr;
 
@@ -26,7 +26,7 @@ struct Read {
     address: SocketAddr,
 }
 
-/// What the own node writes down.
+/// The value for the local node.
 pub(super) fn write(me: &Me) -> Vec<u8> {
     let entry = Written {
         address: me.address,
@@ -36,7 +36,7 @@ pub(super) fn write(me: &Me) -> Vec<u8> {
     serde_json::to_vec(&entry).expect("texts and an address are JSON")
 }
 
-/// Where the node of this name might answer; none where the value can't be understood.
+/// The seed for a node's key and value. `None` if the value is malformed.
 pub(super) fn read(name: NodeName, value: &[u8]) -> Option<Seed> {
     if value.is_empty() {
         return Some(Seed::Name(name));

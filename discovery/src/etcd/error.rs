@@ -1,4 +1,4 @@
-//! What goes wrong with etcd, in words that say how to mend it.
+//! Classifies etcd errors, and describes them with their remedies.
 
 use std::error::Error;
 use std::io;
@@ -10,59 +10,50 @@ use tonic::{Code, Status};
 use super::server::Server;
 use crate::certificate;
 
-/// What every error of etcd's own begins with; another server's does not.
+/// The prefix of etcd's own error messages.
 const ETCDS_OWN: &str = "etcdserver:";
 
-/// How deep the reason of an error is looked for.
+/// Maximum depth to which an error's sources are followed.
 const DEPTH_MAX: usize = 16;
 
-/// Why etcd does not do what it was asked. Nothing changed here; what was registered lapses by
-/// itself, and the next pass asks again.
+/// Why a request to etcd failed. No cleanup is needed: a registration expires with its lease, and
+/// the next pass retries.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum EtcdError {
-    /// No server answers as it should: each with its reason.
+    /// Every server failed, each for the given reason.
     #[error("{}", faults(.0))]
     NoServer(Vec<(Server, ServerFault)>),
-    /// The user is unknown, or the password is another.
+    /// The user is unknown, or the password is wrong.
     #[error(
         "etcd authentication failed for user {user:?}: check cluster.etcd.username and cluster.etcd.password"
     )]
-    Credentials {
-        /// Who asked.
-        user: String,
-    },
-    /// etcd wants to know who asks.
+    Credentials { user: String },
+    /// etcd requires authentication, and no user is configured.
     #[error("etcd requires authentication: set cluster.etcd.username and cluster.etcd.password")]
     Anonymous,
-    /// The user may not read or write there.
+    /// The user may not read or write the cluster's keys.
     #[error(
         "etcd denied {user} access to the keys under {folder:?}: run `etcdctl role grant-permission <role> readwrite --prefix=true '{folder}'` for one of the user's roles"
     )]
-    Permission {
-        /// Who asked.
-        user: String,
-        /// Where.
-        folder: String,
-    },
-    /// What lies under the keys of the cluster is more than nodes would write.
+    Permission { user: String, folder: String },
+    /// The cluster's prefix holds more data than nodes would write.
     #[error(
         "etcd has more data under {folder:?} than {most} nodes would write: check that no other application uses cluster.etcd.prefix"
     )]
     Crowded {
-        /// Where.
         folder: String,
-        /// How many are read.
+        /// The maximum number of keys that are read.
         most: usize,
     },
-    /// The lease is no more: it ran out, or was revoked by somebody.
+    /// The lease has expired or was revoked.
     #[error("the etcd lease expired; the next discovery run requests a new one")]
     LeaseGone,
-    /// etcd's own words.
+    /// Any other refusal, with etcd's message.
     #[error("etcd rejected the request: {0}")]
     Refused(String),
 }
 
-/// What is wrong with one server; the next may do better.
+/// A fault of one server. Another server may work.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum ServerFault {
     #[error("cannot connect: {0}")]
@@ -110,32 +101,32 @@ fn faults(of: &[(Server, ServerFault)]) -> String {
     }
 }
 
-/// What a failed call means.
+/// The class of a failed call.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// This server can't do it; another may.
+    /// This server failed, and another may work.
     Server(ServerFault),
-    /// The token is no longer taken: authenticate again.
+    /// The token is no longer valid, so the client must authenticate again.
     Token,
-    /// The password is wrong.
+    /// The user or password is wrong.
     Credentials,
-    /// Nobody may do this without a user.
+    /// The call requires authentication.
     Anonymous,
-    /// This user may not do this.
+    /// The user lacks permission.
     Permission,
-    /// There is no such lease.
+    /// The lease does not exist.
     LeaseGone,
-    /// There is such a lease.
+    /// The lease already exists.
     LeaseExists,
-    /// The user and password are not needed.
+    /// Authentication is not enabled.
     NoAuth,
-    /// The answer is larger than is taken.
+    /// The response exceeds the size limit.
     TooLarge,
-    /// No other server would say anything else.
+    /// Any other refusal, which every server would repeat.
     Refused(String),
 }
 
-/// Tells it from etcd's words, which its clients all go by, and from the codes of the transport.
+/// Classifies a status by its message, as etcd's own clients do, and then by its gRPC code.
 pub(super) fn judge(status: &Status) -> Verdict {
     let words = status.message();
     let says = |text: &str| words.contains(text);
@@ -155,12 +146,13 @@ pub(super) fn judge(status: &Status) -> Verdict {
     }
 }
 
-/// Whether etcd itself says so, and not the transport or another server.
+/// Whether the status comes from etcd, and not from the transport or another kind of server.
 pub(super) fn is_etcds(status: &Status) -> bool {
     status.message().starts_with(ETCDS_OWN)
 }
 
-/// Not etcd's words: the transport's, or another server's. The connection stands.
+/// Classifies a status from the transport or another kind of server, on a connection that is still
+/// open.
 fn judge_foreign(status: &Status) -> Verdict {
     let words = status.message().to_owned();
     match status.code() {
@@ -172,7 +164,7 @@ fn judge_foreign(status: &Status) -> Verdict {
     }
 }
 
-/// What the end of a connection means that could still be read from.
+/// Classifies an HTTP/2 error on a connection that was still readable.
 pub(super) fn end_fault(error: &hyper::Error) -> ServerFault {
     let mut deepest: &(dyn Error + 'static) = error;
     for _ in 0..DEPTH_MAX {
@@ -183,12 +175,12 @@ pub(super) fn end_fault(error: &hyper::Error) -> ServerFault {
     }
     match error.is_timeout() {
         true => ServerFault::Lost("the server stopped responding".into()),
-        // What came is no HTTP/2.
+        // The peer does not speak HTTP/2.
         false => ServerFault::NoEtcd(deepest.to_string()),
     }
 }
 
-/// What it means that nothing can be read any more.
+/// Classifies a read error.
 pub(super) fn read_fault(error: &io::Error) -> ServerFault {
     match find_tls(error) {
         Some(tls) => tls_fault(tls),
@@ -196,7 +188,7 @@ pub(super) fn read_fault(error: &io::Error) -> ServerFault {
     }
 }
 
-/// What it means that TLS does not come about.
+/// Classifies a failed TLS handshake.
 pub(super) fn handshake_fault(error: &io::Error) -> ServerFault {
     use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
     match find_tls(error) {
@@ -246,7 +238,7 @@ fn tls_fault(error: &rustls::Error) -> ServerFault {
     }
 }
 
-/// A user in a sentence.
+/// Names a user in an error message.
 pub(super) fn user(name: Option<&str>) -> String {
     name.map_or_else(
         || "the anonymous user".into(),

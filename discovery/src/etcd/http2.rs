@@ -1,4 +1,4 @@
-//! The stream to one server of etcd: TCP, TLS where it must be, and HTTP/2 over it.
+//! The HTTP/2 connection to one etcd server, over TCP or TLS.
 
 use std::fmt;
 use std::io;
@@ -22,27 +22,28 @@ use super::server::Server;
 use super::tcp;
 use super::tls::{self, TlsFiles};
 
-/// How often a stream that is in use is tried; etcd takes offence at twice as many.
+/// Keepalive interval while a stream is open. etcd rejects pings at more than twice this rate.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
-/// How long the reason of a failure may take to be known after the failure.
+/// How long to wait for the cause of a failure, which may become known just after it.
 const REASON_WAIT: Duration = Duration::from_millis(200);
 
-/// A stream of bytes of either kind.
+/// A plain or TLS byte stream.
 trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 
-/// HTTP/2 to one server. It does not connect again once it broke. Its task ends with the last copy.
+/// An HTTP/2 connection. It does not reconnect, and its task ends when the last clone is dropped.
 #[derive(Clone)]
 pub(super) struct Http2 {
     send: SendRequest<Body>,
-    /// Why it broke; none while it stands.
+    /// Why the connection ended; `None` while it is open.
     end: watch::Receiver<Option<ServerFault>>,
-    /// Ends with the stream. A server that says goodbye still answers what it was asked before.
+    /// Closed when the byte stream is dropped. A server that has sent GOAWAY still answers earlier
+    /// requests until then.
     stands: watch::Receiver<()>,
 }
 
 impl Http2 {
-    /// Connects, in bounded time.
+    /// Connects, within [`PATIENCE`].
     pub(super) async fn connect(
         server: &Server,
         files: Option<&TlsFiles>,
@@ -80,7 +81,8 @@ impl Http2 {
         Ok(Self { send, end, stands })
     }
 
-    /// Waits until nothing more can come, and then for what had come before; says why.
+    /// Waits until the byte stream has ended and any last responses have been delivered. Returns
+    /// the cause.
     pub(super) async fn broken(&self) -> ServerFault {
         let mut stands = self.stands.clone();
         while stands.changed().await.is_ok() {}
@@ -89,7 +91,7 @@ impl Http2 {
         fault.unwrap_or_else(|| ServerFault::Lost("unexpected end of stream".into()))
     }
 
-    /// Why it broke, if that is what a failure came from.
+    /// Why the connection ended. `None` if it does not end within [`REASON_WAIT`].
     pub(super) async fn fault(&self) -> Option<ServerFault> {
         let mut end = self.end.clone();
         let broke = timeout(REASON_WAIT, end.wait_for(Option::is_some)).await;
@@ -97,19 +99,19 @@ impl Http2 {
     }
 }
 
-/// What came over a stream before it broke.
+/// What the reads on a byte stream have returned.
 #[derive(Default)]
 struct Heard {
-    /// Anything at all.
+    /// Whether any data arrived.
     anything: AtomicBool,
-    /// That nothing more comes.
+    /// Whether the end of the stream was reached.
     end: AtomicBool,
-    /// Why nothing more can be read.
+    /// The first read error.
     fault: OnceLock<ServerFault>,
 }
 
 impl Heard {
-    /// Why the stream broke, as far as what came tells; HTTP/2 tells the rest.
+    /// Why the connection ended. The reads take precedence over the HTTP/2 error.
     fn fault(&self, http2: Option<&hyper::Error>) -> ServerFault {
         let closed = || ServerFault::Lost("closed by the server".into());
         let (anything, end) = (
@@ -125,8 +127,9 @@ impl Heard {
     }
 }
 
-/// A stream whose other side is heard out. Who refuses says why and closes; a write that fails
-/// for it must not hide what was said. And why a read fails is kept, for HTTP/2 tells only that.
+/// A byte stream that preserves the reason for a failure. A server that refuses a client sends an
+/// alert and closes, so failed writes are ignored until that alert has been read. Read errors are
+/// recorded because HTTP/2 does not report their cause.
 struct LastWords {
     io: Box<dyn Io>,
     heard: Arc<Heard>,
@@ -147,7 +150,7 @@ impl AsyncRead for LastWords {
             }
             Poll::Ready(Ok(())) => self.heard.end.store(true, Ordering::Relaxed),
             Poll::Ready(Err(error)) => {
-                // The first reason is the reason.
+                // Later errors only follow from the first.
                 let _ = self.heard.fault.set(read_fault(error));
             }
             Poll::Pending => {}
@@ -212,7 +215,7 @@ impl tower_service::Service<hyper::Request<Body>> for Http2 {
 async fn stream(server: &Server, files: Option<&TlsFiles>) -> Result<Box<dyn Io>, ServerFault> {
     let stream = tcp::connect(server.host(), server.port()).await;
     let stream = stream.map_err(|error| ServerFault::Connect(error.to_string()))?;
-    // Without it small calls wait for each other; a socket that refuses it works all the same.
+    // Keeps Nagle's algorithm from delaying small calls. The socket also works without it.
     let _ = stream.set_nodelay(true);
     if !server.is_tls() {
         return Ok(Box::new(stream));

@@ -1,8 +1,8 @@
-//! Where nodes are written down: `<prefix>/<cluster name>/nodes/<node name>`.
+//! The layout of the keys: `<prefix>/<cluster name>/nodes/<node name>`.
 //!
-//! Two clusters that share an etcd must not meet, so a cluster reads its own keys and nothing
-//! beyond: from `…/nodes/` to the first key that does not begin with it. A cluster's name is one
-//! step of the path, whatever is in it: `%` and `/` are written as `%25` and `%2F`.
+//! Clusters that share an etcd must not find each other, so each reads only the keys that start
+//! with its own `…/nodes/`. The cluster name is always one path segment: `%` and `/` are escaped as
+//! `%25` and `%2F`.
 
 use convoke_core::NodeName;
 
@@ -21,29 +21,29 @@ impl Keys {
         }
     }
 
-    /// What all of them begin with, to be shown.
+    /// The common prefix of the keys, for messages.
     pub(super) fn folder(&self) -> &str {
         &self.folder
     }
 
-    /// The first one.
+    /// The start of the key range.
     pub(super) fn first(&self) -> Vec<u8> {
         self.folder.clone().into_bytes()
     }
 
-    /// The first key beyond.
+    /// The exclusive end of the key range.
     pub(super) fn end(&self) -> Vec<u8> {
         let mut end = self.first();
         *end.last_mut().expect("a folder ends with a slash") += 1;
         end
     }
 
-    /// Where this node is written down.
+    /// The key of a node.
     pub(super) fn of(&self, node: &NodeName) -> Vec<u8> {
         format!("{}{node}", self.folder).into_bytes()
     }
 
-    /// The node that is written down there, if it is one.
+    /// The node name in a key, if it is a node's key in this cluster.
     pub(super) fn node(&self, key: &[u8]) -> Option<NodeName> {
         let name = key.strip_prefix(self.folder.as_bytes())?;
         std::str::from_utf8(name).ok()?.parse().ok()
@@ -114,7 +114,7 @@ mod tests {
     fn only_a_node_name_is_a_node() {
         let keys = Keys::new("p", "c");
         assert_eq!(keys.node(b"p/c/nodes/n@h"), Some(name("n@h")));
-        // Such as another cluster's, whose prefix is this one's folder.
+        // The first belongs to another cluster, whose prefix lies within this one's range.
         for key in [
             "p/c/nodes/x/nodes/n@h",
             "p/c/nodes/",

@@ -1,21 +1,19 @@
-//! The messages of etcd's API that are sent and read here: `etcdserverpb` and `mvccpb` of v3, each
-//! with the fields that matter; what else a server sends is skipped.
+//! The messages of etcd's v3 API (`etcdserverpb` and `mvccpb`) that the client uses. Only the
+//! necessary fields are declared; decoding skips the others.
 
 use prost::Message;
 
-/// A call with one answer.
+/// The request of a unary call.
 pub(super) trait Call: Message + Clone + 'static {
-    /// What it is answered with.
     type Answer: Message + Default + 'static;
-    /// Where it is sent.
+    /// The gRPC method path.
     const PATH: &'static str;
 }
 
-/// A call that stays open: messages both ways.
+/// The request of a bidirectional stream.
 pub(super) trait Conversation: Message + Clone + 'static {
-    /// What it is answered with, again and again.
     type Answer: Message + Default + 'static;
-    /// Where it is sent.
+    /// The gRPC method path.
     const PATH: &'static str;
 }
 
@@ -39,12 +37,12 @@ pub(super) struct KeyValue {
 pub(super) struct RangeRequest {
     #[prost(bytes = "vec", tag = "1")]
     pub(super) key: Vec<u8>,
-    /// The first key beyond.
+    /// The exclusive end of the range.
     #[prost(bytes = "vec", tag = "2")]
     pub(super) range_end: Vec<u8>,
     #[prost(int64, tag = "3")]
     pub(super) limit: i64,
-    /// 0 is the newest.
+    /// The revision to read at; 0 means the latest.
     #[prost(int64, tag = "4")]
     pub(super) revision: i64,
 }
@@ -74,7 +72,7 @@ pub(super) struct PutRequest {
     pub(super) lease: i64,
 }
 
-/// The answer to whatever changes something.
+/// The response to any write. Only its header is decoded.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Done {
     #[prost(message, optional, tag = "1")]
@@ -119,7 +117,7 @@ pub(super) struct LeaseKeepAliveRequest {
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct LeaseKeepAliveResponse {
-    /// In seconds; 0 where the lease is no more.
+    /// In seconds; 0 if the lease no longer exists.
     #[prost(int64, tag = "3")]
     pub(super) ttl: i64,
 }
@@ -139,10 +137,10 @@ pub(super) struct WatchRequest {
 pub(super) struct WatchCreateRequest {
     #[prost(bytes = "vec", tag = "1")]
     pub(super) key: Vec<u8>,
-    /// The first key beyond.
+    /// The exclusive end of the range.
     #[prost(bytes = "vec", tag = "2")]
     pub(super) range_end: Vec<u8>,
-    /// The first revision that is told of; 0 is the next one.
+    /// The first revision to report; 0 means the next one.
     #[prost(int64, tag = "3")]
     pub(super) start_revision: i64,
 }
@@ -151,7 +149,7 @@ pub(super) struct WatchCreateRequest {
 pub(super) struct WatchResponse {
     #[prost(bool, tag = "4")]
     pub(super) canceled: bool,
-    /// Of a watch that wanted to know of revisions that are thrown away: the oldest there is.
+    /// The oldest available revision, if the watch asked for one that has been compacted.
     #[prost(int64, tag = "5")]
     pub(super) compact_revision: i64,
     #[prost(string, tag = "6")]
@@ -174,7 +172,7 @@ impl Conversation for WatchRequest {
     const PATH: &'static str = "/etcdserverpb.Watch/Watch";
 }
 
-/// Not shown by `Debug`: it holds the password.
+/// `Debug` omits the fields, which include the password.
 #[derive(Clone, PartialEq, Message)]
 #[prost(skip_debug)]
 pub(super) struct AuthenticateRequest {
@@ -190,7 +188,7 @@ impl std::fmt::Debug for AuthenticateRequest {
     }
 }
 
-/// Not shown by `Debug`: it holds the token.
+/// `Debug` omits the token.
 #[derive(Clone, PartialEq, Message)]
 #[prost(skip_debug)]
 pub(super) struct AuthenticateResponse {

@@ -1,9 +1,9 @@
-//! The own node, written down in etcd for as long as it lives.
+//! Keeps the local node's key in etcd while the node runs.
 //!
-//! Its key hangs on a lease that a task keeps alive. Where the process dies, the lease runs out
-//! and the key with it; where it leaves, the lease is revoked. A lease that etcd has lost is told
-//! of, and the next pass takes another. The lease's number is drawn here, before etcd knows it, so
-//! that a registration that was cut short can be taken back all the same.
+//! The key is attached to a lease, which a task keeps alive. After a crash the lease expires with
+//! its key, and on a leave it is revoked. If etcd loses the lease, that triggers a pass, which
+//! takes a new one. The client chooses the lease id, so it can revoke a lease even if the request
+//! for it was interrupted.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,25 +20,25 @@ use super::error::EtcdError;
 use super::proto::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, PutRequest};
 use crate::backoff;
 
-/// What is written down, and until when.
+/// The local node's key and its lease.
 pub(super) struct Registration {
     client: Arc<Client>,
     key: Vec<u8>,
     value: ArcSwap<Vec<u8>>,
     ttl: Duration,
-    /// Told when etcd has lost the lease.
+    /// Signalled when etcd has lost the lease.
     lost: Arc<Notify>,
-    /// Locked to be looked at and changed, never while anything is waited for.
+    /// Never held across an await.
     lease: Mutex<Option<Lease>>,
 }
 
 struct Lease {
     id: i64,
-    /// Whether etcd has said that it is no more.
+    /// Whether the lease has been lost or given up.
     gone: Arc<AtomicBool>,
-    /// The revision at which the key was written under it; none before, and where it is missing.
+    /// The revision at which the key was written. `None` if it has to be written.
     written: Option<i64>,
-    /// The task that keeps it alive, which ends with it.
+    /// The keepalive task, which is aborted when this value is dropped.
     keeper: JoinSet<()>,
 }
 
@@ -54,14 +54,14 @@ impl Registration {
         }
     }
 
-    /// Writes the node down, where it is not.
+    /// Writes the key, unless it is already there.
     pub(super) async fn hold(&self) -> Result<(), EtcdError> {
         let Some((id, gone)) = self.begin() else {
             return Ok(());
         };
         let outcome = self.write(id, &gone).await;
         if outcome.is_err() {
-            // The next try takes another lease; what may be left of this one runs out.
+            // The next attempt takes a new lease. This one expires if it was granted.
             self.end(id);
         }
         outcome
@@ -75,7 +75,7 @@ impl Registration {
         }
     }
 
-    /// Takes it back.
+    /// Revokes the lease, which deletes the key.
     pub(super) async fn withdraw(&self) -> Result<(), EtcdError> {
         // Dropping the lease ends its task.
         let Some(id) = self.lease().take().map(|lease| lease.id) else {
@@ -87,7 +87,8 @@ impl Registration {
         }
     }
 
-    /// Is told whether the key was there at a revision: who deletes it by hand is put right.
+    /// Records whether the key existed at a revision, so that a key that was deleted by hand is
+    /// written again.
     pub(super) fn seen(&self, there: bool, revision: i64) {
         if let Some(lease) = &mut *self.lease()
             && !there
@@ -97,12 +98,12 @@ impl Registration {
         }
     }
 
-    /// Returns when the lease is lost.
+    /// Completes when the lease is lost.
     pub(super) async fn lost(&self) {
         self.lost.notified().await;
     }
 
-    /// The lease to write under; none where the node is written down already.
+    /// The lease to write the key under. `None` if the key is already written.
     fn begin(&self) -> Option<(i64, Arc<AtomicBool>)> {
         let mut held = self.lease();
         match &*held {
@@ -166,7 +167,7 @@ impl Registration {
         let ttl = self.ttl.as_millis().div_ceil(1000).max(1);
         let ttl = ttl.try_into().unwrap_or(i64::MAX);
         match self.client.call(LeaseGrantRequest { ttl, id }).await {
-            // It exists where an answer was lost on its way, and the question repeated.
+            // The lease exists if the request was repeated after its response was lost.
             Ok(_) | Err(Refusal::LeaseExists) => Ok(()),
             Err(refusal) => Err(error(refusal)),
         }
@@ -180,12 +181,12 @@ impl Registration {
     }
 
     fn lease(&self) -> MutexGuard<'_, Option<Lease>> {
-        // Each change is a single assignment: a panic elsewhere leaves it whole.
+        // Each update is a single assignment, so the value is consistent even after a panic.
         self.lease.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// What a refusal is where it is nothing special.
+/// Converts a failure that the caller does not handle itself.
 pub(super) fn error(refusal: Refusal) -> EtcdError {
     match refusal {
         Refusal::LeaseGone => EtcdError::LeaseGone,
@@ -205,8 +206,8 @@ struct Keeper {
 }
 
 impl Keeper {
-    /// Until etcd says that the lease is no more. An etcd that is down loses no lease: the leases
-    /// begin anew when it is back, and so it is asked until it answers.
+    /// Runs until etcd reports that the lease is gone. It keeps retrying while etcd is down,
+    /// because etcd renews all leases when it comes back.
     async fn run(self) {
         let mut rng = fastrand::Rng::with_seed(backoff::jitter_seed());
         let mut failures = 0;
@@ -219,7 +220,8 @@ impl Keeper {
         self.lost.notify_one();
     }
 
-    /// Until etcd says so (true) or the conversation breaks off (false).
+    /// Sends keepalives on one stream. Returns true if the lease is gone, and false if the stream
+    /// broke.
     async fn keep(&self, failures: &mut u32) -> bool {
         let alive = LeaseKeepAliveRequest { id: self.id };
         let Ok(mut talk) = self.client.talk(alive.clone()).await else {

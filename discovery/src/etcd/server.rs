@@ -1,12 +1,12 @@
-//! Where a member of etcd answers.
+//! The URL of an etcd server.
 
 use std::fmt;
 use std::net::Ipv6Addr;
 use std::str::FromStr;
 
-/// The port where none is named: etcd's own for clients.
+/// etcd's default client port.
 const PORT: u16 = 2379;
-/// How much of what is no address an error shows.
+/// An invalid URL is truncated to this many characters in its error.
 const SHOWN_MAX: usize = 200;
 
 /// An etcd endpoint, parsed from `http://host:port` or `https://host:port`. The port defaults to
@@ -33,7 +33,7 @@ impl Server {
         self.tls
     }
 
-    /// The host: a name or an address, of IPv6 without brackets.
+    /// The host name or IP address. An IPv6 address has no brackets.
     pub(super) fn host(&self) -> &str {
         &self.host
     }

@@ -1,6 +1,6 @@
-//! TLS to etcd: whom to believe, and how to show who we are.
+//! TLS settings for etcd: the trusted CAs and the client certificate.
 //!
-//! The files are read anew for every connection, so that a renewed certificate needs no restart.
+//! The files are read for every connection, so a renewed certificate needs no restart.
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -41,7 +41,7 @@ impl TlsFiles {
     /// without effect. Blocks.
     ///
     /// # Errors
-    /// If a file is unusable, with the reason in words.
+    /// A description of the problem, if a file is unusable.
     pub fn check(&self) -> Result<Vec<String>, String> {
         config(self).map_err(|fault| fault.to_string())?;
         let unused = |file: &PathBuf| {
@@ -64,7 +64,7 @@ impl TlsFiles {
     }
 }
 
-/// Reads the files.
+/// Builds a connector from the current files.
 pub(super) async fn connector(files: &TlsFiles) -> Result<TlsConnector, ServerFault> {
     let files = files.clone();
     let config = tokio::task::spawn_blocking(move || config(&files)).await;
@@ -72,7 +72,7 @@ pub(super) async fn connector(files: &TlsFiles) -> Result<TlsConnector, ServerFa
     Ok(TlsConnector::from(Arc::new(config)))
 }
 
-/// The name that the server's certificate must be for.
+/// The name that the server's certificate must match.
 pub(super) fn server_name(host: &str) -> Result<ServerName<'static>, ServerFault> {
     ServerName::try_from(host.to_owned())
         .map_err(|_| ServerFault::Tls(format!("{host:?} is not a valid TLS server name")))

@@ -1,4 +1,4 @@
-//! The way to the API server: the pod's service account, else a kubeconfig.
+//! Finds the API server and its credentials: the pod's service account, or else a kubeconfig.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use super::error::K8sError;
 use super::{K8sOptions, certificates, proxy};
 
-/// How long the API server may take to take a connection.
+/// Time limit for connecting to the API server.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 /// Time for the credential plugin of a kubeconfig.
 const PLUGIN_TIMEOUT: Duration = Duration::from_secs(9);
@@ -46,7 +46,7 @@ pub(super) async fn config(options: &K8sOptions, direct: bool) -> Result<Config,
             proxy::from_variables(&config.cluster_url, |name| std::env::var(name).ok())?;
     }
     config.connect_timeout = Some(CONNECT_LIMIT);
-    // Whoever asks the strategy asks again, less and less often.
+    // The watch loop retries with its own backoff.
     config.default_retry = false;
     Ok(config)
 }
@@ -74,7 +74,8 @@ fn current_cluster(file: &mut Kubeconfig) -> Option<&mut Cluster> {
     cluster.cluster.as_mut()
 }
 
-/// The pod's service account. Where the API server is named, nothing else need name it.
+/// Uses the pod's service account. With a configured API server, the environment variables for its
+/// address are not needed.
 fn in_pod(options: &K8sOptions) -> Result<Config, String> {
     let config = match options.apiserver {
         Some(_) => Config::incluster_dns(),
@@ -84,10 +85,10 @@ fn in_pod(options: &K8sOptions) -> Result<Config, String> {
 }
 
 pub(super) async fn client(config: Config) -> Result<Client, K8sError> {
-    // The client takes the provider of the process, and fails in a program that has two and chose
-    // none.
+    // The client uses the process's default crypto provider, and fails if two are linked and none
+    // is installed.
     if CryptoProvider::get_default().is_none() {
-        // Somebody else may choose just now.
+        // This fails only if another thread has just installed one.
         let _ = ring::default_provider().install_default();
     }
     // Building the client runs the credential plugin synchronously.

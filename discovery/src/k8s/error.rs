@@ -1,59 +1,57 @@
-//! What goes wrong with Kubernetes, in words that say how to mend it.
+//! Classifies Kubernetes errors, and describes them with their remedies.
 
 use std::error::Error;
 
 use crate::certificate;
 
-/// How deep the reason of an error is looked for.
+/// Maximum depth to which an error's sources are followed.
 const DEPTH_MAX: usize = 16;
 
-/// Why the API server tells no pods. It is asked again by the next pass.
+/// Why the pods could not be listed. The next pass retries.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum K8sError {
-    /// There are neither credentials of a pod nor a kubeconfig.
+    /// There is neither an in-cluster configuration nor a kubeconfig.
     #[error(
         "cannot locate the Kubernetes API server: no in-cluster configuration ({in_pod}) and no kubeconfig ({outside}): run in a pod with a service account, or set KUBECONFIG"
     )]
     Nowhere {
-        /// Why not as a pod.
+        /// Why the in-cluster configuration is unusable.
         in_pod: String,
-        /// Why not otherwise.
+        /// Why the kubeconfig is unusable.
         outside: String,
     },
-    /// The credentials can't be read or used.
+    /// The credentials cannot be read or used.
     #[error("cannot load the API server credentials: {0}")]
     Credentials(String),
-    /// The configured address is none.
+    /// The configured API server URL is malformed.
     #[error("{0:?} is not a valid API server URL: set cluster.k8s.apiserver to https://host:port")]
     Url(String),
-    /// The account may not do it.
+    /// The account lacks permission.
     #[error(
         "this account is not allowed to {verb} EndpointSlices in the namespace {namespace:?}: add this rule to a Role in that namespace and bind it to the account with a RoleBinding: {{apiGroups: [\"discovery.k8s.io\"], resources: [\"endpointslices\"], verbs: [\"list\", \"watch\"]}} (API server: {words})"
     )]
     Forbidden {
-        /// What was asked.
         verb: &'static str,
-        /// Where.
         namespace: String,
-        /// The API server's own words.
+        /// The API server's message.
         words: String,
     },
-    /// The API server does not know who asks.
+    /// The API server rejected the credentials.
     #[error(
         "the API server rejected the credentials ({0}): check whether the token has expired or belongs to another cluster"
     )]
     Unauthorized(String),
-    /// It has no such API.
+    /// The server has no EndpointSlice API.
     #[error(
         "the server does not serve EndpointSlices (discovery.k8s.io/v1, Kubernetes 1.21 or later): check cluster.k8s.apiserver (cause: {0})"
     )]
     NoApi(String),
-    /// Its certificate is signed by somebody else.
+    /// Its certificate is not signed by the trusted CA.
     #[error(
         "cannot verify the API server's certificate ({0}): check the CA in the kubeconfig, or cluster.k8s.apiserver"
     )]
     Authority(String),
-    /// It can't be reached.
+    /// The server cannot be reached.
     #[error("cannot reach the API server: {0}")]
     Unreachable(String),
     /// Its certificate is defective.
@@ -67,26 +65,22 @@ pub(super) enum K8sError {
     /// The proxy setting is malformed.
     #[error("{0} is not a valid proxy URL: expected http://, https:// or socks5://host:port")]
     ProxyUrl(&'static str),
-    /// There are pods, and none can be named as it is configured.
+    /// There are pods, but the configured address type gives none of them a node name.
     #[error(
         "the Service has {pods} pods, but none has a hostname to derive a node name from: use a StatefulSet whose serviceName is this Service, or set cluster.k8s.address_type to \"ip\""
     )]
-    Nameless {
-        /// How many there are.
-        pods: usize,
-    },
-    /// Something else.
+    Nameless { pods: usize },
+    /// Any other error status.
     #[error("the API server refused to {verb} EndpointSlices: {words}")]
     Refused {
-        /// What was asked.
         verb: &'static str,
-        /// What it says.
+        /// The API server's message.
         words: String,
     },
 }
 
 impl K8sError {
-    /// What it means that a question was not answered.
+    /// Classifies a failed request.
     pub(super) fn of(verb: &'static str, namespace: &str, error: &kube::Error) -> Self {
         match error {
             kube::Error::Api(status) => {
@@ -109,7 +103,7 @@ impl K8sError {
     }
 }
 
-/// The deepest reason says most.
+/// Classifies a connection error by its innermost cause, which is the most specific.
 fn transport(error: &kube::Error) -> K8sError {
     let mut deepest: &(dyn Error + 'static) = error;
     for _ in 0..DEPTH_MAX {
@@ -132,7 +126,7 @@ fn transport(error: &kube::Error) -> K8sError {
     K8sError::Unreachable(deepest.to_string())
 }
 
-/// A certificate that is not believed, which errors of input or output may hide, one in another.
+/// Finds a certificate error, which may be nested in I/O errors.
 fn find_tls<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
     let mut error = error;
     for _ in 0..DEPTH_MAX {

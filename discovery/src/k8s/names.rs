@@ -1,4 +1,4 @@
-//! What the node of a pod is called.
+//! Derives node names from pods.
 
 use std::net::IpAddr;
 
@@ -6,7 +6,7 @@ use convoke_core::NodeName;
 
 use super::AddressType;
 
-/// How the nodes of a Service's pods are named.
+/// The settings that determine the node names of a Service's pods.
 #[derive(Clone, Debug)]
 pub(super) struct Naming {
     pub(super) app: String,
@@ -17,8 +17,8 @@ pub(super) struct Naming {
 }
 
 impl Naming {
-    /// The node of the pod at this address, with this host name; none where it has none of what
-    /// it would be named by.
+    /// The node name of a pod. `None` if the name is invalid, or needs a host name that the pod
+    /// lacks.
     pub(super) fn name(&self, address: IpAddr, hostname: Option<&str>) -> Option<NodeName> {
         let Self {
             app,

@@ -1,4 +1,4 @@
-//! Which pods are looked for, and what their nodes are called.
+//! The Kubernetes strategy's settings and their validation.
 
 use std::path::PathBuf;
 
@@ -93,10 +93,10 @@ impl K8sOptions {
     }
 }
 
-/// What leaves room for a host name, a Service and a namespace before it.
+/// Leaves room in a node name for the host name, Service and namespace before the suffix.
 const SUFFIX_BYTES_MAX: usize = 128;
 
-/// Whether it is a label of RFC 1123.
+/// Whether the text is an RFC 1123 DNS label.
 fn is_label(text: &str) -> bool {
     let inner = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     let dash = text.starts_with('-') || text.ends_with('-');

@@ -1,4 +1,4 @@
-//! What is known of a Service's pods.
+//! The pods of a Service, as its EndpointSlices list them.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -11,13 +11,13 @@ use super::error::K8sError;
 use super::names::Naming;
 use crate::{SEEDS_MAX, family};
 
-/// The most slices that are kept, of 100 pods each as a rule.
+/// Further slices are ignored. A slice has up to 100 pods by default.
 const SLICES_MAX: usize = 256;
 
-/// The pods of a Service, slice by slice, at a version of the API server's.
+/// A Service's pods, by slice name.
 #[derive(Debug, Default)]
 pub(super) struct Slices {
-    /// What a watch goes on from.
+    /// The resource version from which a watch continues.
     pub(super) version: String,
     pods: BTreeMap<String, Vec<Pod>>,
 }
@@ -30,7 +30,7 @@ struct Pod {
 }
 
 impl Slices {
-    /// Takes a slice; false where there is no room for another.
+    /// Adds or replaces a slice. Returns false if there is no room for it.
     pub(super) fn put(&mut self, slice: &EndpointSlice) -> bool {
         let name = slice.metadata.name.clone().unwrap_or_default();
         if self.pods.len() >= SLICES_MAX && !self.pods.contains_key(&name) {
@@ -46,17 +46,15 @@ impl Slices {
         true
     }
 
-    /// Forgets a slice.
     pub(super) fn remove(&mut self, slice: &EndpointSlice) {
         self.pods
             .remove(slice.metadata.name.as_deref().unwrap_or_default());
     }
 
-    /// Where the nodes of the pods might answer: of those that are ready, and, as far as there is
-    /// room in a pass, of those that are not.
+    /// The node names and addresses of all ready pods, then of other pods up to [`SEEDS_MAX`].
     ///
     /// # Errors
-    /// When there are pods, and none has what nodes are named by.
+    /// If there are pods, but none of them can be named.
     pub(super) fn nodes(
         &self,
         naming: &Naming,
@@ -91,12 +89,13 @@ impl Slices {
     }
 }
 
-/// Of several addresses only the first has a meaning; of those that are no address none has.
+/// Only an endpoint's first address is meaningful. The endpoint is skipped if that is not an IP
+/// address.
 fn pod(endpoint: &Endpoint) -> Option<Pod> {
     Some(Pod {
         address: endpoint.addresses.first()?.parse().ok()?,
         hostname: endpoint.hostname.clone(),
-        // What is not said counts as ready: so the API has it.
+        // The API defines a missing condition as ready.
         ready: endpoint
             .conditions
             .as_ref()

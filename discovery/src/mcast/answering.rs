@@ -1,4 +1,4 @@
-//! The node's own answers: a task that holds the socket in the group.
+//! Listens on the multicast group and replies to queries.
 
 use std::collections::VecDeque;
 use std::hash::{BuildHasher, RandomState};
@@ -20,28 +20,28 @@ use super::strangers::Strangers;
 use super::{route, socket};
 use crate::me::Me;
 
-/// Datagrams that are read, whoever sends them. What comes beyond waits in the socket and is lost
-/// where that is full: a flood costs a few hundredths of a core.
+/// Datagrams read, from any sender. Further ones wait in the socket buffer or are dropped, which
+/// limits a flood to a few percent of one core.
 const READ: Rate = Rate {
     at_once: 2000,
     a_second: 4000,
 };
-/// Answers to one host: some fifty nodes may start on it at once.
+/// Replies to one host. It allows about 50 nodes to start there at once.
 const TO_EACH: Rate = Rate {
     at_once: 256,
     a_second: 64,
 };
-/// Answers to all.
+/// Replies to all hosts together.
 const TO_ALL: Rate = Rate {
     at_once: 1024,
     a_second: 256,
 };
-/// Questions that are remembered, so that each is answered once.
+/// Recent queries that are remembered, so that each gets only one reply.
 const NONCES_MAX: usize = 1024;
-/// The least time that reading rests once it was too much.
+/// Minimum pause after the read budget is exhausted.
 const REST: Duration = Duration::from_millis(20);
 
-/// A socket in the group whose questions are answered, until it is closed or dropped.
+/// A socket in the group, and the task that replies to its queries until this is closed or dropped.
 #[derive(Debug)]
 pub(super) struct Answering {
     socket: Arc<UdpSocket>,
@@ -84,10 +84,10 @@ impl Answering {
         !self.task.is_finished() && joined.is_ok()
     }
 
-    /// Returns when it is closed.
+    /// Stops the task and waits for it to end.
     pub(super) async fn close(mut self) {
         self.task.abort();
-        // It was aborted: that is what it says.
+        // The error only reports the abort.
         let _ = (&mut self.task).await;
     }
 }
@@ -110,7 +110,7 @@ async fn answer(socket: Arc<UdpSocket>, talker: UdpSocket, mut answerer: Answere
             }
         };
         if let Some(packet) = answerer.on_packet(&buffer[..bytes], from, Instant::now()) {
-            // Who can't be answered asks again.
+            // If the reply is lost, the sender queries again.
             let _ = talker.send_to(&packet, from).await;
         }
         while !reading.take(Instant::now()) {
@@ -119,13 +119,13 @@ async fn answer(socket: Arc<UdpSocket>, talker: UdpSocket, mut answerer: Answere
     }
 }
 
-/// What decides about answers.
+/// Decides which queries get a reply.
 struct Answerer {
     me: Me,
     sealer: Arc<Sealer>,
     strangers: Arc<Strangers>,
     budgets: Budgets,
-    /// The questions that were answered last.
+    /// The nonces of the most recently answered queries.
     answered: VecDeque<Nonce>,
     rng: fastrand::Rng,
 }
@@ -142,7 +142,7 @@ impl Answerer {
         }
     }
 
-    /// The answer to a packet, if it gets one.
+    /// The reply to a packet, if it gets one.
     fn on_packet(&mut self, packet: &[u8], from: SocketAddr, now: Instant) -> Option<Vec<u8>> {
         let beacon = match self.sealer.open(packet) {
             Ok(beacon) => beacon,
@@ -174,7 +174,7 @@ impl Answerer {
         }))
     }
 
-    /// True once in 4^`share` times.
+    /// True with probability 1 / 4^`share`.
     fn is_one_in(&mut self, share: u8) -> bool {
         let bits = 2 * u32::from(share);
         self.rng.u64(..).leading_zeros() >= bits

@@ -1,4 +1,4 @@
-//! A pass: the group is asked, and what answers is collected.
+//! One discovery pass: queries the group and collects the replies.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -17,25 +17,24 @@ use super::socket;
 use super::strangers::Strangers;
 use crate::me::Me;
 
-/// A question for one in 4^4 is asked first, where nothing is known of how many there are.
+/// While the number of listeners is unknown, the first query addresses one in 4^4.
 pub(super) const SHARE_FIRST: u8 = 4;
-/// When so many have answered, nobody else is asked: whoever is dialed knows the others.
+/// A pass ends after this many replies, because any one member knows all the others.
 const ENOUGH: usize = 8;
-/// When so many have answered, the next pass asks a smaller share.
+/// After this many replies, the next pass starts with a smaller share.
 const PLENTY: usize = 4 * ENOUGH;
-/// Answers beyond these are not taken.
+/// Further replies are ignored.
 const ANSWERS_MAX: usize = 256;
-/// Datagrams beyond these are not read in a pass, whoever sends them.
+/// Datagrams read per pass, from any sender.
 const DATAGRAMS_MAX: u32 = 4096;
-/// How long a share of the listeners is waited for, before a larger one is asked.
+/// Time to wait for replies from a share of the listeners, before querying a larger one.
 const SHARE_WAIT: Duration = Duration::from_millis(50);
-/// How long all are waited for, each time that all are asked.
+/// Time to wait after each query to all listeners.
 const ALL_WAIT: Duration = Duration::from_millis(250);
-/// How often all are asked: a question may be lost, and a node that starts at the same moment may
-/// not listen yet.
+/// Queries to all listeners. One may be lost, and a node that starts at the same time may not be
+/// listening yet.
 const ALL_TIMES: u32 = 4;
 
-/// One pass of questions.
 pub(super) struct Pass<'a> {
     options: &'a McastOptions,
     link: Link,
@@ -43,7 +42,7 @@ pub(super) struct Pass<'a> {
     sealer: &'a Sealer,
     strangers: &'a Strangers,
     socket: UdpSocket,
-    /// What answers are for.
+    /// The nonces of this pass's queries. A reply must carry one of them.
     nonces: BTreeSet<Nonce>,
     found: BTreeSet<SocketAddr>,
     datagrams: u32,
@@ -71,8 +70,8 @@ impl<'a> Pass<'a> {
         })
     }
 
-    /// Asks until enough have answered, or all have been asked. Returns who did, and the share that
-    /// the next pass begins with. Cancel safe: what was found so far is lost.
+    /// Queries until there are enough replies or no queries are left. Returns the addresses, and
+    /// the share for the next pass to start with. Cancelling it discards the replies so far.
     pub(super) async fn ask(mut self, begin: u8) -> Result<(BTreeSet<SocketAddr>, u8), McastError> {
         let mut questions = questions(begin);
         while let Some((share, wait)) = questions.pop_front() {
@@ -82,7 +81,7 @@ impl<'a> Pass<'a> {
             if self.found.len() >= ENOUGH {
                 return Ok(self.end(share));
             }
-            // All were asked, some answered, and once more brought nobody else.
+            // Stop when a repeated query to all listeners finds no new node.
             let all_again = share == 0 && before > 0;
             if all_again && self.found.len() == before {
                 break;
@@ -99,7 +98,7 @@ impl<'a> Pass<'a> {
         (self.found, next)
     }
 
-    /// Sends a question to every port. One that goes out is enough.
+    /// Sends a query to every port. Fails only if all sends fail.
     async fn send(&mut self, share: u8) -> Result<(), McastError> {
         let nonce = nonce();
         self.nonces.insert(nonce);
@@ -127,21 +126,21 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// Takes answers until `deadline`, or until there are enough.
+    /// Collects replies until `deadline`.
     async fn collect(&mut self, deadline: Instant) {
         let mut buffer = [0; BEACON_BYTES_MAX + 1];
-        // A flood never lets the wait time out by itself.
+        // The deadline is checked here because `timeout_at` never expires during a flood.
         while Instant::now() < deadline && self.datagrams < DATAGRAMS_MAX {
             let received = timeout_at(deadline, self.socket.recv_from(&mut buffer)).await;
             let Ok(received) = received else { return };
             self.datagrams += 1;
-            // An error is another's: a port that refused an earlier packet.
+            // An error concerns an earlier packet, such as one sent to a closed port.
             let Ok((bytes, from)) = received else {
                 continue;
             };
             self.on_packet(&buffer[..bytes], from);
         }
-        // A socket that is not read any more is as good as silent.
+        // Wait out the deadline even if the datagram limit has ended the reading.
         tokio::time::sleep_until(deadline).await;
     }
 
@@ -160,7 +159,7 @@ impl<'a> Pass<'a> {
     }
 }
 
-/// Which shares are asked, and how long each is waited for.
+/// The queries of a pass: each share with its wait for replies.
 fn questions(begin: u8) -> VecDeque<(u8, Duration)> {
     let shares = (1..=begin.min(SHARE_FIRST)).rev();
     let few = shares.map(|share| (share, SHARE_WAIT));

@@ -1,12 +1,11 @@
-//! The messages, and what proves them.
+//! The format and authentication of multicast messages.
 //!
 //! ```text
 //! "CVB" | version | postcard of {kind, nonce, name, address} | HMAC-SHA-256 of all before it
 //! ```
 //!
-//! The proof is examined first: nothing that a stranger wrote is parsed. The key of the proof
-//! depends on the cluster's name, so that a message of another cluster is a stranger's, even where
-//! both share a secret.
+//! The HMAC is verified first, so unauthenticated data is never parsed. Its key is bound to the
+//! cluster name, so messages of another cluster are rejected even if it has the same secret.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -18,13 +17,13 @@ use ring::rand::{SecureRandom, SystemRandom};
 use serde::{Deserialize, Serialize};
 
 const MAGIC: &[u8; 3] = b"CVB";
-/// A change of the format is another version; nodes of both may share a group.
+/// Changes with the format. Nodes of different versions may share a group.
 const VERSION: u8 = 1;
 const HEAD_BYTES: usize = MAGIC.len() + 1;
 const PROOF_BYTES: usize = 32;
 pub(super) const NONCE_BYTES: usize = 16;
-/// Head and proof; kind and share, nonce, the name with its length, a family with an IPv6 address
-/// and a port of three bytes.
+/// The largest message: header, kind and share, nonce, name with its length, address family, IPv6
+/// address, a port of up to three bytes, and the HMAC.
 pub(super) const BEACON_BYTES_MAX: usize =
     HEAD_BYTES + 2 + NONCE_BYTES + 2 + NAME_BYTES_MAX + 1 + 16 + 3 + PROOF_BYTES;
 
@@ -47,10 +46,10 @@ impl fmt::Debug for BeaconKey {
     }
 }
 
-/// A number that is used once.
+/// Ties a reply to its query.
 pub(super) type Nonce = [u8; NONCE_BYTES];
 
-/// A nonce that nobody guesses.
+/// An unpredictable nonce.
 pub(super) fn nonce() -> Nonce {
     let mut nonce = [0; NONCE_BYTES];
     SystemRandom::new()
@@ -61,20 +60,20 @@ pub(super) fn nonce() -> Nonce {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Kind {
-    /// Who is there? One in 4^`share` of those who hear it are to answer.
+    /// A query. Each listener replies with probability 1 / 4^`share`.
     Ask { share: u8 },
-    /// I am, to the question of the same nonce.
+    /// The reply to the query with the same nonce.
     Tell,
 }
 
-/// A message of a node of the cluster.
+/// An authenticated message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Beacon {
     pub(super) kind: Kind,
     pub(super) nonce: Nonce,
-    /// Who speaks.
+    /// The sender's name.
     pub(super) name: NodeName,
-    /// Where it gossips.
+    /// The sender's gossip address.
     pub(super) address: SocketAddr,
 }
 
@@ -87,21 +86,21 @@ struct Body<'a> {
     address: SocketAddr,
 }
 
-/// Why a datagram is no message to this node.
+/// Why a datagram was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stranger {
-    /// It is something else altogether, or damaged.
+    /// It belongs to another protocol, or is malformed.
     Noise,
-    /// It is a message in a format of another version.
+    /// It has another format version.
     Version(u8),
-    /// It is a message, but not of this cluster: another secret, or another name.
+    /// Its HMAC is wrong: the sender has another secret or cluster name.
     Unproven,
 }
 
 /// The current keys: the first seals, and any opens.
 type Keys = dyn Fn() -> Vec<BeaconKey> + Send + Sync;
 
-/// Seals and opens the messages of one cluster.
+/// Signs and verifies the messages of one cluster.
 pub(super) struct Sealer {
     keys: Box<Keys>,
     /// What binds a key to the cluster's name.
@@ -115,7 +114,7 @@ impl fmt::Debug for Sealer {
 }
 
 impl Sealer {
-    /// For the cluster of this key and this name.
+    /// Uses one fixed key.
     pub(super) fn new(key: &BeaconKey, cluster: &str) -> Self {
         let key = key.clone();
         Self::with_keys(Box::new(move || vec![key.clone()]), cluster)
@@ -171,7 +170,7 @@ impl Sealer {
     }
 }
 
-/// The message in what a holder of the key wrote.
+/// Parses an authenticated body. `None` if it is malformed or its address cannot be dialed.
 fn parse(said: &[u8]) -> Option<Beacon> {
     let (body, rest) = postcard::take_from_bytes::<Body<'_>>(said).ok()?;
     let address = body.address;

@@ -1,4 +1,4 @@
-//! How much may be done in a time: a bucket that fills, and is emptied by what is done.
+//! Token buckets for rate limits.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// So many at once, and so many a second.
+/// A burst size and a sustained rate per second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Rate {
     pub(super) at_once: u32,
     pub(super) a_second: u32,
 }
 
-/// What is left of a rate.
+/// A token bucket.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Budget {
     rate: Rate,
@@ -22,7 +22,7 @@ pub(super) struct Budget {
 }
 
 impl Budget {
-    /// A full one.
+    /// A full bucket.
     pub(super) fn new(rate: Rate, now: Instant) -> Self {
         Self {
             rate,
@@ -31,7 +31,7 @@ impl Budget {
         }
     }
 
-    /// Takes one, if there is one.
+    /// Takes a token, and returns whether there was one.
     pub(super) fn take(&mut self, now: Instant) -> bool {
         self.fill(now);
         let there = self.left >= 1.0;
@@ -41,7 +41,7 @@ impl Budget {
         there
     }
 
-    /// How long until there is one.
+    /// The time until a token is available.
     pub(super) fn wait(&self) -> Duration {
         let missing = (1.0 - self.left).max(0.0);
         Duration::from_secs_f64(missing / f64::from(self.rate.a_second))
@@ -60,10 +60,10 @@ impl Budget {
     }
 }
 
-/// Hosts that are remembered. A host beyond these is served as long as there is budget for all.
+/// Hosts with their own bucket. Further hosts are limited only by the shared one.
 const HOSTS_MAX: usize = 1024;
 
-/// A budget for each host, and one for all together.
+/// One bucket per host, and one that all hosts share.
 #[derive(Debug)]
 pub(super) struct Budgets {
     each: Rate,
@@ -80,10 +80,10 @@ impl Budgets {
         }
     }
 
-    /// Takes one for this host, if there is one for it and one for all.
+    /// Takes a token from the host's bucket and from the shared one. Returns whether both had one.
     pub(super) fn take(&mut self, host: IpAddr, now: Instant) -> bool {
         if !self.hosts.contains_key(&host) && self.hosts.len() >= HOSTS_MAX {
-            // Those who have been quiet are as good as new.
+            // A full bucket equals a new one, so it can be dropped.
             self.hosts.retain(|_, budget| !budget.is_full(now));
         }
         if !self.hosts.contains_key(&host) && self.hosts.len() >= HOSTS_MAX {

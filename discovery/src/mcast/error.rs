@@ -1,4 +1,4 @@
-//! Why the group can't be asked or listened to.
+//! Errors of the multicast strategy.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

@@ -1,4 +1,4 @@
-//! Which network interface the group is on.
+//! Selects the network interface for multicast.
 
 use std::convert::Infallible;
 use std::fmt;
@@ -39,17 +39,17 @@ pub enum IfaceError {
     Unlisted(String),
 }
 
-/// What the system's calls take for an interface.
+/// An interface in the form that socket options take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Link {
-    /// By an address of it; the unspecified one is the system's choice.
+    /// One of its addresses. The unspecified address lets the system choose.
     V4(Ipv4Addr),
-    /// By its index; 0 is the system's choice.
+    /// Its index. 0 lets the system choose.
     V6(u32),
 }
 
 impl Iface {
-    /// The interface as the system takes it, for a group of the family `v4` or else IPv6.
+    /// Resolves the interface for an IPv4 group if `v4` is set, and otherwise for an IPv6 group.
     pub(super) fn link(&self, v4: bool) -> Result<Link, IfaceError> {
         match (self, v4) {
             (Self::Any, true) => Ok(Link::V4(Ipv4Addr::UNSPECIFIED)),

@@ -1,24 +1,22 @@
-//! Seeds by UDP multicast: nodes of one segment find each other without any server.
+//! Finds the nodes of one network segment by UDP multicast, without a server.
 //!
-//! A node that looks for others asks a multicast group, and those who hear it answer to it alone,
-//! with their name and gossip address.
+//! A node sends a query to the multicast group, and listeners reply by unicast with their name and
+//! gossip address.
 //!
 //! ```text
-//!   asker ── Ask {nonce, share} ──▶ group        all who listen, on the ports of the configuration
-//!   asker ◀─── Tell {nonce, address} ─── some    one in `share` of them, to the asker's own port
-//!   asker ── Ask {nonce, larger share} ──▶ …     while too few have answered
+//!   node ── Ask {nonce, share} ──▶ group         all listeners, on the configured ports
+//!   node ◀── Tell {nonce, address} ── listeners  one in 4^share, to the query's source port
+//!   node ── Ask {nonce, share - 1} ──▶ …         while there are too few replies
 //! ```
 //!
-//! Anybody on the segment can send to a group, so every message proves that its sender holds the
-//! key of the cluster, and the key is bound to the cluster's name (see [`BeaconKey`]). Strangers
-//! are neither answered nor believed. A message that is repeated by somebody who saw it is worth
-//! nothing: a question is never taken for a seed and answered once only, and an answer counts only
-//! while its nonce is asked for. What can be learned by listening is names and addresses.
+//! Any host on the segment can send to the group, so every message is authenticated with a key that
+//! is bound to the cluster name (see [`BeaconKey`]). Other messages are ignored. A replay has no
+//! effect: a query never yields a seed and is answered only once, and a reply counts only during
+//! the pass that sent its nonce. An eavesdropper learns node names and addresses.
 //!
-//! A thousand listeners must not answer one asker at once, and nobody knows how many there are. So
-//! the first question is for one in 256 of them, and the share grows until enough have answered;
-//! the next pass begins with the share that was enough. How much is read, and how much is sent to
-//! whom, is limited besides.
+//! The number of listeners is unknown, and a thousand replies at once would flood the sender. The
+//! first query therefore addresses one listener in 256, and the share grows until there are enough
+//! replies. The next pass starts with that share. Reads and replies are also rate-limited.
 
 mod answering;
 mod asking;
@@ -67,7 +65,7 @@ pub struct Mcast {
     me: ArcSwap<Me>,
     sealer: Arc<Sealer>,
     strangers: Arc<Strangers>,
-    /// The share of listeners that the next pass asks first.
+    /// The share that the next pass starts with.
     share: AtomicU8,
     /// One listener per interface. Never held across a wait.
     answering: Mutex<Vec<Answering>>,
@@ -154,7 +152,7 @@ impl Mcast {
     }
 
     fn held(&self) -> std::sync::MutexGuard<'_, Vec<Answering>> {
-        // It is replaced whole: a panic elsewhere leaves it as it was.
+        // Each update is a single call, so the list is consistent even after a panic.
         self.answering
             .lock()
             .unwrap_or_else(PoisonError::into_inner)

@@ -1,4 +1,4 @@
-//! Where to ask and to listen.
+//! The multicast strategy's settings and their validation.
 
 use std::net::IpAddr;
 
@@ -79,11 +79,11 @@ impl McastOptions {
     }
 }
 
-/// Whether the group is another one on every link: then it means nothing without its interface.
+/// Whether the group is scoped to one link, so that it needs an explicit interface.
 fn is_of_a_link(group: IpAddr) -> bool {
     match group {
         IpAddr::V4(_) => false,
-        // The scopes of an interface and of a link (RFC 4291, 2.7).
+        // The interface-local and link-local scopes (RFC 4291 §2.7).
         IpAddr::V6(group) => matches!(group.segments()[0] & 0x000f, 0x1 | 0x2),
     }
 }

@@ -1,5 +1,5 @@
-//! The sockets: one in the group, which nodes of a host share the port of, and one of each node's
-//! own that asks or answers.
+//! The multicast sockets. Listeners on one host share the group's port. Queries and replies are
+//! sent from sockets with a port of their own.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6};
@@ -12,7 +12,7 @@ use super::error::McastError;
 use super::iface::Link;
 use super::options::McastOptions;
 
-/// The group's address at a port. A group of IPv6 is one of an interface.
+/// The group's socket address. For IPv6 it includes the interface as the scope.
 pub(super) fn group(options: &McastOptions, link: Link, port: u16) -> SocketAddr {
     match (options.group, link) {
         (IpAddr::V6(group), Link::V6(index)) => SocketAddrV6::new(group, port, 0, index).into(),
@@ -20,8 +20,7 @@ pub(super) fn group(options: &McastOptions, link: Link, port: u16) -> SocketAddr
     }
 }
 
-/// A socket that receives what is sent to the group, on the first port that is not another
-/// program's.
+/// A socket that has joined the group, on the first port that no other program uses.
 pub(super) fn listener(options: &McastOptions, link: Link) -> Result<UdpSocket, McastError> {
     for port in &options.ports {
         match bound(group(options, link, *port)) {
@@ -39,8 +38,8 @@ pub(super) fn listener(options: &McastOptions, link: Link) -> Result<UdpSocket, 
     })
 }
 
-/// Bound to the group's address, and not to every address of the host: what is sent to the port of
-/// the host itself is somebody else's.
+/// Binds the group's address instead of the wildcard, so that it does not take unicast packets that
+/// are meant for another program on that port.
 fn bound(address: SocketAddr) -> io::Result<Socket> {
     let socket = Socket::new(
         Domain::for_address(address),
@@ -54,12 +53,13 @@ fn bound(address: SocketAddr) -> io::Result<Socket> {
         socket.set_only_v6(true)?;
     }
     socket.bind(&address.into())?;
-    // What comes besides is a stranger's, and treated so: a system without this will do.
+    // Best effort: messages from other groups fail authentication anyway.
     let _ = hear_own_group_alone(&socket, address.is_ipv4());
     Ok(socket)
 }
 
-/// Linux delivers what anybody on the host has joined for, on any interface, unless it is told.
+/// By default, Linux delivers the traffic of every group that any socket on the host has joined, on
+/// any interface.
 #[cfg(target_os = "linux")]
 fn hear_own_group_alone(socket: &Socket, v4: bool) -> io::Result<()> {
     match v4 {
@@ -73,7 +73,8 @@ fn hear_own_group_alone(_: &Socket, _: bool) -> io::Result<()> {
     Ok(())
 }
 
-/// Joins the group. Once more does no harm, and mends it where the interface has been replaced.
+/// Joins the group. Joining again is harmless, and restores the membership if the interface was
+/// replaced.
 pub(super) fn join(
     socket: &SockRef<'_>,
     options: &McastOptions,
@@ -96,7 +97,7 @@ pub(super) fn join(
     }
 }
 
-/// A socket on a port of its own, that sends to the group by the interface, and to single nodes.
+/// A socket on a free port, for queries on the selected interface and for unicast replies.
 pub(super) fn talker(options: &McastOptions, link: Link) -> Result<UdpSocket, McastError> {
     let own: SocketAddr = match link {
         Link::V4(_) => (Ipv4Addr::UNSPECIFIED, 0).into(),
@@ -121,7 +122,7 @@ pub(super) fn talker(options: &McastOptions, link: Link) -> Result<UdpSocket, Mc
     Ok(UdpSocket::from_std(socket.into())?)
 }
 
-/// An interface that is not there shows here first.
+/// Reports a failure as [`McastError::Join`], because a missing interface first shows here.
 fn set_interface(
     options: &McastOptions,
     set: impl FnOnce() -> io::Result<()>,

@@ -1,4 +1,4 @@
-//! Messages that are not for this node: counted, and spoken of seldom.
+//! Counts rejected datagrams, and logs them at a limited rate.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -10,15 +10,15 @@ use tracing::{info, warn};
 
 use super::beacon::Stranger;
 
-/// Between two lines of the log about the same kind of stranger.
+/// Minimum time between two log lines about the same kind of datagram.
 const QUIET: Duration = Duration::from_secs(600);
 const KINDS: usize = 3;
 
-/// All that came from strangers.
+/// The number of rejected datagrams of each kind.
 #[derive(Debug, Default)]
 pub(super) struct Strangers {
     counts: [AtomicU64; KINDS],
-    /// When each kind was spoken of last.
+    /// When each kind was last logged.
     told: Mutex<[Option<Instant>; KINDS]>,
 }
 
@@ -27,7 +27,7 @@ impl Strangers {
         self.counts.iter().map(|count| count.load(Relaxed)).sum()
     }
 
-    /// Counts one, and logs it where its kind is news.
+    /// Counts a datagram, and logs it unless its kind was logged recently.
     pub(super) fn note(&self, stranger: Stranger, from: SocketAddr, now: Instant) {
         let kind = match stranger {
             Stranger::Noise => 0,
@@ -52,7 +52,7 @@ impl Strangers {
     }
 
     fn is_news(&self, kind: usize, now: Instant) -> bool {
-        // Each change is one assignment: a panic elsewhere leaves it whole.
+        // Each update is a single assignment, so the value is consistent even after a panic.
         let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
         let news = told[kind].is_none_or(|at| now.saturating_duration_since(at) >= QUIET);
         if news {

@@ -1,4 +1,4 @@
-//! The loop's own side: when to ask, what to do with the answer, and what to say of it.
+//! The discovery task: schedules passes, proposes their seeds and records the results.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,25 +14,25 @@ use crate::backoff;
 use crate::seed::Seed;
 use crate::strategy::{BoxFuture, DiscoverError, Strategy};
 
-/// How many seeds are proposed at once: each may wait for a name server.
+/// Seeds proposed concurrently. Each may wait for a DNS lookup.
 const PROPOSALS_AT_ONCE: usize = 32;
-/// The least time between two passes that news caused: a source that changes all the time is
-/// asked five times a second.
+/// Minimum time from one pass to a pass that a change triggers. A source that changes constantly is
+/// queried five times a second.
 const NEWS_GAP: Duration = Duration::from_millis(200);
 
-/// What a handle asks of its loop.
+/// A request from the [`Watch`](super::Watch) handle to its task.
 pub(super) enum Order {
-    /// Ask now.
+    /// Run a pass now.
     Pass(oneshot::Sender<Result<Found, DiscoverError>>),
     /// Register a new local address.
     SetAddress(SocketAddr),
-    /// End, with the registration taken back.
+    /// Withdraw the registration and stop.
     End(oneshot::Sender<()>),
 }
 
 pub(super) type Propose = Box<dyn Fn(Seed) -> BoxFuture<'static, ()> + Send + Sync>;
 
-/// The loop.
+/// The state of the discovery task.
 pub(super) struct Asker {
     strategy: Arc<dyn Strategy>,
     options: WatchOptions,
@@ -42,9 +42,9 @@ pub(super) struct Asker {
     pub(super) counters: cell::Sender<Counters>,
     pub(super) clock: Clock,
     rng: fastrand::Rng,
-    /// Whether `register` was called and `withdraw` was not, since.
+    /// Whether `register` has been called since the last `withdraw`.
     registered: bool,
-    /// The task that waits for news, while the loop is enabled and its last pass is over.
+    /// The task that waits for [`Strategy::changed`], between the passes of an enabled loop.
     news: JoinSet<()>,
 }
 
@@ -86,11 +86,11 @@ impl Asker {
             let due = next.filter(|_| enabled);
             self.show_next(due);
             tokio::select! {
-                // What is due comes before what is ordered, so that the same passes follow each other
-                // whenever an order comes.
+                // A pass that is due runs before any request, so the sequence of passes does not
+                // depend on a race between them.
                 biased;
                 () = sleep_until(due.unwrap_or(last_pass)), if due.is_some() => {
-                    // The outcome is in the status, and in the log when it is news.
+                    // The outcome is recorded in the status, and logged if it has changed.
                     let _ = self.pass(false).await;
                     last_pass = Instant::now();
                     next = self.wait().map(|wait| last_pass + wait);
@@ -98,7 +98,7 @@ impl Asker {
                 changed = self.enabled.changed() => if changed.is_err() { return },
                 order = orders.recv() => match order {
                     Some(Order::Pass(reply)) => {
-                        // Whoever asked may be gone: the pass counts all the same.
+                        // The pass counts even if the caller has stopped waiting.
                         let _ = reply.send(self.pass(true).await);
                         last_pass = Instant::now();
                         next = self.wait().map(|wait| last_pass + wait);
@@ -129,7 +129,8 @@ impl Asker {
         }
     }
 
-    /// Asks and proposes. A disabled loop proposes only what was `ordered`, and does not register.
+    /// Runs one pass. A disabled loop does not register, and proposes seeds only if the pass was
+    /// `requested`.
     async fn pass(&mut self, ordered: bool) -> Result<Found, DiscoverError> {
         self.show_next(None);
         let enabled = *self.enabled.borrow();
@@ -176,7 +177,7 @@ impl Asker {
         Some(self.guard(async move { strategy.register().await }).await)
     }
 
-    /// Takes the registration back, where there may be one, and waits for no news any more.
+    /// Stops waiting for changes, and withdraws the registration if there may be one.
     async fn withdraw(&mut self) {
         self.news.shutdown().await;
         if !std::mem::take(&mut self.registered) {
@@ -191,8 +192,8 @@ impl Asker {
         self.status.send_modify(|status| status.registration = None);
     }
 
-    /// In a task of its own: a strategy that panics ends that task and nothing else. In bounded
-    /// time.
+    /// Runs a call of the strategy with a time limit, in its own task so that a panic does not end
+    /// the loop.
     async fn guard<T: Send + 'static>(
         &self,
         work: impl Future<Output = Result<T, DiscoverError>> + Send + 'static,
@@ -218,7 +219,7 @@ impl Asker {
                 proposed = SEEDS_MAX,
                 "too many seeds; trying only a subset in this run"
             );
-            // Which ones are left out differs from pass to pass, so that each has its turn.
+            // Each pass takes a different sample, so every seed is tried eventually.
             self.rng.shuffle(&mut seeds);
             seeds.truncate(SEEDS_MAX);
             seeds.sort_unstable();
@@ -253,7 +254,8 @@ impl Asker {
         }
     }
 
-    /// Keeps the outcome for the status, and logs it where it differs in kind from the last one.
+    /// Records the outcome of a pass in the status. Logs the first one, and each change between
+    /// success and failure.
     fn record(&self, outcome: &Result<Found, DiscoverError>) {
         let (at, strategy) = (self.clock.now(), self.strategy.name());
         self.status.send_modify(|status| {
@@ -277,7 +279,8 @@ impl Asker {
         });
     }
 
-    /// Keeps how registering went, and logs it where it differs in kind from the last try.
+    /// Records the outcome of a registration in the status. Logs when failures begin and when they
+    /// end.
     fn record_registration(&self, outcome: Result<(), DiscoverError>) {
         let strategy = self.strategy.name();
         self.status.send_modify(|status| {
@@ -297,7 +300,7 @@ impl Asker {
         });
     }
 
-    /// The time until the next pass. `None`: only a change or an order causes one.
+    /// The time until the next pass. `None` if only a change or a request triggers one.
     fn wait(&mut self) -> Option<Duration> {
         let failures = self
             .status

@@ -1,9 +1,8 @@
-//! The loop that asks a strategy again and again.
+//! The loop that runs a strategy periodically, in one task per node.
 //!
-//! One task a node. What a pass finds is proposed whole, every time: the engine knows who is a
-//! member and ignores those, and a member that was forgotten meanwhile is found again this way.
-//! Failures are retried with back-off, and logged when they begin and when they end, not at every
-//! try: a directory that is down for a day is one line, not ten thousand.
+//! Every pass proposes all of its seeds. The engine ignores those that are members already, and a
+//! member that was reaped is found again this way. Failures are retried with backoff, and logged
+//! only when they begin and end, so a long outage does not flood the log.
 
 mod asker;
 mod clock;
@@ -23,7 +22,7 @@ use crate::strategy::{BoxFuture, DiscoverError, Strategy};
 /// The maximum number of seeds that one pass proposes. If the strategy returns more, each pass
 /// takes a random subset.
 pub const SEEDS_MAX: usize = 1024;
-/// How many orders wait for the loop; a caller waits for room.
+/// Requests queued for the loop. Further callers wait.
 const ORDERS_MAX: usize = 16;
 
 /// The settings of the discovery loop that [`watch`] starts.
@@ -207,7 +206,7 @@ impl Watch {
     pub async fn shutdown(&self) {
         let (reply, ended) = oneshot::channel();
         if self.orders.send(Order::End(reply)).await.is_ok() {
-            // An error means that the loop has ended, which is what is wanted.
+            // An error means that the loop has already ended.
             let _ = ended.await;
         }
     }

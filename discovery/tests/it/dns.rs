@@ -1,5 +1,5 @@
-//! The dns strategy and servers that answer wrongly. Those that answer rightly are asked in the
-//! tests of whole clusters.
+//! The DNS strategy against servers that return errors or malformed responses. The cluster tests
+//! cover working servers.
 #![cfg(feature = "dns")]
 
 use std::net::{Ipv4Addr, SocketAddr};
@@ -8,10 +8,10 @@ use std::time::Duration;
 use convoke_discovery::{Dns, DnsOptions, DnsRecord, Strategy};
 use tokio::net::UdpSocket;
 
-/// What a server makes of a query.
+/// Builds the response to a query.
 type Answer = fn(&[u8]) -> Vec<u8>;
 
-/// A server that answers every query with what `answer` makes of it.
+/// Starts a server that responds to every query with `answer`.
 async fn server(answer: impl Fn(&[u8]) -> Vec<u8> + Send + 'static) -> SocketAddr {
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await;
     let socket = socket.expect("a port is free");
@@ -20,7 +20,7 @@ async fn server(answer: impl Fn(&[u8]) -> Vec<u8> + Send + 'static) -> SocketAdd
         let mut buffer = [0; 4096];
         while let Ok((bytes, from)) = socket.recv_from(&mut buffer).await {
             let answer = answer(&buffer[..bytes]);
-            // Who does not want it does not want it.
+            // The client may have closed its socket.
             let _ = socket.send_to(&answer, from).await;
         }
     });
@@ -38,7 +38,7 @@ async fn error(server: SocketAddr, record: DnsRecord) -> String {
     outcome.expect_err("no list").to_string()
 }
 
-/// The query as an answer with this code.
+/// Turns a query into an empty response with this response code.
 fn with_code(query: &[u8], code: u8) -> Vec<u8> {
     let mut answer = query.to_vec();
     answer[2] |= 0x80;
@@ -70,15 +70,15 @@ async fn answers_that_make_no_sense_are_an_error_within_the_time_of_a_pass() {
         |_| Vec::new(),
         |_| vec![0xff; 4000],
         |query| query[..query.len() / 2].to_vec(),
-        // Another question's answer.
+        // A response with another query id.
         |query| [&[!query[0], !query[1]], &query[2..]].concat(),
-        // An answer that promises records and has none.
+        // A response that announces records but has none.
         |query| {
             let mut answer = with_code(query, 0);
             answer[6..8].copy_from_slice(&u16::MAX.to_be_bytes());
             answer
         },
-        // A name that points at itself.
+        // A compressed name that points to itself.
         |query| {
             let mut answer = with_code(query, 0);
             answer[6..8].copy_from_slice(&1_u16.to_be_bytes());

@@ -1,4 +1,4 @@
-//! An `epmd` of our own, our clients of one, and everything else that may answer in its place.
+//! The embedded `epmd` and its clients, including their handling of misbehaving peers.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -16,8 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 const PATIENCE: Duration = Duration::from_secs(20);
 const SOON: Duration = Duration::from_millis(300);
 
-/// A place where nobody listens: of loopback alone, below the ports that connections take, and
-/// another one for every test of every process.
+/// A free loopback port below the ephemeral range, different for each test and process.
 fn free_place() -> Place {
     static TAKEN: AtomicU32 = AtomicU32::new(0);
     let listen = vec![Ipv4Addr::LOCALHOST.into()];
@@ -30,7 +29,7 @@ fn free_place() -> Place {
     }
 }
 
-/// A server at a place of its own.
+/// Starts a server on a free port.
 fn server() -> (Server, Place, SocketAddr) {
     loop {
         let place = free_place();
@@ -169,7 +168,7 @@ async fn where_nobody_serves_one_of_those_who_may_does_and_then_the_next() {
     assert_eq!(listed.len(), 2, "{listed:?}");
 }
 
-/// Answers every connection with these bytes, and then closes it or does not.
+/// A fake server that sends `answer` on every connection, and then closes it if `closes` is set.
 async fn pretender(answer: Vec<u8>, closes: bool) -> (SocketAddr, tokio::task::JoinHandle<()>) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await;
     let listener = listener.expect("loopback has ports");
@@ -177,7 +176,7 @@ async fn pretender(answer: Vec<u8>, closes: bool) -> (SocketAddr, tokio::task::J
     let task = tokio::spawn(async move {
         let mut kept = Vec::new();
         while let Ok((mut stream, _)) = listener.accept().await {
-            // Closed with something unread, the connection would be reset.
+            // Closing with unread data would reset the connection.
             let length = stream.read_u16().await.unwrap_or_default();
             let mut request = vec![0; length.into()];
             let _ = stream.read_exact(&mut request).await;
@@ -293,7 +292,7 @@ async fn a_server_that_takes_a_node_in_and_puts_it_out_at_once_is_not_asked_with
     });
     let node = Registration::begin(registering("one", 6369, &place)).await;
     let node = node.expect("it is taken in");
-    // Each wait is twice the one before, 50 ms at first.
+    // The delay starts at 50 ms and doubles.
     let began = Instant::now();
     eventually("it tries again", async || {
         asked.load(Ordering::Relaxed) >= 3
@@ -309,7 +308,7 @@ async fn a_server_that_takes_a_node_in_and_puts_it_out_at_once_is_not_asked_with
     task.abort();
 }
 
-/// Whether the other end has closed it.
+/// Whether the peer has closed the connection.
 async fn is_closed(stream: &mut TcpStream) -> bool {
     !matches!(
         timeout(Duration::from_millis(1), stream.read(&mut [0; 64])).await,
@@ -326,7 +325,7 @@ async fn those_who_say_nothing_are_put_out_and_the_rest_is_served_meanwhile() {
     let mut idle = Vec::new();
     for n in 0..400 {
         let mut stream = TcpStream::connect(at).await.unwrap();
-        // Half of them begin to say something.
+        // Half of the clients send an incomplete request.
         if n % 2 == 0 {
             stream.write_all(b"\x00\xffx").await.unwrap();
         }
@@ -362,12 +361,12 @@ async fn garbage_changes_nothing() {
         let mut stream = TcpStream::connect(at).await.unwrap();
         let mut bytes: Vec<u8> = (0..rng.usize(0..300)).map(|_| rng.u8(..)).collect();
         if n % 3 == 0 {
-            // A right request with a byte that is wrong.
+            // A valid request with one corrupted byte.
             bytes = Request::Register(Entry::of("one", 1 + rng.u16(..9))).encode();
             let place = rng.usize(2..bytes.len());
             bytes[place] = rng.u8(..);
         }
-        // It may be closed before all of it is said.
+        // The server may close the connection before everything is written.
         let _ = stream.write_all(&bytes).await;
         let _ = stream.shutdown().await;
         let mut answer = Vec::new();

@@ -1,5 +1,5 @@
-//! The mcast strategy on the loopback interface: who is found, who is not, and what a stranger can
-//! do.
+//! The multicast strategy on the loopback interface: which nodes are found, and the effect of
+//! foreign and replayed packets.
 #![cfg(feature = "mcast")]
 
 use std::collections::BTreeSet;
@@ -12,7 +12,8 @@ use socket2::{Domain, Protocol, Socket, Type};
 const GROUP: Ipv4Addr = Ipv4Addr::new(239, 192, 77, 1);
 const HOME: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-/// The first of two ports of a test's own. Runs of these tests side by side have others.
+/// The first of a test's two ports. They depend on the process id, so concurrent runs use different
+/// ones.
 fn port(test: u16) -> u16 {
     let own = std::process::id() % 600;
     20_000 + 20 * u16::try_from(own).expect("below 600") + 2 * test
@@ -29,7 +30,7 @@ fn options(port: u16) -> McastOptions {
 }
 
 fn strategy(n: u8, cluster: &str, key: u8, options: McastOptions) -> Mcast {
-    // Runs of these tests side by side are clusters of their own, too.
+    // Concurrent runs also use different cluster names.
     let cluster = format!("{cluster} {}", std::process::id());
     let me = Me {
         name: format!("convoke{n}@10.0.0.{n}").parse().expect("a name"),
@@ -48,7 +49,8 @@ async fn found(strategy: &Mcast) -> BTreeSet<String> {
     seeds.iter().map(Seed::to_string).collect()
 }
 
-/// Nobody but these is found, and in the end all of them: an answer may come too late for a pass.
+/// Repeats passes until exactly these nodes are found, because a reply may be too late for one
+/// pass. Finding any other node fails the test.
 async fn expect_found(strategy: &Mcast, nodes: &[u8]) {
     let (expected, began) = (addresses(nodes), Instant::now());
     loop {
@@ -67,7 +69,7 @@ fn addresses(nodes: &[u8]) -> BTreeSet<String> {
     nodes.iter().map(address).collect()
 }
 
-/// Joins the group beside the nodes, and hears what they hear.
+/// A socket in the group that receives the nodes' queries.
 fn eavesdropper(port: u16) -> std::net::UdpSocket {
     let socket = Socket::new(Domain::IPV4, Type::DGRAM, Some(Protocol::UDP))
         .expect("a socket for multicast");
@@ -88,7 +90,7 @@ fn eavesdropper(port: u16) -> std::net::UdpSocket {
     socket.into()
 }
 
-/// Sends to the group from a port of its own, and hears what is answered there.
+/// A socket that sends to the group from its own port, and receives the replies.
 fn stranger() -> std::net::UdpSocket {
     let socket = Socket::new(Domain::IPV4, Type::DGRAM, Some(Protocol::UDP))
         .expect("a socket for multicast");
@@ -137,8 +139,8 @@ async fn of_many_who_listen_enough_answer_and_not_all() {
         passes.push(found(&asker).await.len());
     }
     assert!(passes.iter().all(|found| *found >= 8), "{passes:?}");
-    // One in sixteen is asked as a rule, and one in four at times. On a machine that stands still
-    // for a moment it may be all.
+    // Usually one listener in 16 is queried, and sometimes one in four. If the machine stalls, a
+    // pass may query all.
     assert!(passes.iter().any(|found| *found <= 120), "{passes:?}");
 }
 
@@ -167,7 +169,7 @@ async fn what_was_heard_and_is_repeated_is_worth_one_answer_and_no_seed() {
     listening.register().await.unwrap();
     expect_found(&asker, &[1]).await;
     let mut buffer = [0; 1024];
-    // The last question was for all.
+    // Keep the last query, which was addressed to all listeners.
     let mut question = Vec::new();
     ears.set_nonblocking(true).unwrap();
     while let Ok(bytes) = ears.recv(&mut buffer) {
@@ -180,7 +182,7 @@ async fn what_was_heard_and_is_repeated_is_worth_one_answer_and_no_seed() {
     }
     let heard = tokio::task::spawn_blocking(move || thief.recv(&mut [0; 1024]).is_ok());
     assert!(!heard.await.unwrap(), "it was answered before");
-    // Whoever asked in the question is not taken for found, nor is an old answer.
+    // Replayed packets yield no seed.
     assert_eq!(found(&listening).await, addresses(&[]));
     expect_found(&asker, &[1]).await;
 }
@@ -203,7 +205,7 @@ async fn noise_ends_nothing_and_only_costs_some_reading() {
             if rng.bool() {
                 buffer[..4].copy_from_slice(b"CVB\x01");
             }
-            // What does not go out is lost, as it may be.
+            // Only successful sends are counted.
             sent += u64::from(noise.send_to(&buffer[..length], (GROUP, port)).is_ok());
         }
         sent
@@ -216,7 +218,7 @@ async fn noise_ends_nothing_and_only_costs_some_reading() {
         read as f64 <= limit,
         "{read} of {sent} were read, of {limit} at most"
     );
-    // What is left of it in the socket is read within a moment.
+    // The noise that is left in the socket buffer is soon read.
     expect_found(&asker, &[1]).await;
 }
 

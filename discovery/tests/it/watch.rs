@@ -1,4 +1,4 @@
-//! The watch loop, in tokio's paused time: waits cost nothing, and time is exact.
+//! The watch loop, in Tokio's paused time, where waits are instant and exact.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -10,7 +10,7 @@ use convoke_discovery::{
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, timeout};
 
-/// A strategy that plays a script, one answer a pass, the last one for ever.
+/// A strategy that returns one scripted answer per pass, and then repeats the last.
 struct Script {
     answers: Vec<Answer>,
     asked: Arc<Mutex<Vec<Instant>>>,
@@ -85,7 +85,7 @@ impl Running {
             .expect("the loop lives")
     }
 
-    /// How long the loop waited between its passes.
+    /// The times between consecutive passes, in seconds.
     fn waits(&self) -> Vec<f64> {
         let asked = self
             .asked
@@ -304,7 +304,7 @@ async fn dropping_the_handle_ends_the_loop() {
     while running.proposed.recv().await.is_some() {}
 }
 
-/// A source that lists whoever registers, and says when its list changed.
+/// A strategy that records its calls, and can refuse registration and signal a change.
 #[derive(Default)]
 struct Register {
     calls: Mutex<Vec<&'static str>>,
@@ -320,7 +320,7 @@ impl Register {
             .push(call);
     }
 
-    /// The calls since the last look.
+    /// Takes the calls that were made since this was last called.
     fn calls(&self) -> Vec<&'static str> {
         std::mem::take(
             &mut *self

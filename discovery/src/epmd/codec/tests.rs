@@ -6,7 +6,7 @@ fn emqx() -> Entry {
     Entry::of("emqx", 4370)
 }
 
-/// What Erlang's own programs send and answer, byte by byte.
+/// Compares the encoding with the bytes that Erlang's own programs exchange.
 #[test]
 fn the_bytes_are_those_of_erlangs_own() {
     let register = b"\x00\x11\x78\x11\x12\x4d\x00\x00\x06\x00\x05\x00\x04emqx\x00\x00";
