@@ -1,4 +1,4 @@
-//! epmd mode: a node's gossip port is one of a range, and the `epmd` of its host knows which.
+//! epmd mode: a node takes a gossip port from a range, and registers it with its host's `epmd`.
 
 use std::io::ErrorKind;
 use std::net::IpAddr;
@@ -20,14 +20,14 @@ use crate::environment::Environment;
 use crate::exit::{Code, Exit};
 use crate::model::EpmdState;
 
-/// How long a look-up is retried: as long as a dial. Nodes that start together find each other
-/// within that time, though one asks before the other is registered.
+/// How long a lookup is retried, which is as long as a dial. It lets nodes that start together find
+/// each other, even if one asks before the other has registered.
 const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(2);
-/// Between two tries of one.
+/// Delay between two attempts of a lookup.
 const LOOK_UP_PAUSE: Duration = Duration::from_millis(100);
 /// Shortest time limit of a request. With less, a busy host would blame a responsive epmd.
 const REQUEST_TIMEOUT_MIN: Duration = Duration::from_secs(1);
-/// Names that an error lists.
+/// Maximum number of names in an error message.
 const NAMES_SHOWN: usize = 10;
 
 /// The port map of a node in epmd mode, and its registration.
@@ -36,15 +36,16 @@ pub(crate) struct Epmd {
     place: Place,
     ports: RangeInclusive<u16>,
     embedded: bool,
-    /// Locked for a look or a change, never longer.
+    /// Held only for one read or update.
     registration: Mutex<Option<Registration>>,
 }
 
 impl Epmd {
-    /// As the configuration and Erlang's variables have it; `None` in conventional mode.
+    /// Builds the port map from the settings and Erlang's environment variables. `None` in
+    /// conventional mode.
     ///
     /// # Errors
-    /// When such a variable is malformed.
+    /// If one of the variables is malformed.
     pub(crate) fn of(
         settings: &Settings,
         environment: &Environment,
@@ -64,7 +65,7 @@ impl Epmd {
         })))
     }
 
-    /// How the registration stands; `None` before there is one.
+    /// The state of the registration; `None` before it has begun.
     pub(crate) fn state(&self) -> Option<EpmdState> {
         let standing = self.registration().as_ref()?.standing();
         Some(match standing {
@@ -83,13 +84,13 @@ impl Epmd {
         })
     }
 
-    /// Takes the registration back, for the node has ended.
+    /// Ends the registration when the node has stopped.
     pub(crate) fn end(&self) {
         self.registration().take();
     }
 
     fn registration(&self) -> MutexGuard<'_, Option<Registration>> {
-        // Each change is a single call: a panic elsewhere leaves it whole.
+        // Each update is a single call, so the value is consistent even after a panic.
         self.registration
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -101,7 +102,7 @@ impl PortMap for Epmd {
         Ok(self.ports.clone())
     }
 
-    /// By the port rule, as far as that goes.
+    /// The conventional RPC port, or a free one if the name's number is too large for that.
     fn rpc_port(&self, own: &NodeName) -> Result<u16, OffsetError> {
         Ok(own.port_offset().map_or(0, |offset| RPC_PORT_BASE + offset))
     }
@@ -151,7 +152,7 @@ impl PortMap for Epmd {
     }
 }
 
-/// The names of a list, as far as a line has room.
+/// Lists the first [`NAMES_SHOWN`] names.
 fn known(listed: &[Listed]) -> String {
     let names = listed.iter().take(NAMES_SHOWN);
     let names: Vec<&str> = names.map(|listed| listed.name.as_str()).collect();
@@ -162,7 +163,7 @@ fn known(listed: &[Listed]) -> String {
     }
 }
 
-/// Whether another try at once may end otherwise.
+/// Whether a retry may succeed, because the node or its `epmd` may still be starting.
 fn may_come(error: &EpmdError) -> bool {
     match error {
         EpmdError::Unknown { .. } => true,
@@ -171,7 +172,7 @@ fn may_come(error: &EpmdError) -> bool {
     }
 }
 
-/// What to say of an own host where nobody can be registered.
+/// The message for a failure to register with the local `epmd`.
 fn unregistered(error: &EpmdError) -> String {
     format!(
         "not registered with epmd, so peers cannot find this node by name: {error}. Start \
@@ -180,7 +181,7 @@ fn unregistered(error: &EpmdError) -> String {
     )
 }
 
-/// What to say of a peer's host that does not tell.
+/// The message for a failed lookup on a peer's host.
 async fn not_found(error: &EpmdError) -> String {
     match error {
         EpmdError::Unknown { at, .. } => match names(*at, REQUEST_TIMEOUT_MIN).await {

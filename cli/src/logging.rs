@@ -1,4 +1,4 @@
-//! Logs go to stderr, as text or JSON, at a level that can change while the node runs.
+//! Logs go to stderr as text or JSON, at a level that can change while the node runs.
 
 mod escaped;
 mod output;
@@ -20,14 +20,14 @@ pub(crate) enum LogFormat {
     Json,
 }
 
-/// Changes the level of the logs that [`start`] began.
+/// Changes the log level after [`start`].
 #[derive(Clone, Debug)]
 pub(crate) struct LevelHandle(reload::Handle<Targets, Registry>);
 
-/// Begins logging, for the whole process, once.
+/// Installs the process-wide logger.
 ///
 /// # Errors
-/// When the level can't be read, or logs were begun before.
+/// If the level is invalid, or logging has already started.
 pub(crate) fn start(level: &str, format: LogFormat) -> anyhow::Result<LevelHandle> {
     let (filter, handle) = reload::Layer::new(filter(level)?);
     let queue = output::queue_stderr(format).context("cannot start the log writer")?;
@@ -51,10 +51,10 @@ pub(crate) fn start(level: &str, format: LogFormat) -> anyhow::Result<LevelHandl
 }
 
 impl LevelHandle {
-    /// Logs at this level from now on.
+    /// Changes the log level.
     ///
     /// # Errors
-    /// When the level can't be read; it stays as it was.
+    /// If the level is invalid. The previous one then stays in effect.
     pub(crate) fn set(&self, level: &str) -> anyhow::Result<()> {
         self.0
             .reload(filter(level)?)
@@ -62,7 +62,7 @@ impl LevelHandle {
     }
 }
 
-/// The text is neither a level nor levels by module.
+/// The text is neither a log level nor a list of levels by module.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LevelError;
 
@@ -74,13 +74,13 @@ impl std::fmt::Display for LevelError {
 
 impl std::error::Error for LevelError {}
 
-/// Reads a level ("info"), or levels by module ("info,quinn=debug"). A bare level is meant for
-/// this program; libraries are heard from `warn` on, unless they are named.
+/// Parses a level ("info"), or levels by module ("info,quinn=debug"). A bare level applies to
+/// Convoke. Libraries log at most warnings and errors, unless they are named.
 ///
 /// # Errors
-/// When it is neither.
+/// If the text is malformed.
 pub(crate) fn filter(level: &str) -> Result<Targets, LevelError> {
-    // The parser takes a bare word that is no level for a module's name, and nothing for "error".
+    // The parser would take an unknown word for a module name, and an empty one for "error".
     let bare = level.split(',').filter(|part| !part.contains('='));
     for word in bare {
         let parsed = word.trim().parse::<LevelFilter>();
@@ -92,14 +92,14 @@ pub(crate) fn filter(level: &str) -> Result<Targets, LevelError> {
     let own = named.default_level().unwrap_or(LevelFilter::OFF);
     let mut quiet = named.clone().with_default(own.min(LevelFilter::WARN));
     if !named.iter().any(|(target, _)| target == "quinn_udp") {
-        // It warns of every datagram that the system would not take, where a link is down.
+        // While a link is down, it warns about every datagram that cannot be sent.
         quiet = quiet.with_target("quinn_udp", own.min(LevelFilter::ERROR));
     }
     if !named
         .iter()
         .any(|(target, _)| target.starts_with("kube_client"))
     {
-        // It tells of every try that fails. Discovery does, once.
+        // It logs every failed attempt, whereas discovery logs a failure once.
         quiet = quiet.with_target("kube_client", LevelFilter::OFF);
     }
     let own_is_named = named
@@ -112,8 +112,8 @@ pub(crate) fn filter(level: &str) -> Result<Targets, LevelError> {
     })
 }
 
-/// Whether to colour what goes to a stream: only a terminal, and only where the user did not say
-/// otherwise (<https://no-color.org>).
+/// Whether to use colors on a stream: only on a terminal, and only if the user has not disabled
+/// them (<https://no-color.org>).
 pub(crate) fn colour(stream: &impl IsTerminal) -> bool {
     let set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");

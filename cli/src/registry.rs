@@ -1,4 +1,4 @@
-//! The nodes that run on this machine for this user, so that commands find them by name.
+//! The registry of this user's nodes on this machine, by which commands find a node by name.
 //!
 //! A running node keeps a locked entry in the run directory with the path of its control socket.
 //! An entry is stale, and is removed by whoever finds it, if the socket refuses connections, or if
@@ -17,25 +17,22 @@ use tokio::net::UnixStream;
 
 /// Time within which a node recreates its deleted entry or control socket.
 pub(crate) const REPAIR_INTERVAL: Duration = Duration::from_secs(5);
-/// How long a socket may take to answer before its node counts as silent. It is not cleared away.
+/// Time limit for connecting to a control socket. A timeout does not make its entry stale.
 const ANSWER_WAIT: Duration = Duration::from_secs(1);
-/// The most entries that are looked at.
+/// Further entries are ignored.
 const ENTRIES_MAX: usize = 4096;
-/// The longest entry in bytes.
+/// Size limit of an entry's file.
 const ENTRY_BYTES_MAX: u64 = 64 * 1024;
 
-/// A node that runs.
+/// A running node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Entry {
-    /// Its name.
     pub(crate) name: NodeName,
-    /// Its process.
     pub(crate) pid: u32,
-    /// Its control socket.
+    /// The control socket.
     pub(crate) socket: PathBuf,
-    /// What it remembers.
     pub(crate) data_dir: PathBuf,
-    /// Its gossip address.
+    /// The gossip address.
     pub(crate) gossip: SocketAddr,
 }
 
@@ -45,7 +42,7 @@ pub(crate) struct Registry {
     folder: PathBuf,
 }
 
-/// An entry of this process; dropping it takes it away.
+/// This process's entry, which is removed when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Registration {
     registry: Registry,
@@ -56,15 +53,15 @@ pub(crate) struct Registration {
 }
 
 impl Registry {
-    /// The registry in this folder, which need not exist.
+    /// The registry in this directory, which need not exist.
     pub(crate) fn new(folder: PathBuf) -> Self {
         Self { folder }
     }
 
-    /// Makes the folder, for its owner alone.
+    /// Creates the directory with mode 0700.
     ///
     /// # Errors
-    /// When it can't be made.
+    /// If it cannot be created.
     pub(crate) fn prepare(&self) -> io::Result<()> {
         fs::DirBuilder::new()
             .recursive(true)
@@ -72,10 +69,10 @@ impl Registry {
             .create(&self.folder)
     }
 
-    /// Enters a node whose control socket answers already.
+    /// Adds a node whose control socket is already listening.
     ///
     /// # Errors
-    /// When the folder can't be written.
+    /// If the entry cannot be written.
     pub(crate) fn register(&self, entry: Entry) -> io::Result<Registration> {
         let path = self.folder.join(file_name(&entry.name));
         Ok(Registration {
@@ -156,20 +153,20 @@ impl Drop for Registration {
     }
 }
 
-/// Whether a control socket is served.
+/// The state of a control socket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Liveness {
-    /// Somebody accepts.
+    /// It accepts connections.
     Answers,
-    /// Nobody does, for certain.
+    /// It refuses connections.
     Dead,
     /// The socket file does not exist.
     Missing,
-    /// It can't be told: another user's, or too busy.
+    /// It is inaccessible, as another user's is, or it did not respond in time.
     Unknown,
 }
 
-/// Asks the socket.
+/// Tests a control socket by connecting to it.
 pub(crate) async fn liveness(socket: &Path) -> Liveness {
     match tokio::time::timeout(ANSWER_WAIT, UnixStream::connect(socket)).await {
         Ok(Ok(_)) => Liveness::Answers,
@@ -184,7 +181,7 @@ fn is_locked(path: &Path) -> bool {
         .is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)))
 }
 
-/// Names may be longer than a file name can be, ids are not.
+/// Uses the node's id, because its full name may be too long for a file name.
 fn file_name(name: &NodeName) -> String {
     format!("{}-{}.json", name.local_part(), name.id())
 }
@@ -197,10 +194,10 @@ fn read(path: &Path) -> Option<Entry> {
         .and_then(|bytes| serde_json::from_slice(&bytes).ok())
 }
 
-/// Takes an entry away, unless another process has put its own in its place.
+/// Removes an entry, unless another process has replaced it with its own.
 fn clear(path: &Path, entry: &Entry) {
     if read(path).as_ref() == Some(entry) {
-        // Whoever else cleared it first did the same.
+        // Another process may have removed it first.
         let _ = fs::remove_file(path);
     }
 }

@@ -1,5 +1,5 @@
-//! The signals that a running node knows: SIGINT and SIGTERM end it, SIGHUP has it read its
-//! configuration again.
+//! The signals that a running node handles: SIGINT and SIGTERM stop it, and SIGHUP reloads its
+//! configuration.
 
 use std::io;
 use std::sync::Arc;
@@ -9,15 +9,15 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// What a signal says.
+/// What a signal asks for.
 pub(crate) enum Heard {
-    /// End; the signal's number.
+    /// Stop. Holds the signal's number.
     End(i32),
-    /// Read the configuration again.
+    /// Reload the configuration.
     Reload,
 }
 
-/// The signals that a node knows.
+/// The installed signal handlers.
 pub(crate) struct Signals {
     interrupt: Signal,
     terminate: Signal,
@@ -29,7 +29,7 @@ impl Signals {
     /// the handler and so without the help of any runtime.
     ///
     /// # Errors
-    /// When the system refuses.
+    /// If a handler cannot be installed.
     pub(crate) fn listen() -> io::Result<Self> {
         let signals = Self {
             interrupt: signal(SignalKind::interrupt())?,
@@ -54,7 +54,7 @@ impl Signals {
         }
     }
 
-    /// The number of the next signal that says to end. Cancel safe.
+    /// Waits for SIGINT or SIGTERM, and returns its number. Cancel safe.
     pub(crate) async fn end(&mut self) -> i32 {
         loop {
             if let Heard::End(number) = self.next().await {

@@ -1,4 +1,4 @@
-//! What `convoke simulate` takes.
+//! The arguments of `convoke simulate`.
 
 use std::path::PathBuf;
 
@@ -7,12 +7,12 @@ use convoke_core::sim::report::{Contender, Net, Resource, Scenario};
 
 use super::key_and_value;
 
-/// The fewest and the most nodes of a simulated cluster.
+/// The allowed sizes of a simulated cluster.
 const NODES: std::ops::RangeInclusive<u64> = 2..=100_000;
-/// The most seeds of one command.
+/// Maximum value of `--seeds`.
 const SEEDS_MAX: u64 = 1_000_000;
 
-/// A scenario, by which protocol, on which network, how often.
+/// The scenario, protocol, network and seeds to simulate.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = AFTER_HELP, allow_negative_numbers = true)]
 pub(crate) struct SimulateArgs {
@@ -77,7 +77,7 @@ Runs are deterministic: a command gives the same results and trace hash on every
 does not converge or violates an invariant, its seed and a replay command are printed and the exit
 code is 1. Ctrl-C prints the results of the completed runs and exits with 130.";
 
-/// What happens to the cluster.
+/// The scenario argument.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ScenarioArg {
     /// One member leaves gracefully
@@ -111,7 +111,7 @@ pub(crate) enum ScenarioArg {
 }
 
 impl ScenarioArg {
-    /// The simulator's word for it.
+    /// The simulator's equivalent.
     pub(crate) const fn scenario(self) -> Scenario {
         match self {
             Self::Leave => Scenario::Leave,
@@ -129,7 +129,7 @@ impl ScenarioArg {
         }
     }
 
-    /// What a starvation scenario takes from a steady cluster.
+    /// The resource that a starvation scenario withholds from a steady cluster.
     pub(crate) const fn starved(self) -> Option<Resource> {
         match self {
             Self::CpuStarvation => Some(Resource::Cpu),
@@ -139,7 +139,7 @@ impl ScenarioArg {
     }
 }
 
-/// A protocol to compare.
+/// The value of `--protocol`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ProtocolArg {
     /// Convoke's protocol
@@ -151,7 +151,7 @@ pub(crate) enum ProtocolArg {
 }
 
 impl ProtocolArg {
-    /// The simulator's word for it.
+    /// The simulator's equivalent.
     pub(crate) const fn contender(self) -> Contender {
         match self {
             Self::Convoke => Contender::Convoke,
@@ -161,7 +161,7 @@ impl ProtocolArg {
     }
 }
 
-/// How long packets take.
+/// The value of `--net`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum NetArg {
     /// One data center, 0.25 ms median latency
@@ -173,7 +173,7 @@ pub(crate) enum NetArg {
 }
 
 impl NetArg {
-    /// The simulator's word for it.
+    /// The simulator's equivalent.
     pub(crate) const fn net(self) -> Net {
         match self {
             Self::Lan => Net::Lan,
@@ -183,7 +183,7 @@ impl NetArg {
     }
 }
 
-/// The word of the command line for a choice, and what it means.
+/// A choice's name on the command line, and its help text.
 pub(crate) fn word(choice: &impl ValueEnum) -> (String, String) {
     let value = choice
         .to_possible_value()
@@ -232,14 +232,14 @@ fn loss(text: &str) -> Result<f64, String> {
         })
 }
 
-/// Reads "0.05" or "5%" as a share from 0 to 1.
+/// Parses "0.05" or "5%" as a fraction from 0 to 1.
 pub(crate) fn share(text: &str) -> Option<f64> {
     let (number, whole) = match text.strip_suffix('%') {
         Some(percent) => (percent.trim_end(), 100.0),
         None => (text, 1.0),
     };
     let share = number.parse::<f64>().ok()? / whole;
-    // Which also refuses what is no number; and there is one zero only.
+    // The range also rejects NaN, and `abs` turns -0 into 0.
     (0.0..=1.0).contains(&share).then_some(share.abs())
 }
 

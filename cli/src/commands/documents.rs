@@ -1,4 +1,4 @@
-//! `convoke completions` and `convoke man`, made from the description of the command line.
+//! `convoke completions` and `convoke man`, generated from the command-line definition.
 
 use std::io::Write;
 use std::path::Path;
@@ -10,7 +10,7 @@ use crate::args::Cli;
 use crate::exit::{Code, Exit};
 
 pub(super) fn completions(shell: clap_complete::Shell, out: &mut dyn Write) -> anyhow::Result<()> {
-    // Into memory first: the generator panics when it can't write.
+    // Buffered, because the generator panics on a write error.
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Cli::command(), "convoke", &mut script);
     Ok(out.write_all(&script)?)
@@ -36,7 +36,7 @@ pub(super) fn man(
     }
 }
 
-/// The page of `convoke COMMAND…`.
+/// The manual page of `convoke COMMAND…`.
 fn page(command: &[String]) -> anyhow::Result<Vec<u8>> {
     let mut found = Cli::command();
     found.build();

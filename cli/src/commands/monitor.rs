@@ -1,4 +1,4 @@
-//! `convoke monitor`: events as they happen.
+//! `convoke monitor`: prints events as they occur.
 
 use std::io::Write;
 
@@ -16,7 +16,7 @@ use crate::model::services::USER_EVENTS_MISSED;
 use crate::model::{Detail, EventObject};
 use crate::{escape, orphans};
 
-/// The longest line of a stream that is kept, in bytes.
+/// Size limit of one line of the event stream.
 const LINE_BYTES_MAX: usize = 16 << 20;
 
 pub(super) async fn run(
@@ -78,7 +78,7 @@ impl Interrupt {
     }
 }
 
-/// The data of server-sent events, of which each is one line of JSON.
+/// A stream of server-sent events, each with one line of JSON as its data.
 pub(super) struct Events {
     body: Incoming,
     lines: Lines,
@@ -130,7 +130,7 @@ impl Events {
     }
 }
 
-/// Cuts bytes that arrive in pieces into lines.
+/// Splits a byte stream into lines.
 #[derive(Default)]
 struct Lines {
     pending: Vec<u8>,
@@ -161,7 +161,7 @@ impl Lines {
     }
 }
 
-/// One line for eyes: when, what, about whom.
+/// Formats an event as one readable line: its time, kind and details.
 pub(super) fn human(event: &EventObject) -> String {
     let Detail {
         node,

@@ -1,4 +1,4 @@
-//! `convoke why`: one readable account of what nodes found about a member.
+//! `convoke why`: a readable account of the failure detector's decisions about a member.
 
 use std::io::Write;
 
@@ -75,7 +75,7 @@ pub(super) fn print(out: &mut dyn Write, account: &Account) -> anyhow::Result<()
     }
 }
 
-/// Whether somebody heard of an accusation that its accuser tells as well.
+/// Whether a finding only repeats a suspicion that its origin also reports.
 fn is_hearsay(found: &Found, all: &[Found]) -> bool {
     let accuser = found.by.as_ref().filter(|_| found.finding == "accused");
     let told = |accuser: &NodeName| {

@@ -17,7 +17,8 @@ use super::journal::Reader;
 use crate::model::services::{CALL, PayloadFields, QUERY, USER_EVENT, USER_EVENTS_MISSED};
 use crate::model::{Detail, EventObject};
 
-/// Queries that wait for one client's reply. Further ones fail. As many may wait to be read.
+/// Queries that may wait for one client's reply; further ones fail. The same number may wait to be
+/// read.
 const HELD_MAX: usize = 256;
 
 pub(crate) struct Item {

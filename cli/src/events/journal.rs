@@ -1,8 +1,8 @@
-//! What happened of late, for readers that come and go.
+//! A log of recent events, which readers can resume after they reconnect.
 //!
-//! One task writes the node's notices into a bounded log; every reader follows it at its own pace,
-//! and resumes where it was by the number of the last event that it saw. A reader that was away
-//! for longer than the log reaches back finds a gap in the numbers, and is told how wide.
+//! One task appends the node's notices to a bounded log. Each reader follows it at its own pace,
+//! and resumes from the sequence number of the last event that it saw. A reader that has fallen
+//! behind the start of the log is told how many events it missed.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,12 +14,13 @@ use tokio::task::JoinHandle;
 
 use crate::model::{EventObject, Forgotten, rfc3339};
 
-/// How many events are kept for readers that return.
+/// Events kept for readers that reconnect.
 const EVENTS_MAX: usize = 4096;
-/// How many forgotten members are remembered; those forgotten first go first.
+/// Reaped members that are remembered. The one that was reaped first is dropped first.
 const FORGOTTEN_MAX: usize = 1024;
 
-/// The log, shared by the writer and its readers. Far from the way of a packet: a lock will do.
+/// The log, shared by the writer and its readers. It is not on the packet path, so a lock is
+/// acceptable.
 #[derive(Clone, Debug)]
 pub(crate) struct Journal {
     log: Arc<Mutex<Log>>,
@@ -32,7 +33,7 @@ struct Log {
     forgotten: BTreeMap<NodeName, Forgotten>,
 }
 
-/// A reader's place in the log.
+/// A reader's position in the log.
 #[derive(Debug)]
 pub(crate) struct Reader {
     journal: Journal,
@@ -40,13 +41,14 @@ pub(crate) struct Reader {
 }
 
 impl Journal {
-    /// Begins to keep what a node tells. The task ends with the node.
+    /// Starts recording a node's notices. The task ends with the node.
     pub(crate) fn keep(mut subscription: Subscription) -> (Self, JoinHandle<()>) {
         let (journal, latest) = Self::new();
         let writer = journal.clone();
         let task = tokio::spawn(async move {
             while let Some(received) = subscription.next().await {
-                // What this task itself missed is a gap in the numbers, as for any reader.
+                // Notices that this task misses leave a gap in the numbers, which readers then
+                // report.
                 if let Received::Notice(notice) = received {
                     writer.write(&notice);
                     latest.send_replace(notice.seq);
@@ -67,8 +69,8 @@ impl Journal {
         )
     }
 
-    /// A reader that has seen everything up to `last`; without it, everything up to now. A number
-    /// from the future is one of a former life of the node: everything is news then.
+    /// A reader that starts after event `last`, or by default after the latest one. A number beyond
+    /// the latest comes from before a restart, so that reader gets every event.
     pub(crate) fn read_after(&self, last: Option<u64>) -> Reader {
         let latest = *self.latest.borrow();
         let last = last.map_or(latest, |last| if last > latest { 0 } else { last });
@@ -78,7 +80,7 @@ impl Journal {
         }
     }
 
-    /// The members that were forgotten and have not come back, by name.
+    /// The members that were reaped and have not returned, sorted by name.
     pub(crate) fn forgotten(&self) -> Vec<Forgotten> {
         self.lock().forgotten.values().cloned().collect()
     }
@@ -93,7 +95,7 @@ impl Journal {
     }
 
     fn lock(&self) -> MutexGuard<'_, Log> {
-        // Nothing panics while it is held, and a log without its last line is still a log.
+        // Nothing panics under the lock, and an interrupted append would leave the log usable.
         self.log.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -129,7 +131,7 @@ impl Reader {
         self.last
     }
 
-    /// The next event, or how many were missed; `None` when the node has ended.
+    /// The next event, or a report of missed ones. `None` once the node has stopped.
     ///
     /// Cancel safe.
     pub(crate) async fn next(&mut self) -> Option<Arc<EventObject>> {

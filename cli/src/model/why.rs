@@ -1,5 +1,5 @@
-//! `GET /v1/members/{name}/why`: what several nodes found about a member of late, in the order of
-//! time.
+//! `GET /v1/members/{name}/why`: several nodes' recent failure detector decisions about a member,
+//! in time order.
 
 pub(crate) mod describe;
 
@@ -12,32 +12,32 @@ use utoipa::ToSchema;
 
 use super::{Member, rfc3339};
 
-/// The account of a member.
+/// The failure detector's recent decisions about a member.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Account {
     #[schema(value_type = String)]
     pub(crate) node: NodeName,
-    /// How the asked node holds it; null where it is no member there.
+    /// The member as this node lists it; null if it is not listed.
     pub(crate) member: Option<Member>,
     pub(crate) asked: Vec<Asked>,
-    /// All findings, the oldest first.
+    /// All findings, oldest first.
     pub(crate) findings: Vec<Found>,
 }
 
-/// A node that was asked.
+/// A node that was queried.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Asked {
     #[schema(value_type = String)]
     pub(crate) name: NodeName,
-    /// Why it gave no answer.
+    /// Why the query failed.
     pub(crate) error: Option<String>,
 }
 
-/// A finding. Keys that do not apply to it are absent.
+/// One entry of a node's decision log. Keys that do not apply to it are absent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Found {
     pub(crate) at: String,
-    /// Who found it.
+    /// The node that logged it.
     pub(crate) node: String,
     pub(crate) finding: String,
     /// The finding in words, with `node` as the subject. The wording may change.
@@ -47,39 +47,41 @@ pub(crate) struct Found {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub(crate) by: Option<NodeName>,
-    /// Who passed it on.
+    /// The node that relayed the report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub(crate) via: Option<NodeName>,
-    /// `probe`, `trial` or `knock`.
+    /// How the member was checked: `probe`, `trial` (a confirmation probe) or `knock` (a port
+    /// check).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) way: Option<String>,
-    /// Whether the member's port refused.
+    /// Whether the member's port was closed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) refused: Option<bool>,
-    /// The helpers that heard nothing of the member either.
+    /// The relays of an indirect probe that could not reach the member either.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<String>>)]
     pub(crate) heard_nothing: Option<Vec<NodeName>>,
-    /// The helpers that said nothing.
+    /// The relays that did not respond.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<String>>)]
     pub(crate) said_nothing: Option<Vec<NodeName>>,
-    /// Who accused the member when this node's verdict fell.
+    /// The nodes that suspected the member when this node declared it failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<String>>)]
     pub(crate) accusers: Option<Vec<NodeName>>,
-    /// How many accused it, according to somebody else's verdict.
+    /// How many nodes suspected it, according to another node's failure declaration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) accusers_count: Option<u8>,
-    /// Where the process is that has the name now.
+    /// The address of the process that now has the name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub(crate) address: Option<SocketAddr>,
 }
 
 impl Account {
-    /// What the witnesses said, told as one; `None` where nobody knows anything of the name.
+    /// Merges the nodes' decision logs. `None` if the name is not a member and no node has an entry
+    /// for it.
     pub(crate) fn of(
         node: NodeName,
         member: Option<Member>,

@@ -1,4 +1,4 @@
-//! What must be seen: by a node in its view, and by all of them together.
+//! The conditions that the demo checks, on one node's view and across all nodes.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::stage::Actor;
 
-/// How long it may take until all have the same fingerprint.
+/// Time limit for all nodes to reach the same fingerprint.
 const AGREEMENT_WAIT: Duration = Duration::from_secs(10);
 
 /// Whether a member is in this state.
@@ -17,7 +17,7 @@ pub(super) fn is(view: &View, name: &NodeName, state: MemberState) -> bool {
         .is_some_and(|member| member.state == state)
 }
 
-/// Whether so many members run, and none of them is suspected.
+/// Whether exactly `count` members are running, and none is suspected.
 pub(super) fn all_alive(view: &View, count: usize) -> bool {
     view.size() == count
         && view
@@ -27,7 +27,7 @@ pub(super) fn all_alive(view: &View, count: usize) -> bool {
             == count
 }
 
-/// What a node on either side must see of a cut.
+/// Whether a node's view shows the partition as it should on its side.
 pub(super) fn sees_cut(view: &View, (left, right): &(Vec<NodeName>, Vec<NodeName>)) -> bool {
     let (own, other) = if left.contains(view.local()) {
         (left, right)
@@ -36,14 +36,14 @@ pub(super) fn sees_cut(view: &View, (left, right): &(Vec<NodeName>, Vec<NodeName
     };
     let kind = view.partition().map(|partition| partition.kind);
     if own.len() == 1 {
-        // It hears nobody, so it does not judge.
+        // An isolated node receives nothing, so it declares no failures.
         return kind == Some(PartitionKind::Isolated) && !view.quorum();
     }
     let failed = other.iter().all(|name| is(view, name, MemberState::Failed));
     let voters = || view.quorum_status().voters();
     let here = voters().filter(|name| own.contains(name)).count();
     let quorum = view.quorum() == (here * 2 > voters().count());
-    // One silent member is a failure, not a partition.
+    // One unreachable member is a failure, not a partition.
     let named = match view.partition() {
         Some(partition) => {
             partition.kind == PartitionKind::Cut && is_set(&partition.unreachable, other)
@@ -57,7 +57,7 @@ fn is_set(names: &[NodeName], of: &[NodeName]) -> bool {
     names.len() == of.len() && names.iter().all(|name| of.contains(name))
 }
 
-/// Waits until all have the same.
+/// Waits until all nodes have the same fingerprint.
 pub(super) async fn one_fingerprint(actors: &[Actor]) -> anyhow::Result<()> {
     let deadline = Instant::now() + AGREEMENT_WAIT;
     loop {
@@ -80,7 +80,7 @@ pub(super) async fn one_fingerprint(actors: &[Actor]) -> anyhow::Result<()> {
     }
 }
 
-/// A view in a few words, for complaints.
+/// Summarizes a view for an error message.
 pub(super) fn summary(view: &View) -> String {
     let count = |state| {
         view.members()
@@ -109,7 +109,7 @@ pub(super) fn summary(view: &View) -> String {
     format!("{}, {quorum}{partition}", counts.join(", "))
 }
 
-/// Whom of these a view does not show at all, for complaints.
+/// Lists the members in `of` that a view lacks, for an error message.
 pub(super) fn missing(view: &View, of: &[&NodeName]) -> String {
     let unknown = of.iter().filter(|name| view.member(name).is_none());
     let unknown: Vec<&str> = unknown.map(|name| name.as_str()).collect();

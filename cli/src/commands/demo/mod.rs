@@ -1,8 +1,8 @@
-//! `convoke demo`: a whole cluster in one process, through everything that can happen to one.
+//! `convoke demo`: runs a cluster in one process through joins, failures and a partition.
 //!
-//! Every step does something to real nodes, waits until all of those concerned know by their own
-//! views, and checks that nothing else happened: nobody was found dead who was not, and all
-//! fingerprints are one again. The first step that is not as it must be ends the demonstration.
+//! Each step acts on real nodes and waits until every affected node's view shows the change. It
+//! then checks that no member was falsely declared failed, and that the fingerprints agree. The
+//! first step that fails ends the demo.
 
 mod controls;
 mod expect;
@@ -27,14 +27,14 @@ use stage::{Actor, Stage};
 use timeline::{Row, Screen};
 use watch::{Known, Knows, failures, until_known};
 
-/// How long news of something that nodes were told may take.
+/// Time limit for an announced change, such as a join or leave, to reach all nodes.
 const NEWS_WAIT: Duration = Duration::from_secs(10);
-/// How long it may take to find a member dead.
+/// Time limit for detecting a failure, a partition or its end.
 const DETECTION_WAIT: Duration = Duration::from_secs(40);
-/// The whole demonstration of up to 16 nodes, and what each further node adds.
+/// Time limit of the whole demo with up to 16 nodes. Each further node adds [`WAIT_PER_NODE`].
 const TOTAL_WAIT: Duration = Duration::from_secs(85);
 const WAIT_PER_NODE: Duration = Duration::from_secs(1);
-/// How many nodes a complaint names at the most.
+/// Maximum number of nodes named in an error message.
 const NAMED_MAX: usize = 6;
 
 pub(super) async fn run(args: &DemoArgs, out: &mut dyn Write) -> anyhow::Result<()> {
@@ -59,7 +59,7 @@ pub(super) async fn run(args: &DemoArgs, out: &mut dyn Write) -> anyhow::Result<
     }
 }
 
-/// The demonstration, under way.
+/// A running demo.
 struct Play<'a> {
     stage: Stage,
     screen: Screen<'a>,
@@ -67,7 +67,7 @@ struct Play<'a> {
     rows: Vec<Row>,
 }
 
-/// Whom a step may find dead: (observer, member).
+/// Whether an observer may declare a member failed during a step. The arguments are in that order.
 type MayFail<'f> = &'f dyn Fn(&NodeName, &NodeName) -> bool;
 
 fn nobody(_: &NodeName, _: &NodeName) -> bool {
@@ -243,7 +243,8 @@ impl Play<'_> {
             size,
             all - size
         );
-        // A verdict of the other side may be heard before its refutation: that is no mistake.
+        // A failure declaration from the other side may arrive before its refutation, which is not
+        // an error.
         self.passed(what, since, known, &|_, _| true).await
     }
 
@@ -319,7 +320,7 @@ impl Play<'_> {
         })
     }
 
-    /// What the late ones see instead, and whom they do not know.
+    /// Describes the views of the nodes that missed a change, and the members that they lack.
     fn sight(&self, late: &[NodeName]) -> String {
         let actors = self
             .stage
@@ -334,7 +335,7 @@ impl Play<'_> {
         seen.collect::<Vec<_>>().join("; ")
     }
 
-    /// Checks what must hold after a step, and draws its line.
+    /// Runs the checks after a step, and prints its line.
     async fn passed(
         &mut self,
         what: String,
@@ -358,7 +359,8 @@ impl Play<'_> {
         Ok(())
     }
 
-    /// Nobody was found dead who may not be, and all of each side have one fingerprint.
+    /// Checks that each side has one fingerprint, and that there were no unexpected failure
+    /// declarations. The first side has `size` nodes.
     async fn check(&mut self, size: usize, may_fail: MayFail<'_>) -> anyhow::Result<()> {
         let (left, right) = self.stage.actors.split_at(size);
         for side in [left, right].into_iter().filter(|side| !side.is_empty()) {

@@ -1,4 +1,4 @@
-//! The nodes of the demonstration, and the network between them.
+//! The demo's nodes and the network between them.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -20,32 +20,30 @@ pub(super) fn zone(number: u16) -> &'static str {
     ZONES[usize::from(number - 1) % ZONES.len()]
 }
 
-/// A node that takes part.
+/// A running node of the demo.
 pub(super) struct Actor {
-    /// Its name.
     pub(super) name: NodeName,
-    /// The node.
     pub(super) node: Node,
-    /// Everything it tells, to be looked through after each step.
+    /// The node's events, which are checked after each step.
     pub(super) witness: Subscription,
 }
 
-/// Everything that the play needs.
+/// The demo's nodes, with their secret, network and data directories.
 pub(super) struct Stage {
     folder: TempDir,
     secret: Secret,
     network: Arc<FaultyNetwork>,
-    /// Breaks and mends the network.
+    /// Partitions and heals the network.
     pub(super) faults: FaultHandle,
-    /// Those who take part, in the order of their numbers.
+    /// The running nodes, ordered by number.
     pub(super) actors: Vec<Actor>,
 }
 
 impl Stage {
-    /// An empty stage. What the nodes remember lies in a temporary folder.
+    /// Creates a cluster without nodes. Their data directories will be in a temporary directory.
     ///
     /// # Errors
-    /// When there is no place for temporary files.
+    /// If the temporary directory cannot be created.
     pub(super) fn new() -> anyhow::Result<Self> {
         let folder = tempfile::Builder::new().prefix("convoke-demo-").tempdir();
         let folder = folder.context("cannot create a temporary directory (check TMPDIR)")?;
@@ -60,10 +58,11 @@ impl Stage {
         })
     }
 
-    /// Starts `count` nodes at once. Returns when the first and when all were up.
+    /// Starts `count` nodes concurrently. Returns the times until the first and the last had
+    /// started.
     ///
     /// # Errors
-    /// When one of them does not start.
+    /// If a node does not start.
     pub(super) async fn start_all(&mut self, count: u16) -> anyhow::Result<Known> {
         let (since, mut known) = (Instant::now(), Known::default());
         let mut starting = JoinSet::new();
@@ -83,10 +82,10 @@ impl Stage {
         Ok(known)
     }
 
-    /// Starts a node again that ran before: with what it remembers, at its old address.
+    /// Restarts a node with its stored state, at its previous address.
     ///
     /// # Errors
-    /// When it does not start.
+    /// If the node does not start.
     pub(super) async fn start_again(
         &mut self,
         number: u16,
@@ -101,25 +100,26 @@ impl Stage {
         self.folder.path().join(name.as_str())
     }
 
-    /// Takes an actor off the stage.
+    /// Removes a node from the list without stopping it.
     pub(super) fn take(&mut self, index: usize) -> Actor {
         self.actors.remove(index)
     }
 
-    /// Whom to join: the first node, by address, because its port is a free one.
+    /// The first node, as a join target. It is given by address because its port was chosen by the
+    /// system.
     pub(super) fn seed(&self) -> Peer {
         Peer::Address(self.actors[0].node.gossip_address())
     }
 
-    /// Lets nothing pass between the first `size` actors and the others.
+    /// Partitions the first `size` nodes from the others.
     pub(super) fn cut_after(&self, size: usize) {
         let (left, right) = self.actors.split_at(size);
         let sockets = |side: &[Actor]| side.iter().flat_map(Actor::sockets).collect::<Vec<_>>();
         self.faults.cut(&[sockets(left), sockets(right)]);
     }
 
-    /// Every node has a loopback address of its own, and free ports: a node of the user's on the
-    /// conventional ones is not in the way.
+    /// Each node has its own loopback address and free ports, so it does not collide with a user's
+    /// node on the conventional ports.
     fn free_port(number: u16) -> SocketAddr {
         let [high, low] = number.to_be_bytes();
         SocketAddr::new(IpAddr::V4(Ipv4Addr::new(127, 77, high, low)), 0)
@@ -165,7 +165,7 @@ impl Actor {
         [self.node.gossip_address(), self.node.rpc_address()]
     }
 
-    /// The number in its name.
+    /// The number in the node's name.
     pub(super) fn number(&self) -> u16 {
         let digits = self.name.local_part().trim_start_matches('n');
         digits.parse().expect("actors are named by number")

@@ -1,4 +1,4 @@
-//! Draws the demonstration: a line a step as it happens, and all of it on one axis at the end.
+//! Prints the demo: one line per step, and a timeline of all steps at the end.
 
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::watch::Known;
 use crate::logging::colour;
 
-/// How many columns the axis has.
+/// Width of the timeline, in characters.
 const AXIS_COLUMNS: usize = 56;
 
 const GREEN: &str = "\x1b[32m";
@@ -16,7 +16,7 @@ const BOLD: &str = "\x1b[1m";
 const RESET: &str = "\x1b[0m";
 const CLEAR_LINE: &str = "\r\x1b[2K";
 
-/// Where the demonstration is drawn.
+/// The demo's output.
 pub(super) struct Screen<'a> {
     out: &'a mut dyn Write,
     colour: bool,
@@ -24,21 +24,21 @@ pub(super) struct Screen<'a> {
     step: &'static str,
 }
 
-/// A step that is over.
+/// A completed step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Row {
-    /// What happened.
+    /// The step's name.
     pub(super) step: &'static str,
-    /// To whom, in a few words.
+    /// A short description of the event.
     pub(super) what: String,
-    /// When, from the beginning of the demonstration.
+    /// When the step began, relative to the start of the demo.
     pub(super) begun: Duration,
-    /// When it was known.
+    /// How long the nodes took to observe it.
     pub(super) known: Known,
 }
 
 impl<'a> Screen<'a> {
-    /// Draws on `out`, which is stdout.
+    /// `out` must be stdout, which decides on colors and live progress.
     pub(super) fn new(out: &'a mut dyn Write) -> Self {
         let stdout = io::stdout();
         let colour = colour(&stdout);
@@ -50,7 +50,7 @@ impl<'a> Screen<'a> {
         }
     }
 
-    /// Says what is being shown.
+    /// Prints the introduction and the column headings.
     pub(super) fn header(&mut self, nodes: u16) -> io::Result<()> {
         let title = self.paint(
             BOLD,
@@ -75,17 +75,18 @@ impl<'a> Screen<'a> {
         writeln!(self.out, "{columns}")
     }
 
-    /// A step begins.
+    /// Sets the current step.
     pub(super) fn begin(&mut self, step: &'static str) {
         self.step = step;
     }
 
-    /// The step that is under way.
+    /// The current step.
     pub(super) fn step(&self) -> &'static str {
         self.step
     }
 
-    /// How far it is. Drawn on a terminal only, and not needed: errors are left to the next line.
+    /// Shows a step's progress, on a terminal only. A write error is ignored here and surfaces with
+    /// the next line.
     pub(super) fn progress(&mut self, know: usize, of: usize, elapsed: Duration) {
         if self.live {
             let text = format!(
@@ -98,7 +99,7 @@ impl<'a> Screen<'a> {
         }
     }
 
-    /// A step went as it must.
+    /// Prints the line of a step that passed.
     pub(super) fn passed(&mut self, row: &Row) -> io::Result<()> {
         self.clear()?;
         let mark = self.paint(GREEN, "✓");
@@ -111,14 +112,14 @@ impl<'a> Screen<'a> {
         self.out.flush()
     }
 
-    /// A step did not.
+    /// Marks the current step as failed.
     pub(super) fn failed(&mut self) -> io::Result<()> {
         self.clear()?;
         let mark = self.paint(RED, "✗");
         writeln!(self.out, "{mark} {:<12} failed", self.step)
     }
 
-    /// Everything on one axis, then what to do next.
+    /// Prints the timeline and suggests what to try next.
     pub(super) fn footer(&mut self, rows: &[Row], nodes: usize, total: Duration) -> io::Result<()> {
         let dim = |text: &str| self.paint(DIM, text);
         let legend = format!(
@@ -169,8 +170,8 @@ fn seconds(duration: Duration) -> String {
     }
 }
 
-/// The columns of a row: blank until it happens, then light until the first knows, then dark until
-/// all do. What is over within a column is one dark column.
+/// A step's bar: blank until it begins, light until the first node observes it, and dark until all
+/// have. The dark part is at least one column wide.
 fn bar(row: &Row, total: Duration) -> String {
     let column = |at: Duration| {
         let share = at.as_secs_f64() / total.as_secs_f64().max(f64::MIN_POSITIVE);

@@ -1,5 +1,4 @@
-//! Measures when nodes know something, by what they themselves say: their views, looked at
-//! whenever they tell of an event.
+//! Measures when nodes observe a change, by checking each node's view after each of its events.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,27 +11,27 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout_at};
 use super::stage::Actor;
 use super::timeline::Screen;
 
-/// A view is looked at this often even if its node tells nothing.
+/// A view is also checked at this interval when there are no events.
 const LOOK_INTERVAL: Duration = Duration::from_millis(5);
-/// Between two drawings of the progress.
+/// Time between two updates of the progress line.
 const DRAW_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Whether a node knows what is waited for.
+/// Whether a view shows the awaited change.
 pub(super) type Knows = Arc<dyn Fn(&View) -> bool + Send + Sync>;
 
-/// When it was known, counted from the moment it happened.
+/// The times from a change until it was observed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Known {
-    /// By the first observer.
+    /// By the first node.
     pub(super) first: Duration,
-    /// By all of them.
+    /// By all nodes.
     pub(super) all: Duration,
 }
 
-/// Waits until every observer knows.
+/// Waits until every observer's view shows the change.
 ///
 /// # Errors
-/// Those who did not within `wait`.
+/// The nodes whose view did not show it within `wait`.
 pub(super) async fn until_known(
     observers: &[Actor],
     knows: Knows,
@@ -64,7 +63,7 @@ pub(super) async fn until_known(
     Ok(known.unwrap_or_default())
 }
 
-/// Looks until the node knows, and says when it was first seen to.
+/// Waits until a node's view shows the change, and returns the time.
 async fn look(name: NodeName, node: Node, knows: Knows) -> (NodeName, Instant) {
     let mut subscription = node.subscribe();
     while !knows(&node.view()) {
@@ -76,7 +75,7 @@ async fn look(name: NodeName, node: Node, knows: Knows) -> (NodeName, Instant) {
     (name, Instant::now())
 }
 
-/// What `actor` told of members found dead since this was last asked.
+/// The members that a node has declared failed since the last call.
 pub(super) fn failures(actor: &mut Actor) -> Vec<NodeName> {
     let mut found = Vec::new();
     while let Some(Some(received)) = actor.witness.next().now_or_never() {

@@ -1,21 +1,21 @@
-//! Durations of many samples, kept as a histogram: exact to five digits, however many they are.
+//! A histogram of durations, with five significant digits for any number of samples.
 
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use serde::Serialize;
 
-/// Below 131 ms to the microsecond, above to one part in a hundred thousand.
+/// Exact to the microsecond below 131 ms, and to one part in 100,000 above.
 const DIGITS: u8 = 5;
-/// What is longer counts as this long. Nothing simulated is; it bounds the histogram.
+/// Longer samples are clamped to this, which bounds the histogram. No simulation reaches it.
 const LONGEST: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// Samples of one duration.
+/// The samples of one measured duration.
 #[derive(Clone, Debug)]
 pub(super) struct Distribution {
     /// In microseconds.
     samples: Histogram<u64>,
-    /// The histogram rounds up; the greatest is known exactly.
+    /// The exact maximum, because the histogram rounds up.
     max: Duration,
 }
 
@@ -29,8 +29,8 @@ impl Default for Distribution {
     }
 }
 
-/// The median, the 99th percentile and the greatest, in milliseconds; null without a sample. And
-/// of how many samples.
+/// The median, 99th percentile and maximum in milliseconds, and the number of samples. The times
+/// are null without a sample.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub(super) struct Percentiles {
     p50: Option<f64>,
@@ -40,7 +40,6 @@ pub(super) struct Percentiles {
 }
 
 impl Distribution {
-    /// Takes samples.
     pub(super) fn extend(&mut self, durations: &[Duration]) {
         for duration in durations.iter().map(|duration| *duration.min(&LONGEST)) {
             self.samples
@@ -50,23 +49,22 @@ impl Distribution {
         }
     }
 
-    /// How many samples there are.
+    /// The number of samples.
     pub(super) fn len(&self) -> u64 {
         self.samples.len()
     }
 
-    /// The duration that this share of the samples does not exceed.
+    /// The duration that this fraction of the samples does not exceed.
     pub(super) fn quantile(&self, share: f64) -> Option<Duration> {
         let at = || Duration::from_micros(self.samples.value_at_quantile(share)).min(self.max);
         (!self.samples.is_empty()).then(at)
     }
 
-    /// The greatest.
     pub(super) fn max(&self) -> Option<Duration> {
         (!self.samples.is_empty()).then_some(self.max)
     }
 
-    /// What a script reads.
+    /// The summary for the JSON report.
     pub(super) fn percentiles(&self) -> Percentiles {
         Percentiles {
             p50: self.quantile(0.5).map(millis),
@@ -76,7 +74,8 @@ impl Distribution {
         }
     }
 
-    /// The same with timeouts as the longest samples. A percentile that falls on one is null.
+    /// Like [`Self::percentiles`], with timeouts as the longest samples. A percentile that falls on
+    /// one is null.
     pub(super) fn percentiles_with(&self, timeouts: u64) -> Percentiles {
         let (finished, samples) = (self.len() as f64, self.len() + timeouts);
         let at = |share: f64| {
@@ -93,7 +92,8 @@ impl Distribution {
         }
     }
 
-    /// Durations in ascending order, each with the share of the samples that do not exceed it.
+    /// The cumulative distribution: ascending durations, each with the fraction of samples that do
+    /// not exceed it.
     pub(super) fn cumulative(&self) -> impl Iterator<Item = (Duration, f64)> {
         let all = self.samples.len() as f64;
         self.samples
@@ -110,9 +110,9 @@ fn micros(duration: Duration) -> u64 {
     u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }
 
-/// Milliseconds, to the microsecond.
+/// Milliseconds, with microsecond precision.
 pub(super) fn millis(duration: Duration) -> f64 {
-    // Divided, not multiplied: 4530125 becomes 4530.125 and nothing beside it.
+    // Dividing gives exactly 4530.125 for 4530125. Multiplying by 0.001 could add a rounding error.
     micros(duration) as f64 / 1000.0
 }
 
@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn percentiles_are_those_of_the_sorted_samples() {
-        // In whichever order they come.
+        // The order of the samples does not matter.
         let percentiles = of((1..=1000).rev().map(|n| n * 100)).percentiles();
         let expected = Percentiles {
             p50: Some(50.0),

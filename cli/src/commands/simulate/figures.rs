@@ -1,4 +1,4 @@
-//! What all runs of a command come to: one fold over the seeds, and the JSON object.
+//! Aggregates the runs of a command, and builds the JSON report.
 
 use std::time::Duration;
 
@@ -9,14 +9,14 @@ use serde::Serialize;
 use super::distribution::{Distribution, Percentiles};
 use super::plan::Plan;
 
-/// The most seeds whose faults are told one by one.
+/// Failed runs that are reported in detail.
 const FAULTS_MAX: usize = 20;
-/// The most seeds that went wrong whose numbers are told.
+/// Failed runs whose seeds are listed.
 const SEEDS_MAX: usize = 10_000;
-/// The most violations of one seed that are told.
+/// Violations reported per run.
 const VIOLATIONS_MAX: usize = 10;
 
-/// Runs, folded in the order of their seeds.
+/// The aggregate of all runs, added in the order of their seeds.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Figures {
     pub(super) runs: u64,
@@ -26,8 +26,8 @@ pub(super) struct Figures {
     pub(super) first_failed: Distribution,
     pub(super) failed_everywhere: Distribution,
     pub(super) healed: Distribution,
-    /// Happenings of which somebody never knew, or after which it was never one cluster again,
-    /// within the scenario's limit. They are in no distribution.
+    /// Changes that some node never observed, or after which the cluster never healed, within the
+    /// scenario's time limit. The distributions exclude them.
     pub(super) missed: u64,
     pub(super) false_failed_events: u64,
     false_failed_events_at_healthy: u64,
@@ -36,34 +36,34 @@ pub(super) struct Figures {
     pub(super) refutations: u64,
     /// The most bytes that one node sent in one run.
     pub(super) bytes_of_busiest: u64,
-    /// Sums over the runs, each of the load of one node of those that lived.
+    /// The mean load of a surviving node, summed over the runs.
     messages_per_node: f64,
     bytes_per_node: f64,
     messages_per_node_per_s: f64,
     bytes_per_node_per_s: f64,
-    /// The time in the simulated worlds.
+    /// Total simulated time.
     pub(super) simulated: Duration,
-    /// The runs that went wrong, the first [`FAULTS_MAX`], and how many there are in all.
+    /// The first [`FAULTS_MAX`] failed runs. `faulty` counts all of them.
     pub(super) faults: Vec<Fault>,
     pub(super) faulty: u64,
-    /// Their seeds, the first [`SEEDS_MAX`].
+    /// The seeds of the first [`SEEDS_MAX`] failed runs.
     failed_seeds: Vec<u64>,
     unconverged: u64,
     healed_then_diverged: u64,
     trace: Option<u64>,
 }
 
-/// A run that went wrong.
+/// A run that did not converge, or violated an invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Fault {
     pub(super) seed: u64,
     pub(super) converged: bool,
-    /// Whom who held as what at the end.
+    /// How the nodes' views differed at the end.
     pub(super) differences: Vec<String>,
     pub(super) violations: Vec<String>,
 }
 
-/// What never came about, how often.
+/// The number of timeouts for each awaited outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Never {
     pub(super) known: u64,
@@ -81,7 +81,7 @@ impl Never {
 }
 
 impl Figures {
-    /// Takes the run of the next seed.
+    /// Adds the run of the next seed.
     pub(super) fn add(&mut self, run: &Run) {
         self.runs += 1;
         self.known_by_all.extend(&run.known_by_all);
@@ -98,7 +98,8 @@ impl Figures {
         self.refutations += run.refutations;
         self.bytes_of_busiest = self.bytes_of_busiest.max(run.bytes_of_busiest);
         self.add_load(run);
-        // A grid measures in one world after the other.
+        // A parameter grid runs several simulations in turn, so the measured time can exceed the
+        // last one's end.
         self.simulated += run.ended.since(Instant::ORIGIN).max(run.measured);
         self.trace = Some(self.trace.map_or(run.trace, |trace| fold(trace, run.trace)));
         self.blame(run);
@@ -141,7 +142,7 @@ impl Figures {
         }
     }
 
-    /// How often something never came about that this scenario waits for.
+    /// Attributes the timeouts to the outcomes that this scenario waits for.
     pub(super) fn never(&self, scenario: Scenario) -> Never {
         let missed = self.missed;
         match scenario {
@@ -165,7 +166,7 @@ impl Figures {
         }
     }
 
-    /// Stands for all that happened in all runs: of one run its own hash.
+    /// A hash of the traces of all runs. For a single run it is that run's hash.
     pub(super) fn trace_hash(&self) -> String {
         format!("{:016x}", self.trace.unwrap_or_default())
     }
@@ -197,13 +198,13 @@ impl Figures {
     }
 }
 
-/// The order of the seeds counts: FNV's step, on words.
+/// Combines two hashes with an FNV-style step on words, so the order of the seeds matters.
 fn fold(trace: u64, next: u64) -> u64 {
     const PRIME: u64 = 0x9e37_79b9_7f4a_7c15;
     (trace.rotate_left(5) ^ next).wrapping_mul(PRIME)
 }
 
-/// The JSON object. Its keys are a contract with scripts; further ones may be added.
+/// The JSON report. Scripts depend on its keys, so keys may only be added.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Report {
     scenario: String,
@@ -228,7 +229,7 @@ struct Outcome {
     first_failed_ms: Percentiles,
     failed_everywhere_ms: Percentiles,
     healed_ms: Percentiles,
-    /// Of these there is no sample above.
+    /// Timeouts, which the distributions above exclude.
     never_known: u64,
     never_failed: u64,
     never_healed: u64,
@@ -265,7 +266,6 @@ struct Violation {
 }
 
 impl Report {
-    /// What these figures are for a script.
     pub(super) fn new(plan: &Plan, figures: &Figures) -> Self {
         let setup = &plan.setup;
         let violations = figures.faults.iter().flat_map(|fault| {
@@ -325,7 +325,7 @@ impl Outcome {
     }
 }
 
-/// Three decimals.
+/// Rounds to three decimals.
 fn rounded(number: f64) -> f64 {
     (number * 1000.0).round() / 1000.0
 }
@@ -338,7 +338,7 @@ pub(super) mod tests {
 
     const MS: Duration = Duration::from_millis(1);
 
-    /// A crash that went well.
+    /// A successful run of the crash scenario.
     pub(in super::super) fn crash(seed: u64, millis: u32) -> Run {
         let all = MS * millis;
         Run {

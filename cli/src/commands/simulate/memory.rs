@@ -1,20 +1,20 @@
-//! How many worlds fit into this machine at a time.
+//! Estimates a simulation's memory use, and how many can run in parallel.
 
 use std::num::NonZero;
 use std::thread::available_parallelism;
 
 use convoke_core::sim::report::{Cut, Scenario, Setup};
 
-/// Bytes for each node that a node knows: what a settled world of full views takes.
+/// Bytes per member in each node's view, in a converged cluster.
 const BYTES_PER_VIEW: u64 = 120;
-/// The same, more, for a node that found it dead, and tells others so.
+/// Additional bytes for each member that a node declares failed and gossips about.
 const BYTES_PER_LOST: u64 = 900;
-/// The same, more, for a node that comes to know it with everybody at once.
+/// Additional bytes for each member that all nodes learn of at the same time.
 const BYTES_PER_NEW: u64 = 200;
-/// Worlds of more nodes than this run one at a time.
+/// Larger simulations run one at a time.
 const NODES_SIDE_BY_SIDE_MAX: usize = 4000;
 
-/// What a world takes at its worst moment, in bytes, roughly.
+/// The approximate peak memory use of one run, in bytes.
 pub(super) fn of_world(setup: &Setup) -> u64 {
     let pairs = (setup.nodes as u64).pow(2);
     let share = |share: Option<f64>| (pairs as f64 * share.unwrap_or(1.0)) as u64;
@@ -27,7 +27,7 @@ pub(super) fn of_world(setup: &Setup) -> u64 {
         }
 }
 
-/// How many nodes are out of reach, for all nodes together.
+/// The number of unreachable members, summed over all nodes.
 fn parted(setup: &Setup) -> u64 {
     if matches!(setup.params.cut, Some(Cut::Pairs | Cut::Lossy)) {
         return 0;
@@ -38,7 +38,7 @@ fn parted(setup: &Setup) -> u64 {
     ((setup.nodes as f64).powi(2) * (1.0 - together.sum::<f64>())) as u64
 }
 
-/// What this machine has to give, in bytes, where it tells.
+/// The machine's available memory in bytes, if the kernel reports it.
 pub(super) fn available() -> Option<u64> {
     parse(
         &std::fs::read_to_string("/proc/meminfo").ok()?,
@@ -46,7 +46,7 @@ pub(super) fn available() -> Option<u64> {
     )
 }
 
-/// What this machine has in all, in bytes, where it tells.
+/// The machine's total memory in bytes, if the kernel reports it.
 pub(super) fn total() -> Option<u64> {
     parse(&std::fs::read_to_string("/proc/meminfo").ok()?, "MemTotal:")
 }
@@ -57,7 +57,7 @@ fn parse(meminfo: &str, name: &str) -> Option<u64> {
     kibibytes.checked_mul(1024)
 }
 
-/// How many worlds to run at a time.
+/// The number of runs to execute in parallel.
 pub(super) fn side_by_side(setup: &Setup, available: Option<u64>) -> usize {
     if setup.nodes > NODES_SIDE_BY_SIDE_MAX {
         return 1;

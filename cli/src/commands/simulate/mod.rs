@@ -1,8 +1,7 @@
-//! `convoke simulate`: a large fleet in virtual time, and what became of it.
+//! `convoke simulate`: runs a large cluster in virtual time and reports the results.
 //!
-//! The simulator itself is `convoke_core::sim`; here is what a person and a script see of it. All
-//! that can be wrong with a command is told before the first run; what the runs come to is printed
-//! before anything that went wrong in them is told.
+//! The simulator is `convoke_core::sim`; this module presents its results. Usage errors are
+//! reported before the first run, and failed runs only after the results have been printed.
 
 mod distribution;
 mod figures;
@@ -44,10 +43,11 @@ pub(super) fn simulator(
     }
 }
 
-/// Carries the command out, with `runner` as the simulator.
+/// Runs the command, with `runner` as the simulator.
 ///
 /// # Errors
-/// Usage errors; a plot that can't be written; runs that went wrong, after all is printed.
+/// On a usage error, if the plot cannot be written, or if a run failed. Failed runs are reported
+/// after the results.
 pub(super) fn run(
     args: &SimulateArgs,
     runner: Runner<'_>,
@@ -71,7 +71,7 @@ pub(super) fn run(
     })
     .inspect_err(|_| bar.clear())?;
     bar.clear();
-    // Whether or not it was asked for after the last one.
+    // A Ctrl-C after the last run does not count as an interruption.
     let stopped = figures.runs < plan.seeds;
     let wanted = std::mem::replace(&mut plan.seeds, figures.runs);
     if figures.runs == 0 {
@@ -87,7 +87,7 @@ pub(super) fn run(
         let text = table::table(&plan, &figures, effort, colour(&io::stdout()));
         write!(out, "{text}").map_err(Into::into)
     };
-    // Also where nobody reads what is printed: the plot was wanted.
+    // The plot is written even if printing failed, for example on a closed pipe.
     if let (Some(target), Some(first)) = (target, &first) {
         target.write(&plot::svg(&plan, &figures, first)?)?;
     }
@@ -98,7 +98,7 @@ pub(super) fn run(
     }
 }
 
-/// What Ctrl-C leaves.
+/// The error for a command that Ctrl-C has stopped.
 fn interrupted(runs: u64, wanted: u64) -> anyhow::Error {
     let told = match runs {
         0 => "no results",
@@ -111,7 +111,7 @@ fn interrupted(runs: u64, wanted: u64) -> anyhow::Error {
     )
 }
 
-/// Whether this machine's memory can hold it.
+/// Refuses a simulation that needs more than the machine's total memory.
 fn fits(plan: &Plan, total: Option<u64>) -> Result<(), Exit> {
     let needed = memory::of_world(&plan.setup);
     match total.filter(|total| *total < needed) {
@@ -129,7 +129,7 @@ fn fits(plan: &Plan, total: Option<u64>) -> Result<(), Exit> {
     }
 }
 
-/// What the user should know before it begins.
+/// Prints warnings about unused settings and low memory, before the first run.
 fn warn(plan: &Plan, room: Option<u64>) {
     let needed = memory::of_world(&plan.setup);
     let short = room.filter(|room| *room < needed).map(|room| {
@@ -142,12 +142,12 @@ fn warn(plan: &Plan, room: Option<u64>) {
         )
     });
     for warning in plan.vain.iter().chain(&short) {
-        // Where stderr is closed, nobody wants to know.
+        // A closed stderr is not an error.
         let _ = writeln!(io::stderr(), "convoke: warning: {warning}");
     }
 }
 
-/// Whether all went well, as the exit code tells it.
+/// Fails with the details of the failed runs, if there are any.
 fn verdict(plan: &Plan, figures: &Figures) -> anyhow::Result<()> {
     if figures.faulty == 0 {
         return Ok(());
@@ -192,7 +192,8 @@ mod tests {
         }
     }
 
-    /// What a command prints and ends with, where seed 2 breaks a rule.
+    /// The output and result of a command in which seed 2 violates an invariant and seed 3 does not
+    /// converge.
     fn ran(line: &str) -> (String, anyhow::Result<()>) {
         let runner = |_: &Setup, seed: u64, _: &mut dyn FnMut(Progress)| Run {
             converged: seed != 3,
@@ -245,7 +246,7 @@ mod tests {
             crash(seed, 4000)
         };
         let mut args = args("crash --nodes 8 --seeds 9");
-        // One at a time.
+        // Large enough to run one seed at a time.
         args.nodes = 5000;
         args.force = true;
         let mut out = Vec::new();

@@ -1,4 +1,5 @@
-//! What a command line asks for: the setup of every run, its seeds, and the command again.
+//! Turns the arguments into the setup and seeds of the runs, and into the command that repeats
+//! them.
 
 use convoke_core::sim::report::{Scenario, Setup};
 
@@ -6,35 +7,35 @@ use super::set;
 use crate::args::{NetArg, ProtocolArg, SimulateArgs, word};
 use crate::exit::{Code, Exit};
 
-/// The loss of the scenario that is about it, where none is given.
+/// The default packet loss of the loss scenario.
 const LOSS_OF_LOSS: f64 = 0.1;
 
-/// What is to be simulated.
+/// What to simulate.
 #[derive(Clone, Debug)]
 pub(super) struct Plan {
-    /// Of every run.
+    /// The same for every run.
     pub(super) setup: Setup,
-    /// The words of the command line.
+    /// The names as on the command line.
     pub(super) scenario: String,
     pub(super) protocol: String,
     pub(super) net: String,
-    /// What happens, in a sentence.
+    /// A one-line description of the scenario.
     pub(super) meaning: String,
-    /// How packets travel, in a sentence.
+    /// A one-line description of the network.
     pub(super) travel: String,
     pub(super) seeds: u64,
     pub(super) first_seed: u64,
-    /// What was said in vain, in sentences.
+    /// A warning for each setting that has no effect.
     pub(super) vain: Vec<String>,
-    /// The part of the command that all seeds have in common.
+    /// The command without its seed options.
     common: String,
 }
 
 impl Plan {
-    /// Reads the arguments.
+    /// Validates the arguments.
     ///
     /// # Errors
-    /// What makes no sense, as a usage error.
+    /// A usage error for an invalid setting or range of seeds.
     pub(super) fn new(args: &SimulateArgs) -> Result<Self, Exit> {
         let told = set::told(args)?;
         let last = args.first_seed.checked_add(args.seeds - 1);
@@ -74,12 +75,12 @@ impl Plan {
         })
     }
 
-    /// The command that gives all of this again.
+    /// The command that repeats all runs.
     pub(super) fn command(&self) -> String {
         self.with_seeds(self.first_seed, self.seeds)
     }
 
-    /// The command that gives the run of one seed again.
+    /// The command that repeats the run of one seed.
     pub(super) fn replay(&self, seed: u64) -> String {
         self.with_seeds(seed, 1)
     }
@@ -120,7 +121,7 @@ fn common(args: &SimulateArgs, scenario: &str) -> String {
     command
 }
 
-/// As a shell takes it.
+/// Quotes a word for the shell, if necessary.
 fn quoted(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "=.,:_-/%+@".contains(c);
     if word.chars().all(plain) {
@@ -136,7 +137,7 @@ pub(super) mod tests {
     use crate::args::{Cli, Command};
     use clap::Parser as _;
 
-    /// The plan of `convoke simulate LINE`; words are parted by bars.
+    /// The plan of `convoke simulate LINE`, with the arguments separated by `|`.
     pub(in super::super) fn plan(line: &str) -> Result<Plan, Exit> {
         let words = ["convoke", "simulate"].into_iter().chain(line.split('|'));
         match Cli::try_parse_from(words).expect(line).command {

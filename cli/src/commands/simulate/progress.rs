@@ -1,23 +1,23 @@
-//! How far all runs are, with the time left, on stderr and only where that is a terminal.
+//! A progress bar for all runs, shown only if stderr is a terminal.
 
 use std::time::Duration;
 
 use convoke_core::sim::report::Progress;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-/// How finely one run is counted.
+/// Progress steps per run.
 const STEPS_PER_RUN: u64 = 10_000;
-/// Between two looks at the clock, while a long step goes on.
+/// Redraw interval, which keeps the elapsed time current during a long step.
 const TICK: Duration = Duration::from_millis(250);
 
-/// A bar over all runs. Shared by the threads that run them.
+/// The progress bar, which the simulation threads share.
 #[derive(Clone, Debug)]
 pub(super) struct Bar {
     bar: ProgressBar,
 }
 
 impl Bar {
-    /// For so many runs. Where stderr is no terminal, nothing is drawn.
+    /// Creates a bar for this number of runs.
     pub(super) fn new(runs: u64, title: &str) -> Self {
         Self::on(ProgressDrawTarget::stderr(), runs, title)
     }
@@ -35,7 +35,7 @@ impl Bar {
         Self { bar }
     }
 
-    /// One run's part of it.
+    /// A handle for one run's progress.
     pub(super) fn run(&self) -> Lane<'_> {
         Lane {
             bar: &self.bar,
@@ -43,13 +43,13 @@ impl Bar {
         }
     }
 
-    /// Takes it away.
+    /// Removes the bar from the terminal.
     pub(super) fn clear(&self) {
         self.bar.finish_and_clear();
     }
 }
 
-/// One run's part of a bar. Counts as done when it is dropped.
+/// One run's share of the bar. Dropping it counts the run as complete.
 #[derive(Debug)]
 pub(super) struct Lane<'a> {
     bar: &'a ProgressBar,
@@ -57,9 +57,9 @@ pub(super) struct Lane<'a> {
 }
 
 impl Lane<'_> {
-    /// The run is so far. Never goes back, and never beyond its end.
+    /// Reports the run's progress. The bar never moves back, or beyond the run's share.
     pub(super) fn reached(&mut self, progress: Progress) {
-        // A share that is no number becomes zero.
+        // NaN becomes zero.
         let steps = (progress.share.clamp(0.0, 1.0) * STEPS_PER_RUN as f64) as u64;
         if steps > self.steps {
             self.bar.inc(steps - self.steps);

@@ -1,4 +1,4 @@
-//! Runs every seed, over all cores, and hands the results on in the order of the seeds.
+//! Runs the seeds in parallel, and delivers the results in seed order.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -13,21 +13,21 @@ use super::plan::Plan;
 use super::progress::Bar;
 use super::stop::Stop;
 
-/// The most results for each thread that wait for one of an earlier seed.
+/// Results per thread that may be buffered while an earlier seed is still running.
 const WAITING_PER_THREAD_MAX: u64 = 16;
 
-/// What simulates one seed.
+/// The function that simulates one seed.
 pub(super) type Runner<'a> = &'a (dyn Fn(&Setup, u64, &mut dyn FnMut(Progress)) -> Run + Sync);
 
-/// A run that ended, or the words with which the simulator gave up.
+/// A run's index, with its result or its panic message.
 type Ended = (u64, Result<Run, String>);
 
-/// Runs all seeds of a plan, so many at a time. `each` gets the runs in the order of their seeds,
-/// whichever ends first; all but the first without what only plots need. Where the user stops it,
-/// those up to the first that had not ended.
+/// Runs all seeds of a plan on `threads` threads, and passes the runs to `each` in seed order. Only
+/// the first keeps its plot data. After a stop, `each` gets the runs before the first unfinished
+/// one.
 ///
 /// # Errors
-/// When the simulator gives up, or a thread can't be started.
+/// If the simulator panics, or a thread cannot be started.
 pub(super) fn all(
     plan: &Plan,
     threads: usize,
@@ -49,7 +49,7 @@ pub(super) fn all(
     })
 }
 
-/// The threads at work.
+/// Starts one thread per seed, and collects the results.
 struct Crew<'a> {
     plan: &'a Plan,
     runner: Runner<'a>,
@@ -66,7 +66,7 @@ impl<'a> Crew<'a> {
         ended: &Receiver<Ended>,
         each: &mut dyn FnMut(Run),
     ) -> anyhow::Result<()> {
-        // Seeds by their place: begun, at work, and handed on.
+        // The numbers of runs that have started, are running, and have been delivered.
         let (mut begun, mut working, mut handed) = (0, 0, 0);
         let mut waiting = BTreeMap::new();
         while handed < self.plan.seeds {
@@ -112,7 +112,7 @@ impl<'a> Crew<'a> {
             let run = run
                 .map(|run| slim(run, index))
                 .map_err(|panic| words(&*panic));
-            // Nobody listens any more once another run gave up.
+            // The receiver may be gone after another run has panicked.
             let _ = sender.send((index, run));
         };
         thread::Builder::new()
@@ -129,7 +129,7 @@ impl<'a> Crew<'a> {
     }
 }
 
-/// Thousands of runs wait or are folded: only the first is drawn.
+/// Drops the plot data of every run but the first, to save memory.
 fn slim(run: Run, index: u64) -> Run {
     if index == 0 {
         return run;
@@ -142,7 +142,7 @@ fn slim(run: Run, index: u64) -> Run {
     }
 }
 
-/// What a panic said.
+/// The message of a panic.
 fn words(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().copied();
     let text = text.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
@@ -175,7 +175,7 @@ mod tests {
     fn runs_come_in_the_order_of_their_seeds_however_long_each_takes() {
         let plan = seeds();
         let bar = Bar::new(SEEDS, "crash");
-        // The first takes until the others have run ahead as far as they may.
+        // The first run lasts until the others are as far ahead as they may be.
         let ran = AtomicUsize::new(0);
         let ahead = 4 * WAITING_PER_THREAD_MAX as usize - 1;
         let runner = |_: &Setup, seed: u64, progress: &mut dyn FnMut(Progress)| {

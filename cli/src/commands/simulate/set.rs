@@ -1,8 +1,8 @@
-//! `--set key=value`: what a scenario is told, and Convoke's own numbers.
+//! `--set key=value`: overrides of scenario parameters and engine settings.
 //!
-//! The detector's keys go through the machinery of the configuration, so that they are read,
-//! bounded and complained about as in a file. A key without a table is a parameter of the
-//! scenario, else a key of `[detector]`.
+//! Detector keys go through the configuration parser, so they have the same syntax, limits and
+//! errors as in a file. A key without a table name is a scenario parameter, or else a key of
+//! `[detector]`.
 
 use std::time::Duration;
 
@@ -13,16 +13,16 @@ use crate::args::{SimulateArgs, share};
 use crate::config::{self, Choice, Flag, Parse, Raw, nearest, show_duration};
 use crate::exit::{Code, Exit};
 
-/// The longest disturbance, and the longest stop of a member.
+/// Maximum length of a fault, or of a member's pause.
 const DURATION_MAX: Duration = Duration::from_secs(24 * 3600);
-/// The most sides of a partition.
+/// Maximum number of sides of a partition.
 const SIDES_MAX: usize = 64;
 
-/// Up to so many nodes the checkers look at every step unless told not to: they remember what everybody
-/// holds of everybody, and change nothing else.
+/// Up to this many nodes, invariants are checked at every step by default. The checks store every
+/// node's view of every member, and do not affect the results.
 const CHECKED_NODES_MAX: usize = 256;
 
-/// Keys outside `[detector]` that are numbers of the engine.
+/// Keys outside `[detector]` that configure the engine.
 const ENGINE_KEYS: [&str; 4] = [
     "cluster.autoheal",
     "cluster.autoclean",
@@ -30,7 +30,7 @@ const ENGINE_KEYS: [&str; 4] = [
     "cluster.quorum_tie",
 ];
 
-/// What a scenario can be told, and which scenarios listen.
+/// The scenario parameters, each with the scenarios that use it. An empty list means all.
 const PARAMETERS: [(&str, &[Scenario]); 11] = {
     use Scenario::*;
     [
@@ -56,21 +56,20 @@ const PARAMETERS: [(&str, &[Scenario]); 11] = {
     ]
 };
 
-/// What `--set` says in all.
+/// The combined result of all `--set` options.
 #[derive(Clone, Debug)]
 pub(super) struct Told {
-    /// The scenario's parameters.
     pub(super) params: Params,
-    /// Convoke's numbers.
+    /// The engine's configuration.
     pub(super) config: Config,
-    /// What was said in vain, in sentences.
+    /// A warning for each setting that has no effect, or is capped.
     pub(super) vain: Vec<String>,
 }
 
-/// Reads every `--set`.
+/// Parses every `--set`.
 ///
 /// # Errors
-/// The first that is wrong, or everything that is wrong with the detector's keys; usage errors.
+/// A usage error for the first invalid option, or for all invalid detector values together.
 pub(super) fn told(args: &SimulateArgs) -> Result<Told, Exit> {
     let mut params = Params {
         checks: args.nodes <= CHECKED_NODES_MAX,
@@ -100,7 +99,7 @@ pub(super) fn told(args: &SimulateArgs) -> Result<Told, Exit> {
     })
 }
 
-/// A network across regions has the profile that is made for it, unless another is set.
+/// `--net wan` selects the `wan` detector profile, unless `--set` names another.
 fn profile(args: &SimulateArgs) -> Vec<Flag> {
     let wan = args.net.net() == Net::Wan;
     let profile = Flag {
@@ -115,7 +114,7 @@ fn refused(key: &str, wrong: &str) -> Exit {
     Exit::new(Code::Usage, format!("--set {key}: {wrong}"))
 }
 
-/// A key of the configuration.
+/// Turns a configuration key into a flag, if it applies to this simulation.
 fn detector(key: &str, value: &str, args: &SimulateArgs) -> Result<Flag, Exit> {
     let within = format!("detector.{key}");
     let path = if config::paths().any(|path| path == within) {
@@ -166,7 +165,7 @@ fn unknown(key: &str) -> String {
     }
 }
 
-/// Why a parameter changes nothing, where it does not.
+/// A warning if the scenario does not use this parameter.
 fn in_vain(key: &str, scenario: Scenario) -> Option<String> {
     let (_, listen) = PARAMETERS.iter().find(|(name, _)| *name == key)?;
     if listen.is_empty() || listen.contains(&scenario) {
@@ -179,7 +178,7 @@ fn in_vain(key: &str, scenario: Scenario) -> Option<String> {
     ))
 }
 
-/// How links can fail in a scenario, what it does unasked first; empty where none do.
+/// The link failure modes that a scenario supports, its default first. Empty if it has none.
 const fn cuts(scenario: Scenario) -> &'static [Cut] {
     match scenario {
         Scenario::Partition => &[Cut::Both, Cut::OneWay, Cut::Pairs, Cut::Lossy],
@@ -189,7 +188,7 @@ const fn cuts(scenario: Scenario) -> &'static [Cut] {
     }
 }
 
-/// Whether a scenario that listens knows how to do this.
+/// Checks that the scenario supports the requested link failure mode.
 fn possible(key: &str, params: &Params, scenario: Scenario) -> Result<(), String> {
     let cuts = cuts(scenario);
     match params.cut.filter(|cut| !cuts.contains(cut)) {
@@ -214,7 +213,7 @@ fn possible(key: &str, params: &Params, scenario: Scenario) -> Result<(), String
     }
 }
 
-/// That not everybody can die, where that is asked for.
+/// A warning if `share` would crash every node.
 fn capped(params: &Params, args: &SimulateArgs) -> Option<String> {
     let share = params
         .share
@@ -234,7 +233,7 @@ fn unsplit(params: &Params) -> Option<String> {
     vain.then(|| "--set split has no effect with cut=pairs".to_owned())
 }
 
-/// `MassCrash` is `mass-crash` on the command line.
+/// A scenario's name on the command line, such as `mass-crash`.
 fn word(scenario: Scenario) -> String {
     use clap::ValueEnum as _;
     let args = crate::args::ScenarioArg::value_variants();
@@ -332,7 +331,7 @@ impl Choice for Anomaly {
         &[("io-block", Self::IoBlock), ("freeze", Self::Freeze)];
 }
 
-/// Whether something is modelled.
+/// The value of an `on` or `off` parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Switch {
     On,

@@ -1,4 +1,4 @@
-//! Ctrl-C: runs that are at work are given up, and those that ended are told.
+//! Ctrl-C: abandons the runs in progress, so that the completed ones can be reported.
 
 use std::io;
 use std::sync::Arc;
@@ -10,17 +10,17 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::exit::Code;
 
-/// Whether the user wants it to end.
+/// A flag that is set when the user interrupts the command.
 #[derive(Clone, Debug, Default)]
 pub(in super::super) struct Stop {
     asked: Arc<AtomicBool>,
 }
 
 impl Stop {
-    /// Listens to Ctrl-C from now on. A second one ends the process at once.
+    /// Installs the Ctrl-C handler. A second Ctrl-C exits the process at once.
     ///
     /// # Errors
-    /// When the system has no room for another thread.
+    /// If the signal handler or its thread cannot be set up.
     pub(in super::super) fn on_interrupt() -> io::Result<Self> {
         let stop = Self::default();
         let listener = stop.clone();
@@ -45,20 +45,20 @@ impl Stop {
         Ok(stop)
     }
 
-    /// As Ctrl-C does.
+    /// Requests a stop, as Ctrl-C does.
     pub(super) fn ask(&self) {
         self.asked.store(true, Ordering::Relaxed);
     }
 
-    /// Whether it was asked for.
+    /// Whether a stop was requested.
     pub(super) fn is_asked(&self) -> bool {
         self.asked.load(Ordering::Relaxed)
     }
 
-    /// Ends a run from within, where it was asked for.
+    /// Unwinds out of the calling run if a stop was requested.
     pub(super) fn unwind_if_asked(&self) {
         if self.is_asked() {
-            // Not a panic: no hook tells it.
+            // Unlike `panic!`, this does not run the panic hook.
             std::panic::resume_unwind(Box::new("stopped"));
         }
     }

@@ -1,4 +1,4 @@
-//! What a person reads: the times, the load and the false alarms, each with its meaning.
+//! The text report: times, load and false failures, each with an explanation.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -16,16 +16,16 @@ const GREEN: &str = "\x1b[32m";
 const RED: &str = "\x1b[31m";
 const RESET: &str = "\x1b[0m";
 
-/// How it was run.
+/// How long the runs took, and how many ran at once.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Effort {
-    /// By the clock on the wall.
+    /// Wall-clock time.
     pub(super) took: Duration,
-    /// How many worlds ran at a time.
+    /// Number of runs in parallel.
     pub(super) side_by_side: usize,
 }
 
-/// The whole of it, with or without colours.
+/// Renders the report, with or without colors.
 pub(super) fn table(plan: &Plan, figures: &Figures, effort: Effort, colour: bool) -> String {
     let mut page = Page {
         text: String::new(),
@@ -39,7 +39,7 @@ pub(super) fn table(plan: &Plan, figures: &Figures, effort: Effort, colour: bool
     page.text
 }
 
-/// Text that grows by lines.
+/// The report as it is being written.
 struct Page {
     text: String,
     colour: bool,
@@ -86,7 +86,7 @@ impl Page {
     }
 
     fn times(&mut self, plan: &Plan, figures: &Figures) {
-        // Some scenarios have no deaths, but members that stop for longer than is tolerated.
+        // The anomalies scenario has no crashes, only members that pause for too long.
         let (suspected, failed, everywhere) = match plan.setup.scenario {
             Scenario::Anomalies => (
                 "from a long pause to the first suspicion",
@@ -268,7 +268,7 @@ impl Page {
     }
 }
 
-/// What went wrong with a run, and how to see it again.
+/// Describes a failed run, with the command that replays it.
 pub(super) fn fault(plan: &Plan, fault: &Fault) -> String {
     let unequal = (!fault.converged).then(|| match fault.differences.is_empty() {
         true => "did not converge in time".to_owned(),
@@ -287,7 +287,7 @@ pub(super) fn fault(plan: &Plan, fault: &Fault) -> String {
     )
 }
 
-/// What a protocol calls itself.
+/// A protocol's display name.
 pub(super) const fn name(protocol: Contender) -> &'static str {
     match protocol {
         Contender::Convoke => "Convoke",
@@ -296,7 +296,7 @@ pub(super) const fn name(protocol: Contender) -> &'static str {
     }
 }
 
-/// "5", "0.1": a share in percent, without zeros at its end.
+/// Formats a fraction as a percentage without trailing zeros, such as `5` or `0.1`.
 pub(super) fn percent(share: f64) -> String {
     let text = format!("{:.3}", share * 100.0);
     text.trim_end_matches('0').trim_end_matches('.').to_owned()

@@ -1,8 +1,8 @@
-//! Numbers as people read them: three digits or so, and a unit that suits them.
+//! Formats numbers for people, with about three digits and a suitable unit.
 
 use std::time::Duration;
 
-/// A duration for eyes: three digits or so, in the unit that suits it.
+/// Formats a duration with about three digits.
 pub(super) fn spoken(duration: Duration) -> String {
     let seconds = duration.as_secs_f64();
     match seconds {
@@ -17,7 +17,7 @@ pub(super) fn spoken(duration: Duration) -> String {
     }
 }
 
-/// A number of bytes for eyes: thousands are KB.
+/// Formats a size in decimal units: 1 KB is 1,000 bytes.
 pub(super) fn bytes(number: f64) -> String {
     match number {
         _ if number < 99.95 => format!("{number:.1} B"),
@@ -30,7 +30,7 @@ pub(super) fn bytes(number: f64) -> String {
     }
 }
 
-/// A mean for eyes.
+/// Formats a mean with at least three digits.
 pub(super) fn number(number: f64) -> String {
     match number {
         _ if number < 9.995 => format!("{number:.2}"),
@@ -39,7 +39,7 @@ pub(super) fn number(number: f64) -> String {
     }
 }
 
-/// A count for eyes: `39,960`.
+/// Formats a count with thousands separators: `39,960`.
 pub(super) fn count(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();

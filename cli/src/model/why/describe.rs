@@ -4,7 +4,7 @@ use convoke_core::NodeName;
 
 use super::Found;
 
-/// What a finding says, with its node as the subject.
+/// Describes a finding, with the node that logged it as the subject.
 pub(crate) fn describe(found: &Found) -> String {
     let refused = found.refused == Some(true);
     let by = || named(found.by.as_ref(), "a former member");
@@ -68,7 +68,7 @@ pub(crate) fn describe(found: &Found) -> String {
             "marked it failed: listed in the saved state but not seen since startup{}",
             at_its_port(refused)
         ),
-        // Of a later version.
+        // A finding from a later version.
         other => other.to_owned(),
     }
 }

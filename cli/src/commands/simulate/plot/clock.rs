@@ -1,10 +1,10 @@
-//! Time on an axis: from the start of measuring, in the unit that suits its length.
+//! The time axis of a plot, in a unit that suits its length.
 
 use std::time::Duration;
 
 use convoke_core::Instant;
 
-/// A stretch of time that begins at zero.
+/// A time axis on which the start of the measurement is zero.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clock {
     began: Instant,
@@ -13,7 +13,7 @@ pub(super) struct Clock {
 }
 
 impl Clock {
-    /// From a moment on, so long; no axis is empty.
+    /// An axis from `began`, at least a microsecond long.
     pub(super) fn new(began: Instant, length: Duration) -> Self {
         let length = length.max(Duration::from_micros(1));
         let unit = match length.as_secs_f64() {
@@ -30,12 +30,12 @@ impl Clock {
         }
     }
 
-    /// A duration in the unit.
+    /// A duration in the axis's unit.
     pub(super) fn units(&self, duration: Duration) -> f64 {
         duration.as_secs_f64() / self.unit.0
     }
 
-    /// A moment in the unit; what was before the beginning is at the beginning.
+    /// The position of an instant in the axis's unit, clamped to the axis.
     pub(super) fn at(&self, moment: Instant) -> f64 {
         self.units(moment.since(self.began).min(self.length))
     }
@@ -45,7 +45,7 @@ impl Clock {
         self.units(self.length)
     }
 
-    /// Which of so many equal parts a moment is in.
+    /// The index of the interval that contains an instant, if the axis is divided into `parts`.
     pub(super) fn part(&self, moment: Instant, parts: usize) -> usize {
         let share = self.at(moment) / self.end();
         ((share * parts as f64) as usize).min(parts.saturating_sub(1))
@@ -57,7 +57,7 @@ impl Clock {
     }
 }
 
-/// A number on an axis, without zeros at its end.
+/// Formats a tick label without trailing zeros.
 pub(super) fn tick(number: f64) -> String {
     let text = format!("{number:.3}");
     let text = text.trim_end_matches('0').trim_end_matches('.');

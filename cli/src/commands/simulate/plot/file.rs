@@ -1,4 +1,4 @@
-//! The file that a plot goes to: looked at before the simulation, replaced as a whole after it.
+//! The plot's file, which is checked before the simulation and replaced atomically after it.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -8,22 +8,22 @@ use anyhow::Context as _;
 
 use crate::exit::{Code, Exit};
 
-/// Room that must be there before hours of simulation begin; more than most plots take.
+/// Disk space to reserve before a simulation that may take hours. Most plots are smaller.
 const ROOM_BYTES: usize = 1 << 20;
 
-/// A place that could be written to when it was looked at.
+/// A path that was writable when it was checked.
 #[derive(Debug)]
 pub(in super::super) struct Target {
     path: PathBuf,
-    /// A file without a name that holds the room until the plot is there.
+    /// An unnamed file that reserves the space until the plot is written.
     room: File,
 }
 
 impl Target {
-    /// Looks whether a plot can be written there.
+    /// Checks that a plot can be written to `path`.
     ///
     /// # Errors
-    /// Why it can't; usage errors where another name would do.
+    /// If it cannot. An unsuitable path is a usage error.
     pub(in super::super) fn new(path: &Path) -> anyhow::Result<Self> {
         let is_svg = path
             .extension()
@@ -34,7 +34,7 @@ impl Target {
                 "plots are SVG: use a file name that ends in .svg",
             ));
         }
-        // A link stays a link: what it points to is replaced.
+        // A symbolic link is kept, and its target is replaced.
         let path = match std::fs::canonicalize(path) {
             Ok(path) if path.is_file() => path,
             Ok(path) if path.is_dir() => {
@@ -47,10 +47,10 @@ impl Target {
         Ok(Self { path, room })
     }
 
-    /// Writes the plot, whole or not at all.
+    /// Writes the plot atomically.
     ///
     /// # Errors
-    /// When it can't be written after all; what was there is as it was.
+    /// If writing fails. An existing file is then unchanged.
     pub(in super::super) fn write(self, svg: &str) -> anyhow::Result<()> {
         let Self { path, room } = self;
         drop(room);
@@ -65,7 +65,7 @@ fn folder(path: &Path) -> &Path {
     folder.unwrap_or(Path::new("."))
 }
 
-/// A full disk takes a file, and refuses what is written to it.
+/// Writes data too, because a full disk still allows an empty file to be created.
 fn reserve(folder: &Path) -> io::Result<File> {
     let mut file = tempfile::tempfile_in(folder)?;
     file.write_all(&vec![0; ROOM_BYTES])?;
@@ -84,7 +84,7 @@ fn replace(path: &Path, svg: &str) -> io::Result<()> {
     Ok(())
 }
 
-/// As any new file: the umask takes away what the user wants taken.
+/// The usual mode of a new file, which the umask then restricts.
 fn readable() -> std::fs::Permissions {
     std::os::unix::fs::PermissionsExt::from_mode(0o666)
 }

@@ -1,5 +1,5 @@
-//! Who was held as suspect or failed, or was forgotten, by how many, when: a table of members by
-//! time.
+//! A grid of members by time: how many nodes list each member as suspect or failed, or have reaped
+//! it.
 
 use std::collections::BTreeMap;
 use std::collections::HashMap;
@@ -9,12 +9,12 @@ use convoke_core::sim::report::Note;
 
 use super::clock::Clock;
 
-/// The most rows; of more members, several share one.
+/// With more members than this, several share a row.
 pub(super) const ROWS_MAX: usize = 180;
-/// How many parts the time has.
+/// The number of time intervals.
 pub(super) const COLUMNS: usize = 360;
 
-/// How many nodes held a member as suspect, as failed, and how many forgot it.
+/// How many nodes list a member as suspect or as failed, and how many have reaped it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Held {
     pub(super) suspect: u32,
@@ -22,16 +22,16 @@ pub(super) struct Held {
     pub(super) forgotten: u32,
 }
 
-/// One row: a member, or some that are next to each other.
+/// The row of one member, or of several consecutive ones.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Row {
-    /// The first and the last of them.
+    /// The first and last member in the row.
     pub(super) subjects: (u32, u32),
-    /// The most in each part of the time.
+    /// The peak counts in each time interval.
     pub(super) cells: Vec<Held>,
 }
 
-/// The rows of all members that anybody ever held as suspect or failed.
+/// The rows of all members that were ever suspected or declared failed.
 pub(super) fn rows(notes: &[Note], clock: &Clock) -> Vec<Row> {
     let mut histories: BTreeMap<u32, Vec<Note>> = BTreeMap::new();
     for note in notes {
@@ -55,7 +55,7 @@ fn row(subject: u32, notes: &[Note], clock: &Clock) -> Row {
     let (mut held, mut column) = (Held::default(), 0);
     for note in notes {
         let next = clock.part(note.at, COLUMNS);
-        // What was held until now was held in all parts up to this one.
+        // The previous counts apply to every interval up to this one.
         for cell in &mut cells[column..=next.max(column)] {
             *cell = most(*cell, held);
         }
@@ -74,7 +74,7 @@ fn row(subject: u32, notes: &[Note], clock: &Clock) -> Row {
     }
 }
 
-/// One node more or less that holds a member so.
+/// Adds one node to the count for `health` if `more` is set, and otherwise removes one.
 fn change(mut held: Held, health: Option<Health>, more: bool) -> Held {
     let count = match health {
         Some(Health::Suspect) => &mut held.suspect,
@@ -86,7 +86,7 @@ fn change(mut held: Held, health: Option<Health>, more: bool) -> Held {
     held
 }
 
-/// The moment in which more observers accused.
+/// The maximum of each count.
 fn most(left: Held, right: Held) -> Held {
     Held {
         suspect: left.suspect.max(right.suspect),
@@ -117,7 +117,7 @@ mod tests {
         Clock::new(Instant::ORIGIN, Duration::from_secs(COLUMNS as u64))
     }
 
-    /// At the middle of a column's second.
+    /// A state change in the middle of a column's second.
     fn note(column: u64, observer: u32, subject: u32, health: Health) -> Note {
         Note {
             at: Instant::from_micros(column * 1_000_000 + 500_000),

@@ -1,15 +1,15 @@
-//! Colours, letters and lines of the plots. The colours are Okabe and Ito's, which people tell
-//! apart however they see colours.
+//! Colors, fonts and layout helpers of the plots. The colors are from Okabe and Ito's palette,
+//! which is safe for color blindness.
 
 use plotters::coord::Shift;
 use plotters::coord::types::RangedCoordf64;
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 
-/// Two axes of numbers.
+/// A coordinate system with two numeric axes.
 pub(super) type Plane = Cartesian2d<RangedCoordf64, RangedCoordf64>;
 
-/// A part of the picture.
+/// A region of the plot.
 pub(super) type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
 
 pub(super) const INK: RGBColor = RGBColor(0x22, 0x2b, 0x33);
@@ -19,10 +19,10 @@ pub(super) const SHADE: RGBColor = RGBColor(0xf4, 0xf6, 0xf7);
 pub(super) const GRID: RGBColor = RGBColor(0xe6, 0xea, 0xed);
 pub(super) const BLUE: RGBColor = RGBColor(0x00, 0x72, 0xb2);
 pub(super) const GREEN: RGBColor = RGBColor(0x00, 0x9e, 0x73);
-/// What must not be overlooked.
+/// For warnings.
 pub(super) const RED: RGBColor = RGBColor(0xb3, 0x1b, 0x1b);
 
-/// From one observer to all of them.
+/// Color ramps, from one observer to all of them.
 pub(super) const SUSPECT: (RGBColor, RGBColor) =
     (RGBColor(0xfb, 0xdf, 0xa3), RGBColor(0xb9, 0x6a, 0x00));
 pub(super) const FAILED: (RGBColor, RGBColor) =
@@ -30,28 +30,28 @@ pub(super) const FAILED: (RGBColor, RGBColor) =
 pub(super) const FORGOTTEN: (RGBColor, RGBColor) =
     (RGBColor(0xec, 0xcf, 0xdf), RGBColor(0x9c, 0x3f, 0x73));
 
-/// Left of every vertical axis, so that they stand above each other.
+/// The margin left of every vertical axis, so that the panels align.
 pub(super) const LEFT: i32 = 84;
-/// Right of every panel.
+/// The margin right of every panel.
 pub(super) const RIGHT: i32 = 20;
 
-/// Sizes of letters, in pixels.
+/// Font sizes, in pixels.
 pub(super) const TITLE: f64 = 22.0;
 pub(super) const HEADING: f64 = 15.0;
 pub(super) const BODY: f64 = 12.5;
 pub(super) const SMALL: f64 = 11.0;
 
-/// The library takes a font's height for its size.
+/// plotters takes a font's line height as its size.
 const HEIGHT_PER_SIZE: f64 = 1.24;
-/// The width of a letter for its size, on average, rather too wide than too narrow.
+/// A generous estimate of the average character width, relative to the font size.
 const WIDTH_PER_SIZE: f64 = 0.58;
 
-/// Letters of that size and colour, which begin at their place.
+/// A left-aligned text style.
 pub(super) fn letters(size: f64, colour: RGBColor) -> TextStyle<'static> {
     style(FontStyle::Normal, size, colour)
 }
 
-/// The same in bold.
+/// A bold, left-aligned text style.
 pub(super) fn bold(size: f64, colour: RGBColor) -> TextStyle<'static> {
     style(FontStyle::Bold, size, colour)
 }
@@ -65,22 +65,22 @@ fn style(style: FontStyle, size: f64, colour: RGBColor) -> TextStyle<'static> {
     }
 }
 
-/// The same letters, which end at their place.
+/// Makes a style right-aligned.
 pub(super) fn ending<'a>(style: &TextStyle<'a>) -> TextStyle<'a> {
     style.pos(Pos::new(HPos::Right, VPos::Center))
 }
 
-/// The same letters, around their place.
+/// Makes a style centered.
 pub(super) fn centred<'a>(style: &TextStyle<'a>) -> TextStyle<'a> {
     style.pos(Pos::new(HPos::Center, VPos::Center))
 }
 
-/// How wide a text is, in pixels, roughly.
+/// The approximate width of a text, in pixels.
 pub(super) fn width(text: &str, size: f64) -> i32 {
     (text.chars().count() as f64 * size * WIDTH_PER_SIZE).ceil() as i32
 }
 
-/// The text, or as much of it as there is room for.
+/// Truncates a text with an ellipsis to fit in `room` pixels.
 pub(super) fn fitted(text: &str, size: f64, room: i32) -> String {
     if width(text, size) <= room {
         return text.to_owned();
@@ -90,7 +90,7 @@ pub(super) fn fitted(text: &str, size: f64, room: i32) -> String {
     kept.trim_end().to_owned() + "…"
 }
 
-/// A colour between two, `share` of the way.
+/// Interpolates between two colors, with `share` from 0 to 1.
 pub(super) fn between((from, to): (RGBColor, RGBColor), share: f64) -> RGBColor {
     let mix = |from: u8, to: u8| {
         (f64::from(from) + (f64::from(to) - f64::from(from)) * share).round() as u8
@@ -98,7 +98,7 @@ pub(super) fn between((from, to): (RGBColor, RGBColor), share: f64) -> RGBColor 
     RGBColor(mix(from.0, to.0), mix(from.1, to.1), mix(from.2, to.2))
 }
 
-/// A panel's heading, and under it what it shows.
+/// Draws a panel's title and subtitle.
 pub(super) fn heading(area: &Area<'_>, left: i32, title: &str, words: &str) -> anyhow::Result<()> {
     let room = area.dim_in_pixel().0 as i32 - left;
     area.draw_text(title, &bold(HEADING, INK), (left, 12))?;
@@ -110,7 +110,7 @@ pub(super) fn heading(area: &Area<'_>, left: i32, title: &str, words: &str) -> a
     Ok(())
 }
 
-/// Words where there is nothing to draw.
+/// Draws a message in place of an empty chart.
 pub(super) fn nothing(area: &Area<'_>, words: &str) -> anyhow::Result<()> {
     let (width, height) = area.dim_in_pixel();
     let middle = (width as i32 / 2, height as i32 / 2);

@@ -1,4 +1,4 @@
-//! Panel: the time until it was known, as the share of those that know.
+//! Panel: the cumulative distribution of propagation times.
 
 use std::time::Duration;
 
@@ -15,16 +15,15 @@ use super::ink::{
     heading, letters, width,
 };
 
-/// Steps of the curve, across and up; finer ones can't be seen.
+/// The curve's resolution on each axis. Finer steps would not be visible.
 const STEPS: f64 = 500.0;
 
-/// How often the simulator looks whether it has come about.
+/// The interval at which the simulator checks for an outcome.
 const LOOK_EVERY: Duration = Duration::from_millis(1);
-/// The top of the axis: above all of them there is room for a label.
+/// The top of the vertical axis, which leaves room for a label above 100%.
 const TOP: f64 = 1.13;
 
-/// What the curve is of: of what happened, the first that every node had to learn of, or else the
-/// cluster as a whole.
+/// The distribution to plot, with its labels. Per-node times are preferred to cluster-wide ones.
 pub(super) struct Subject<'a> {
     times: &'a Distribution,
     title: &'static str,
@@ -33,7 +32,7 @@ pub(super) struct Subject<'a> {
 }
 
 impl<'a> Subject<'a> {
-    /// None where nothing was to be known.
+    /// `None` if no distribution has a sample.
     pub(super) fn of(figures: &'a Figures, scenario: Scenario) -> Option<Self> {
         let healing = match scenario {
             Scenario::RestartAll => "time since the first node stopped",
@@ -69,7 +68,7 @@ impl<'a> Subject<'a> {
     }
 }
 
-/// Why there is no curve.
+/// Explains why there is no curve.
 pub(super) fn nothing(area: &Area<'_>, never: Never) -> anyhow::Result<()> {
     match never {
         Never { healed: 1.., .. } => warn(area, "The cluster did not heal."),
@@ -93,7 +92,7 @@ pub(super) fn draw(area: &Area<'_>, subject: &Subject<'_>, seeds: u64) -> anyhow
     );
     heading(area, LEFT, subject.title, &words)?;
     let (_, area) = area.split_vertically(44);
-    // What was looked at every millisecond is no shorter.
+    // The axis is at least as long as the measurement's resolution.
     let clock = Clock::new(Instant::ORIGIN, max.mul_f64(1.08).max(LOOK_EVERY));
     let mut chart = ChartBuilder::on(&area)
         .margin_right(RIGHT)
@@ -135,7 +134,8 @@ pub(super) fn draw(area: &Area<'_>, subject: &Subject<'_>, seeds: u64) -> anyhow
     Ok(())
 }
 
-/// Above and left of a rising curve is free, and so is below and right.
+/// Places a label above and left of a point, or else below and right. A rising curve leaves both
+/// free.
 fn label(area: &Area<'_>, (x, y): (i32, i32), text: &str) -> anyhow::Result<()> {
     let style = letters(BODY, INK);
     if x - LEFT > width(text, BODY) + 12 {
@@ -146,7 +146,7 @@ fn label(area: &Area<'_>, (x, y): (i32, i32), text: &str) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// The curve, thinned to what can be seen.
+/// The points of the curve, thinned to the visible resolution.
 fn curve(known: &Distribution, clock: &Clock) -> Vec<(f64, f64)> {
     let mut curve = vec![(0.0, 0.0)];
     let mut drawn = (0.0, 0.0);

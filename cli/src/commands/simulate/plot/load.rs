@@ -1,4 +1,4 @@
-//! Panel: what a node sent, over time.
+//! Panel: the bytes sent per node over time.
 
 use convoke_core::sim::report::Run;
 use plotters::prelude::*;
@@ -11,7 +11,7 @@ use super::ink::{
 };
 use super::marks::{self, Marks};
 
-/// The most bins that are drawn; of more, several are one.
+/// With more bins than this, neighboring ones are merged.
 const BINS_MAX: usize = 320;
 
 pub(super) fn draw(area: &Area<'_>, run: &Run, clock: &Clock, marks: &Marks) -> anyhow::Result<()> {
@@ -65,7 +65,7 @@ pub(super) fn draw(area: &Area<'_>, run: &Run, clock: &Clock, marks: &Marks) -> 
     marks.draw_lines(&chart, clock, top)
 }
 
-/// Shows where nothing was measured, so that nobody takes it for silence.
+/// Shades the period that was not measured, so that it does not look like zero traffic.
 fn unmeasured(
     chart: &ChartContext<'_, SVGBackend<'_>, Plane>,
     clock: &Clock,
@@ -85,7 +85,7 @@ fn unmeasured(
     Ok(())
 }
 
-/// Bytes that a node that lives sent in a second, for each bin.
+/// Bytes per second sent by a surviving node, for each group of `together` bins.
 fn rates(run: &Run, together: usize) -> Vec<f64> {
     let seconds = run.load.width.as_secs_f64();
     if seconds <= 0.0 {
@@ -106,7 +106,7 @@ fn rates(run: &Run, together: usize) -> Vec<f64> {
         .collect()
 }
 
-/// The unit that suits the most: how many bytes, and its name. None where nothing was sent.
+/// The size and name of the unit that suits the peak rate. `None` if nothing was sent.
 fn unit(most: f64) -> Option<(f64, &'static str)> {
     match most {
         _ if most <= 0.0 => None,
@@ -116,7 +116,7 @@ fn unit(most: f64) -> Option<(f64, &'static str)> {
     }
 }
 
-/// The outline of the bins, up to the end of the axis.
+/// The outline of the bins, clipped to the end of the axis.
 fn steps(rates: &[f64], width: f64, end: f64, unit: f64) -> Vec<(f64, f64)> {
     let corners = rates.iter().enumerate().flat_map(|(index, rate)| {
         let from = width * index as f64;

@@ -1,4 +1,4 @@
-//! What was done to the cluster: a line at its moment, and a label where there is room for one.
+//! Marks the scenario's actions on a time axis: a line for each, and a label if there is room.
 
 use convoke_core::Instant;
 use convoke_core::sim::report::Run;
@@ -7,39 +7,39 @@ use plotters::prelude::*;
 use super::clock::Clock;
 use super::ink::{Area, FAINT, INK, LEFT, Plane, RIGHT, SMALL, bold, ending, letters, width};
 
-/// Between the labels and the axis above which they stand.
+/// Pixels between the labels and the chart below them.
 pub(super) const GAP: i32 = 2;
-/// The most lines; a scenario may do something every second for hours.
+/// Lines are thinned to this number, because a scenario may act every second for hours.
 const LINES_MAX: usize = 240;
-/// How many rows of labels there are at the most.
+/// Maximum number of label rows.
 const ROWS_MAX: usize = 3;
-/// A row of labels.
+/// Height of a label row.
 const ROW_PIXELS: i32 = 16;
-/// Between two labels in a row.
+/// Space between two labels in a row.
 const SPACE_PIXELS: i32 = 14;
 
-/// Marks, laid out.
+/// The layout of a run's marks.
 #[derive(Clone, Debug)]
 pub(super) struct Marks {
     moments: Vec<Instant>,
     labels: Vec<Label>,
     rows: usize,
-    /// How many have no label for want of room.
+    /// The number of marks without room for a label.
     unnamed: usize,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Label {
     text: String,
-    /// Where it begins, from the axis on.
+    /// The left edge, in pixels from the vertical axis.
     x: i32,
-    /// The last row is nearest to the axis.
+    /// Row 0 is nearest to the chart.
     row: usize,
 }
 
 impl Marks {
-    /// Lays the marks of a run out over an axis that is `room` pixels long. In the order of time,
-    /// each label takes the row nearest to the axis that is free there.
+    /// Lays out a run's marks along an axis of `room` pixels. In time order, each label takes the
+    /// free row that is nearest to the chart.
     pub(super) fn new(run: &Run, clock: &Clock, room: i32) -> Self {
         let mut marks: Vec<&(Instant, String)> = run.marks.iter().collect();
         marks.sort_by_key(|(at, _)| *at);
@@ -48,7 +48,7 @@ impl Marks {
         for (at, text) in &marks {
             let x = (clock.at(*at) / clock.end() * f64::from(room)) as i32;
             let wide = width(text, SMALL);
-            // A label at the right end reaches back.
+            // A label near the right edge is shifted left to fit.
             let x = x.min(room - wide);
             match free.iter().position(|free| x >= *free) {
                 Some(row) => {
@@ -72,12 +72,12 @@ impl Marks {
         }
     }
 
-    /// How high the labels are in all.
+    /// The total height of the labels, in pixels.
     pub(super) const fn strip(&self) -> i32 {
         self.rows as i32 * ROW_PIXELS
     }
 
-    /// Draws the labels from the top of an area on.
+    /// Draws the labels at the top of an area.
     pub(super) fn draw_labels(&self, area: &Area<'_>) -> anyhow::Result<()> {
         for label in &self.labels {
             let y = (self.rows - label.row) as i32 * ROW_PIXELS - ROW_PIXELS / 2;
@@ -92,7 +92,7 @@ impl Marks {
         Ok(())
     }
 
-    /// Draws a line at each moment, from the axis to the top.
+    /// Draws a vertical line for each mark.
     pub(super) fn draw_lines(
         &self,
         chart: &ChartContext<'_, SVGBackend<'_>, Plane>,

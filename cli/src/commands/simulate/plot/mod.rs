@@ -1,8 +1,8 @@
-//! `--plot`: one picture of a simulation, to be shown around.
+//! `--plot`: a simulation as one SVG image.
 //!
-//! Above, over all seeds: how long nodes took to know, and the figures. Below, of the first seed
-//! and on one axis of time: what nodes sent, and who held whom as suspect or failed. The same runs
-//! give the same bytes.
+//! The upper panels cover all seeds: propagation times and a summary. The lower ones show the first
+//! seed on a common time axis: network load, and suspected and failed members. The same runs
+//! produce the same bytes.
 
 mod clock;
 mod file;
@@ -33,16 +33,16 @@ const WIDTH: u32 = 1200;
 const MARGIN: u32 = 32;
 const HEADER: u32 = 78;
 const ABOVE: u32 = 330;
-/// Without a curve.
+/// Height of the upper panels when there is no curve.
 const ABOVE_BARE: u32 = 220;
 const LOAD: u32 = 250;
 const BETWEEN: u32 = 18;
 const FOOTER: u32 = 40;
 
-/// Draws the picture, as SVG.
+/// Renders the plot as SVG.
 ///
 /// # Errors
-/// When the library can't draw.
+/// If the drawing library fails.
 pub(super) fn svg(plan: &Plan, figures: &Figures, first: &Run) -> anyhow::Result<String> {
     let clock = Clock::new(first.began, shown(first));
     let never = figures.never(plan.setup.scenario);
@@ -81,8 +81,8 @@ pub(super) fn svg(plan: &Plan, figures: &Figures, first: &Run) -> anyhow::Result
     Ok(text)
 }
 
-/// For how long there is something to see: while it was measured, and until the last one changed
-/// its mind or something was done. To the end where that is not good.
+/// The length of the time axis: until the end of the measurement, the last state change or the last
+/// mark, whichever is latest. A run that did not converge is shown whole.
 fn shown(run: &Run) -> Duration {
     let whole = run.ended.since(run.began);
     if !run.converged {

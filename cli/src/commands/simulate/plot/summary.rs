@@ -1,4 +1,4 @@
-//! Panel: the figures beside the curves.
+//! Panel: the table of results beside the curve.
 
 use super::super::distribution::Distribution;
 use super::super::figures::{Figures, Never};
@@ -7,9 +7,9 @@ use super::ink::{Area, BODY, FAINT, GRID, INK, RED, SMALL, bold, ending, heading
 
 use plotters::prelude::*;
 
-/// A line of the table.
+/// Height of a table row.
 const LINE_PIXELS: i32 = 22;
-/// Where the three columns of numbers end, from the right.
+/// The right edges of the three numeric columns, in pixels from the panel's right edge.
 const COLUMNS: [i32; 3] = [190, 100, 10];
 
 pub(super) fn draw(area: &Area<'_>, figures: &Figures, never: Never) -> anyhow::Result<()> {

@@ -14,7 +14,7 @@ fn at(millis: u64) -> Instant {
     Instant::from_micros(millis * 1000)
 }
 
-/// As a crash of node 7 that 40 observers see.
+/// A run in which 40 observers detect the crash of node 7.
 fn seen() -> Run {
     let notes = (0..40).flat_map(|observer| {
         [(1000, Health::Suspect), (4000, Health::Failed)].map(|(millis, health)| Note {
@@ -44,7 +44,7 @@ fn drawn(line: &str, run: &Run) -> String {
     svg(&plan, &figures, run).expect("it can be drawn")
 }
 
-/// Every tag is closed, and none but known ones are opened; texts hold no loose markup.
+/// Asserts that tags are balanced, text is escaped and every number is finite.
 fn assert_well_formed(svg: &str) {
     let mut open = Vec::new();
     let mut rest = svg;

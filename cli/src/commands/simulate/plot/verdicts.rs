@@ -1,4 +1,4 @@
-//! Panel: who was held as suspect or failed, or was forgotten, over time, and by how many.
+//! Panel: how many nodes list each member as suspect or failed, or have reaped it, over time.
 
 use convoke_core::sim::report::Run;
 use plotters::prelude::*;
@@ -12,19 +12,19 @@ use super::ink::{
 };
 use super::marks::Marks;
 
-/// Shades from one observer to all.
+/// Number of shades in a color ramp.
 const SHADES: u32 = 7;
-/// The least distance between two labels.
+/// Minimum distance between two row labels.
 const LABEL_PIXELS: i32 = 14;
-/// Above and below the rows.
+/// The space above and below the rows.
 const FRAME_PIXELS: u32 = 44 + 8 + 46;
 
-/// The rows together.
+/// Maximum height of all rows together.
 const ROWS_PIXELS_MAX: u32 = 360;
-/// Of more rows, lines between them would hide what they part.
+/// With more rows, separator lines would hide the rows themselves.
 const LINED_ROWS_MAX: usize = 40;
 
-/// How high the panel is with so many rows.
+/// The panel's height for this number of rows.
 pub(super) fn height(rows: usize) -> u32 {
     FRAME_PIXELS + (rows as u32 * 20).clamp(60, ROWS_PIXELS_MAX)
 }
@@ -87,7 +87,7 @@ pub(super) fn draw(
     labels(&area, rows)
 }
 
-/// Columns next to each other that look the same: from, to, and their colour.
+/// Runs of adjacent columns with the same color, as start, exclusive end and color.
 fn stretches(row: &Row, nodes: usize) -> Vec<(usize, usize, RGBColor)> {
     let mut stretches: Vec<(usize, usize, RGBColor)> = Vec::new();
     for (column, held) in row.cells.iter().enumerate() {
@@ -102,9 +102,9 @@ fn stretches(row: &Row, nodes: usize) -> Vec<(usize, usize, RGBColor)> {
     stretches
 }
 
-/// The colour of what more observers hold; nobody holds anything: none.
+/// The color of the state with the most observers. `None` if there are none.
 fn colour(held: Held, nodes: usize) -> Option<RGBColor> {
-    // Of equal ones the last, which is the worst.
+    // In a tie `max_by_key` returns the last, which is the most severe.
     let ramps = [
         (held.suspect, SUSPECT),
         (held.failed, FAILED),
@@ -119,14 +119,15 @@ fn colour(held: Held, nodes: usize) -> Option<RGBColor> {
     })
 }
 
-/// The shade for so many observers, by their logarithm: one is to be seen beside a thousand.
+/// The shade for a number of observers. The scale is logarithmic, so that one is visible beside a
+/// thousand.
 fn shade(observers: u32, nodes: usize) -> u32 {
     let most = (nodes.saturating_sub(1)).max(2) as f64;
     let share = f64::from(observers).ln() / most.ln();
     ((share * f64::from(SHADES - 1)).round() as u32).min(SHADES - 1)
 }
 
-/// The ramps, at the right end of the heading.
+/// Draws the color ramps to the right of the heading.
 fn legend(area: &Area<'_>, nodes: usize) -> anyhow::Result<()> {
     const SWATCH: i32 = 16;
     let right = area.dim_in_pixel().0 as i32 - RIGHT;
@@ -158,7 +159,7 @@ fn legend(area: &Area<'_>, nodes: usize) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// As many labels as fit.
+/// Draws as many row labels as fit.
 fn labels(area: &Area<'_>, rows: &[Row]) -> anyhow::Result<()> {
     let high = area.dim_in_pixel().1 as i32 - 46 - 8;
     let wanted = LABEL_PIXELS as usize * rows.len();
