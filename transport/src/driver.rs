@@ -30,7 +30,7 @@ use crate::crash_hints::Observer;
 use crate::driver::absent::AbsentRecord;
 use crate::driver::callbacks::CallbackRunner;
 use crate::driver::replies::Replies;
-use crate::health::{Health, Lease};
+use crate::health::{Beat, Health};
 use crate::options::Options;
 use crate::quic::checker::PeerChecker;
 use crate::quic::datagrams::Datagrams;
@@ -46,7 +46,7 @@ use crate::view::publish::Publisher;
 /// Inputs handled before the outputs are drained.
 const BATCH_MAX: usize = 256;
 /// Queued inputs handled before an expired timer runs, even if more are waiting.
-const BEFORE_JUDGING_MAX: usize = 64 * BATCH_MAX;
+const BEFORE_TIMERS_MAX: usize = 64 * BATCH_MAX;
 /// A timer that is this late indicates that the process was paused.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 /// After a pause, the driver sleeps in steps of this length while the socket readers catch up.
@@ -75,8 +75,8 @@ pub(crate) struct Driver {
     deadline: Option<Instant>,
     swept: Instant,
     replies: Replies,
-    lease: Lease,
-    asked: removals::Asked,
+    beat: Beat,
+    queried: removals::RecentQueries,
 }
 
 impl Driver {
@@ -91,8 +91,8 @@ impl Driver {
         let checker = Arc::new(PeerChecker::new(shared.clone(), options.network.clone()));
         let ports = options.port_map.clone();
         let now = shared.now();
-        let lease = Lease::new(now, now, engine.config().suspicion_min);
-        shared.heartbeat.renew(lease);
+        let beat = Beat::new(now, now, engine.config().suspicion_min);
+        shared.heartbeat.renew(beat);
         Self {
             dials: Dials::new(shared.clone(), checker.clone(), ports, engine.config()),
             seeds: Arc::default(),
@@ -109,8 +109,8 @@ impl Driver {
             checkpointer,
             absent,
             deadline: None,
-            lease,
-            asked: removals::Asked::default(),
+            beat,
+            queried: removals::RecentQueries::default(),
         }
     }
 
@@ -142,16 +142,16 @@ impl Driver {
                 Some(input) = self.datagrams.next() => self.on_input(self.shared.now(), input),
                 () = &mut timer => {}
             }
-            self.take_waiting(inputs, BATCH_MAX);
-            self.judge(inputs).await;
+            self.handle_queued(inputs, BATCH_MAX);
+            self.run_timers(inputs).await;
             wake = self.end_turn();
         }
     }
 
-    /// Publishes the results of a turn, renews the lease on them, and returns the time to wake up.
+    /// Publishes the results of a turn, renews the heartbeat, and returns the time to wake up.
     fn end_turn(&mut self) -> tokio::time::Instant {
         let now = self.shared.now();
-        self.check_lease(now);
+        self.check_stall(now);
         self.shared.set_slowdown(self.engine.dial_slowdown());
         self.drain();
         self.shared.counters.dials_queued.set(self.dials.len());
@@ -159,28 +159,28 @@ impl Driver {
             .into_iter()
             .flatten()
             .fold(self.swept + SWEEP_INTERVAL_MAX, Instant::min);
-        self.lease = Lease::new(now, wake, self.engine.config().suspicion_min);
-        self.shared.heartbeat.renew(self.lease);
+        self.beat = Beat::new(now, wake, self.engine.config().suspicion_min);
+        self.shared.heartbeat.renew(self.beat);
         self.shared.clock.timer(wake)
     }
 
     /// Makes the engine confirm its quorum again after a stall. Readers keep seeing the expired
-    /// lease until the end of the turn.
-    fn check_lease(&mut self, now: Instant) {
-        if self.lease.has_expired(now) {
-            self.lease = Lease::new(now, now, self.engine.config().suspicion_min);
+    /// beat until the end of the turn.
+    fn check_stall(&mut self, now: Instant) {
+        if self.beat.has_expired(now) {
+            self.beat = Beat::new(now, now, self.engine.config().suspicion_min);
             self.engine.handle_pause(now);
         }
     }
 
     /// Runs the engine's expired timers after the queued inputs, then the periodic housekeeping.
-    async fn judge(&mut self, inputs: &mut mpsc::Receiver<Input>) {
+    async fn run_timers(&mut self, inputs: &mut mpsc::Receiver<Input>) {
         let now = self.shared.now();
         if let Some(deadline) = self.deadline.filter(|deadline| *deadline <= now) {
             if now - deadline >= PAUSE_MIN {
                 self.catch_up(inputs).await;
             } else {
-                self.take_waiting(inputs, BEFORE_JUDGING_MAX);
+                self.handle_queued(inputs, BEFORE_TIMERS_MAX);
             }
             self.engine.handle_timeout(self.shared.now());
         }
@@ -203,7 +203,7 @@ impl Driver {
     async fn catch_up(&mut self, inputs: &mut mpsc::Receiver<Input>) {
         for step in 0..CATCH_UP_STEPS_MAX {
             tokio::time::sleep(CATCH_UP_STEP).await;
-            let taken = self.take_waiting(inputs, BEFORE_JUDGING_MAX);
+            let taken = self.handle_queued(inputs, BEFORE_TIMERS_MAX);
             if taken == 0 && step + 1 >= CATCH_UP_STEPS_MIN {
                 return;
             }
@@ -212,7 +212,7 @@ impl Driver {
 
     /// Handles queued inputs and returns their number. Datagrams alternate with other inputs, so
     /// that neither starves.
-    fn take_waiting(&mut self, inputs: &mut mpsc::Receiver<Input>, inputs_max: usize) -> usize {
+    fn handle_queued(&mut self, inputs: &mut mpsc::Receiver<Input>, inputs_max: usize) -> usize {
         let mut taken = 0;
         while taken < inputs_max {
             let waiting = [inputs.try_recv().ok(), self.datagrams.take()];
@@ -229,7 +229,7 @@ impl Driver {
     }
 
     fn on_input(&mut self, now: Instant, input: Input) {
-        self.check_lease(now);
+        self.check_stall(now);
         match input {
             Input::Packet {
                 from,
@@ -249,7 +249,7 @@ impl Driver {
             Input::Unreachable { target, cause } => {
                 self.on_unreachable(now, &target, &cause);
             }
-            Input::Refused(contact) => self.engine.handle_refused(now, &contact),
+            Input::PortClosed(contact) => self.engine.handle_refused(now, &contact),
             Input::CrashHint(contact) => self.engine.handle_crash_hint(now, &contact),
             Input::HungUp(contact) => self.engine.handle_hung_up(now, &contact),
             Input::Prepared => {
@@ -257,7 +257,7 @@ impl Driver {
                     self.engine.prepared(now);
                 }
             }
-            Input::Parted(id) => self.on_parted(id),
+            Input::LingerEnded(id) => self.on_linger_ended(id),
             Input::Command(command) => self.on_command(now, command),
         }
     }

@@ -17,7 +17,7 @@ use futures_util::{Stream, StreamExt};
 pub const NOTICES_MAX: usize = 2048;
 /// Initial capacity of the queue. It doubles whenever a subscriber falls that far behind, up to
 /// [`NOTICES_MAX`].
-const NOTICES_ROOM: usize = 16;
+const CAPACITY_INITIAL: usize = 16;
 
 /// An [`Event`] that this node observed, with its sequence number and time.
 #[derive(Clone, Debug, PartialEq)]
@@ -54,7 +54,7 @@ pub(crate) struct Subscriptions(InactiveReceiver<Arc<Notice>>);
 impl Notices {
     /// Creates a queue without subscribers.
     pub(crate) fn new() -> (Self, Subscriptions) {
-        let (mut sender, receiver) = broadcast(NOTICES_ROOM);
+        let (mut sender, receiver) = broadcast(CAPACITY_INITIAL);
         sender.set_overflow(true);
         (Self(sender), Subscriptions(receiver.deactivate()))
     }
@@ -117,7 +117,7 @@ mod tests {
         }
     }
 
-    fn told(seq: u64) -> Option<Received> {
+    fn received(seq: u64) -> Option<Received> {
         Some(Received::Notice(Arc::new(notice(seq))))
     }
 
@@ -127,12 +127,16 @@ mod tests {
         let mut slow = subscriptions.subscribe();
         let most = NOTICES_MAX as u64;
         (1..=most).for_each(|seq| notices.send(notice(seq)));
-        assert_eq!(slow.next().await, told(1), "there is room for all of them");
+        assert_eq!(
+            slow.next().await,
+            received(1),
+            "there is room for all of them"
+        );
         (most + 1..=most + 7).for_each(|seq| notices.send(notice(seq)));
         assert_eq!(slow.next().await, Some(Received::Missed(6)));
         drop(notices);
         for seq in 8..=most + 7 {
-            assert_eq!(slow.next().await, told(seq));
+            assert_eq!(slow.next().await, received(seq));
         }
         assert_eq!(slow.next().await, None);
     }
@@ -145,9 +149,9 @@ mod tests {
         notices.send(notice(2));
         let mut second = subscriptions.subscribe();
         notices.send(notice(3));
-        assert_eq!(first.next().await, told(2));
-        assert_eq!(first.next().await, told(3));
-        assert_eq!(second.next().await, told(3));
+        assert_eq!(first.next().await, received(2));
+        assert_eq!(first.next().await, received(3));
+        assert_eq!(second.next().await, received(3));
         drop(notices);
         assert_eq!(first.next().await, None);
         assert_eq!(subscriptions.subscribe().next().await, None, "it has ended");
@@ -159,10 +163,10 @@ mod tests {
         let mut subscription = subscriptions.subscribe();
         for seq in 1..=100 {
             notices.send(notice(seq));
-            assert_eq!(subscription.next().await, told(seq));
+            assert_eq!(subscription.next().await, received(seq));
         }
         drop(subscription);
         (101..=200).for_each(|seq| notices.send(notice(seq)));
-        assert_eq!(notices.0.capacity(), NOTICES_ROOM);
+        assert_eq!(notices.0.capacity(), CAPACITY_INITIAL);
     }
 }

@@ -118,7 +118,7 @@ impl FaultHandle {
 impl Faults {
     fn drops(&self, from: SocketAddr, to: SocketAddr) -> bool {
         let plan = self.plan.load();
-        let dropped = plan.parts(from, to) || plan.loss > 0.0 && self.draw() < plan.loss;
+        let dropped = plan.separates(from, to) || plan.loss > 0.0 && self.draw() < plan.loss;
         self.dropped
             .fetch_add(u64::from(dropped), Ordering::Relaxed);
         dropped
@@ -138,7 +138,7 @@ impl Faults {
 }
 
 impl Plan {
-    fn parts(&self, from: SocketAddr, to: SocketAddr) -> bool {
+    fn separates(&self, from: SocketAddr, to: SocketAddr) -> bool {
         let cut =
             matches!((self.sides.get(&from), self.sides.get(&to)), (Some(a), Some(b)) if a != b);
         cut || self.silent.contains(&from) || self.silent.contains(&to)

@@ -1,8 +1,8 @@
 //! Whether a node's driver task is making progress.
 //!
-//! A stuck driver cannot report that it is stuck. Each of its turns therefore renews a lease, and
-//! readers compare the lease with the clock. The lease always covers the driver's next planned
-//! wake-up, so it needs no timer of its own.
+//! A stuck driver cannot report that it is stuck. Each of its turns therefore records a beat with
+//! an expiry time, which readers compare with the clock. A beat always covers the driver's next
+//! planned wake-up, so it needs no timer of its own.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -28,14 +28,14 @@ pub enum Health {
     Stopped,
 }
 
-/// The period for which the published view can be trusted.
+/// One heartbeat: the period for which the published view can be trusted.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Lease {
+pub(crate) struct Beat {
     renewed: Instant,
     expires: Instant,
 }
 
-impl Lease {
+impl Beat {
     /// The tolerance counts from `now`, because a pause may begin as soon as the driver sleeps.
     pub(crate) fn new(now: Instant, wake: Instant, tolerance: Duration) -> Self {
         Self {
@@ -49,7 +49,7 @@ impl Lease {
     }
 }
 
-/// The driver's latest lease, and how the driver ended.
+/// The driver's latest beat, and how the driver ended.
 #[derive(Debug, Default)]
 pub(crate) struct Heartbeat {
     renewed: AtomicU64,
@@ -58,12 +58,12 @@ pub(crate) struct Heartbeat {
 }
 
 impl Heartbeat {
-    /// Call this after publishing the view that the lease covers.
-    pub(crate) fn renew(&self, lease: Lease) {
+    /// Call this after publishing the view that the beat covers.
+    pub(crate) fn renew(&self, beat: Beat) {
         self.expires
-            .store(lease.expires.as_micros(), Ordering::Release);
+            .store(beat.expires.as_micros(), Ordering::Release);
         self.renewed
-            .store(lease.renewed.as_micros(), Ordering::Release);
+            .store(beat.renewed.as_micros(), Ordering::Release);
     }
 
     /// Records the final state. The first call wins.
@@ -73,13 +73,13 @@ impl Heartbeat {
 
     pub(crate) fn health(&self, now: Instant) -> Health {
         let load = |at: &AtomicU64| Instant::from_micros(at.load(Ordering::Acquire));
-        let lease = Lease {
+        let beat = Beat {
             renewed: load(&self.renewed),
             expires: load(&self.expires),
         };
         match self.end.get() {
             Some(end) => *end,
-            None if lease.has_expired(now) => Health::Stalled(now - lease.renewed),
+            None if beat.has_expired(now) => Health::Stalled(now - beat.renewed),
             None => Health::Running,
         }
     }
@@ -96,15 +96,15 @@ mod tests {
     #[test]
     fn a_pause_is_measured_from_the_last_turn() {
         let (heartbeat, tolerance) = (Heartbeat::default(), Duration::from_secs(3));
-        heartbeat.renew(Lease::new(at(1000), at(3500), tolerance));
+        heartbeat.renew(Beat::new(at(1000), at(3500), tolerance));
         assert_eq!(heartbeat.health(at(3999)), Health::Running);
         assert_eq!(heartbeat.health(at(4000)), Health::Stalled(tolerance));
     }
 
     #[test]
     fn a_planned_sleep_is_not_a_stall() {
-        let lease = Lease::new(at(0), at(2500), Duration::from_millis(600));
-        assert!(!lease.has_expired(at(2999)));
-        assert!(lease.has_expired(at(3000)));
+        let beat = Beat::new(at(0), at(2500), Duration::from_millis(600));
+        assert!(!beat.has_expired(at(2999)));
+        assert!(beat.has_expired(at(3000)));
     }
 }

@@ -44,7 +44,7 @@ pub struct Testimony {
 
 /// The wire format of a finding.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Told {
+struct WireFinding {
     age_us: u64,
     incarnation: Incarnation,
     what: What,
@@ -55,14 +55,14 @@ struct Told {
 pub(crate) fn tell(findings: &[Arc<Finding>], about: &NodeName, now: Instant) -> Vec<Vec<u8>> {
     let mut room = FINDINGS_BYTES_MAX;
     let newest_first = findings.iter().rev().filter(|held| held.about == *about);
-    let mut told: Vec<Vec<u8>> = newest_first
+    let mut encoded: Vec<Vec<u8>> = newest_first
         .map(|held| {
-            let told = Told {
+            let encoded = WireFinding {
                 age_us: u64::try_from(now.since(held.at).as_micros()).unwrap_or(u64::MAX),
                 incarnation: held.incarnation,
                 what: held.what.clone(),
             };
-            postcard::to_stdvec(&told).expect("a finding is plain data")
+            postcard::to_stdvec(&encoded).expect("a finding is plain data")
         })
         .take_while(|bytes| {
             let fits = bytes.len() <= room;
@@ -70,22 +70,22 @@ pub(crate) fn tell(findings: &[Arc<Finding>], about: &NodeName, now: Instant) ->
             fits
         })
         .collect();
-    told.reverse();
-    told
+    encoded.reverse();
+    encoded
 }
 
 /// Decodes findings that were received at `moment`. Unknown and excess ones are skipped.
-pub(crate) fn read(told: &[Vec<u8>], moment: SystemTime) -> Vec<Testimony> {
-    let known = told.iter().take(FINDINGS_A_MEMBER_MAX);
+pub(crate) fn read(encoded: &[Vec<u8>], moment: SystemTime) -> Vec<Testimony> {
+    let known = encoded.iter().take(FINDINGS_A_MEMBER_MAX);
     let known = known.filter_map(|bytes| postcard::from_bytes(bytes).ok());
     known
-        .map(|told: Told| Testimony {
+        .map(|encoded: WireFinding| Testimony {
             at: moment
-                .checked_sub(Duration::from_micros(told.age_us))
+                .checked_sub(Duration::from_micros(encoded.age_us))
                 .unwrap_or(SystemTime::UNIX_EPOCH)
                 .max(SystemTime::UNIX_EPOCH),
-            incarnation: told.incarnation,
-            what: told.what,
+            incarnation: encoded.incarnation,
+            what: encoded.what,
         })
         .collect()
 }
@@ -151,9 +151,9 @@ mod tests {
             finding(&b, 2, What::Left),
             finding(&a, 3, What::Refuted),
         ];
-        let told = tell(&findings, &a, Instant::ORIGIN + Duration::from_secs(10));
+        let encoded = tell(&findings, &a, Instant::ORIGIN + Duration::from_secs(10));
         let noon = SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000);
-        let read = read(&told, noon);
+        let read = read(&encoded, noon);
         let seen: Vec<_> = read
             .iter()
             .map(|t| (noon.duration_since(t.at).unwrap(), &t.what))
@@ -179,11 +179,11 @@ mod tests {
             .collect();
         findings.push(finding(&about, 100, what(true)));
         let now = Instant::ORIGIN + Duration::from_secs(1000);
-        let told = tell(&findings, &about, now);
-        let bytes: usize = told.iter().map(Vec::len).sum();
-        assert!(bytes <= FINDINGS_BYTES_MAX && told.len() > 5, "{bytes}");
+        let encoded = tell(&findings, &about, now);
+        let bytes: usize = encoded.iter().map(Vec::len).sum();
+        assert!(bytes <= FINDINGS_BYTES_MAX && encoded.len() > 5, "{bytes}");
         assert_eq!(
-            read(&told, SystemTime::now()).pop().unwrap().what,
+            read(&encoded, SystemTime::now()).pop().unwrap().what,
             what(true)
         );
     }
@@ -196,20 +196,20 @@ mod tests {
     #[test]
     fn what_another_version_or_a_liar_says_is_passed_over() {
         let about = name("a@10.0.0.1");
-        let mut told = tell(&[finding(&about, 1, What::Left)], &about, Instant::ORIGIN);
-        told.insert(0, vec![0, 7, 250, 1]);
-        told.insert(0, Vec::new());
-        let ancient = Told {
+        let mut encoded = tell(&[finding(&about, 1, What::Left)], &about, Instant::ORIGIN);
+        encoded.insert(0, vec![0, 7, 250, 1]);
+        encoded.insert(0, Vec::new());
+        let ancient = WireFinding {
             age_us: u64::MAX,
             incarnation: Incarnation(u64::MAX),
             what: What::Returned,
         };
-        told.push(postcard::to_stdvec(&ancient).unwrap());
-        let understood = read(&told, SystemTime::now());
+        encoded.push(postcard::to_stdvec(&ancient).unwrap());
+        let understood = read(&encoded, SystemTime::now());
         let whats: Vec<_> = understood.iter().map(|t| t.what.clone()).collect();
         assert_eq!(whats, [What::Left, What::Returned]);
         assert_eq!(understood[1].at, SystemTime::UNIX_EPOCH);
-        let flood = vec![told[2].clone(); 1000];
+        let flood = vec![encoded[2].clone(); 1000];
         assert_eq!(read(&flood, SystemTime::now()).len(), FINDINGS_A_MEMBER_MAX);
     }
 }

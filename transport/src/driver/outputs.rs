@@ -11,7 +11,7 @@ use crate::quic::input::Input;
 use crate::quic::link::Close;
 
 /// How long connections to a departed member stay open for packets in transit.
-const PARTING: Duration = Duration::from_millis(500);
+const LINGER_MIN: Duration = Duration::from_millis(500);
 
 /// The result of a join or leave that the application may be waiting for.
 enum Outcome {
@@ -118,8 +118,8 @@ impl Driver {
                     };
                     let shared = self.shared.clone();
                     self.shared.tasks.spawn(async move {
-                        tokio::time::sleep(linger.saturating_add(PARTING)).await;
-                        shared.submit(Input::Parted(id)).await;
+                        tokio::time::sleep(linger.saturating_add(LINGER_MIN)).await;
+                        shared.submit(Input::LingerEnded(id)).await;
                     });
                 }
             }
@@ -128,7 +128,7 @@ impl Driver {
         self.publisher.on_event(event);
     }
 
-    pub(super) fn on_parted(&mut self, id: NodeId) {
+    pub(super) fn on_linger_ended(&mut self, id: NodeId) {
         let back = self
             .engine
             .member(id)

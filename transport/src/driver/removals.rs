@@ -16,13 +16,13 @@ use crate::runtime::random;
 use crate::security::Security;
 
 /// Minimum time between two queries about one name.
-const ASK_INTERVAL: Duration = Duration::from_secs(1);
-/// Names queried within [`ASK_INTERVAL`]. Anti-entropy brings up the others again.
-const ASKED_MAX: usize = 256;
+const QUERY_INTERVAL: Duration = Duration::from_secs(1);
+/// Names queried within [`QUERY_INTERVAL`]. Anti-entropy brings up the others again.
+const QUERIED_MAX: usize = 256;
 
 /// When each name was last queried.
 #[derive(Default)]
-pub(super) struct Asked(BTreeMap<NodeId, Instant>);
+pub(super) struct RecentQueries(BTreeMap<NodeId, Instant>);
 
 impl Driver {
     /// Takes the removals out of a packet whose sender is not permitted to remove members.
@@ -36,10 +36,12 @@ impl Driver {
             return;
         }
         self.shared.counters.removals_unconfirmed.add();
-        let asked = &mut self.asked.0;
-        asked.retain(|_, at| now - *at < ASK_INTERVAL);
+        let queried = &mut self.queried.0;
+        queried.retain(|_, at| now - *at < QUERY_INTERVAL);
         names.retain(|id| {
-            asked.len() < ASKED_MAX && !asked.contains_key(id) && asked.insert(*id, now).is_none()
+            queried.len() < QUERIED_MAX
+                && !queried.contains_key(id)
+                && queried.insert(*id, now).is_none()
         });
         if !names.is_empty()
             && let Some(permitted) = self.permitted_member(&settings)

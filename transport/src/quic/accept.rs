@@ -40,7 +40,7 @@ async fn take(shared: Arc<Shared>, arrival: Arrival, published: Arc<Published>) 
     let Some(connection) = authenticate(&shared, arrival, Port::Gossip, refused).await else {
         return;
     };
-    if hello::is_asked(&connection) {
+    if hello::is_requested(&connection) {
         return hello::send(&shared, &connection, &published).await;
     }
     let name = connection.peer().clone();

@@ -34,7 +34,7 @@ impl PeerChecker {
         }
     }
 
-    /// Starts a port check. A closed port is reported as [`Input::Refused`].
+    /// Starts a port check. A closed port is reported as [`Input::PortClosed`].
     pub(crate) fn check_port(&self, at: Contact) {
         let local = self.shared.bound().gossip;
         if !self.network.carries_knock(local, at.address) {
@@ -46,7 +46,7 @@ impl PeerChecker {
         let (shared, local) = (self.shared.clone(), local.ip());
         self.shared.tasks.spawn(async move {
             if is_refused(local, at.address).await {
-                shared.submit(Input::Refused(at)).await;
+                shared.submit(Input::PortClosed(at)).await;
             }
             drop(socket);
         });

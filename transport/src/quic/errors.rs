@@ -34,9 +34,9 @@ pub(crate) fn describe(error: &ConnectionError) -> String {
         return describe_rejection(rejection, by_us);
     }
     match error {
-        ConnectionError::TransportError(ours) => judged_by_us(ours.code, &ours.reason),
+        ConnectionError::TransportError(ours) => describe_local_error(ours.code, &ours.reason),
         ConnectionError::ConnectionClosed(theirs) => {
-            judged_by_peer(theirs.error_code, &printable(&theirs.reason))
+            describe_peer_error(theirs.error_code, &printable(&theirs.reason))
         }
         ConnectionError::ApplicationClosed(close) if !close.reason.is_empty() => {
             format!("closed the connection: {}", printable(&close.reason))
@@ -124,7 +124,7 @@ pub(crate) fn is_refusal(error: &ConnectionError) -> bool {
     }
 }
 
-fn judged_by_us(code: TransportErrorCode, reason: &str) -> String {
+fn describe_local_error(code: TransportErrorCode, reason: &str) -> String {
     match alert(code) {
         Some(UNKNOWN_CA | DECRYPT_ERROR | BAD_CERTIFICATE | CERTIFICATE_UNKNOWN) => {
             "was refused: its certificate is not signed by this cluster's secret (it probably uses a different secret): if the secret was rotated, copy the current file to the node that missed it"
@@ -145,7 +145,7 @@ fn judged_by_us(code: TransportErrorCode, reason: &str) -> String {
     }
 }
 
-fn judged_by_peer(code: TransportErrorCode, reason: &str) -> String {
+fn describe_peer_error(code: TransportErrorCode, reason: &str) -> String {
     match alert(code) {
         Some(UNKNOWN_CA | DECRYPT_ERROR | BAD_CERTIFICATE | CERTIFICATE_UNKNOWN) => {
             "refused this node's certificate: it uses a different secret, or one side missed a rotation".to_owned()

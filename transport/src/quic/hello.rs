@@ -46,7 +46,7 @@ pub(crate) struct Hello {
 }
 
 /// Whether a connection negotiated the hello protocol.
-pub(crate) fn is_asked(connection: &Connection) -> bool {
+pub(crate) fn is_requested(connection: &Connection) -> bool {
     protocol(connection).is_some_and(|protocol| protocol == HELLO_ALPN)
 }
 
@@ -60,36 +60,36 @@ pub(crate) fn protocol(connection: &Connection) -> Option<Vec<u8>> {
 /// Sends this node's hello and closes the connection.
 pub(crate) async fn send(shared: &Shared, connection: &Connection, published: &Arc<Published>) {
     let view = published.view.load_full();
-    let Ok(asker) = identity::peer_name(connection) else {
+    let Ok(client) = identity::peer_name(connection) else {
         return;
     };
     let Ok(_room) = shared.hellos.try_acquire() else {
         return connection.close(VarInt::from_u32(0), b"too many ask");
     };
     let seen_at = canonical(connection.remote_address());
-    let reached_back = is_reached(shared, &asker, seen_at).await;
-    let asker = view.member(&asker);
-    let introduction = Hello {
+    let reached_back = is_reached(shared, &client, seen_at).await;
+    let client = view.member(&client);
+    let hello = Hello {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         protocol: String::from_utf8_lossy(GOSSIP_ALPN).into_owned(),
         cluster_name: view.cluster_name().to_owned(),
         cluster: view.cluster_id(),
         size: u32::try_from(view.size()).unwrap_or(u32::MAX),
-        same_name_at: asker
+        same_name_at: client
             .filter(|member| member.state.is_running())
             .map(|member| member.address),
         seen_at,
         reached_back,
     };
-    let bytes = postcard::to_stdvec(&introduction).expect("an introduction is plain data");
-    let telling = async {
+    let bytes = postcard::to_stdvec(&hello).expect("a hello is plain data");
+    let sending = async {
         let mut stream = connection.open_uni().await.ok()?;
         stream.write_all(&bytes).await.ok()?;
         stream.finish().ok()?;
         stream.stopped().await.ok()
     };
     // A client that does not read in time gets no hello.
-    let _ = timeout(TIMEOUT, telling).await;
+    let _ = timeout(TIMEOUT, sending).await;
     connection.close(VarInt::from_u32(0), b"introduced");
 }
 
@@ -114,11 +114,11 @@ async fn is_reached(shared: &Shared, name: &NodeName, at: SocketAddr) -> bool {
 
 /// Reads the server's hello. `None` if it is late or malformed.
 pub(crate) async fn receive(connection: &Connection) -> Option<Hello> {
-    let hearing = async {
+    let receiving = async {
         let mut stream = connection.accept_uni().await.ok()?;
         stream.read_to_end(BYTES_MAX).await.ok()
     };
-    let bytes = timeout(TIMEOUT, hearing).await.ok()??;
-    let (introduction, _) = postcard::take_from_bytes(&bytes).ok()?;
-    Some(introduction)
+    let bytes = timeout(TIMEOUT, receiving).await.ok()??;
+    let (hello, _) = postcard::take_from_bytes(&bytes).ok()?;
+    Some(hello)
 }

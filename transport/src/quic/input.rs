@@ -36,7 +36,7 @@ pub(crate) enum Input {
     /// A packet could not be sent, or a connection was refused or reset after its handshake.
     Unreachable { target: Target, cause: String },
     /// A port check found the port closed.
-    Refused(Contact),
+    PortClosed(Contact),
     /// A member's TCP connection was closed, and a new one was refused.
     CrashHint(Contact),
     /// A peer closed its connection because it has declared this node failed.
@@ -44,7 +44,7 @@ pub(crate) enum Input {
     /// The application's `prepare` callback has finished or timed out.
     Prepared,
     /// The connections to a departed member have stayed open long enough.
-    Parted(NodeId),
+    LingerEnded(NodeId),
     /// A command from the application.
     Command(Command),
 }

@@ -151,11 +151,11 @@ impl Link {
 
     /// Clears a stale state if any UDP datagram, even a bare acknowledgement, has arrived since the
     /// first unanswered packet was sent.
-    pub(crate) fn look(&self, now: Instant) {
+    pub(crate) fn refresh_liveness(&self, now: Instant) {
         if self.liveness.is_stale(now)
             && self.datagrams_seen.load(Ordering::Relaxed) != self.arrivals()
         {
-            self.liveness.stirs(now);
+            self.liveness.on_traffic(now);
         }
     }
 
@@ -172,7 +172,7 @@ impl Link {
 
     /// Sends a packet without waiting. One that is too large for a datagram is sent on a stream.
     pub(crate) fn send(self: &Arc<Self>, shared: &Arc<Shared>, class: Class, bytes: Vec<u8>) {
-        if self.liveness.sends(shared.clock.now()) {
+        if self.liveness.on_sent(shared.clock.now()) {
             self.datagrams_seen
                 .store(self.arrivals(), Ordering::Relaxed);
         }
@@ -307,7 +307,7 @@ impl Link {
 
     fn receive(&self, shared: &Shared, class: Class, bytes: &[u8]) -> Option<Input> {
         let now = shared.clock.now();
-        self.liveness.hears(now);
+        self.liveness.on_received(now);
         shared.counters.packets_received.add();
         if !self.connection.allows_message(now) {
             shared.log_limited(self.contact.address, || {

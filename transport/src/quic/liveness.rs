@@ -20,11 +20,11 @@ pub(crate) struct Liveness {
     initiator: NodeId,
     opened: Instant,
     proven: AtomicInstant,
-    heard: AtomicInstant,
+    received: AtomicInstant,
     /// When the first packet since the last received one was sent.
     unanswered: AtomicInstant,
     /// When any traffic, including QUIC acknowledgements, was last noticed.
-    stirred: AtomicInstant,
+    traffic: AtomicInstant,
 }
 
 impl Liveness {
@@ -34,27 +34,27 @@ impl Liveness {
             initiator,
             opened: now,
             proven: AtomicInstant::default(),
-            heard: AtomicInstant::default(),
+            received: AtomicInstant::default(),
             unanswered: AtomicInstant::default(),
-            stirred: AtomicInstant::default(),
+            traffic: AtomicInstant::default(),
         }
     }
 
     /// Records a sent packet. Returns whether it is the first since the last received one.
-    pub(crate) fn sends(&self, now: Instant) -> bool {
+    pub(crate) fn on_sent(&self, now: Instant) -> bool {
         self.unanswered.store_first(now)
     }
 
     /// Records a received packet.
-    pub(crate) fn hears(&self, now: Instant) {
-        self.heard.store(now);
+    pub(crate) fn on_received(&self, now: Instant) {
+        self.received.store(now);
         self.unanswered.clear();
         self.proven.store_first(now);
     }
 
     /// Records incoming traffic of any kind, such as a QUIC acknowledgement.
-    pub(crate) fn stirs(&self, now: Instant) {
-        self.stirred.store(now);
+    pub(crate) fn on_traffic(&self, now: Instant) {
+        self.traffic.store(now);
     }
 
     pub(crate) fn is_initiated_by(&self, node: NodeId) -> bool {
@@ -72,7 +72,7 @@ impl Liveness {
     /// The time of the last received packet, the first unanswered one or the handshake, whichever
     /// is latest.
     pub(crate) fn used(&self) -> Instant {
-        let used = self.heard.load().max(self.unanswered.load());
+        let used = self.received.load().max(self.unanswered.load());
         used.map_or(self.opened, |used| used.max(self.opened))
     }
 
@@ -85,7 +85,7 @@ impl Liveness {
     /// Whether no traffic has been noticed since the first unanswered packet was sent.
     pub(crate) fn may_be_stale(&self) -> bool {
         let sent = self.unanswered.load();
-        sent.is_some_and(|sent| self.stirred.load().is_none_or(|stirred| stirred < sent))
+        sent.is_some_and(|sent| self.traffic.load().is_none_or(|traffic| traffic < sent))
     }
 
     /// Whether to use this connection rather than `other`, which leads to the same peer.
@@ -103,15 +103,15 @@ impl Liveness {
             (Some(_), None) => true,
             (None, Some(_)) => false,
             (None, None) => preferred,
-            (Some(_), Some(proven)) if preferred => self.heard.load() >= Some(proven),
-            (Some(proven), Some(_)) => other.heard.load() < Some(proven),
+            (Some(_), Some(proven)) if preferred => self.received.load() >= Some(proven),
+            (Some(proven), Some(_)) => other.received.load() < Some(proven),
         }
     }
 
     /// Whether a packet has arrived on this connection since `other` was opened. If this one also
     /// outranks it, `other` can be closed.
-    pub(crate) fn makes_needless(&self, other: &Self) -> bool {
-        self.heard.load() >= Some(other.opened)
+    pub(crate) fn supersedes(&self, other: &Self) -> bool {
+        self.received.load() >= Some(other.opened)
     }
 }
 
@@ -155,9 +155,9 @@ mod tests {
         Instant::from_micros(millis * 1000)
     }
 
-    fn heard(initiator: NodeId, opened: u64, heard: &[u64]) -> Liveness {
+    fn received(initiator: NodeId, opened: u64, received: &[u64]) -> Liveness {
         let liveness = Liveness::new(initiator, ms(opened));
-        heard.iter().for_each(|at| liveness.hears(ms(*at)));
+        received.iter().for_each(|at| liveness.on_received(ms(*at)));
         liveness
     }
 
@@ -170,49 +170,52 @@ mod tests {
 
     #[test]
     fn of_two_that_live_both_ends_take_the_smaller_initiators() {
-        let (a, b) = (heard(SMALL, 0, &[10, 30]), heard(LARGE, 1, &[20]));
+        let (a, b) = (received(SMALL, 0, &[10, 30]), received(LARGE, 1, &[20]));
         assert!(wins(&a, &b, 40));
-        assert!(a.makes_needless(&b));
+        assert!(a.supersedes(&b));
     }
 
     #[test]
     fn of_two_by_one_initiator_the_newer_wins() {
-        let (old, new) = (heard(SMALL, 0, &[10, 300]), heard(SMALL, 100, &[200]));
+        let (old, new) = (received(SMALL, 0, &[10, 300]), received(SMALL, 100, &[200]));
         assert!(wins(&new, &old, 400));
-        let unproven = (heard(SMALL, 0, &[]), heard(SMALL, 100, &[]));
+        let unproven = (received(SMALL, 0, &[]), received(SMALL, 100, &[]));
         assert!(wins(&unproven.1, &unproven.0, 200));
     }
 
     #[test]
     fn what_is_proven_wins_over_what_is_not() {
-        let (proven, unproven) = (heard(LARGE, 0, &[10]), heard(SMALL, 20, &[]));
+        let (proven, unproven) = (received(LARGE, 0, &[10]), received(SMALL, 20, &[]));
         assert!(wins(&proven, &unproven, 30));
-        assert!(!unproven.makes_needless(&proven));
+        assert!(!unproven.supersedes(&proven));
     }
 
     #[test]
     fn a_restarted_peers_connection_takes_the_place_of_its_former_one() {
         // The old connection has the preferred initiator, but has been silent since the restart.
-        let (old, new) = (heard(SMALL, 0, &[10, 500]), heard(LARGE, 1000, &[1010]));
+        let (old, new) = (
+            received(SMALL, 0, &[10, 500]),
+            received(LARGE, 1000, &[1010]),
+        );
         assert!(wins(&new, &old, 1020));
-        old.hears(ms(1015));
+        old.on_received(ms(1015));
         assert!(wins(&old, &new, 1020), "it lives after all");
     }
 
     #[test]
     fn what_goes_unanswered_loses_unless_acknowledgements_come() {
-        let (preferred, other) = (heard(SMALL, 0, &[10]), heard(LARGE, 0, &[5]));
-        assert!(preferred.sends(ms(100)), "the first one");
-        assert!(!preferred.sends(ms(1000)) && preferred.may_be_stale());
+        let (preferred, other) = (received(SMALL, 0, &[10]), received(LARGE, 0, &[5]));
+        assert!(preferred.on_sent(ms(100)), "the first one");
+        assert!(!preferred.on_sent(ms(1000)) && preferred.may_be_stale());
         assert!(wins(&preferred, &other, 1600));
         assert!(
             wins(&other, &preferred, 1601),
             "silent since the first packet"
         );
-        preferred.stirs(ms(900));
+        preferred.on_traffic(ms(900));
         assert!(!preferred.may_be_stale());
         assert!(wins(&preferred, &other, 1700));
-        preferred.hears(ms(1800));
+        preferred.on_received(ms(1800));
         assert_eq!(preferred.used(), ms(1800));
         assert!(!preferred.is_stale(ms(9000)));
     }

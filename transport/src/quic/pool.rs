@@ -29,7 +29,7 @@ pub(crate) struct Pool {
     local: NodeId,
     peers: DashMap<NodeId, Vec<Arc<Link>>>,
     /// Whether any peer may have several connections. If not, a sweep has nothing to do.
-    doubled: AtomicBool,
+    has_duplicates: AtomicBool,
 }
 
 impl Pool {
@@ -37,7 +37,7 @@ impl Pool {
         Self {
             local,
             peers: DashMap::new(),
-            doubled: AtomicBool::new(false),
+            has_duplicates: AtomicBool::new(false),
         }
     }
 
@@ -59,7 +59,7 @@ impl Pool {
         }
         links.push(link);
         if links.len() > 1 {
-            self.doubled.store(true, Ordering::Relaxed);
+            self.has_duplicates.store(true, Ordering::Relaxed);
         }
     }
 
@@ -140,24 +140,24 @@ impl Pool {
 
     /// Closes redundant connections. The driver calls it every 1 to 2.5 s.
     pub(crate) fn sweep(&self, now: Instant) {
-        if !self.doubled.swap(false, Ordering::Relaxed) {
+        if !self.has_duplicates.swap(false, Ordering::Relaxed) {
             return;
         }
         for links in &self.peers {
             if links.len() < 2 {
                 continue;
             }
-            self.doubled.store(true, Ordering::Relaxed);
+            self.has_duplicates.store(true, Ordering::Relaxed);
             for link in links
                 .iter()
-                .filter(|link| self.is_needless(link, &links, now))
+                .filter(|link| self.is_redundant(link, &links, now))
             {
                 link.close(Close::Duplicate, "another connection to this node is kept");
             }
         }
     }
 
-    fn is_needless(&self, link: &Arc<Link>, links: &[Arc<Link>], now: Instant) -> bool {
+    fn is_redundant(&self, link: &Arc<Link>, links: &[Arc<Link>], now: Instant) -> bool {
         let same_way = |other: &&Arc<Link>| other.leads_to(link.contact().address);
         let Some(best) = best(links.iter().filter(same_way), now) else {
             return false;
@@ -167,7 +167,7 @@ impl Pool {
             && now - link.liveness().opened() > SETTLE_AFTER
             && !Arc::ptr_eq(best, link)
             && best.liveness().outranks(link.liveness(), now)
-            && best.liveness().makes_needless(link.liveness())
+            && best.liveness().supersedes(link.liveness())
     }
 
     fn evict(&self) {
@@ -185,7 +185,7 @@ impl Pool {
 
 fn best<'a>(links: impl Iterator<Item = &'a Arc<Link>>, now: Instant) -> Option<&'a Arc<Link>> {
     let open = links.filter(|link| link.is_open());
-    let open = open.inspect(|link| link.look(now));
+    let open = open.inspect(|link| link.refresh_liveness(now));
     open.reduce(|best, link| {
         if link.liveness().outranks(best.liveness(), now) {
             link

@@ -46,11 +46,11 @@ pub(crate) enum PortState {
 
 /// Runs a port check.
 pub(crate) async fn check(local: IpAddr, to: SocketAddr) -> PortState {
-    let mut trouble = None;
-    match tokio::time::timeout(TIMEOUT, send_and_wait(local, to, &mut trouble)).await {
+    let mut last_error = None;
+    match tokio::time::timeout(TIMEOUT, send_and_wait(local, to, &mut last_error)).await {
         Ok(Ok(state)) => state,
         Ok(Err(error)) => PortState::Failed(error),
-        Err(_) => match trouble {
+        Err(_) => match last_error {
             Some(error) if is_refusal(&error) => PortState::Refused { proven: false },
             Some(error) => PortState::Failed(error),
             None => PortState::Silent,
@@ -64,31 +64,31 @@ pub(crate) async fn is_refused(local: IpAddr, to: SocketAddr) -> bool {
 }
 
 /// Repeats the packet until there is a reply or a proven refusal. Any other error may be forged, so
-/// it is stored in `trouble` and the check continues.
+/// it is stored in `last_error` and the check continues.
 async fn send_and_wait(
     local: IpAddr,
     to: SocketAddr,
-    trouble: &mut Option<io::Error>,
+    last_error: &mut Option<io::Error>,
 ) -> io::Result<PortState> {
     let socket = connected(local, to).await?;
-    ask_for_quotes(&socket, to)?;
-    let mut knock = [0; PACKET_BYTES];
-    knock[1..].copy_from_slice(&random::<{ PACKET_BYTES - 1 }>());
+    enable_error_queue(&socket, to)?;
+    let mut packet = [0; PACKET_BYTES];
+    packet[1..].copy_from_slice(&random::<{ PACKET_BYTES - 1 }>());
     let mut answer = [0];
     let mut repeat = tokio::time::interval(REPEAT_EVERY);
     loop {
         // Either call can return the error that an earlier packet caused.
-        let told = tokio::select! {
-            _ = repeat.tick() => socket.send(&knock).await.map(|_| None),
-            heard = socket.recv(&mut answer) => heard.map(|_| Some(PortState::Answered)),
+        let outcome = tokio::select! {
+            _ = repeat.tick() => socket.send(&packet).await.map(|_| None),
+            received = socket.recv(&mut answer) => received.map(|_| Some(PortState::Answered)),
         };
-        match told {
+        match outcome {
             Ok(None) => {}
             Ok(Some(answered)) => return Ok(answered),
-            Err(error) if is_refusal(&error) && is_quoted(&socket, &knock) => {
+            Err(error) if is_refusal(&error) && is_quoted(&socket, &packet) => {
                 return Ok(PortState::Refused { proven: true });
             }
-            Err(error) => *trouble = Some(error),
+            Err(error) => *last_error = Some(error),
         }
     }
 }
@@ -99,7 +99,7 @@ fn is_refusal(error: &io::Error) -> bool {
 
 /// Makes the kernel queue ICMP errors with the packets that they quote.
 #[cfg(target_os = "linux")]
-fn ask_for_quotes(socket: &UdpSocket, to: SocketAddr) -> io::Result<()> {
+fn enable_error_queue(socket: &UdpSocket, to: SocketAddr) -> io::Result<()> {
     // Always set, because an IPv6 socket may be connected to an IPv4-mapped address.
     setsockopt(socket, sockopt::Ipv4RecvErr, &true)?;
     if to.is_ipv6() {
@@ -122,7 +122,7 @@ fn is_quoted(socket: &UdpSocket, packet: &[u8; PACKET_BYTES]) -> bool {
 
 /// Other systems do not report which packet was refused.
 #[cfg(not(target_os = "linux"))]
-fn ask_for_quotes(_: &UdpSocket, _: SocketAddr) -> io::Result<()> {
+fn enable_error_queue(_: &UdpSocket, _: SocketAddr) -> io::Result<()> {
     Ok(())
 }
 

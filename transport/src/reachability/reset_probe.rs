@@ -65,7 +65,7 @@ impl ResetProbe {
         for turn in 0..TIMES {
             // A failed send counts as a lost packet.
             let _ = socket.send(&packet).await;
-            let answer = within(pause * (1 << turn), self.hear::<BYTES>(socket)).await;
+            let answer = within(pause * (1 << turn), self.receive_reset::<BYTES>(socket)).await;
             if answer == Some(true) {
                 return true;
             }
@@ -75,7 +75,7 @@ impl ResetProbe {
 
     /// Waits for the reset. After an ICMP error it never completes: the error may be forged, so the
     /// caller repeats the probe at its usual time.
-    async fn hear<const BYTES: usize>(&self, socket: &UdpSocket) -> bool {
+    async fn receive_reset<const BYTES: usize>(&self, socket: &UdpSocket) -> bool {
         let mut packet = [0; BYTES];
         while let Ok(bytes) = socket.recv(&mut packet).await {
             if self.is_answer(&packet[..bytes], BYTES) {

@@ -22,15 +22,15 @@ use crate::view::{MemberView, View};
 use crate::why::{self, Testimony, Witness};
 
 /// Members queried concurrently.
-const ASKED_MAX: usize = 32;
+const CONCURRENT_MAX: usize = 32;
 /// Connections cached for later calls. The server closes them after a few idle seconds.
-const KEPT_MAX: usize = 128;
+const CACHED_MAX: usize = 128;
 
 #[derive(Debug)]
 pub(crate) struct RpcClient {
     pub(super) shared: Arc<Shared>,
     config: ClientConfig,
-    kept: DashMap<NodeId, Admitted>,
+    cached: DashMap<NodeId, Admitted>,
 }
 
 impl RpcClient {
@@ -38,7 +38,7 @@ impl RpcClient {
         Self {
             config: shared.identity.client_config(RPC_ALPN),
             shared,
-            kept: DashMap::new(),
+            cached: DashMap::new(),
         }
     }
 
@@ -58,7 +58,7 @@ impl RpcClient {
                 let fingerprint = self.fingerprint(view, &member, limit).await;
                 (member.name, fingerprint)
             })
-            .buffered(ASKED_MAX)
+            .buffered(CONCURRENT_MAX)
             .collect()
             .await
     }
@@ -92,7 +92,7 @@ impl RpcClient {
                 let node = member.name;
                 Witness { node, answer }
             })
-            .buffered(ASKED_MAX)
+            .buffered(CONCURRENT_MAX)
             .collect()
             .await
     }
@@ -137,7 +137,7 @@ impl RpcClient {
         let address = address(&self.shared, member);
         let response = timeout(limit, self.call(&member.name, address, request)).await;
         if response.is_err() {
-            self.kept.remove(&member.name.id());
+            self.cached.remove(&member.name.id());
         }
         let response = response.map_err(|_| RpcError::Timeout {
             address,
@@ -151,7 +151,7 @@ impl RpcClient {
 
     /// Drops the cached connections.
     pub(crate) fn clear(&self) {
-        self.kept.clear();
+        self.cached.clear();
     }
 
     async fn call(
@@ -160,22 +160,22 @@ impl RpcClient {
         address: SocketAddr,
         request: &Request,
     ) -> Result<Response, RpcError> {
-        let kept = self.kept.get(&name.id()).map(|kept| kept.clone());
-        let kept = kept.filter(|kept| {
-            kept.close_reason().is_none()
-                && !kept.is_draining()
-                && canonical(kept.remote_address()) == address
+        let cached = self.cached.get(&name.id()).map(|cached| cached.clone());
+        let cached = cached.filter(|cached| {
+            cached.close_reason().is_none()
+                && !cached.is_draining()
+                && canonical(cached.remote_address()) == address
         });
-        if let Some(kept) = kept
-            && let Ok(response) = exchange(&kept, address, request).await
+        if let Some(cached) = cached
+            && let Ok(response) = exchange(&cached, address, request).await
         {
             return Ok(response);
         }
         let connection = connect(&self.shared, &self.config, name, address).await?;
-        if self.kept.len() >= KEPT_MAX {
-            self.kept.clear();
+        if self.cached.len() >= CACHED_MAX {
+            self.cached.clear();
         }
-        self.kept.insert(name.id(), connection.clone());
+        self.cached.insert(name.id(), connection.clone());
         exchange(&connection, address, request).await
     }
 }

@@ -56,12 +56,12 @@ pub(crate) async fn serve(
             let Ok(_place) = callers.try_acquire() else {
                 return connection.close(VarInt::from_u32(0), b"too many callers");
             };
-            attend(&task_shared, &connection, &published, &calls).await;
+            serve_connection(&task_shared, &connection, &published, &calls).await;
         });
     }
 }
 
-async fn attend(
+async fn serve_connection(
     shared: &Arc<Shared>,
     connection: &Admitted,
     published: &Arc<Published>,

@@ -101,13 +101,13 @@ impl Tasks {
 
     fn spawn_as(&self, kind: Kind, task: impl Future<Output = ()> + Send + 'static) {
         let ended = Arc::new(AtomicBool::new(false));
-        let listed = Listed {
+        let tracked = Tracked {
             tasks: self.clone(),
             kind,
             ended: ended.clone(),
         };
         // An `async` block would reserve space for the task twice.
-        let task = task.map(move |()| drop(listed));
+        let task = task.map(move |()| drop(tracked));
         let handle = self.0.home.spawn(self.0.tracker.track_future(task));
         let table = self.0.table(kind);
         table.insert(handle.id(), handle.abort_handle());
@@ -131,13 +131,13 @@ impl Inner {
 }
 
 /// Removes its task from the table when the task ends.
-struct Listed {
+struct Tracked {
     tasks: Tasks,
     kind: Kind,
     ended: Arc<AtomicBool>,
 }
 
-impl Drop for Listed {
+impl Drop for Tracked {
     fn drop(&mut self) {
         self.ended.store(true, Ordering::SeqCst);
         if let Some(id) = tokio::task::try_id() {

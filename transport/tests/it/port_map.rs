@@ -14,17 +14,17 @@ use convoke::{
 };
 use convoke_core::name::OffsetError;
 
-/// Maximum number of ports in a `Directory`.
+/// Maximum number of ports in a `PortTable`.
 const BLOCK: u16 = 16;
 
 /// An in-memory port map for one host.
 #[derive(Debug)]
-struct Directory {
+struct PortTable {
     ports: RangeInclusive<u16>,
     taken: Mutex<HashMap<NodeName, u16>>,
 }
 
-impl Directory {
+impl PortTable {
     /// Uses `size` consecutive ports that are free now, at most [`BLOCK`].
     fn new(size: u16) -> Arc<Self> {
         static TAKEN: AtomicU32 = AtomicU32::new(0);
@@ -57,7 +57,7 @@ impl Directory {
     }
 }
 
-impl PortMap for Directory {
+impl PortMap for PortTable {
     fn gossip_ports(&self, _own: &NodeName) -> Result<RangeInclusive<u16>, OffsetError> {
         Ok(self.ports.clone())
     }
@@ -96,22 +96,22 @@ impl PortMap for Directory {
 
 #[tokio::test]
 async fn nodes_take_the_first_free_port_and_are_joined_by_name() {
-    let (secret, directory) = (Secret::generate(), Directory::new(3));
+    let (secret, table) = (Secret::generate(), PortTable::new(3));
     let mut nodes = Vec::new();
     for text in ["a5000@127.0.0.1", "b5000@127.0.0.1", "c@127.0.0.1"] {
-        nodes.push(Node::start(directory.options(text, &secret)).await.unwrap());
+        nodes.push(Node::start(table.options(text, &secret)).await.unwrap());
     }
     let ports: Vec<u16> = nodes
         .iter()
         .map(|node| node.gossip_address().port())
         .collect();
-    assert_eq!(ports, directory.ports.clone().collect::<Vec<_>>());
+    assert_eq!(ports, table.ports.clone().collect::<Vec<_>>());
     for node in &nodes[1..] {
         node.join(&nodes[0].name().clone().into()).await.unwrap();
     }
     converged(&nodes).await;
 
-    let full = Node::start(directory.options("d@127.0.0.1", &secret)).await;
+    let full = Node::start(table.options("d@127.0.0.1", &secret)).await;
     assert!(
         matches!(full, Err(StartError::PortsTaken { .. })),
         "{full:?}"
@@ -125,14 +125,14 @@ async fn nodes_take_the_first_free_port_and_are_joined_by_name() {
 
 #[tokio::test]
 async fn a_node_that_the_map_refuses_does_not_start() {
-    let (secret, directory) = (Secret::generate(), Directory::new(1));
-    let refused = Node::start(directory.options("unwanted@127.0.0.1", &secret)).await;
+    let (secret, table) = (Secret::generate(), PortTable::new(1));
+    let refused = Node::start(table.options("unwanted@127.0.0.1", &secret)).await;
     assert!(
         matches!(refused, Err(StartError::PortMap(_))),
         "{refused:?}"
     );
     // The refused node has released its port.
-    Node::start(directory.options("wanted@127.0.0.1", &secret))
+    Node::start(table.options("wanted@127.0.0.1", &secret))
         .await
         .unwrap();
 }
@@ -142,17 +142,17 @@ async fn a_node_that_the_map_refuses_does_not_start() {
 async fn remembered_nodes_are_looked_up_again_at_a_start() {
     let secret = Secret::generate();
     let folder = tempfile::tempdir().unwrap();
-    let before = Directory::new(16);
+    let before = PortTable::new(16);
     let (first, last) = (*before.ports.start(), *before.ports.end());
-    let moved = Arc::new(Directory {
+    let moved = Arc::new(PortTable {
         ports: first + 8..=last,
         taken: Mutex::default(),
     });
-    let start = async |directory: &Arc<Directory>| {
+    let start = async |table: &Arc<PortTable>| {
         let mut nodes = Vec::new();
         for text in ["a@127.0.0.1", "b@127.0.0.1", "c@127.0.0.1"] {
             let data_dir = Some(folder.path().join(text));
-            let options = directory.options(text, &secret);
+            let options = table.options(text, &secret);
             nodes.push(
                 Node::start(Options {
                     data_dir,

@@ -38,7 +38,7 @@ async fn end_with(config: quinn::ClientConfig, node: &Node) -> ConnectionError {
     }
 }
 
-fn nobody_came(node: &Node) {
+fn assert_alone(node: &Node) {
     let view = node.view();
     assert_eq!(
         view.members().count(),
@@ -75,8 +75,8 @@ async fn another_secret_is_refused_and_both_sides_say_so() {
     .await;
     log.says(&["here@", &dialer.to_string(), "uses a different secret"])
         .await;
-    nobody_came(&here);
-    nobody_came(&stranger);
+    assert_alone(&here);
+    assert_alone(&stranger);
     assert!(here.stats().handshakes_refused >= 1);
 }
 
@@ -88,7 +88,7 @@ async fn a_client_that_trusts_the_node_but_is_not_trusted_gets_no_further() {
         .unwrap();
     // The client skips verifying the node, and presents a certificate from another secret.
     let intruder = Identity::new(&name("here@127.0.0.1"), &Secret::generate()).unwrap();
-    let error = end_of_gullible(&intruder, &here).await;
+    let error = end_without_verifying(&intruder, &here).await;
     let ConnectionError::ConnectionClosed(close) = &error else {
         panic!("{error:?}")
     };
@@ -98,17 +98,17 @@ async fn a_client_that_trusts_the_node_but_is_not_trusted_gets_no_further() {
     );
     log.says(&["here@", "is not signed by this cluster's secret"])
         .await;
-    nobody_came(&here);
+    assert_alone(&here);
 }
 
 /// Like [`end_of`], but the client accepts any server certificate.
-async fn end_of_gullible(identity: &Identity, node: &Node) -> ConnectionError {
+async fn end_without_verifying(identity: &Identity, node: &Node) -> ConnectionError {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let mut tls = rustls::ClientConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .unwrap()
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Gullible(provider)))
+        .with_custom_certificate_verifier(Arc::new(AcceptAny(provider)))
         .with_client_auth_cert(
             vec![identity.certificate().clone()],
             identity.private_key().into(),
@@ -121,9 +121,9 @@ async fn end_of_gullible(identity: &Identity, node: &Node) -> ConnectionError {
 
 /// Accepts every certificate.
 #[derive(Debug)]
-struct Gullible(Arc<CryptoProvider>);
+struct AcceptAny(Arc<CryptoProvider>);
 
-impl ServerCertVerifier for Gullible {
+impl ServerCertVerifier for AcceptAny {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,
@@ -197,7 +197,7 @@ async fn another_protocol_version_is_refused_and_said_so() {
     log.says(&["here@", &there.to_string(), "incompatible protocol version"])
         .await;
     accepting.abort();
-    nobody_came(&here);
+    assert_alone(&here);
 }
 
 #[tokio::test]
@@ -222,8 +222,8 @@ async fn another_cluster_name_is_refused_and_both_sides_say_so() {
         .await;
     log.says(&["other@", "(here@127.0.0.1) refused this node", "elsewhere"])
         .await;
-    nobody_came(&here);
-    nobody_came(&other);
+    assert_alone(&here);
+    assert_alone(&other);
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ use quinn::{Connection, ConnectionError, Endpoint};
 
 const PROTOCOL: &[u8] = b"convoke-hello/1";
 /// Far more than are served at a time.
-const ASKERS: usize = 100;
+const CLIENTS: usize = 100;
 
 async fn ask(endpoint: &Endpoint, identity: &Identity, node: &Node) -> Connection {
     let config = identity.client_config(PROTOCOL);
@@ -20,7 +20,7 @@ async fn ask(endpoint: &Endpoint, identity: &Identity, node: &Node) -> Connectio
     connecting.unwrap().await.unwrap()
 }
 
-fn is_put_off(connection: &Connection) -> bool {
+fn is_refused(connection: &Connection) -> bool {
     let reason = connection.close_reason();
     reason.is_some_and(|end| matches!(end, ConnectionError::ApplicationClosed(close) if close.reason == "too many ask"))
 }
@@ -37,7 +37,7 @@ async fn of_many_who_ask_at_once_few_are_answered_and_the_rest_is_put_off() {
     let identity = Identity::new(&name("asker@127.0.0.1"), &secret).unwrap();
     // The clients never read, so each hello holds its slot until the node closes the connection.
     let mut asking = Vec::new();
-    for _ in 0..ASKERS {
+    for _ in 0..CLIENTS {
         asking.push(ask(&endpoint, &identity, &nodes[0]).await);
     }
     until("most were put off, or were given up", || {
@@ -46,7 +46,7 @@ async fn of_many_who_ask_at_once_few_are_answered_and_the_rest_is_put_off() {
         (open > 16).then(|| format!("{open} are open"))
     })
     .await;
-    assert!(asking.iter().any(is_put_off), "the bound was met");
+    assert!(asking.iter().any(is_refused), "the bound was met");
 
     until("the places are free again", || {
         let open = asking.iter().filter(|of| of.close_reason().is_none());
