@@ -9,14 +9,14 @@ use tokio::time::{Instant, sleep_until};
 use crate::seed::Seed;
 
 /// Minimum cache time, so that passes in quick succession share one query.
-const USE_MIN: Duration = Duration::from_secs(1);
+const TTL_MIN: Duration = Duration::from_secs(1);
 /// Maximum cache time, whatever the TTL.
-const USE_MAX: Duration = Duration::from_secs(300);
+const TTL_MAX: Duration = Duration::from_secs(300);
 /// Minimum time until an expired answer triggers a pass, so that a TTL of 0 does not flood the
 /// server. Regular passes may still come sooner.
-const AGAIN_MIN: Duration = Duration::from_secs(5);
+const REFRESH_MIN: Duration = Duration::from_secs(5);
 /// Jitter added to that time, as a fraction of it, so that nodes do not all query at once.
-const SPREAD: f64 = 0.1;
+const JITTER: f64 = 0.1;
 
 /// The result of a lookup.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,65 +28,68 @@ pub(super) struct Answer {
 
 /// The cached answer, and the time at which to refresh it.
 #[derive(Debug)]
-pub(super) struct Kept(watch::Sender<Option<Held>>);
+pub(super) struct Cache(watch::Sender<Option<Entry>>);
 
 #[derive(Clone, Debug)]
-struct Held {
+struct Entry {
     seeds: Vec<Seed>,
-    used_until: Instant,
+    expires: Instant,
     /// When to signal the expiry. `None` once it was signalled or a new query has started.
-    again_at: Option<Instant>,
+    refresh_at: Option<Instant>,
 }
 
-impl Default for Kept {
+impl Default for Cache {
     fn default() -> Self {
         Self(watch::Sender::new(None))
     }
 }
 
-impl Kept {
+impl Cache {
     /// The cached seeds, unless they have expired.
     pub(super) fn fresh(&self, now: Instant) -> Option<Vec<Seed>> {
-        let held = self.0.borrow();
-        let held = held.as_ref().filter(|held| now < held.used_until);
-        held.map(|held| held.seeds.clone())
+        let entry = self.0.borrow();
+        let entry = entry.as_ref().filter(|entry| now < entry.expires);
+        entry.map(|entry| entry.seeds.clone())
     }
 
     pub(super) fn clear(&self) {
         self.0.send_replace(None);
     }
 
-    pub(super) fn keep(&self, answer: Answer, now: Instant) {
-        let used = answer.time_to_live.clamp(USE_MIN, USE_MAX);
+    pub(super) fn store(&self, answer: Answer, now: Instant) {
+        let used = answer.time_to_live.clamp(TTL_MIN, TTL_MAX);
         let mut rng = fastrand::Rng::with_seed(RandomState::new().hash_one(0));
-        let again = used.max(AGAIN_MIN).mul_f64(1.0 + SPREAD * rng.f64());
-        self.0.send_replace(Some(Held {
+        let refresh = used.max(REFRESH_MIN).mul_f64(1.0 + JITTER * rng.f64());
+        self.0.send_replace(Some(Entry {
             seeds: answer.seeds,
-            used_until: now + used,
-            again_at: Some(now + again),
+            expires: now + used,
+            refresh_at: Some(now + refresh),
         }));
     }
 
     /// Cancels the expiry signal because a new query is starting, even if that query then fails.
-    pub(super) fn on_asked(&self) {
-        self.0.send_if_modified(|held| {
-            let told = held.as_mut().and_then(|held| held.again_at.take());
-            told.is_some()
+    pub(super) fn on_query(&self) {
+        self.0.send_if_modified(|entry| {
+            let pending = entry.as_mut().and_then(|entry| entry.refresh_at.take());
+            pending.is_some()
         });
     }
 
     /// Completes when the answer is due for a refresh, once per answer. Cancel safe.
-    pub(super) async fn ran_out(&self) {
-        let mut held = self.0.subscribe();
+    pub(super) async fn expired(&self) {
+        let mut entry = self.0.subscribe();
         loop {
-            let again_at = held.borrow_and_update().as_ref().and_then(|h| h.again_at);
+            let refresh_at = entry
+                .borrow_and_update()
+                .as_ref()
+                .and_then(|h| h.refresh_at);
             tokio::select! {
-                () = sleep_until(again_at.unwrap_or_else(Instant::now)), if again_at.is_some() => {
-                    self.on_asked();
+                () = sleep_until(refresh_at.unwrap_or_else(Instant::now)), if refresh_at.is_some() => {
+                    self.on_query();
                     return;
                 }
                 // This cannot fail, because `self` holds the sender.
-                _ = held.changed() => {}
+                _ = entry.changed() => {}
             }
         }
     }
@@ -105,61 +108,61 @@ mod tests {
         }
     }
 
-    async fn runs_out_within(kept: &Kept, limit: Duration) -> bool {
-        timeout(limit, kept.ran_out()).await.is_ok()
+    async fn expires_within(cache: &Cache, limit: Duration) -> bool {
+        timeout(limit, cache.expired()).await.is_ok()
     }
 
     const SOON: Duration = Duration::from_millis(1);
 
     #[tokio::test(start_paused = true)]
     async fn an_answer_is_used_while_its_records_live_and_then_told_of_once() {
-        let (kept, second) = (Kept::default(), Duration::from_secs(1));
-        assert!(!runs_out_within(&kept, 1000 * second).await, "nothing yet");
-        kept.keep(answer(30), Instant::now());
+        let (cache, second) = (Cache::default(), Duration::from_secs(1));
+        assert!(!expires_within(&cache, 1000 * second).await, "nothing yet");
+        cache.store(answer(30), Instant::now());
         advance(29 * second).await;
-        assert!(kept.fresh(Instant::now()).is_some());
-        assert!(!runs_out_within(&kept, SOON).await);
-        assert!(runs_out_within(&kept, 5 * second).await);
-        assert_eq!(kept.fresh(Instant::now()), None);
-        assert!(!runs_out_within(&kept, 1000 * second).await, "told before");
-        kept.keep(answer(30), Instant::now());
-        assert!(runs_out_within(&kept, 34 * second).await, "a new answer");
+        assert!(cache.fresh(Instant::now()).is_some());
+        assert!(!expires_within(&cache, SOON).await);
+        assert!(expires_within(&cache, 5 * second).await);
+        assert_eq!(cache.fresh(Instant::now()), None);
+        assert!(!expires_within(&cache, 1000 * second).await, "told before");
+        cache.store(answer(30), Instant::now());
+        assert!(expires_within(&cache, 34 * second).await, "a new answer");
     }
 
     #[tokio::test(start_paused = true)]
     async fn records_of_no_life_are_not_asked_for_again_and_again() {
-        let kept = Kept::default();
+        let cache = Cache::default();
         for _ in 0..100 {
             let at = Instant::now();
-            kept.keep(answer(0), at);
-            kept.ran_out().await;
-            assert!(at.elapsed() >= AGAIN_MIN && at.elapsed() <= AGAIN_MIN * 2);
-            assert_eq!(kept.fresh(Instant::now()), None);
+            cache.store(answer(0), at);
+            cache.expired().await;
+            assert!(at.elapsed() >= REFRESH_MIN && at.elapsed() <= REFRESH_MIN * 2);
+            assert_eq!(cache.fresh(Instant::now()), None);
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn records_that_live_for_ever_are_asked_for_all_the_same() {
-        let kept = Kept::default();
-        kept.keep(answer(u64::from(u32::MAX)), Instant::now());
-        assert!(runs_out_within(&kept, 2 * USE_MAX).await);
-        assert_eq!(kept.fresh(Instant::now()), None);
+        let cache = Cache::default();
+        cache.store(answer(u64::from(u32::MAX)), Instant::now());
+        assert!(expires_within(&cache, 2 * TTL_MAX).await);
+        assert_eq!(cache.fresh(Instant::now()), None);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_server_that_fails_is_left_to_the_next_pass() {
-        let kept = Kept::default();
-        kept.keep(answer(10), Instant::now());
+        let cache = Cache::default();
+        cache.store(answer(10), Instant::now());
         advance(Duration::from_secs(60)).await;
-        kept.on_asked();
-        assert!(!runs_out_within(&kept, Duration::from_secs(1000)).await);
+        cache.on_query();
+        assert!(!expires_within(&cache, Duration::from_secs(1000)).await);
     }
 
     #[tokio::test(start_paused = true)]
     async fn what_ran_out_while_nobody_waited_is_told_at_once() {
-        let kept = Kept::default();
-        kept.keep(answer(10), Instant::now());
+        let cache = Cache::default();
+        cache.store(answer(10), Instant::now());
         advance(Duration::from_secs(60)).await;
-        assert!(runs_out_within(&kept, SOON).await);
+        assert!(expires_within(&cache, SOON).await);
     }
 }

@@ -23,7 +23,7 @@ use tokio::time::Instant;
 
 use crate::seed::Seed;
 use crate::strategy::{BoxFuture, DiscoverError, Strategy};
-use answer::Kept;
+use answer::Cache;
 pub use error::DnsError;
 pub use options::{DnsOptions, DnsOptionsError, DnsRecord};
 use question::Question;
@@ -39,7 +39,7 @@ use question::Question;
 #[derive(Debug)]
 pub struct Dns {
     options: DnsOptions,
-    kept: Kept,
+    cache: Cache,
     local: ArcSwapOption<IpAddr>,
 }
 
@@ -49,23 +49,23 @@ impl Dns {
     pub fn new(options: DnsOptions) -> Self {
         Self {
             options,
-            kept: Kept::default(),
+            cache: Cache::default(),
             local: ArcSwapOption::empty(),
         }
     }
 
     async fn find(&self) -> Result<Vec<Seed>, DnsError> {
-        if let Some(seeds) = self.kept.fresh(Instant::now()) {
+        if let Some(seeds) = self.cache.fresh(Instant::now()) {
             return Ok(seeds);
         }
-        self.kept.on_asked();
+        self.cache.on_query();
         let local = self.local.load().as_deref().copied();
         let question = Question::new(&self.options, local)?;
         let Some(answer) = question.ask().await? else {
             return Ok(Vec::new());
         };
         let seeds = answer.seeds.clone();
-        self.kept.keep(answer, Instant::now());
+        self.cache.store(answer, Instant::now());
         Ok(seeds)
     }
 }
@@ -91,15 +91,15 @@ impl Strategy for Dns {
     }
 
     fn invalidate_cache(&self) {
-        self.kept.clear();
+        self.cache.clear();
     }
 
     fn set_local_address(&self, address: SocketAddr) {
         self.local.store(Some(address.ip().into()));
-        self.kept.clear();
+        self.cache.clear();
     }
 
     fn changed(&self) -> BoxFuture<'_, ()> {
-        Box::pin(self.kept.ran_out())
+        Box::pin(self.cache.expired())
     }
 }

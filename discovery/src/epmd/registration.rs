@@ -18,16 +18,16 @@ use super::place::Place;
 use super::server::Server;
 
 /// Time limit of one attempt.
-const TRY_TIMEOUT: Duration = Duration::from_secs(1);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Delay after the first failed attempt. Each further failure doubles it.
 const RETRY_MIN: Duration = Duration::from_millis(50);
 /// Maximum delay. It is short, so that nodes register again soon after `epmd` restarts.
 const RETRY_MAX: Duration = Duration::from_secs(2);
 /// A registration that ends sooner counts as a failed attempt.
-const REGISTERED_LEAST: Duration = Duration::from_secs(1);
+const REGISTERED_MIN: Duration = Duration::from_secs(1);
 /// How long a starting node retries while its name is taken. Its previous process may have only
 /// just exited.
-const TAKEN_PATIENCE: Duration = Duration::from_secs(2);
+const TAKEN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The settings of a [`Registration`].
 #[derive(Clone, Debug)]
@@ -76,24 +76,24 @@ impl Registration {
     /// # Errors
     /// [`EpmdError::Taken`] if the name is still in use after about 2 s of retries.
     pub async fn begin(registering: Registering) -> Result<Self, EpmdError> {
-        let mut keeper = Keeper {
+        let mut registrar = Registrar {
             registering,
             server: None,
             failures: 0,
             rng: fastrand::Rng::with_seed(RandomState::new().hash_one(0)),
         };
-        let patience = Instant::now() + TAKEN_PATIENCE;
+        let deadline = Instant::now() + TAKEN_TIMEOUT;
         let first = loop {
-            match keeper.register().await {
-                Err(error @ EpmdError::Taken { .. }) if Instant::now() >= patience => {
+            match registrar.register().await {
+                Err(error @ EpmdError::Taken { .. }) if Instant::now() >= deadline => {
                     return Err(error);
                 }
-                Err(EpmdError::Taken { .. }) => keeper.pause().await,
+                Err(EpmdError::Taken { .. }) => registrar.pause().await,
                 outcome => break outcome,
             }
         };
-        let (sender, standing) = watch::channel(keeper.standing(&first));
-        let task = tokio::spawn(keeper.keep(first, sender));
+        let (sender, standing) = watch::channel(registrar.standing(&first));
+        let task = tokio::spawn(registrar.keep(first, sender));
         Ok(Self { standing, task })
     }
 
@@ -121,14 +121,14 @@ impl Drop for Registration {
 
 type Outcome = Result<(TcpStream, SocketAddr), EpmdError>;
 
-struct Keeper {
+struct Registrar {
     registering: Registering,
     server: Option<Server>,
     failures: u32,
     rng: fastrand::Rng,
 }
 
-impl Keeper {
+impl Registrar {
     async fn keep(mut self, first: Outcome, standing: watch::Sender<Standing>) {
         let mut outcome = first;
         loop {
@@ -138,7 +138,7 @@ impl Keeper {
                     let began = Instant::now();
                     until_it_ends(stream).await;
                     // Back off if the server drops the registration at once, to avoid a busy loop.
-                    match began.elapsed() < REGISTERED_LEAST {
+                    match began.elapsed() < REGISTERED_MIN {
                         true => self.pause().await,
                         false => self.failures = 0,
                     }
@@ -152,7 +152,7 @@ impl Keeper {
     /// One attempt. If no server listens and `embedded` is set, it starts one and tries again.
     async fn register(&mut self) -> Outcome {
         let outcome = self.ask().await;
-        let serve = self.registering.embedded && outcome.as_ref().is_err_and(is_nobody);
+        let serve = self.registering.embedded && outcome.as_ref().is_err_and(is_not_listening);
         if !serve {
             return outcome;
         }
@@ -175,9 +175,15 @@ impl Keeper {
     async fn ask(&self) -> Outcome {
         let [first, second] = self.registering.place.own();
         match self.ask_at(first).await {
-            Err(error) if is_nobody(&error) => {
+            Err(error) if is_not_listening(&error) => {
                 let other = self.ask_at(second).await;
-                other.map_err(|other| if is_nobody(&other) { error } else { other })
+                other.map_err(|other| {
+                    if is_not_listening(&other) {
+                        error
+                    } else {
+                        other
+                    }
+                })
             }
             outcome => outcome,
         }
@@ -185,7 +191,7 @@ impl Keeper {
 
     async fn ask_at(&self, at: SocketAddr) -> Outcome {
         let Registering { name, port, .. } = &self.registering;
-        within(at, TRY_TIMEOUT, async {
+        within(at, ATTEMPT_TIMEOUT, async {
             let mut stream = connect(at).await?;
             let request = Request::Register(Entry::of(name, *port));
             send(&mut stream, at, &request).await?;
@@ -243,15 +249,15 @@ impl Keeper {
 }
 
 /// Whether the error means that no server listens at the address.
-fn is_nobody(error: &EpmdError) -> bool {
+fn is_not_listening(error: &EpmdError) -> bool {
     use std::io::ErrorKind;
-    let nobody = [
+    let kinds = [
         ErrorKind::ConnectionRefused,
         ErrorKind::AddrNotAvailable,
         ErrorKind::NetworkUnreachable,
         ErrorKind::Unsupported,
     ];
-    matches!(error, EpmdError::Unreachable { kind, .. } if nobody.contains(kind))
+    matches!(error, EpmdError::Unreachable { kind, .. } if kinds.contains(kind))
 }
 
 /// Waits for the registration to end. An `epmd` sends nothing to a registered node, so any data

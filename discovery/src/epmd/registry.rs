@@ -22,27 +22,27 @@ struct Inner {
 
 /// Keeps a node registered until it is dropped.
 #[derive(Debug)]
-pub(super) struct Seat {
+pub(super) struct Guard {
     registry: Arc<Registry>,
     name: String,
 }
 
 impl Registry {
     /// Registers a node, unless its name is taken or the registry is full.
-    pub(super) fn register(self: &Arc<Self>, entry: Entry) -> (Registered, Option<Seat>) {
+    pub(super) fn register(self: &Arc<Self>, entry: Entry) -> (Registered, Option<Guard>) {
         let mut inner = self.inner();
         let taken = inner.entries.iter().any(|other| other.name == entry.name);
         inner.creation = inner.creation.wrapping_add(1).max(1);
         let (taken_in, creation) = (!taken && inner.entries.len() < ENTRIES_MAX, inner.creation);
-        let seat = taken_in.then(|| {
+        let guard = taken_in.then(|| {
             let name = entry.name.clone();
             inner.entries.push(entry);
-            Seat {
+            Guard {
                 registry: self.clone(),
                 name,
             }
         });
-        (Registered { taken_in, creation }, seat)
+        (Registered { taken_in, creation }, guard)
     }
 
     /// The encoded response to a lookup.
@@ -63,7 +63,7 @@ impl Registry {
     }
 }
 
-impl Drop for Seat {
+impl Drop for Guard {
     fn drop(&mut self) {
         let name = &self.name;
         let mut inner = self.registry.inner();
@@ -78,24 +78,24 @@ mod tests {
     #[test]
     fn a_name_is_free_again_when_its_place_is_given_up() {
         let registry = Arc::new(Registry::default());
-        let (first, seat) = registry.register(Entry::of("a", 1));
+        let (first, guard) = registry.register(Entry::of("a", 1));
         let (second, refused) = registry.register(Entry::of("a", 2));
         assert!(first.taken_in && !second.taken_in && refused.is_none());
-        drop(seat);
+        drop(guard);
         assert_eq!(registry.found("a"), codec::encode_found(None));
-        let (third, seat) = registry.register(Entry::of("a", 2));
+        let (third, guard) = registry.register(Entry::of("a", 2));
         assert!(third.taken_in && third.creation != first.creation);
         let expected = codec::encode_found(Some(&Entry::of("a", 2)));
         assert_eq!(registry.found("a"), expected);
-        drop(seat);
+        drop(guard);
     }
 
     #[test]
     fn there_is_room_for_so_many_and_the_newest_is_listed_first() {
         let registry = Arc::new(Registry::default());
         let register = |n: usize| registry.register(Entry::of(&format!("n{n}"), 1)).1;
-        let seats: Vec<_> = (0..ENTRIES_MAX).map(register).collect();
-        assert!(seats.iter().all(Option::is_some) && register(ENTRIES_MAX).is_none());
+        let guards: Vec<_> = (0..ENTRIES_MAX).map(register).collect();
+        assert!(guards.iter().all(Option::is_some) && register(ENTRIES_MAX).is_none());
         let listed = codec::decode_names(&registry.names(4369)).unwrap();
         let newest = format!("n{}", ENTRIES_MAX - 1);
         assert_eq!((listed.len(), &listed[0].0), (ENTRIES_MAX, &newest));

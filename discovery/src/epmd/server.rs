@@ -21,9 +21,9 @@ use super::place::Place;
 use super::registry::{self, Registry};
 
 /// Open connections that have not registered. A further one closes the oldest.
-const STRANGERS_MAX: usize = 64;
+const CLIENTS_MAX: usize = 64;
 /// Time limit of such a connection.
-const STRANGER_TIMEOUT: Duration = Duration::from_secs(2);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Length of the kernel's accept queue.
 const BACKLOG: i32 = 128;
 /// Pause after `accept` fails, for example for lack of descriptors.
@@ -115,19 +115,19 @@ fn listen(at: SocketAddr, dual_stack: bool) -> io::Result<TcpListener> {
 }
 
 async fn serve(listener: TcpListener, registry: Arc<Registry>, port: u16) {
-    let mut strangers: JoinSet<Option<Registered>> = JoinSet::new();
+    let mut clients: JoinSet<Option<Registered>> = JoinSet::new();
     let mut queue: VecDeque<AbortHandle> = VecDeque::new();
     let mut registered = JoinSet::new();
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
                 Ok((stream, _)) => {
-                    queue.retain(|stranger| !stranger.is_finished());
-                    if queue.len() >= STRANGERS_MAX && let Some(oldest) = queue.pop_front() {
+                    queue.retain(|client| !client.is_finished());
+                    if queue.len() >= CLIENTS_MAX && let Some(oldest) = queue.pop_front() {
                         oldest.abort();
                     }
-                    let attend = attend(stream, registry.clone(), port);
-                    let task = strangers.spawn(async { timeout(STRANGER_TIMEOUT, attend).await.ok()? });
+                    let respond = respond(stream, registry.clone(), port);
+                    let task = clients.spawn(async { timeout(CLIENT_TIMEOUT, respond).await.ok()? });
                     queue.push_back(task);
                 }
                 Err(error) => {
@@ -135,7 +135,7 @@ async fn serve(listener: TcpListener, registry: Arc<Registry>, port: u16) {
                     sleep(ACCEPT_PAUSE).await;
                 }
             },
-            Some(done) = strangers.join_next() => {
+            Some(done) = clients.join_next() => {
                 if let Ok(Some(node)) = done {
                     registered.spawn(node.until_it_ends());
                 }
@@ -148,7 +148,7 @@ async fn serve(listener: TcpListener, registry: Arc<Registry>, port: u16) {
 /// The connection of a registered node.
 struct Registered {
     stream: TcpStream,
-    _seat: registry::Seat,
+    _guard: registry::Guard,
 }
 
 impl Registered {
@@ -159,7 +159,7 @@ impl Registered {
 }
 
 /// Answers one request. Returns the connection if it has registered a node.
-async fn attend(mut stream: TcpStream, registry: Arc<Registry>, port: u16) -> Option<Registered> {
+async fn respond(mut stream: TcpStream, registry: Arc<Registry>, port: u16) -> Option<Registered> {
     let length = usize::from(stream.read_u16().await.ok()?);
     if length > codec::REQUEST_BYTES_MAX {
         return None;
@@ -169,12 +169,12 @@ async fn attend(mut stream: TcpStream, registry: Arc<Registry>, port: u16) -> Op
     match Request::decode(&body).ok()? {
         Request::Register(entry) if is_own_host(&stream) => {
             let highest = entry.highest;
-            let (answer, seat) = registry.register(entry);
+            let (answer, guard) = registry.register(entry);
             stream.write_all(&answer.encode(highest)).await.ok()?;
-            let seat = seat?;
+            let guard = guard?;
             return Some(Registered {
                 stream,
-                _seat: seat,
+                _guard: guard,
             });
         }
         Request::Register(_) => {}

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::connection::{CallError, Connection, Talk};
-use super::error::{EtcdError, ServerFault, Verdict, judge, user};
-use super::proto::{AuthenticateRequest, Call, Conversation};
+use super::connection::{BidiStream, CallError, Connection};
+use super::error::{ErrorClass, EtcdError, ServerFault, classify, user};
+use super::proto::{AuthenticateRequest, Call, StreamingCall};
 use super::server::Server;
 use super::tls::{self, TlsFiles};
 use crate::backoff;
@@ -43,7 +43,7 @@ pub(super) struct Client {
     files: Option<TlsFiles>,
     credentials: Option<Credentials>,
     /// The cluster's key prefix, for error messages.
-    folder: String,
+    key_prefix: String,
     /// Never held across an await.
     current: Mutex<Current>,
 }
@@ -72,7 +72,7 @@ impl Client {
         servers: Vec<Server>,
         files: Option<TlsFiles>,
         credentials: Option<Credentials>,
-        folder: &str,
+        key_prefix: &str,
     ) -> Self {
         // Start at a random server, to spread the nodes over all of them.
         let server = match servers.len() {
@@ -83,7 +83,7 @@ impl Client {
             servers,
             files,
             credentials,
-            folder: folder.to_owned(),
+            key_prefix: key_prefix.to_owned(),
             current: Mutex::new(Current {
                 connection: None,
                 server,
@@ -98,19 +98,22 @@ impl Client {
             let (server, connection) = self.next(&mut tries).await?;
             match connection.call(message.clone()).await {
                 Ok(answer) => return Ok(answer),
-                Err(error) => self.weigh(server, &connection, &error, &mut tries)?,
+                Err(error) => self.on_failure(server, &connection, &error, &mut tries)?,
             }
         }
     }
 
     /// Opens a bidirectional stream on the first server that works.
-    pub(super) async fn talk<M: Conversation>(&self, first: M) -> Result<Talk<M>, Refusal> {
+    pub(super) async fn open_stream<M: StreamingCall>(
+        &self,
+        first: M,
+    ) -> Result<BidiStream<M>, Refusal> {
         let mut tries = Tries::default();
         loop {
             let (server, connection) = self.next(&mut tries).await?;
-            match connection.talk(first.clone()).await {
-                Ok(talk) => return Ok(talk),
-                Err(error) => self.weigh(server, &connection, &error, &mut tries)?,
+            match connection.open_stream(first.clone()).await {
+                Ok(stream) => return Ok(stream),
+                Err(error) => self.on_failure(server, &connection, &error, &mut tries)?,
             }
         }
     }
@@ -144,7 +147,7 @@ impl Client {
             match self.connection().await {
                 Ok(used) => return Ok(used),
                 Err(Failed::Here(server, fault)) => {
-                    self.pass_over(server, None);
+                    self.fail_over(server, None);
                     tries.faults.push((self.servers[server].clone(), fault));
                 }
                 Err(Failed::Everywhere(error)) => return Err(Refusal::Error(error)),
@@ -164,28 +167,31 @@ impl Client {
     }
 
     /// Handles a failed attempt. Returns `Ok` if the call should be retried.
-    fn weigh(
+    fn on_failure(
         &self,
         server: usize,
         connection: &Arc<Connection>,
         error: &CallError,
         tries: &mut Tries,
     ) -> Result<(), Refusal> {
-        match verdict(error) {
+        match classify_call(error) {
             // Authentication may have been enabled or disabled since the connection was opened.
-            Verdict::Token | Verdict::Anonymous | Verdict::Permission | Verdict::NoAuth
+            ErrorClass::Token
+            | ErrorClass::Anonymous
+            | ErrorClass::Permission
+            | ErrorClass::NoAuth
                 if self.credentials.is_some() && !tries.renewed =>
             {
                 tries.renewed = true;
                 self.forget(connection);
                 Ok(())
             }
-            Verdict::Server(fault) => {
-                self.pass_over(server, Some(connection));
+            ErrorClass::Server(fault) => {
+                self.fail_over(server, Some(connection));
                 tries.faults.push((self.servers[server].clone(), fault));
                 Ok(())
             }
-            verdict => Err(self.refusal(verdict)),
+            class => Err(self.refusal(class)),
         }
     }
 
@@ -233,39 +239,39 @@ impl Client {
             }
             Err(error) => error,
         };
-        match verdict(&error) {
-            Verdict::NoAuth => Ok(connection),
-            Verdict::Server(fault) => Err(Failed::Here(server, fault)),
-            verdict => match self.refusal(verdict) {
+        match classify_call(&error) {
+            ErrorClass::NoAuth => Ok(connection),
+            ErrorClass::Server(fault) => Err(Failed::Here(server, fault)),
+            class => match self.refusal(class) {
                 Refusal::Error(error) => Err(Failed::Everywhere(error)),
                 other => Err(Failed::Everywhere(EtcdError::Refused(format!("{other:?}")))),
             },
         }
     }
 
-    fn refusal(&self, verdict: Verdict) -> Refusal {
-        let asker = self
+    fn refusal(&self, class: ErrorClass) -> Refusal {
+        let name = self
             .credentials
             .as_ref()
             .map(|credentials| credentials.user.as_str());
-        Refusal::Error(match verdict {
-            Verdict::LeaseGone => return Refusal::LeaseGone,
-            Verdict::LeaseExists => return Refusal::LeaseExists,
-            Verdict::TooLarge => return Refusal::TooLarge,
-            Verdict::Credentials => EtcdError::Credentials {
-                user: asker.unwrap_or_default().to_owned(),
+        Refusal::Error(match class {
+            ErrorClass::LeaseGone => return Refusal::LeaseGone,
+            ErrorClass::LeaseExists => return Refusal::LeaseExists,
+            ErrorClass::TooLarge => return Refusal::TooLarge,
+            ErrorClass::Credentials => EtcdError::Credentials {
+                user: name.unwrap_or_default().to_owned(),
             },
-            Verdict::Anonymous => EtcdError::Anonymous,
-            Verdict::Permission => EtcdError::Permission {
-                user: user(asker),
-                folder: self.folder.clone(),
+            ErrorClass::Anonymous => EtcdError::Anonymous,
+            ErrorClass::Permission => EtcdError::Permission {
+                user: user(name),
+                key_prefix: self.key_prefix.clone(),
             },
-            Verdict::Token => {
+            ErrorClass::Token => {
                 EtcdError::Refused("a newly issued auth token was not accepted".into())
             }
-            Verdict::NoAuth => EtcdError::Refused("authentication is not enabled".into()),
-            Verdict::Server(fault) => EtcdError::Refused(fault.to_string()),
-            Verdict::Refused(words) => EtcdError::Refused(words),
+            ErrorClass::NoAuth => EtcdError::Refused("authentication is not enabled".into()),
+            ErrorClass::Server(fault) => EtcdError::Refused(fault.to_string()),
+            ErrorClass::Refused(message) => EtcdError::Refused(message),
         })
     }
 
@@ -282,7 +288,7 @@ impl Client {
     }
 
     /// Makes the next call use the next server, unless a concurrent call has already moved on.
-    fn pass_over(&self, server: usize, connection: Option<&Arc<Connection>>) {
+    fn fail_over(&self, server: usize, connection: Option<&Arc<Connection>>) {
         let mut current = self.current();
         let is_used = match (&current.connection, connection) {
             (Some(used), Some(connection)) => Arc::ptr_eq(used, connection),
@@ -314,10 +320,10 @@ struct Tries {
     renewed: bool,
 }
 
-fn verdict(error: &CallError) -> Verdict {
+fn classify_call(error: &CallError) -> ErrorClass {
     match error {
-        CallError::Server(fault) => Verdict::Server(fault.clone()),
-        CallError::Status(status) => judge(status),
+        CallError::Server(fault) => ErrorClass::Server(fault.clone()),
+        CallError::Status(status) => classify(status),
     }
 }
 

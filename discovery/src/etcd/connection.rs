@@ -12,13 +12,13 @@ use tonic_prost::ProstCodec;
 
 use super::error::{ServerFault, is_etcds};
 use super::http2::Http2;
-use super::proto::{Call, Conversation};
+use super::proto::{Call, StreamingCall};
 use super::server::Server;
 use super::tls::TlsFiles;
 
 /// Time limit for connecting, and for each call. Three unresponsive servers still fit within the
 /// time limit of a pass.
-pub(super) const PATIENCE: Duration = Duration::from_millis(2500);
+pub(super) const CALL_TIMEOUT: Duration = Duration::from_millis(2500);
 /// Size limit of a response.
 const ANSWER_BYTES_MAX: usize = 4 << 20;
 
@@ -31,10 +31,10 @@ pub(super) struct Connection {
 }
 
 /// An open bidirectional stream.
-pub(super) struct Talk<M: Conversation> {
+pub(super) struct BidiStream<M: StreamingCall> {
     /// Sends further requests. Dropping it ends the stream.
-    pub(super) say: mpsc::Sender<M>,
-    pub(super) hear: Streaming<M::Answer>,
+    pub(super) requests: mpsc::Sender<M>,
+    pub(super) responses: Streaming<M::Answer>,
 }
 
 /// Why a call failed.
@@ -83,14 +83,18 @@ impl Connection {
     }
 
     /// Opens a stream with its first request.
-    pub(super) async fn talk<M: Conversation>(&self, first: M) -> Result<Talk<M>, CallError> {
+    pub(super) async fn open_stream<M: StreamingCall>(
+        &self,
+        first: M,
+    ) -> Result<BidiStream<M>, CallError> {
         let mut grpc = self.grpc();
         let codec = ProstCodec::<M, M::Answer>::default();
         let path = M::PATH.parse().expect("it is a path");
-        let (say, said) = mpsc::channel(1);
-        let next = |mut said: mpsc::Receiver<M>| async move { Some((said.recv().await?, said)) };
-        let words = stream::once(async { first }).chain(stream::unfold(said, next));
-        let mut request = self.request(words);
+        let (requests, queued) = mpsc::channel(1);
+        let next =
+            |mut queued: mpsc::Receiver<M>| async move { Some((queued.recv().await?, queued)) };
+        let messages = stream::once(async { first }).chain(stream::unfold(queued, next));
+        let mut request = self.request(messages);
         // Makes a server that has lost its leader end the stream, so that another can be tried.
         request
             .metadata_mut()
@@ -99,8 +103,11 @@ impl Connection {
             ready(&mut grpc).await?;
             grpc.streaming(request, path, codec).await
         };
-        let hear = self.outcome(opened).await?;
-        Ok(Talk { say, hear })
+        let responses = self.outcome(opened).await?;
+        Ok(BidiStream {
+            requests,
+            responses,
+        })
     }
 
     fn grpc(&self) -> Grpc<Http2> {
@@ -125,12 +132,12 @@ impl Connection {
     ) -> Result<T, CallError> {
         let answered = tokio::select! {
             biased;
-            answered = timeout(PATIENCE, answer) => answered,
+            answered = timeout(CALL_TIMEOUT, answer) => answered,
             fault = self.http2.broken() => return Err(CallError::Server(fault)),
         };
         match answered {
             Ok(Ok(answer)) => Ok(answer.into_inner()),
-            Err(_) => Err(CallError::Server(ServerFault::Timeout(PATIENCE))),
+            Err(_) => Err(CallError::Server(ServerFault::Timeout(CALL_TIMEOUT))),
             Ok(Err(status)) if is_etcds(&status) => Err(CallError::Status(status)),
             Ok(Err(status)) => Err(match self.http2.fault().await {
                 Some(fault) => CallError::Server(fault),

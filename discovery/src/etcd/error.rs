@@ -33,15 +33,15 @@ pub(super) enum EtcdError {
     Anonymous,
     /// The user may not read or write the cluster's keys.
     #[error(
-        "etcd denied {user} access to the keys under {folder:?}: run `etcdctl role grant-permission <role> readwrite --prefix=true '{folder}'` for one of the user's roles"
+        "etcd denied {user} access to the keys under {key_prefix:?}: run `etcdctl role grant-permission <role> readwrite --prefix=true '{key_prefix}'` for one of the user's roles"
     )]
-    Permission { user: String, folder: String },
+    Permission { user: String, key_prefix: String },
     /// The cluster's prefix holds more data than nodes would write.
     #[error(
-        "etcd has more data under {folder:?} than {most} nodes would write: check that no other application uses cluster.etcd.prefix"
+        "etcd has more data under {key_prefix:?} than {most} nodes would write: check that no other application uses cluster.etcd.prefix"
     )]
     Crowded {
-        folder: String,
+        key_prefix: String,
         /// The maximum number of keys that are read.
         most: usize,
     },
@@ -103,7 +103,7 @@ fn faults(of: &[(Server, ServerFault)]) -> String {
 
 /// The class of a failed call.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum ErrorClass {
     /// This server failed, and another may work.
     Server(ServerFault),
     /// The token is no longer valid, so the client must authenticate again.
@@ -127,22 +127,24 @@ pub(super) enum Verdict {
 }
 
 /// Classifies a status by its message, as etcd's own clients do, and then by its gRPC code.
-pub(super) fn judge(status: &Status) -> Verdict {
-    let words = status.message();
-    let says = |text: &str| words.contains(text);
+pub(super) fn classify(status: &Status) -> ErrorClass {
+    let message = status.message();
+    let says = |text: &str| message.contains(text);
     match status.code() {
-        _ if !is_etcds(status) => judge_foreign(status),
-        _ if says("invalid auth token") || says("revision of auth store is old") => Verdict::Token,
-        _ if says("authentication failed") => Verdict::Credentials,
-        _ if says("authentication is not enabled") => Verdict::NoAuth,
-        _ if says("user name is empty") => Verdict::Anonymous,
-        _ if says("requested lease not found") => Verdict::LeaseGone,
-        _ if says("lease already exists") => Verdict::LeaseExists,
-        Code::PermissionDenied => Verdict::Permission,
-        Code::Unavailable | Code::DeadlineExceeded | Code::Unknown | Code::Internal => {
-            Verdict::Server(ServerFault::Unavailable(words.to_owned()))
+        _ if !is_etcds(status) => classify_foreign(status),
+        _ if says("invalid auth token") || says("revision of auth store is old") => {
+            ErrorClass::Token
         }
-        _ => Verdict::Refused(words.to_owned()),
+        _ if says("authentication failed") => ErrorClass::Credentials,
+        _ if says("authentication is not enabled") => ErrorClass::NoAuth,
+        _ if says("user name is empty") => ErrorClass::Anonymous,
+        _ if says("requested lease not found") => ErrorClass::LeaseGone,
+        _ if says("lease already exists") => ErrorClass::LeaseExists,
+        Code::PermissionDenied => ErrorClass::Permission,
+        Code::Unavailable | Code::DeadlineExceeded | Code::Unknown | Code::Internal => {
+            ErrorClass::Server(ServerFault::Unavailable(message.to_owned()))
+        }
+        _ => ErrorClass::Refused(message.to_owned()),
     }
 }
 
@@ -153,14 +155,14 @@ pub(super) fn is_etcds(status: &Status) -> bool {
 
 /// Classifies a status from the transport or another kind of server, on a connection that is still
 /// open.
-fn judge_foreign(status: &Status) -> Verdict {
-    let words = status.message().to_owned();
+fn classify_foreign(status: &Status) -> ErrorClass {
+    let message = status.message().to_owned();
     match status.code() {
-        Code::OutOfRange => Verdict::TooLarge,
+        Code::OutOfRange => ErrorClass::TooLarge,
         Code::Unavailable | Code::Cancelled | Code::DeadlineExceeded => {
-            Verdict::Server(ServerFault::Lost(words))
+            ErrorClass::Server(ServerFault::Lost(message))
         }
-        _ => Verdict::Server(ServerFault::NoEtcd(words)),
+        _ => ErrorClass::Server(ServerFault::NoEtcd(message)),
     }
 }
 

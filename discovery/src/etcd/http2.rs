@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tonic::body::Body;
 
-use super::connection::PATIENCE;
+use super::connection::CALL_TIMEOUT;
 use super::error::{ServerFault, end_fault, handshake_fault, read_fault};
 use super::server::Server;
 use super::tcp;
@@ -39,17 +39,17 @@ pub(super) struct Http2 {
     end: watch::Receiver<Option<ServerFault>>,
     /// Closed when the byte stream is dropped. A server that has sent GOAWAY still answers earlier
     /// requests until then.
-    stands: watch::Receiver<()>,
+    open: watch::Receiver<()>,
 }
 
 impl Http2 {
-    /// Connects, within [`PATIENCE`].
+    /// Connects, within [`CALL_TIMEOUT`].
     pub(super) async fn connect(
         server: &Server,
         files: Option<&TlsFiles>,
     ) -> Result<Self, ServerFault> {
-        let late = |_| ServerFault::Timeout(PATIENCE);
-        timeout(PATIENCE, async {
+        let late = |_| ServerFault::Timeout(CALL_TIMEOUT);
+        timeout(CALL_TIMEOUT, async {
             Self::over(stream(server, files).await?).await
         })
         .await
@@ -61,13 +61,13 @@ impl Http2 {
         http2
             .timer(TokioTimer::new())
             .keep_alive_interval(PING_INTERVAL)
-            .keep_alive_timeout(PATIENCE);
-        let heard = Arc::new(Heard::default());
-        let (standing, stands) = watch::channel(());
-        let io = LastWords {
+            .keep_alive_timeout(CALL_TIMEOUT);
+        let reads = Arc::new(Reads::default());
+        let (open_guard, open) = watch::channel(());
+        let io = ObservedIo {
             io,
-            heard: heard.clone(),
-            _standing: standing,
+            reads: reads.clone(),
+            _open_guard: open_guard,
         };
         let (send, driver) = http2
             .handshake(TokioIo::new(io))
@@ -75,17 +75,17 @@ impl Http2 {
             .map_err(|error| end_fault(&error))?;
         let (ended, end) = watch::channel(None);
         tokio::spawn(async move {
-            let fault = heard.fault(driver.await.err().as_ref());
+            let fault = reads.fault(driver.await.err().as_ref());
             ended.send_replace(Some(fault));
         });
-        Ok(Self { send, end, stands })
+        Ok(Self { send, end, open })
     }
 
     /// Waits until the byte stream has ended and any last responses have been delivered. Returns
     /// the cause.
     pub(super) async fn broken(&self) -> ServerFault {
-        let mut stands = self.stands.clone();
-        while stands.changed().await.is_ok() {}
+        let mut open = self.open.clone();
+        while open.changed().await.is_ok() {}
         sleep(REASON_WAIT).await;
         let fault = self.fault().await;
         fault.unwrap_or_else(|| ServerFault::Lost("unexpected end of stream".into()))
@@ -101,7 +101,7 @@ impl Http2 {
 
 /// What the reads on a byte stream have returned.
 #[derive(Default)]
-struct Heard {
+struct Reads {
     /// Whether any data arrived.
     anything: AtomicBool,
     /// Whether the end of the stream was reached.
@@ -110,7 +110,7 @@ struct Heard {
     fault: OnceLock<ServerFault>,
 }
 
-impl Heard {
+impl Reads {
     /// Why the connection ended. The reads take precedence over the HTTP/2 error.
     fn fault(&self, http2: Option<&hyper::Error>) -> ServerFault {
         let closed = || ServerFault::Lost("closed by the server".into());
@@ -130,13 +130,13 @@ impl Heard {
 /// A byte stream that preserves the reason for a failure. A server that refuses a client sends an
 /// alert and closes, so failed writes are ignored until that alert has been read. Read errors are
 /// recorded because HTTP/2 does not report their cause.
-struct LastWords {
+struct ObservedIo {
     io: Box<dyn Io>,
-    heard: Arc<Heard>,
-    _standing: watch::Sender<()>,
+    reads: Arc<Reads>,
+    _open_guard: watch::Sender<()>,
 }
 
-impl AsyncRead for LastWords {
+impl AsyncRead for ObservedIo {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -146,12 +146,12 @@ impl AsyncRead for LastWords {
         let read = Pin::new(&mut self.io).poll_read(cx, buffer);
         match &read {
             Poll::Ready(Ok(())) if buffer.filled().len() > before => {
-                self.heard.anything.store(true, Ordering::Relaxed);
+                self.reads.anything.store(true, Ordering::Relaxed);
             }
-            Poll::Ready(Ok(())) => self.heard.end.store(true, Ordering::Relaxed),
+            Poll::Ready(Ok(())) => self.reads.end.store(true, Ordering::Relaxed),
             Poll::Ready(Err(error)) => {
                 // Later errors only follow from the first.
-                let _ = self.heard.fault.set(read_fault(error));
+                let _ = self.reads.fault.set(read_fault(error));
             }
             Poll::Pending => {}
         }
@@ -159,7 +159,7 @@ impl AsyncRead for LastWords {
     }
 }
 
-impl AsyncWrite for LastWords {
+impl AsyncWrite for ObservedIo {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

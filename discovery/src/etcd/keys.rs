@@ -9,7 +9,7 @@ use convoke_core::NodeName;
 /// The keys of one cluster.
 #[derive(Clone, Debug)]
 pub(super) struct Keys {
-    folder: String,
+    key_prefix: String,
 }
 
 impl Keys {
@@ -17,18 +17,18 @@ impl Keys {
         let prefix = prefix.trim_end_matches('/');
         let cluster = cluster.replace('%', "%25").replace('/', "%2F");
         Self {
-            folder: format!("{prefix}/{cluster}/nodes/"),
+            key_prefix: format!("{prefix}/{cluster}/nodes/"),
         }
     }
 
     /// The common prefix of the keys, for messages.
-    pub(super) fn folder(&self) -> &str {
-        &self.folder
+    pub(super) fn key_prefix(&self) -> &str {
+        &self.key_prefix
     }
 
     /// The start of the key range.
     pub(super) fn first(&self) -> Vec<u8> {
-        self.folder.clone().into_bytes()
+        self.key_prefix.clone().into_bytes()
     }
 
     /// The exclusive end of the key range.
@@ -40,12 +40,12 @@ impl Keys {
 
     /// The key of a node.
     pub(super) fn of(&self, node: &NodeName) -> Vec<u8> {
-        format!("{}{node}", self.folder).into_bytes()
+        format!("{}{node}", self.key_prefix).into_bytes()
     }
 
     /// The node name in a key, if it is a node's key in this cluster.
     pub(super) fn node(&self, key: &[u8]) -> Option<NodeName> {
-        let name = key.strip_prefix(self.folder.as_bytes())?;
+        let name = key.strip_prefix(self.key_prefix.as_bytes())?;
         std::str::from_utf8(name).ok()?.parse().ok()
     }
 }

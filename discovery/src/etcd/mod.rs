@@ -13,11 +13,11 @@
 
 mod client;
 mod connection;
-mod directory;
 mod entry;
 mod error;
 mod http2;
 mod keys;
+mod listing;
 mod proto;
 mod registration;
 mod server;
@@ -33,8 +33,8 @@ pub use self::server::{Server, ServerError};
 pub use self::tls::{ClientFiles, TlsFiles};
 
 use self::client::Client;
-use self::directory::Directory;
 use self::keys::Keys;
+use self::listing::Listing;
 use self::registration::Registration;
 use crate::{BoxFuture, DiscoverError, Me, Seed, Strategy};
 
@@ -75,7 +75,7 @@ impl Default for EtcdOptions {
 pub struct Etcd {
     client: Arc<Client>,
     me: Me,
-    directory: Directory,
+    listing: Listing,
     registration: Registration,
 }
 
@@ -91,12 +91,12 @@ impl Etcd {
             node_ttl,
             ..
         } = options;
-        let client = Arc::new(Client::new(servers, tls, credentials, keys.folder()));
+        let client = Arc::new(Client::new(servers, tls, credentials, keys.key_prefix()));
         let own = keys.of(&me.name);
         let registration =
             Registration::new(client.clone(), own.clone(), entry::write(me), node_ttl);
         Self {
-            directory: Directory::new(client.clone(), keys, own),
+            listing: Listing::new(client.clone(), keys, own),
             client,
             me: me.clone(),
             registration,
@@ -113,21 +113,21 @@ impl Strategy for Etcd {
         let at: Vec<String> = self.client.servers().map(ToString::to_string).collect();
         format!(
             "keys under {} at {}",
-            self.directory.folder(),
+            self.listing.key_prefix(),
             at.join(", ")
         )
     }
 
     fn discover(&self) -> BoxFuture<'_, Result<Vec<Seed>, DiscoverError>> {
         Box::pin(async {
-            let found = self.directory.read().await.map_err(DiscoverError::source)?;
+            let found = self.listing.read().await.map_err(DiscoverError::source)?;
             self.registration.seen(found.has_own_key, found.revision);
             Ok(found.seeds)
         })
     }
 
     fn invalidate_cache(&self) {
-        self.directory.invalidate();
+        self.listing.invalidate();
     }
 
     fn set_local_address(&self, address: SocketAddr) {
@@ -159,7 +159,7 @@ impl Strategy for Etcd {
     fn changed(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {
             tokio::select! {
-                () = self.directory.changed() => {}
+                () = self.listing.changed() => {}
                 () = self.registration.lost() => {}
             }
         })

@@ -11,7 +11,7 @@ pub(super) trait Call: Message + Clone + 'static {
 }
 
 /// The request of a bidirectional stream.
-pub(super) trait Conversation: Message + Clone + 'static {
+pub(super) trait StreamingCall: Message + Clone + 'static {
     type Answer: Message + Default + 'static;
     /// The gRPC method path.
     const PATH: &'static str;
@@ -122,7 +122,7 @@ pub(super) struct LeaseKeepAliveResponse {
     pub(super) ttl: i64,
 }
 
-impl Conversation for LeaseKeepAliveRequest {
+impl StreamingCall for LeaseKeepAliveRequest {
     type Answer = LeaseKeepAliveResponse;
     const PATH: &'static str = "/etcdserverpb.Lease/LeaseKeepAlive";
 }
@@ -167,7 +167,7 @@ pub(super) struct Event {
     pub(super) kv: Option<KeyValue>,
 }
 
-impl Conversation for WatchRequest {
+impl StreamingCall for WatchRequest {
     type Answer = WatchResponse;
     const PATH: &'static str = "/etcdserverpb.Watch/Watch";
 }

@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::client::{Client, Refusal};
-use super::connection::PATIENCE;
+use super::connection::CALL_TIMEOUT;
 use super::error::EtcdError;
 use super::proto::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, PutRequest};
 use crate::backoff;
@@ -39,7 +39,7 @@ struct Lease {
     /// The revision at which the key was written. `None` if it has to be written.
     written: Option<i64>,
     /// The keepalive task, which is aborted when this value is dropped.
-    keeper: JoinSet<()>,
+    keep_alive: JoinSet<()>,
 }
 
 impl Registration {
@@ -120,7 +120,7 @@ impl Registration {
                     id,
                     gone: Arc::clone(&gone),
                     written: None,
-                    keeper: JoinSet::new(),
+                    keep_alive: JoinSet::new(),
                 };
                 *held = Some(lease);
                 Some((id, gone))
@@ -129,11 +129,11 @@ impl Registration {
     }
 
     async fn write(&self, id: i64, gone: &Arc<AtomicBool>) -> Result<(), EtcdError> {
-        let is_kept = self
+        let is_kept_alive = self
             .lease()
             .as_ref()
-            .is_some_and(|lease| !lease.keeper.is_empty());
-        if !is_kept {
+            .is_some_and(|lease| !lease.keep_alive.is_empty());
+        if !is_kept_alive {
             self.grant(id).await?;
         }
         let (key, value) = (self.key.clone(), self.value.load_full());
@@ -146,7 +146,7 @@ impl Registration {
             })
             .await
             .map_err(error)?;
-        let keeper = Keeper {
+        let keep_alive = KeepAlive {
             client: self.client.clone(),
             id,
             ttl: self.ttl,
@@ -156,8 +156,8 @@ impl Registration {
         if let Some(lease) = self.lease().as_mut().filter(|lease| lease.id == id) {
             let is_current = *self.value.load() == value;
             lease.written = is_current.then_some(written.header.unwrap_or_default().revision);
-            if !is_kept {
-                lease.keeper.spawn(keeper.run());
+            if !is_kept_alive {
+                lease.keep_alive.spawn(keep_alive.run());
             }
         }
         Ok(())
@@ -176,7 +176,7 @@ impl Registration {
     fn end(&self, id: i64) {
         if let Some(lease) = self.lease().as_mut().filter(|lease| lease.id == id) {
             lease.gone.store(true, Ordering::Relaxed);
-            lease.keeper.abort_all();
+            lease.keep_alive.abort_all();
         }
     }
 
@@ -197,7 +197,7 @@ pub(super) fn error(refusal: Refusal) -> EtcdError {
 }
 
 /// The task that keeps a lease alive.
-struct Keeper {
+struct KeepAlive {
     client: Arc<Client>,
     id: i64,
     ttl: Duration,
@@ -205,7 +205,7 @@ struct Keeper {
     lost: Arc<Notify>,
 }
 
-impl Keeper {
+impl KeepAlive {
     /// Runs until etcd reports that the lease is gone. It keeps retrying while etcd is down,
     /// because etcd renews all leases when it comes back.
     async fn run(self) {
@@ -224,11 +224,12 @@ impl Keeper {
     /// broke.
     async fn keep(&self, failures: &mut u32) -> bool {
         let alive = LeaseKeepAliveRequest { id: self.id };
-        let Ok(mut talk) = self.client.talk(alive.clone()).await else {
+        let Ok(mut stream) = self.client.open_stream(alive.clone()).await else {
             return false;
         };
         loop {
-            let Ok(Ok(Some(answer))) = timeout(PATIENCE, talk.hear.message()).await else {
+            let Ok(Ok(Some(answer))) = timeout(CALL_TIMEOUT, stream.responses.message()).await
+            else {
                 return false;
             };
             if answer.ttl <= 0 {
@@ -236,7 +237,7 @@ impl Keeper {
             }
             *failures = 0;
             sleep(self.ttl / 3).await;
-            if talk.say.send(alive.clone()).await.is_err() {
+            if stream.requests.send(alive.clone()).await.is_err() {
                 return false;
             }
         }

@@ -61,9 +61,9 @@ pub(super) fn nonce() -> Nonce {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Kind {
     /// A query. Each listener replies with probability 1 / 4^`share`.
-    Ask { share: u8 },
+    Query { share: u8 },
     /// The reply to the query with the same nonce.
-    Tell,
+    Reply,
 }
 
 /// An authenticated message.
@@ -88,13 +88,13 @@ struct Body<'a> {
 
 /// Why a datagram was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stranger {
+pub(super) enum Rejection {
     /// It belongs to another protocol, or is malformed.
     Noise,
     /// It has another format version.
     Version(u8),
     /// Its HMAC is wrong: the sender has another secret or cluster name.
-    Unproven,
+    Unauthenticated,
 }
 
 /// The current keys: the first seals, and any opens.
@@ -148,25 +148,25 @@ impl Sealer {
         packet
     }
 
-    pub(super) fn open(&self, packet: &[u8]) -> Result<Beacon, Stranger> {
-        let rest = packet.strip_prefix(MAGIC).ok_or(Stranger::Noise)?;
+    pub(super) fn open(&self, packet: &[u8]) -> Result<Beacon, Rejection> {
+        let rest = packet.strip_prefix(MAGIC).ok_or(Rejection::Noise)?;
         match rest.first() {
             Some(&VERSION) => {}
-            Some(&version) => return Err(Stranger::Version(version)),
-            None => return Err(Stranger::Noise),
+            Some(&version) => return Err(Rejection::Version(version)),
+            None => return Err(Rejection::Noise),
         }
         let fits = (HEAD_BYTES + PROOF_BYTES..=BEACON_BYTES_MAX).contains(&packet.len());
         if !fits {
-            return Err(Stranger::Noise);
+            return Err(Rejection::Noise);
         }
         let (said, proof) = packet.split_at(packet.len() - PROOF_BYTES);
         if !self
             .bound_keys()
             .any(|key| hmac::verify(&key, said, proof).is_ok())
         {
-            return Err(Stranger::Unproven);
+            return Err(Rejection::Unauthenticated);
         }
-        parse(&said[HEAD_BYTES..]).ok_or(Stranger::Noise)
+        parse(&said[HEAD_BYTES..]).ok_or(Rejection::Noise)
     }
 }
 
@@ -224,7 +224,7 @@ pub(super) mod tests {
         let sealer = sealer(1, "convoke");
         for name in ["a@10.0.0.7", "a@::1", &long] {
             for address in ["10.0.0.7:4370", "[fdff:ffff::ffff:ffff]:65535"] {
-                for kind in [Kind::Tell, Kind::Ask { share: 255 }] {
+                for kind in [Kind::Reply, Kind::Query { share: 255 }] {
                     let said = beacon(kind, name, address);
                     let packet = sealer.seal(&said);
                     assert!(packet.len() <= BEACON_BYTES_MAX, "{}", packet.len());
@@ -236,21 +236,24 @@ pub(super) mod tests {
 
     #[test]
     fn another_secret_and_another_cluster_are_strangers() {
-        let said = beacon(Kind::Tell, "a@10.0.0.7", "10.0.0.7:4370");
+        let said = beacon(Kind::Reply, "a@10.0.0.7", "10.0.0.7:4370");
         let packet = sealer(1, "convoke").seal(&said);
         for other in [sealer(2, "convoke"), sealer(1, "convok"), sealer(1, "")] {
-            assert_eq!(other.open(&packet), Err(Stranger::Unproven));
+            assert_eq!(other.open(&packet), Err(Rejection::Unauthenticated));
         }
         let mut newer = packet;
         newer[3] = 2;
-        assert_eq!(sealer(1, "convoke").open(&newer), Err(Stranger::Version(2)));
+        assert_eq!(
+            sealer(1, "convoke").open(&newer),
+            Err(Rejection::Version(2))
+        );
     }
 
     #[test]
     fn the_first_key_seals_and_any_key_opens() {
         let keys = || [2, 1].map(|secret| BeaconKey::new(&[secret; 32])).into();
         let rotating = Sealer::with_keys(Box::new(keys), "convoke");
-        let said = beacon(Kind::Tell, "a@10.0.0.7", "10.0.0.7:4370");
+        let said = beacon(Kind::Reply, "a@10.0.0.7", "10.0.0.7:4370");
         let peers = [1, 2, 3].map(|secret| sealer(secret, "convoke"));
         let heard = peers
             .each_ref()
@@ -268,8 +271,8 @@ pub(super) mod tests {
     fn an_address_that_nobody_can_dial_is_no_message() {
         let sealer = sealer(1, "convoke");
         for address in ["0.0.0.0:4370", "239.1.1.1:4370", "10.0.0.7:0", "[::]:1"] {
-            let packet = sealer.seal(&beacon(Kind::Tell, "a@10.0.0.7", address));
-            assert_eq!(sealer.open(&packet), Err(Stranger::Noise), "{address}");
+            let packet = sealer.seal(&beacon(Kind::Reply, "a@10.0.0.7", address));
+            assert_eq!(sealer.open(&packet), Err(Rejection::Noise), "{address}");
         }
     }
 
@@ -290,7 +293,7 @@ pub(super) mod tests {
             cut in any::<prop::sample::Index>(),
         ) {
             let sealer = sealer(1, "convoke");
-            let said = beacon(Kind::Ask { share: 3 }, "a@n1.example.org", "10.0.0.7:4370");
+            let said = beacon(Kind::Query { share: 3 }, "a@n1.example.org", "10.0.0.7:4370");
             let packet = sealer.seal(&said);
             let mut changed = packet.clone();
             let bit = bit.index(8 * packet.len());

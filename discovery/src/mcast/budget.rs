@@ -9,8 +9,8 @@ use tokio::time::Instant;
 /// A burst size and a sustained rate per second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Rate {
-    pub(super) at_once: u32,
-    pub(super) a_second: u32,
+    pub(super) burst: u32,
+    pub(super) per_second: u32,
 }
 
 /// A token bucket.
@@ -26,7 +26,7 @@ impl Budget {
     pub(super) fn new(rate: Rate, now: Instant) -> Self {
         Self {
             rate,
-            left: f64::from(rate.at_once),
+            left: f64::from(rate.burst),
             seen: now,
         }
     }
@@ -44,19 +44,19 @@ impl Budget {
     /// The time until a token is available.
     pub(super) fn wait(&self) -> Duration {
         let missing = (1.0 - self.left).max(0.0);
-        Duration::from_secs_f64(missing / f64::from(self.rate.a_second))
+        Duration::from_secs_f64(missing / f64::from(self.rate.per_second))
     }
 
     fn fill(&mut self, now: Instant) {
         let passed = now.saturating_duration_since(self.seen).as_secs_f64();
-        let filled = self.left + passed * f64::from(self.rate.a_second);
-        self.left = filled.min(f64::from(self.rate.at_once));
+        let filled = self.left + passed * f64::from(self.rate.per_second);
+        self.left = filled.min(f64::from(self.rate.burst));
         self.seen = now;
     }
 
     fn is_full(&mut self, now: Instant) -> bool {
         self.fill(now);
-        self.left >= f64::from(self.rate.at_once)
+        self.left >= f64::from(self.rate.burst)
     }
 }
 
@@ -111,8 +111,8 @@ mod tests {
     #[test]
     fn a_budget_is_spent_and_fills_again() {
         let rate = Rate {
-            at_once: 4,
-            a_second: 2,
+            burst: 4,
+            per_second: 2,
         };
         let at = Instant::now();
         let mut budget = Budget::new(rate, at);
@@ -132,12 +132,12 @@ mod tests {
     fn a_host_that_asks_too_much_leaves_the_others_theirs() {
         let (each, all) = (
             Rate {
-                at_once: 4,
-                a_second: 1,
+                burst: 4,
+                per_second: 1,
             },
             Rate {
-                at_once: 100,
-                a_second: 10,
+                burst: 100,
+                per_second: 10,
             },
         );
         let at = Instant::now();
@@ -153,8 +153,8 @@ mod tests {
     #[test]
     fn hosts_without_end_are_not_remembered_without_end() {
         let rate = Rate {
-            at_once: 2,
-            a_second: 1,
+            burst: 2,
+            per_second: 1,
         };
         let at = Instant::now();
         let mut budgets = Budgets::new(rate, rate, at);

@@ -15,8 +15,8 @@ fn beacons_match_the_release() {
     let key = BeaconKey::new(&std::array::from_fn(|n| n as u8));
     let sealer = Sealer::new(&key, "prod");
     for (hex, kind, address) in [
-        (QUERY, Kind::Ask { share: 131 }, "192.0.2.9:4371"),
-        (RESPONSE, Kind::Tell, "[2001:db8::9]:4371"),
+        (QUERY, Kind::Query { share: 131 }, "192.0.2.9:4371"),
+        (RESPONSE, Kind::Reply, "[2001:db8::9]:4371"),
     ] {
         let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
         let released: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect();

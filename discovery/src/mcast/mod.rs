@@ -4,9 +4,9 @@
 //! gossip address.
 //!
 //! ```text
-//!   node ── Ask {nonce, share} ──▶ group         all listeners, on the configured ports
-//!   node ◀── Tell {nonce, address} ── listeners  one in 4^share, to the query's source port
-//!   node ── Ask {nonce, share - 1} ──▶ …         while there are too few replies
+//!   node ── Query {nonce, share} ──▶ group        all listeners, on the configured ports
+//!   node ◀── Reply {nonce, address} ── listeners  one in 4^share, to the query's source port
+//!   node ── Query {nonce, share - 1} ──▶ …        while there are too few replies
 //! ```
 //!
 //! Any host on the segment can send to the group, so every message is authenticated with a key that
@@ -18,8 +18,6 @@
 //! first query therefore addresses one listener in 256, and the share grows until there are enough
 //! replies. The next pass starts with that share. Reads and replies are also rate-limited.
 
-mod answering;
-mod asking;
 mod beacon;
 mod budget;
 #[cfg(test)]
@@ -27,9 +25,11 @@ mod compatibility;
 mod error;
 mod iface;
 mod options;
+mod query;
+mod rejections;
+mod responder;
 mod route;
 mod socket;
-mod strangers;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
@@ -40,14 +40,14 @@ use arc_swap::ArcSwap;
 use crate::me::Me;
 use crate::seed::Seed;
 use crate::strategy::{BoxFuture, DiscoverError, Strategy};
-use answering::Answering;
 use beacon::Sealer;
 pub use beacon::{BeaconKey, fuzz_beacon};
 pub use error::McastError;
 pub use iface::{Iface, IfaceError};
 pub use options::{McastOptions, McastOptionsError, PORTS_MAX};
+use rejections::Rejections;
+use responder::Responder;
 use route::Routes;
-use strangers::Strangers;
 
 /// A strategy that finds nodes by UDP multicast, and replies to their queries.
 ///
@@ -64,11 +64,11 @@ pub struct Mcast {
     options: McastOptions,
     me: ArcSwap<Me>,
     sealer: Arc<Sealer>,
-    strangers: Arc<Strangers>,
+    rejections: Arc<Rejections>,
     /// The share that the next pass starts with.
     share: AtomicU8,
     /// One listener per interface. Never held across a wait.
-    answering: Mutex<Vec<Answering>>,
+    responders: Mutex<Vec<Responder>>,
 }
 
 impl Mcast {
@@ -93,9 +93,9 @@ impl Mcast {
     fn with_sealer(sealer: Sealer, me: Me, options: McastOptions) -> Self {
         Self {
             sealer: Arc::new(sealer),
-            strangers: Arc::default(),
-            share: AtomicU8::new(asking::SHARE_FIRST),
-            answering: Mutex::default(),
+            rejections: Arc::default(),
+            share: AtomicU8::new(query::SHARE_FIRST),
+            responders: Mutex::default(),
             options,
             me: ArcSwap::from_pointee(me),
         }
@@ -104,7 +104,7 @@ impl Mcast {
     /// The number of messages that were ignored because they came from another cluster or program,
     /// or were signed with a different key.
     pub fn strangers(&self) -> u64 {
-        self.strangers.count()
+        self.rejections.count()
     }
 
     fn routes(&self) -> Routes {
@@ -124,7 +124,7 @@ impl Mcast {
 
     async fn ask_on(&self, options: &McastOptions) -> Result<Vec<Seed>, McastError> {
         let (begin, me) = (self.share.load(Relaxed), self.me.load_full());
-        let pass = asking::Pass::open(options, &me, &self.sealer, &self.strangers)?;
+        let pass = query::Pass::open(options, &me, &self.sealer, &self.rejections)?;
         let (found, next) = pass.ask(begin).await?;
         self.share.store(next, Relaxed);
         Ok(found.into_iter().map(Seed::Address).collect())
@@ -138,7 +138,7 @@ impl Mcast {
             let listener = match previous.iter().position(|open| open.serves(&options, &me)) {
                 Some(index) => previous.swap_remove(index),
                 None => {
-                    Answering::open(&options, &me, self.sealer.clone(), self.strangers.clone())?
+                    Responder::open(&options, &me, self.sealer.clone(), self.rejections.clone())?
                 }
             };
             self.held().push(listener);
@@ -151,9 +151,9 @@ impl Mcast {
         }
     }
 
-    fn held(&self) -> std::sync::MutexGuard<'_, Vec<Answering>> {
+    fn held(&self) -> std::sync::MutexGuard<'_, Vec<Responder>> {
         // Each update is a single call, so the list is consistent even after a panic.
-        self.answering
+        self.responders
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
     }

@@ -54,14 +54,14 @@ fn bound(address: SocketAddr) -> io::Result<Socket> {
     }
     socket.bind(&address.into())?;
     // Best effort: messages from other groups fail authentication anyway.
-    let _ = hear_own_group_alone(&socket, address.is_ipv4());
+    let _ = receive_own_group_only(&socket, address.is_ipv4());
     Ok(socket)
 }
 
 /// By default, Linux delivers the traffic of every group that any socket on the host has joined, on
 /// any interface.
 #[cfg(target_os = "linux")]
-fn hear_own_group_alone(socket: &Socket, v4: bool) -> io::Result<()> {
+fn receive_own_group_only(socket: &Socket, v4: bool) -> io::Result<()> {
     match v4 {
         true => socket.set_multicast_all_v4(false),
         false => socket.set_multicast_all_v6(false),
@@ -69,7 +69,7 @@ fn hear_own_group_alone(socket: &Socket, v4: bool) -> io::Result<()> {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn hear_own_group_alone(_: &Socket, _: bool) -> io::Result<()> {
+fn receive_own_group_only(_: &Socket, _: bool) -> io::Result<()> {
     Ok(())
 }
 
@@ -98,7 +98,7 @@ pub(super) fn join(
 }
 
 /// A socket on a free port, for queries on the selected interface and for unicast replies.
-pub(super) fn talker(options: &McastOptions, link: Link) -> Result<UdpSocket, McastError> {
+pub(super) fn sender(options: &McastOptions, link: Link) -> Result<UdpSocket, McastError> {
     let own: SocketAddr = match link {
         Link::V4(_) => (Ipv4Addr::UNSPECIFIED, 0).into(),
         Link::V6(_) => (Ipv6Addr::UNSPECIFIED, 0).into(),

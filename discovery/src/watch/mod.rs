@@ -4,8 +4,8 @@
 //! member that was reaped is found again this way. Failures are retried with backoff, and logged
 //! only when they begin and end, so a long outage does not flood the log.
 
-mod asker;
 mod clock;
+mod poller;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,8 +13,8 @@ use std::time::{Duration, SystemTime};
 
 use tokio::sync::{mpsc, oneshot, watch as cell};
 
-use self::asker::{Asker, Order};
 use self::clock::Clock;
+use self::poller::{Poller, Request};
 use crate::backoff;
 use crate::seed::Seed;
 use crate::strategy::{BoxFuture, DiscoverError, Strategy};
@@ -23,7 +23,7 @@ use crate::strategy::{BoxFuture, DiscoverError, Strategy};
 /// takes a random subset.
 pub const SEEDS_MAX: usize = 1024;
 /// Requests queued for the loop. Further callers wait.
-const ORDERS_MAX: usize = 16;
+const REQUESTS_MAX: usize = 16;
 
 /// The settings of the discovery loop that [`watch`] starts.
 #[derive(Clone, Debug)]
@@ -118,7 +118,7 @@ pub struct Counters {
 #[derive(Debug)]
 pub struct Watch {
     enabled: cell::Sender<bool>,
-    orders: mpsc::Sender<Order>,
+    requests: mpsc::Sender<Request>,
     status: cell::Receiver<Status>,
     counters: cell::Receiver<Counters>,
     clock: Clock,
@@ -138,7 +138,7 @@ where
     P: Fn(Seed) -> BoxFuture<'static, ()> + Send + Sync + 'static,
 {
     let (enabled, enabled_rx) = cell::channel(options.enabled);
-    let (orders, orders_rx) = mpsc::channel(ORDERS_MAX);
+    let (requests, requests_rx) = mpsc::channel(REQUESTS_MAX);
     let (status_tx, status) = cell::channel(Status {
         strategy: strategy.name(),
         enabled: options.enabled,
@@ -146,12 +146,12 @@ where
         registration: None,
         next: None,
     });
-    let asker = Asker::new(strategy, options, Box::new(propose), enabled_rx, status_tx);
-    let (counters, clock) = (asker.counters.subscribe(), asker.clock);
-    let task = tokio::spawn(asker.run(orders_rx));
+    let poller = Poller::new(strategy, options, Box::new(propose), enabled_rx, status_tx);
+    let (counters, clock) = (poller.counters.subscribe(), poller.clock);
+    let task = tokio::spawn(poller.run(requests_rx));
     Watch {
         enabled,
-        orders,
+        requests,
         status,
         counters,
         clock,
@@ -177,7 +177,7 @@ impl Watch {
     /// A dropped call has no effect.
     pub async fn set_local_address(&self, address: SocketAddr) {
         // A loop that has ended has no registration to update.
-        let _ = self.orders.send(Order::SetAddress(address)).await;
+        let _ = self.requests.send(Request::SetAddress(address)).await;
     }
 
     /// Runs a pass now, even if the loop is disabled, bypassing any cache. Returns the seeds once
@@ -190,8 +190,8 @@ impl Watch {
     /// Dropping the future does not cancel a pass that has been requested.
     pub async fn run_once(&self) -> Result<Found, DiscoverError> {
         let (reply, answer) = oneshot::channel();
-        self.orders
-            .send(Order::Pass(reply))
+        self.requests
+            .send(Request::Pass(reply))
             .await
             .map_err(|_| DiscoverError::Ended)?;
         answer.await.map_err(|_| DiscoverError::Ended)?
@@ -205,7 +205,7 @@ impl Watch {
     /// handle does.
     pub async fn shutdown(&self) {
         let (reply, ended) = oneshot::channel();
-        if self.orders.send(Order::End(reply)).await.is_ok() {
+        if self.requests.send(Request::End(reply)).await.is_ok() {
             // An error means that the loop has already ended.
             let _ = ended.await;
         }

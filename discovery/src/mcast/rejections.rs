@@ -8,57 +8,58 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use super::beacon::Stranger;
+use super::beacon::Rejection;
 
 /// Minimum time between two log lines about the same kind of datagram.
-const QUIET: Duration = Duration::from_secs(600);
+const LOG_INTERVAL: Duration = Duration::from_secs(600);
 const KINDS: usize = 3;
 
 /// The number of rejected datagrams of each kind.
 #[derive(Debug, Default)]
-pub(super) struct Strangers {
+pub(super) struct Rejections {
     counts: [AtomicU64; KINDS],
     /// When each kind was last logged.
-    told: Mutex<[Option<Instant>; KINDS]>,
+    logged: Mutex<[Option<Instant>; KINDS]>,
 }
 
-impl Strangers {
+impl Rejections {
     pub(super) fn count(&self) -> u64 {
         self.counts.iter().map(|count| count.load(Relaxed)).sum()
     }
 
     /// Counts a datagram, and logs it unless its kind was logged recently.
-    pub(super) fn note(&self, stranger: Stranger, from: SocketAddr, now: Instant) {
-        let kind = match stranger {
-            Stranger::Noise => 0,
-            Stranger::Version(_) => 1,
-            Stranger::Unproven => 2,
+    pub(super) fn note(&self, rejection: Rejection, from: SocketAddr, now: Instant) {
+        let kind = match rejection {
+            Rejection::Noise => 0,
+            Rejection::Version(_) => 1,
+            Rejection::Unauthenticated => 2,
         };
         let count = self.counts[kind].fetch_add(1, Relaxed) + 1;
-        if !self.is_news(kind, now) {
+        if !self.should_log(kind, now) {
             return;
         }
-        match stranger {
-            Stranger::Noise => {
+        match rejection {
+            Rejection::Noise => {
                 info!(%from, count, "ignoring unrelated traffic on the multicast group");
             }
-            Stranger::Version(version) => {
+            Rejection::Version(version) => {
                 warn!(%from, count, version, "ignoring a multicast beacon with an unsupported version; the sender cannot discover this node");
             }
-            Stranger::Unproven => {
+            Rejection::Unauthenticated => {
                 warn!(%from, count, "ignoring a multicast beacon with a different cluster name or secret");
             }
         }
     }
 
-    fn is_news(&self, kind: usize, now: Instant) -> bool {
+    fn should_log(&self, kind: usize, now: Instant) -> bool {
         // Each update is a single assignment, so the value is consistent even after a panic.
-        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
-        let news = told[kind].is_none_or(|at| now.saturating_duration_since(at) >= QUIET);
-        if news {
-            told[kind] = Some(now);
+        let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_due =
+            logged[kind].is_none_or(|at| now.saturating_duration_since(at) >= LOG_INTERVAL);
+        if is_due {
+            logged[kind] = Some(now);
         }
-        news
+        is_due
     }
 }
 
@@ -68,14 +69,17 @@ mod tests {
 
     #[test]
     fn each_kind_is_counted_always_and_told_seldom() {
-        let (strangers, at) = (Strangers::default(), Instant::now());
+        let (rejections, at) = (Rejections::default(), Instant::now());
         let from = "10.0.0.9:5".parse().unwrap();
         for _ in 0..1000 {
-            strangers.note(Stranger::Unproven, from, at);
+            rejections.note(Rejection::Unauthenticated, from, at);
         }
-        assert_eq!(strangers.count(), 1000);
-        assert!(!strangers.is_news(2, at) && strangers.is_news(0, at));
-        assert!(!strangers.is_news(2, at + QUIET / 2));
-        assert!(strangers.is_news(2, at + QUIET) && !strangers.is_news(2, at + QUIET));
+        assert_eq!(rejections.count(), 1000);
+        assert!(!rejections.should_log(2, at) && rejections.should_log(0, at));
+        assert!(!rejections.should_log(2, at + LOG_INTERVAL / 2));
+        assert!(
+            rejections.should_log(2, at + LOG_INTERVAL)
+                && !rejections.should_log(2, at + LOG_INTERVAL)
+        );
     }
 }

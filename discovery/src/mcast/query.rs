@@ -13,8 +13,8 @@ use super::beacon::{BEACON_BYTES_MAX, Beacon, Kind, Nonce, Sealer, nonce};
 use super::error::McastError;
 use super::iface::Link;
 use super::options::McastOptions;
+use super::rejections::Rejections;
 use super::socket;
-use super::strangers::Strangers;
 use crate::me::Me;
 
 /// While the number of listeners is unknown, the first query addresses one in 4^4.
@@ -40,7 +40,7 @@ pub(super) struct Pass<'a> {
     link: Link,
     me: &'a Me,
     sealer: &'a Sealer,
-    strangers: &'a Strangers,
+    rejections: &'a Rejections,
     socket: UdpSocket,
     /// The nonces of this pass's queries. A reply must carry one of them.
     nonces: BTreeSet<Nonce>,
@@ -53,7 +53,7 @@ impl<'a> Pass<'a> {
         options: &'a McastOptions,
         me: &'a Me,
         sealer: &'a Sealer,
-        strangers: &'a Strangers,
+        rejections: &'a Rejections,
     ) -> Result<Self, McastError> {
         options.check()?;
         let link = options.iface.link(options.group.is_ipv4())?;
@@ -62,8 +62,8 @@ impl<'a> Pass<'a> {
             link,
             me,
             sealer,
-            strangers,
-            socket: socket::talker(options, link)?,
+            rejections,
+            socket: socket::sender(options, link)?,
             nonces: BTreeSet::new(),
             found: BTreeSet::new(),
             datagrams: 0,
@@ -103,7 +103,7 @@ impl<'a> Pass<'a> {
         let nonce = nonce();
         self.nonces.insert(nonce);
         let packet = self.sealer.seal(&Beacon {
-            kind: Kind::Ask { share },
+            kind: Kind::Query { share },
             nonce,
             name: self.me.name.clone(),
             address: self.me.address,
@@ -146,9 +146,9 @@ impl<'a> Pass<'a> {
 
     fn on_packet(&mut self, packet: &[u8], from: SocketAddr) {
         match self.sealer.open(packet) {
-            Err(stranger) => self.strangers.note(stranger, from, Instant::now()),
+            Err(rejection) => self.rejections.note(rejection, from, Instant::now()),
             Ok(beacon) => {
-                let answers = beacon.kind == Kind::Tell && self.nonces.contains(&beacon.nonce);
+                let answers = beacon.kind == Kind::Reply && self.nonces.contains(&beacon.nonce);
                 let own = beacon.address == self.me.address;
                 if answers && !own && self.found.len() < ANSWERS_MAX {
                     let new = self.found.insert(beacon.address);

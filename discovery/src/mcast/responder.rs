@@ -16,53 +16,53 @@ use super::beacon::{BEACON_BYTES_MAX, Beacon, Kind, Nonce, Sealer};
 use super::budget::{Budget, Budgets, Rate};
 use super::error::McastError;
 use super::options::McastOptions;
-use super::strangers::Strangers;
+use super::rejections::Rejections;
 use super::{route, socket};
 use crate::me::Me;
 
 /// Datagrams read, from any sender. Further ones wait in the socket buffer or are dropped, which
 /// limits a flood to a few percent of one core.
 const READ: Rate = Rate {
-    at_once: 2000,
-    a_second: 4000,
+    burst: 2000,
+    per_second: 4000,
 };
 /// Replies to one host. It allows about 50 nodes to start there at once.
 const TO_EACH: Rate = Rate {
-    at_once: 256,
-    a_second: 64,
+    burst: 256,
+    per_second: 64,
 };
 /// Replies to all hosts together.
 const TO_ALL: Rate = Rate {
-    at_once: 1024,
-    a_second: 256,
+    burst: 1024,
+    per_second: 256,
 };
 /// Recent queries that are remembered, so that each gets only one reply.
 const NONCES_MAX: usize = 1024;
 /// Minimum pause after the read budget is exhausted.
-const REST: Duration = Duration::from_millis(20);
+const READ_PAUSE: Duration = Duration::from_millis(20);
 
 /// A socket in the group, and the task that replies to its queries until this is closed or dropped.
 #[derive(Debug)]
-pub(super) struct Answering {
+pub(super) struct Responder {
     socket: Arc<UdpSocket>,
     task: JoinHandle<()>,
     options: McastOptions,
     address: SocketAddr,
 }
 
-impl Answering {
+impl Responder {
     pub(super) fn open(
         options: &McastOptions,
         me: &Me,
         sealer: Arc<Sealer>,
-        strangers: Arc<Strangers>,
+        rejections: Arc<Rejections>,
     ) -> Result<Self, McastError> {
         options.check()?;
         let link = options.iface.link(options.group.is_ipv4())?;
         let socket = Arc::new(socket::listener(options, link)?);
-        let talker = socket::talker(options, link)?;
-        let answerer = Answerer::new(me.clone(), sealer, strangers, Instant::now());
-        let task = tokio::spawn(answer(socket.clone(), talker, answerer));
+        let sender = socket::sender(options, link)?;
+        let policy = ReplyPolicy::new(me.clone(), sealer, rejections, Instant::now());
+        let task = tokio::spawn(answer(socket.clone(), sender, policy));
         Ok(Self {
             socket,
             task,
@@ -92,13 +92,13 @@ impl Answering {
     }
 }
 
-impl Drop for Answering {
+impl Drop for Responder {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
-async fn answer(socket: Arc<UdpSocket>, talker: UdpSocket, mut answerer: Answerer) {
+async fn answer(socket: Arc<UdpSocket>, sender: UdpSocket, mut policy: ReplyPolicy) {
     let mut buffer = [0; BEACON_BYTES_MAX + 1];
     let mut reading = Budget::new(READ, Instant::now());
     loop {
@@ -109,33 +109,33 @@ async fn answer(socket: Arc<UdpSocket>, talker: UdpSocket, mut answerer: Answere
                 return;
             }
         };
-        if let Some(packet) = answerer.on_packet(&buffer[..bytes], from, Instant::now()) {
+        if let Some(packet) = policy.on_packet(&buffer[..bytes], from, Instant::now()) {
             // If the reply is lost, the sender queries again.
-            let _ = talker.send_to(&packet, from).await;
+            let _ = sender.send_to(&packet, from).await;
         }
         while !reading.take(Instant::now()) {
-            sleep(reading.wait().max(REST)).await;
+            sleep(reading.wait().max(READ_PAUSE)).await;
         }
     }
 }
 
 /// Decides which queries get a reply.
-struct Answerer {
+struct ReplyPolicy {
     me: Me,
     sealer: Arc<Sealer>,
-    strangers: Arc<Strangers>,
+    rejections: Arc<Rejections>,
     budgets: Budgets,
     /// The nonces of the most recently answered queries.
     answered: VecDeque<Nonce>,
     rng: fastrand::Rng,
 }
 
-impl Answerer {
-    fn new(me: Me, sealer: Arc<Sealer>, strangers: Arc<Strangers>, now: Instant) -> Self {
+impl ReplyPolicy {
+    fn new(me: Me, sealer: Arc<Sealer>, rejections: Arc<Rejections>, now: Instant) -> Self {
         Self {
             me,
             sealer,
-            strangers,
+            rejections,
             budgets: Budgets::new(TO_EACH, TO_ALL, now),
             answered: VecDeque::new(),
             rng: fastrand::Rng::with_seed(RandomState::new().hash_one(0)),
@@ -146,12 +146,12 @@ impl Answerer {
     fn on_packet(&mut self, packet: &[u8], from: SocketAddr, now: Instant) -> Option<Vec<u8>> {
         let beacon = match self.sealer.open(packet) {
             Ok(beacon) => beacon,
-            Err(stranger) => {
-                self.strangers.note(stranger, from, now);
+            Err(rejection) => {
+                self.rejections.note(rejection, from, now);
                 return None;
             }
         };
-        let Kind::Ask { share } = beacon.kind else {
+        let Kind::Query { share } = beacon.kind else {
             return None;
         };
         let own = beacon.name == self.me.name && beacon.address == self.me.address;
@@ -167,7 +167,7 @@ impl Answerer {
         }
         self.answered.push_back(beacon.nonce);
         Some(self.sealer.seal(&Beacon {
-            kind: Kind::Tell,
+            kind: Kind::Reply,
             nonce: beacon.nonce,
             name: self.me.name.clone(),
             address: self.me.address,
@@ -197,16 +197,16 @@ mod tests {
 
     fn question(of: &Me, nonce: Nonce, share: u8) -> Vec<u8> {
         sealer(1, "convoke").seal(&Beacon {
-            kind: Kind::Ask { share },
+            kind: Kind::Query { share },
             nonce,
             name: of.name.clone(),
             address: of.address,
         })
     }
 
-    fn answerer(now: Instant) -> Answerer {
+    fn policy(now: Instant) -> ReplyPolicy {
         let sealer = Arc::new(sealer(1, "convoke"));
-        Answerer::new(me(1), sealer, Arc::default(), now)
+        ReplyPolicy::new(me(1), sealer, Arc::default(), now)
     }
 
     const FROM: ([u8; 4], u16) = ([10, 0, 0, 2], 40_000);
@@ -214,27 +214,27 @@ mod tests {
     #[test]
     fn a_question_is_answered_once_and_by_its_nonce() {
         let (now, asked) = (Instant::now(), nonce());
-        let (mut answerer, packet) = (answerer(now), question(&me(2), asked, 0));
-        let answer = answerer.on_packet(&packet, FROM.into(), now).unwrap();
+        let (mut policy, packet) = (policy(now), question(&me(2), asked, 0));
+        let answer = policy.on_packet(&packet, FROM.into(), now).unwrap();
         let told = sealer(1, "convoke").open(&answer).unwrap();
-        assert_eq!((told.kind, told.nonce), (Kind::Tell, asked));
+        assert_eq!((told.kind, told.nonce), (Kind::Reply, asked));
         assert_eq!((told.name, told.address), (me(1).name, me(1).address));
         for _ in 0..100 {
-            assert_eq!(answerer.on_packet(&packet, FROM.into(), now), None);
+            assert_eq!(policy.on_packet(&packet, FROM.into(), now), None);
         }
         let own = question(&me(1), nonce(), 0);
-        assert_eq!(answerer.on_packet(&own, FROM.into(), now), None, "its own");
-        assert_eq!(answerer.on_packet(&answer, FROM.into(), now), None);
+        assert_eq!(policy.on_packet(&own, FROM.into(), now), None, "its own");
+        assert_eq!(policy.on_packet(&answer, FROM.into(), now), None);
     }
 
     #[test]
     fn a_loopback_address_is_not_given_to_other_hosts() {
         let now = Instant::now();
-        let mut answerer = answerer(now);
-        answerer.me.address = "127.0.0.1:4370".parse().unwrap();
+        let mut policy = policy(now);
+        policy.me.address = "127.0.0.1:4370".parse().unwrap();
         for (from, answered) in [("203.0.113.9:1", false), ("127.0.0.1:1", true)] {
             let answer =
-                answerer.on_packet(&question(&me(2), nonce(), 0), from.parse().unwrap(), now);
+                policy.on_packet(&question(&me(2), nonce(), 0), from.parse().unwrap(), now);
             assert_eq!(answer.is_some(), answered, "{from}");
         }
     }
@@ -242,22 +242,22 @@ mod tests {
     #[test]
     fn strangers_get_no_answer() {
         let now = Instant::now();
-        let mut answerer = answerer(now);
+        let mut policy = policy(now);
         let packet = question(&me(2), nonce(), 0);
-        answerer.sealer = Arc::new(sealer(1, "another"));
-        assert_eq!(answerer.on_packet(&packet, FROM.into(), now), None);
-        answerer.sealer = Arc::new(sealer(2, "convoke"));
-        assert_eq!(answerer.on_packet(&packet, FROM.into(), now), None);
-        assert_eq!(answerer.on_packet(b"", FROM.into(), now), None);
-        assert_eq!(answerer.strangers.count(), 3);
+        policy.sealer = Arc::new(sealer(1, "another"));
+        assert_eq!(policy.on_packet(&packet, FROM.into(), now), None);
+        policy.sealer = Arc::new(sealer(2, "convoke"));
+        assert_eq!(policy.on_packet(&packet, FROM.into(), now), None);
+        assert_eq!(policy.on_packet(b"", FROM.into(), now), None);
+        assert_eq!(policy.rejections.count(), 3);
     }
 
     #[test]
     fn a_share_of_the_listeners_answers() {
         let now = Instant::now();
-        let mut answerer = answerer(now);
+        let mut policy = policy(now);
         for (share, least, most) in [(0, 4000, 4000), (1, 800, 1200), (4, 2, 40), (255, 0, 0)] {
-            let answers = (0..4000).filter(|_| answerer.is_one_in(share)).count();
+            let answers = (0..4000).filter(|_| policy.is_one_in(share)).count();
             assert!((least..=most).contains(&answers), "{share}: {answers}");
         }
     }
@@ -265,15 +265,15 @@ mod tests {
     #[test]
     fn a_host_that_asks_without_end_gets_its_share_and_others_theirs() {
         let now = Instant::now();
-        let mut answerer = answerer(now);
+        let mut policy = policy(now);
         let mut answers = |from: ([u8; 4], u16), times: u32| {
             let packets = (0..times).map(|_| question(&me(2), nonce(), 0));
             packets
-                .filter_map(|packet| answerer.on_packet(&packet, from.into(), now))
+                .filter_map(|packet| policy.on_packet(&packet, from.into(), now))
                 .count()
         };
-        assert_eq!(answers(FROM, 2000), TO_EACH.at_once as usize);
+        assert_eq!(answers(FROM, 2000), TO_EACH.burst as usize);
         assert_eq!(answers(([10, 0, 0, 3], 1), 10), 10);
-        assert!(answerer.answered.len() <= NONCES_MAX);
+        assert!(policy.answered.len() <= NONCES_MAX);
     }
 }

@@ -18,10 +18,10 @@ use crate::strategy::{BoxFuture, DiscoverError, Strategy};
 const PROPOSALS_AT_ONCE: usize = 32;
 /// Minimum time from one pass to a pass that a change triggers. A source that changes constantly is
 /// queried five times a second.
-const NEWS_GAP: Duration = Duration::from_millis(200);
+const CHANGE_GAP: Duration = Duration::from_millis(200);
 
 /// A request from the [`Watch`](super::Watch) handle to its task.
-pub(super) enum Order {
+pub(super) enum Request {
     /// Run a pass now.
     Pass(oneshot::Sender<Result<Found, DiscoverError>>),
     /// Register a new local address.
@@ -33,7 +33,7 @@ pub(super) enum Order {
 pub(super) type Propose = Box<dyn Fn(Seed) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// The state of the discovery task.
-pub(super) struct Asker {
+pub(super) struct Poller {
     strategy: Arc<dyn Strategy>,
     options: WatchOptions,
     propose: Propose,
@@ -45,10 +45,10 @@ pub(super) struct Asker {
     /// Whether `register` has been called since the last `withdraw`.
     registered: bool,
     /// The task that waits for [`Strategy::changed`], between the passes of an enabled loop.
-    news: JoinSet<()>,
+    changes: JoinSet<()>,
 }
 
-impl Asker {
+impl Poller {
     pub(super) fn new(
         strategy: Arc<dyn Strategy>,
         options: WatchOptions,
@@ -66,11 +66,11 @@ impl Asker {
             counters: cell::Sender::default(),
             clock: Clock::start(),
             registered: false,
-            news: JoinSet::new(),
+            changes: JoinSet::new(),
         }
     }
 
-    pub(super) async fn run(mut self, mut orders: mpsc::Receiver<Order>) {
+    pub(super) async fn run(mut self, mut requests: mpsc::Receiver<Request>) {
         let mut last_pass = Instant::now();
         let mut next = Some(last_pass);
         let mut was_enabled = true;
@@ -96,26 +96,26 @@ impl Asker {
                     next = self.wait().map(|wait| last_pass + wait);
                 }
                 changed = self.enabled.changed() => if changed.is_err() { return },
-                order = orders.recv() => match order {
-                    Some(Order::Pass(reply)) => {
+                request = requests.recv() => match request {
+                    Some(Request::Pass(reply)) => {
                         // The pass counts even if the caller has stopped waiting.
                         let _ = reply.send(self.pass(true).await);
                         last_pass = Instant::now();
                         next = self.wait().map(|wait| last_pass + wait);
                     }
-                    Some(Order::SetAddress(address)) => {
+                    Some(Request::SetAddress(address)) => {
                         self.strategy.set_local_address(address);
                         next = Some(Instant::now());
                     }
-                    Some(Order::End(reply)) => {
+                    Some(Request::End(reply)) => {
                         self.withdraw().await;
                         let _ = reply.send(());
                         return;
                     }
                     None => return,
                 },
-                Some(news) = self.news.join_next() => match news {
-                    Ok(()) => next = next.into_iter().chain([last_pass + NEWS_GAP]).min(),
+                Some(changes) = self.changes.join_next() => match changes {
+                    Ok(()) => next = next.into_iter().chain([last_pass + CHANGE_GAP]).min(),
                     Err(error) => {
                         next = next.or(Some(last_pass + self.options.interval));
                         warn!(
@@ -131,11 +131,11 @@ impl Asker {
 
     /// Runs one pass. A disabled loop does not register, and proposes seeds only if the pass was
     /// `requested`.
-    async fn pass(&mut self, ordered: bool) -> Result<Found, DiscoverError> {
+    async fn pass(&mut self, requested: bool) -> Result<Found, DiscoverError> {
         self.show_next(None);
         let enabled = *self.enabled.borrow();
         self.registered |= enabled;
-        let (answer, registered) = tokio::join!(self.ask(ordered), self.register(enabled));
+        let (answer, registered) = tokio::join!(self.ask(requested), self.register(enabled));
         self.counters.send_modify(|counters| {
             counters.runs += 1;
             counters.failures += u64::from(answer.is_err());
@@ -147,13 +147,13 @@ impl Asker {
         let outcome = answer.map(|seeds| self.limit(seeds));
         self.record(&outcome);
         if let Ok(found) = &outcome
-            && (ordered || *self.enabled.borrow())
+            && (requested || *self.enabled.borrow())
         {
-            self.hand_on(&found.seeds, ordered).await;
+            self.propose_all(&found.seeds, requested).await;
         }
-        if enabled && self.news.is_empty() {
+        if enabled && self.changes.is_empty() {
             let strategy = Arc::clone(&self.strategy);
-            self.news.spawn(async move { strategy.changed().await });
+            self.changes.spawn(async move { strategy.changed().await });
         }
         outcome
     }
@@ -179,7 +179,7 @@ impl Asker {
 
     /// Stops waiting for changes, and withdraws the registration if there may be one.
     async fn withdraw(&mut self) {
-        self.news.shutdown().await;
+        self.changes.shutdown().await;
         if !std::mem::take(&mut self.registered) {
             return;
         }
@@ -227,7 +227,7 @@ impl Asker {
         Found { seeds }
     }
 
-    async fn hand_on(&mut self, seeds: &[Seed], ordered: bool) {
+    async fn propose_all(&mut self, seeds: &[Seed], requested: bool) {
         let mut seeds = seeds.to_vec();
         if seeds.len() > PROPOSALS_AT_ONCE {
             // In a fixed order, the same dead seeds would use up the time and the node's join slots.
@@ -239,7 +239,7 @@ impl Asker {
                 if proposals.len() == PROPOSALS_AT_ONCE {
                     proposals.join_next().await;
                 }
-                if !ordered && !*self.enabled.borrow() {
+                if !requested && !*self.enabled.borrow() {
                     return;
                 }
                 proposals.spawn((self.propose)(seed));

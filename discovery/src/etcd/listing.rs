@@ -22,7 +22,7 @@ const NODES_MAX: usize = 4096;
 /// Keys per range request.
 const PAGE: i64 = 256;
 
-pub(super) struct Directory {
+pub(super) struct Listing {
     client: Arc<Client>,
     keys: Keys,
     own_key: Vec<u8>,
@@ -52,7 +52,7 @@ struct Cache {
 
 type Nodes = BTreeMap<Vec<u8>, Seed>;
 
-impl Directory {
+impl Listing {
     pub(super) fn new(client: Arc<Client>, keys: Keys, own_key: Vec<u8>) -> Self {
         Self {
             client,
@@ -63,8 +63,8 @@ impl Directory {
         }
     }
 
-    pub(super) fn folder(&self) -> &str {
-        self.keys.folder()
+    pub(super) fn key_prefix(&self) -> &str {
+        self.keys.key_prefix()
     }
 
     pub(super) fn invalidate(&self) {
@@ -118,7 +118,7 @@ impl Directory {
     /// Reads all pages at the revision of the first.
     async fn list(&self) -> Result<(Nodes, i64), EtcdError> {
         let crowded = || EtcdError::Crowded {
-            folder: self.folder().to_owned(),
+            key_prefix: self.key_prefix().to_owned(),
             most: NODES_MAX,
         };
         let mut nodes = Nodes::new();
@@ -176,10 +176,10 @@ impl Directory {
     async fn watch(&self, failures: &mut u32) -> bool {
         let _guard = WatchGuard(self);
         let (request, generation) = self.watch_request();
-        let Ok(mut talk) = self.client.talk(request).await else {
+        let Ok(mut stream) = self.client.open_stream(request).await else {
             return false;
         };
-        while let Ok(Some(response)) = talk.hear.message().await {
+        while let Ok(Some(response)) = stream.responses.message().await {
             if response.compact_revision > 0 {
                 self.invalidate();
                 return true;
@@ -242,7 +242,7 @@ impl Directory {
 }
 
 /// Marks the cache as unwatched when the watch ends or is canceled.
-struct WatchGuard<'a>(&'a Directory);
+struct WatchGuard<'a>(&'a Listing);
 
 impl Drop for WatchGuard<'_> {
     fn drop(&mut self) {
