@@ -134,7 +134,7 @@ impl PortMap for Epmd {
                 let left = deadline.saturating_duration_since(Instant::now());
                 match look_up(name.local_part(), at, left.max(REQUEST_TIMEOUT_MIN)).await {
                     Ok(port) => return Ok(port),
-                    Err(error) if may_come(&error) && left > LOOK_UP_PAUSE => {
+                    Err(error) if is_retryable(&error) && left > LOOK_UP_PAUSE => {
                         sleep(LOOK_UP_PAUSE).await;
                     }
                     Err(error) => return Err(PortError::Service(not_found(&error).await)),
@@ -164,7 +164,7 @@ fn known(listed: &[Listed]) -> String {
 }
 
 /// Whether a retry may succeed, because the node or its `epmd` may still be starting.
-fn may_come(error: &EpmdError) -> bool {
+fn is_retryable(error: &EpmdError) -> bool {
     match error {
         EpmdError::Unknown { .. } => true,
         EpmdError::Unreachable { kind, .. } => *kind == ErrorKind::ConnectionRefused,

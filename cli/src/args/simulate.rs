@@ -39,7 +39,7 @@ pub(crate) struct SimulateArgs {
     #[arg(long, value_name = "NET", default_value = "lan")]
     pub(crate) net: NetArg,
     /// Set a scenario parameter or detector key (repeatable; see below)
-    #[arg(long = "set", value_name = "KEY=VALUE", value_parser = told)]
+    #[arg(long = "set", value_name = "KEY=VALUE", value_parser = setting)]
     pub(crate) set: Vec<(String, String)>,
     /// Print one JSON object
     #[arg(long)]
@@ -192,7 +192,7 @@ pub(crate) fn word(choice: &impl ValueEnum) -> (String, String) {
     (value.get_name().to_owned(), meaning.unwrap_or_default())
 }
 
-fn told(text: &str) -> Result<(String, String), String> {
+fn setting(text: &str) -> Result<(String, String), String> {
     key_and_value(text, "duration=5m or suspicion_min=2s")
 }
 

@@ -52,10 +52,10 @@ pub(super) fn print(out: &mut dyn Write, account: &Account) -> anyhow::Result<()
             "No recent failure detector decisions about this node."
         )?);
     }
-    let (hearsay, told): (Vec<&Found>, Vec<&Found>) = account
+    let (duplicates, told): (Vec<&Found>, Vec<&Found>) = account
         .findings
         .iter()
-        .partition(|found| is_hearsay(found, &account.findings));
+        .partition(|found| is_duplicate(found, &account.findings));
     let widest = told.iter().map(|found| found.node.len()).max();
     let width = widest.unwrap_or_default();
     for found in told {
@@ -66,7 +66,7 @@ pub(super) fn print(out: &mut dyn Write, account: &Account) -> anyhow::Result<()
             escape::line(&describe(found))
         )?;
     }
-    match hearsay.len() {
+    match duplicates.len() {
         0 => Ok(()),
         count => Ok(writeln!(
             out,
@@ -76,7 +76,7 @@ pub(super) fn print(out: &mut dyn Write, account: &Account) -> anyhow::Result<()
 }
 
 /// Whether a finding only repeats a suspicion that its origin also reports.
-fn is_hearsay(found: &Found, all: &[Found]) -> bool {
+fn is_duplicate(found: &Found, all: &[Found]) -> bool {
     let accuser = found.by.as_ref().filter(|_| found.finding == "accused");
     let told = |accuser: &NodeName| {
         let same =

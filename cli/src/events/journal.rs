@@ -136,7 +136,7 @@ impl Reader {
     /// Cancel safe.
     pub(crate) async fn next(&mut self) -> Option<Arc<EventObject>> {
         loop {
-            if let Some(event) = self.at_hand() {
+            if let Some(event) = self.try_next() {
                 return Some(event);
             }
             let last = self.last;
@@ -148,7 +148,7 @@ impl Reader {
         }
     }
 
-    fn at_hand(&mut self) -> Option<Arc<EventObject>> {
+    fn try_next(&mut self) -> Option<Arc<EventObject>> {
         let log = self.journal.lock();
         let next = log.events.partition_point(|event| event.seq <= self.last);
         let event = log.events.get(next)?;

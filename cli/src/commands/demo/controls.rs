@@ -8,7 +8,7 @@ use convoke::NodeName;
 use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
 
-use super::stage::{Actor, Stage, ZONES, zone};
+use super::cluster::{Cluster, Participant, ZONES, zone};
 
 /// A single unreachable member is reported as a failure, not as a partition.
 const PARTITION_SIZE_MIN: usize = 2;
@@ -36,16 +36,16 @@ pub(super) struct Faults {
 
 /// A running demo cluster. Its first node serves the dashboard and is never killed.
 pub(super) struct Controls {
-    stage: Stage,
+    cluster: Cluster,
     /// The number and gossip address with which each killed node restarts.
     killed: BTreeMap<NodeName, (u16, SocketAddr)>,
     cut_off: BTreeSet<NodeName>,
 }
 
 impl Controls {
-    pub(super) fn new(stage: Stage) -> Self {
+    pub(super) fn new(cluster: Cluster) -> Self {
         Self {
-            stage,
+            cluster,
             killed: BTreeMap::new(),
             cut_off: BTreeSet::new(),
         }
@@ -75,7 +75,7 @@ impl Controls {
             Action::Partition => self.partition(),
             Action::Heal => {
                 self.cut_off.clear();
-                self.stage.faults.heal();
+                self.cluster.faults.heal();
                 self.join_all().await
             }
         }
@@ -86,37 +86,37 @@ impl Controls {
     /// # Errors
     /// When a join fails.
     pub(super) async fn join_all(&self) -> anyhow::Result<()> {
-        let (actors, seed) = (&self.stage.actors, &self.stage.seed());
-        let cluster = actors[0].node.view().cluster_id();
-        let joins = actors
+        let (participants, seed) = (&self.cluster.participants, &self.cluster.seed());
+        let cluster_id = participants[0].node.view().cluster_id();
+        let joins = participants
             .iter()
-            .filter(|actor| actor.node.view().cluster_id() != cluster)
-            .map(|actor| async move {
-                let joined = actor.node.join(seed).await;
-                joined.with_context(|| format!("{} cannot join", actor.name))
+            .filter(|participant| participant.node.view().cluster_id() != cluster_id)
+            .map(|participant| async move {
+                let joined = participant.node.join(seed).await;
+                joined.with_context(|| format!("{} cannot join", participant.name))
             });
         try_join_all(joins).await.map(drop)
     }
 
     /// Stops the nodes before their data directories are deleted.
     pub(super) async fn stop(self) {
-        for actor in &self.stage.actors {
-            actor.node.halt().await;
+        for participant in &self.cluster.participants {
+            participant.node.halt().await;
         }
     }
 
     async fn kill(&mut self, name: Option<NodeName>) -> anyhow::Result<()> {
-        let actors = &self.stage.actors;
+        let participants = &self.cluster.participants;
         let index = match name {
-            Some(name) => actors
+            Some(name) => participants
                 .iter()
-                .position(|actor| actor.name == name)
+                .position(|participant| participant.name == name)
                 .with_context(|| format!("{name} is not a running node of the demo"))?,
-            None => actors.len() - 1,
+            None => participants.len() - 1,
         };
-        let first = &actors[0].name;
+        let first = &participants[0].name;
         ensure!(index > 0, "cannot kill {first}: it serves the dashboard");
-        let victim = self.stage.take(index);
+        let victim = self.cluster.take(index);
         let restart = (victim.number(), victim.node.gossip_address());
         victim.node.halt().await;
         self.killed.insert(victim.name, restart);
@@ -126,8 +126,8 @@ impl Controls {
     async fn restart(&mut self, name: &NodeName) -> anyhow::Result<()> {
         let killed = self.killed.get(name);
         let &(number, address) = killed.with_context(|| format!("{name} was not killed"))?;
-        self.stage.start_again(number, address).await?;
-        self.stage.actors.sort_by_key(Actor::number);
+        self.cluster.start_again(number, address).await?;
+        self.cluster.participants.sort_by_key(Participant::number);
         self.killed.remove(name);
         // The node has a new RPC port.
         self.update_network();
@@ -139,14 +139,18 @@ impl Controls {
             self.cut_off.is_empty(),
             "the network is already partitioned: heal it first"
         );
-        let (mut side, mut rest): (Vec<&Actor>, Vec<&Actor>) = self.stage.actors[1..]
-            .iter()
-            .partition(|actor| ZONES.ends_with(&[zone(actor.number())]));
+        let (mut side, mut rest): (Vec<&Participant>, Vec<&Participant>) =
+            self.cluster.participants[1..]
+                .iter()
+                .partition(|participant| ZONES.ends_with(&[zone(participant.number())]));
         while side.len() < PARTITION_SIZE_MIN {
             let next = rest.pop();
             side.push(next.context("too few nodes for a partition: restart the killed nodes")?);
         }
-        self.cut_off = side.iter().map(|actor| actor.name.clone()).collect();
+        self.cut_off = side
+            .iter()
+            .map(|participant| participant.name.clone())
+            .collect();
         self.update_network();
         Ok(())
     }
@@ -155,12 +159,12 @@ impl Controls {
     fn update_network(&self) {
         let side = |name: &NodeName| usize::from(self.cut_off.contains(name));
         let mut sides = [Vec::new(), Vec::new()];
-        for actor in &self.stage.actors {
-            sides[side(&actor.name)].extend(actor.sockets());
+        for participant in &self.cluster.participants {
+            sides[side(&participant.name)].extend(participant.sockets());
         }
         for (name, (_, address)) in &self.killed {
             sides[side(name)].push(*address);
         }
-        self.stage.faults.cut(&sides);
+        self.cluster.faults.cut(&sides);
     }
 }

@@ -6,7 +6,7 @@ use anyhow::ensure;
 use convoke::{MemberState, NodeName, PartitionKind, View};
 use tokio::time::Instant;
 
-use super::stage::Actor;
+use super::cluster::Participant;
 
 /// Time limit for all nodes to reach the same fingerprint.
 const AGREEMENT_WAIT: Duration = Duration::from_secs(10);
@@ -58,12 +58,12 @@ fn is_set(names: &[NodeName], of: &[NodeName]) -> bool {
 }
 
 /// Waits until all nodes have the same fingerprint.
-pub(super) async fn one_fingerprint(actors: &[Actor]) -> anyhow::Result<()> {
+pub(super) async fn one_fingerprint(participants: &[Participant]) -> anyhow::Result<()> {
     let deadline = Instant::now() + AGREEMENT_WAIT;
     loop {
-        let mut seen: Vec<_> = actors
+        let mut seen: Vec<_> = participants
             .iter()
-            .map(|actor| actor.node.view().fingerprint().to_string())
+            .map(|participant| participant.node.view().fingerprint().to_string())
             .collect();
         seen.sort();
         seen.dedup();

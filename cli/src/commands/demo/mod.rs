@@ -4,10 +4,10 @@
 //! then checks that no member was falsely declared failed, and that the fingerprints agree. The
 //! first step that fails ends the demo.
 
+mod cluster;
 mod controls;
 mod expect;
 mod serve;
-mod stage;
 mod timeline;
 mod watch;
 
@@ -22,8 +22,8 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::args::DemoArgs;
+use cluster::{Cluster, Participant};
 use expect::{all_alive, is, missing, one_fingerprint, sees_cut, summary};
-use stage::{Actor, Stage};
 use timeline::{Row, Screen};
 use watch::{Known, Knows, failures, until_known};
 
@@ -45,14 +45,14 @@ pub(super) async fn run(args: &DemoArgs, out: &mut dyn Write) -> anyhow::Result<
     screen.header(args.nodes)?;
     let beyond = u32::from(args.nodes.saturating_sub(16));
     let limit = TOTAL_WAIT + WAIT_PER_NODE * beyond;
-    let play = Play {
-        stage: Stage::new()?,
+    let demo = Demo {
+        cluster: Cluster::new()?,
         screen,
         began: Instant::now(),
         rows: Vec::new(),
     };
     tokio::select! {
-        ended = tokio::time::timeout(limit, play.perform(args.nodes)) => {
+        ended = tokio::time::timeout(limit, demo.perform(args.nodes)) => {
             ended.unwrap_or_else(|_| bail!("the demo timed out after {limit:?}: check the system load, or reduce --nodes"))
         }
         _ = tokio::signal::ctrl_c() => bail!("interrupted"),
@@ -60,8 +60,8 @@ pub(super) async fn run(args: &DemoArgs, out: &mut dyn Write) -> anyhow::Result<
 }
 
 /// A running demo.
-struct Play<'a> {
-    stage: Stage,
+struct Demo<'a> {
+    cluster: Cluster,
     screen: Screen<'a>,
     began: Instant,
     rows: Vec<Row>,
@@ -74,15 +74,18 @@ fn nobody(_: &NodeName, _: &NodeName) -> bool {
     false
 }
 
-impl Play<'_> {
+impl Demo<'_> {
     async fn perform(mut self, nodes: u16) -> anyhow::Result<()> {
         if let Err(error) = self.steps(nodes).await {
             self.screen.failed()?;
             return Err(error);
         }
-        self.screen
-            .footer(&self.rows, self.stage.actors.len(), self.began.elapsed())?;
-        self.farewell().await;
+        self.screen.footer(
+            &self.rows,
+            self.cluster.participants.len(),
+            self.began.elapsed(),
+        )?;
+        self.shutdown().await;
         Ok(())
     }
 
@@ -99,8 +102,12 @@ impl Play<'_> {
 
     async fn start(&mut self, nodes: u16) -> anyhow::Result<()> {
         let since = self.begin("start");
-        let known = self.stage.start_all(nodes).await?;
-        let views = self.stage.actors.iter().map(|actor| actor.node.view());
+        let known = self.cluster.start_all(nodes).await?;
+        let views = self
+            .cluster
+            .participants
+            .iter()
+            .map(|participant| participant.node.view());
         let clusters: BTreeSet<String> = views
             .filter(|view| view.size() == 1 && view.quorum())
             .map(|view| view.cluster_id().to_string())
@@ -119,10 +126,14 @@ impl Play<'_> {
 
     async fn join_storm(&mut self) -> anyhow::Result<()> {
         let since = self.begin("join storm");
-        let (seed, all) = (self.stage.seed(), self.stage.actors.len());
+        let (seed, all) = (self.cluster.seed(), self.cluster.participants.len());
         let mut joining = JoinSet::new();
-        for actor in &self.stage.actors[1..] {
-            let (node, seed, name) = (actor.node.clone(), seed.clone(), actor.name.clone());
+        for participant in &self.cluster.participants[1..] {
+            let (node, seed, name) = (
+                participant.node.clone(),
+                seed.clone(),
+                participant.name.clone(),
+            );
             joining.spawn(async move {
                 node.join(&seed)
                     .await
@@ -140,14 +151,14 @@ impl Play<'_> {
         let what = format!(
             "{} nodes join {} concurrently",
             all - 1,
-            self.stage.actors[0].name
+            self.cluster.participants[0].name
         );
         self.passed(what, since, known, &nobody).await
     }
 
     async fn leave(&mut self) -> anyhow::Result<()> {
         let since = self.begin("leave");
-        let leaver = self.stage.take(self.stage.actors.len() - 1);
+        let leaver = self.cluster.take(self.cluster.participants.len() - 1);
         let (name, node) = (leaver.name.clone(), leaver.node.clone());
         let leaving = tokio::spawn(async move { node.leave().await });
         let gone = name.clone();
@@ -169,7 +180,7 @@ impl Play<'_> {
     /// Returns the crashed node's number and address.
     async fn crash(&mut self) -> anyhow::Result<(u16, std::net::SocketAddr)> {
         let since = self.begin("crash");
-        let victim = self.stage.take(self.stage.actors.len() - 1);
+        let victim = self.cluster.take(self.cluster.participants.len() - 1);
         let (name, number, address) = (
             victim.name.clone(),
             victim.number(),
@@ -189,12 +200,12 @@ impl Play<'_> {
 
     async fn rejoin(&mut self, number: u16, address: std::net::SocketAddr) -> anyhow::Result<()> {
         let since = self.begin("rejoin");
-        self.stage.start_again(number, address).await?;
-        let all = self.stage.actors.len();
+        self.cluster.start_again(number, address).await?;
+        let all = self.cluster.participants.len();
         let known = self
             .until("rejoin", since, NEWS_WAIT, move |view| all_alive(view, all))
             .await?;
-        let name = &self.stage.actors[all - 1].name;
+        let name = &self.cluster.participants[all - 1].name;
         let what = format!("{name} restarts and rejoins automatically");
         self.passed(what, since, known, &nobody).await
     }
@@ -202,16 +213,16 @@ impl Play<'_> {
     /// Returns how many nodes are on the first side.
     async fn cut(&mut self) -> anyhow::Result<usize> {
         let since = self.begin("partition");
-        let all = self.stage.actors.len();
+        let all = self.cluster.participants.len();
         let size = all.div_ceil(2);
         let names: Vec<NodeName> = self
-            .stage
-            .actors
+            .cluster
+            .participants
             .iter()
-            .map(|actor| actor.name.clone())
+            .map(|participant| participant.name.clone())
             .collect();
         let sides = Arc::new((names[..size].to_vec(), names[size..].to_vec()));
-        self.stage.cut_after(size);
+        self.cluster.cut_after(size);
         let seen = sides.clone();
         let known = self
             .until("partition", since, DETECTION_WAIT, move |view| {
@@ -233,8 +244,8 @@ impl Play<'_> {
 
     async fn heal(&mut self, size: usize) -> anyhow::Result<()> {
         let since = self.begin("heal");
-        self.stage.faults.heal();
-        let all = self.stage.actors.len();
+        self.cluster.faults.heal();
+        let all = self.cluster.participants.len();
         let whole =
             move |view: &View| all_alive(view, all) && view.partition().is_none() && view.quorum();
         let known = self.until("heal", since, DETECTION_WAIT, whole).await?;
@@ -250,9 +261,9 @@ impl Play<'_> {
 
     async fn force_leave(&mut self) -> anyhow::Result<()> {
         let since = self.begin("force-leave");
-        let removed = self.stage.take(self.stage.actors.len() - 1);
+        let removed = self.cluster.take(self.cluster.participants.len() - 1);
         let name = removed.name.clone();
-        let (node, of) = (self.stage.actors[0].node.clone(), name.clone());
+        let (node, of) = (self.cluster.participants[0].node.clone(), name.clone());
         let removing = tokio::spawn(async move { node.force_leave(&of).await });
         let gone = name.clone();
         let known = self
@@ -282,10 +293,10 @@ impl Play<'_> {
         .await
     }
 
-    async fn farewell(self) {
+    async fn shutdown(self) {
         let mut leaving = JoinSet::new();
-        for actor in self.stage.actors {
-            leaving.spawn(async move { actor.node.shutdown().await });
+        for participant in self.cluster.participants {
+            leaving.spawn(async move { participant.node.shutdown().await });
         }
         while leaving.join_next().await.is_some() {}
     }
@@ -303,7 +314,7 @@ impl Play<'_> {
         knows: impl Fn(&View) -> bool + Send + Sync + 'static,
     ) -> anyhow::Result<Known> {
         let known = until_known(
-            &self.stage.actors,
+            &self.cluster.participants,
             Arc::new(knows),
             since,
             wait,
@@ -315,22 +326,27 @@ impl Play<'_> {
             anyhow::anyhow!(
                 "{step}: {} of the nodes did not observe the change within {wait} s: {}",
                 late.len(),
-                self.sight(&late)
+                self.describe_views(&late)
             )
         })
     }
 
     /// Describes the views of the nodes that missed a change, and the members that they lack.
-    fn sight(&self, late: &[NodeName]) -> String {
-        let actors = self
-            .stage
-            .actors
+    fn describe_views(&self, late: &[NodeName]) -> String {
+        let participants = self
+            .cluster
+            .participants
             .iter()
-            .filter(|actor| late.contains(&actor.name));
-        let all: Vec<_> = self.stage.actors.iter().map(|actor| &actor.name).collect();
-        let seen = actors.take(NAMED_MAX).map(|actor| {
-            let view = actor.node.view();
-            format!("{} sees {}", actor.name, summary(&view)) + &missing(&view, &all)
+            .filter(|participant| late.contains(&participant.name));
+        let all: Vec<_> = self
+            .cluster
+            .participants
+            .iter()
+            .map(|participant| &participant.name)
+            .collect();
+        let seen = participants.take(NAMED_MAX).map(|participant| {
+            let view = participant.node.view();
+            format!("{} sees {}", participant.name, summary(&view)) + &missing(&view, &all)
         });
         seen.collect::<Vec<_>>().join("; ")
     }
@@ -343,7 +359,8 @@ impl Play<'_> {
         known: Known,
         may_fail: MayFail<'_>,
     ) -> anyhow::Result<()> {
-        self.check(self.stage.actors.len(), may_fail).await?;
+        self.check(self.cluster.participants.len(), may_fail)
+            .await?;
         self.record(what, since, known)
     }
 
@@ -362,34 +379,37 @@ impl Play<'_> {
     /// Checks that each side has one fingerprint, and that there were no unexpected failure
     /// declarations. The first side has `size` nodes.
     async fn check(&mut self, size: usize, may_fail: MayFail<'_>) -> anyhow::Result<()> {
-        let (left, right) = self.stage.actors.split_at(size);
+        let (left, right) = self.cluster.participants.split_at(size);
         for side in [left, right].into_iter().filter(|side| !side.is_empty()) {
             one_fingerprint(side)
                 .await
                 .with_context(|| self.screen.step())?;
         }
-        for actor in &mut self.stage.actors {
-            let wrong = failures(actor)
+        for participant in &mut self.cluster.participants {
+            let wrong = failures(participant)
                 .into_iter()
-                .find(|member| !may_fail(&actor.name, member));
+                .find(|member| !may_fail(&participant.name, member));
             if let Some(member) = wrong {
                 bail!(
                     "{}: {} falsely declared {member} failed",
                     self.screen.step(),
-                    actor.name
+                    participant.name
                 );
             }
         }
         Ok(())
     }
 
-    fn alone(&self, actor: &Actor) -> anyhow::Result<()> {
-        let (own, others) = (actor.node.view(), self.stage.actors[0].node.view());
+    fn alone(&self, participant: &Participant) -> anyhow::Result<()> {
+        let (own, others) = (
+            participant.node.view(),
+            self.cluster.participants[0].node.view(),
+        );
         let alone = own.size() == 1 && own.cluster_id() != others.cluster_id();
         ensure!(
             alone,
             "{} should be a single-node cluster, but sees {}",
-            actor.name,
+            participant.name,
             summary(&own)
         );
         Ok(())

@@ -12,8 +12,8 @@ use axum::routing::get;
 use axum::{Json, Router};
 use tokio::sync::{mpsc, oneshot, watch};
 
+use super::cluster::Cluster;
 use super::controls::{Action, Controls, Faults};
-use super::stage::Stage;
 use crate::api::Service;
 use crate::api::tcp::Endpoint;
 use crate::args::DemoArgs;
@@ -34,12 +34,12 @@ struct Remote {
 
 pub(super) async fn run(args: &DemoArgs, out: &mut dyn Write) -> anyhow::Result<()> {
     let mut signals = Signals::listen().context("cannot install signal handlers")?;
-    let mut stage = Stage::new()?;
-    stage.start_all(args.nodes).await?;
-    let (endpoint, service) = open_api(&mut stage, args.http_listen)?;
+    let mut cluster = Cluster::new()?;
+    cluster.start_all(args.nodes).await?;
+    let (endpoint, service) = open_api(&mut cluster, args.http_listen)?;
     let token = std::fs::read_to_string(endpoint.token_file()).context("cannot read the token")?;
     let link = link(endpoint.address(), token.trim());
-    let mut controls = Controls::new(stage);
+    let mut controls = Controls::new(cluster);
     controls.join_all().await?;
 
     let (actions, mut requests) = mpsc::channel(1);
@@ -72,9 +72,12 @@ pub(super) async fn run(args: &DemoArgs, out: &mut dyn Write) -> anyhow::Result<
 }
 
 /// Binds the HTTP API of the first node.
-fn open_api(stage: &mut Stage, listen: Option<SocketAddr>) -> anyhow::Result<(Endpoint, Service)> {
-    let node = stage.actors[0].node.clone();
-    let data_dir = stage.data_dir(node.name());
+fn open_api(
+    cluster: &mut Cluster,
+    listen: Option<SocketAddr>,
+) -> anyhow::Result<(Endpoint, Service)> {
+    let node = cluster.participants[0].node.clone();
+    let data_dir = cluster.data_dir(node.name());
     let mut settings = Settings::default();
     settings.http.listen = listen.map(Listen::Address);
     let endpoint = Endpoint::open(&settings.http, node.name(), &data_dir, &mut Vec::new())?;
@@ -84,7 +87,7 @@ fn open_api(stage: &mut Stage, listen: Option<SocketAddr>) -> anyhow::Result<(En
         http: Some(endpoint.address()),
         ..crate::agent::details(&node, &data_dir, &discovery, None)
     };
-    let since_start = std::mem::replace(&mut stage.actors[0].witness, node.subscribe());
+    let since_start = std::mem::replace(&mut cluster.participants[0].events, node.subscribe());
     let (journal, _) = Journal::keep(since_start);
     let service = Service::new(node, journal, discovery, None, Arc::new(details));
     Ok((endpoint, service))

@@ -8,7 +8,7 @@ use futures_util::FutureExt;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout_at};
 
-use super::stage::Actor;
+use super::cluster::Participant;
 use super::timeline::Screen;
 
 /// A view is also checked at this interval when there are no events.
@@ -33,17 +33,24 @@ pub(super) struct Known {
 /// # Errors
 /// The nodes whose view did not show it within `wait`.
 pub(super) async fn until_known(
-    observers: &[Actor],
+    observers: &[Participant],
     knows: Knows,
     since: Instant,
     wait: Duration,
     screen: &mut Screen<'_>,
 ) -> Result<Known, Vec<NodeName>> {
     let mut looking = JoinSet::new();
-    for actor in observers {
-        looking.spawn(look(actor.name.clone(), actor.node.clone(), knows.clone()));
+    for participant in observers {
+        looking.spawn(look(
+            participant.name.clone(),
+            participant.node.clone(),
+            knows.clone(),
+        ));
     }
-    let mut late: Vec<NodeName> = observers.iter().map(|actor| actor.name.clone()).collect();
+    let mut late: Vec<NodeName> = observers
+        .iter()
+        .map(|participant| participant.name.clone())
+        .collect();
     let mut known: Option<Known> = None;
     let mut draw = interval(DRAW_INTERVAL);
     draw.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -76,9 +83,9 @@ async fn look(name: NodeName, node: Node, knows: Knows) -> (NodeName, Instant) {
 }
 
 /// The members that a node has declared failed since the last call.
-pub(super) fn failures(actor: &mut Actor) -> Vec<NodeName> {
+pub(super) fn failures(participant: &mut Participant) -> Vec<NodeName> {
     let mut found = Vec::new();
-    while let Some(Some(received)) = actor.witness.next().now_or_never() {
+    while let Some(Some(received)) = participant.events.next().now_or_never() {
         if let Received::Notice(notice) = received
             && let Event::MemberFailed { member, .. } = &notice.event
         {

@@ -102,7 +102,7 @@ impl Figures {
         // last one's end.
         self.simulated += run.ended.since(Instant::ORIGIN).max(run.measured);
         self.trace = Some(self.trace.map_or(run.trace, |trace| fold(trace, run.trace)));
-        self.blame(run);
+        self.record_failure(run);
     }
 
     fn add_load(&mut self, run: &Run) {
@@ -117,7 +117,7 @@ impl Figures {
         }
     }
 
-    fn blame(&mut self, run: &Run) {
+    fn record_failure(&mut self, run: &Run) {
         if run.converged && run.violations.is_empty() {
             return;
         }

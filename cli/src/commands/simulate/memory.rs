@@ -12,7 +12,7 @@ const BYTES_PER_LOST: u64 = 900;
 /// Additional bytes for each member that all nodes learn of at the same time.
 const BYTES_PER_NEW: u64 = 200;
 /// Larger simulations run one at a time.
-const NODES_SIDE_BY_SIDE_MAX: usize = 4000;
+const PARALLEL_NODES_MAX: usize = 4000;
 
 /// The approximate peak memory use of one run, in bytes.
 pub(super) fn of_world(setup: &Setup) -> u64 {
@@ -20,7 +20,7 @@ pub(super) fn of_world(setup: &Setup) -> u64 {
     let share = |share: Option<f64>| (pairs as f64 * share.unwrap_or(1.0)) as u64;
     BYTES_PER_VIEW * pairs
         + match setup.scenario {
-            Scenario::Partition => BYTES_PER_LOST * parted(setup),
+            Scenario::Partition => BYTES_PER_LOST * unreachable_pairs(setup),
             Scenario::JoinStorm => BYTES_PER_NEW * share(setup.params.share),
             Scenario::RestartAll => BYTES_PER_NEW * pairs,
             _ => 0,
@@ -28,7 +28,7 @@ pub(super) fn of_world(setup: &Setup) -> u64 {
 }
 
 /// The number of unreachable members, summed over all nodes.
-fn parted(setup: &Setup) -> u64 {
+fn unreachable_pairs(setup: &Setup) -> u64 {
     if matches!(setup.params.cut, Some(Cut::Pairs | Cut::Lossy)) {
         return 0;
     }
@@ -58,8 +58,8 @@ fn parse(meminfo: &str, name: &str) -> Option<u64> {
 }
 
 /// The number of runs to execute in parallel.
-pub(super) fn side_by_side(setup: &Setup, available: Option<u64>) -> usize {
-    if setup.nodes > NODES_SIDE_BY_SIDE_MAX {
+pub(super) fn parallel(setup: &Setup, available: Option<u64>) -> usize {
+    if setup.nodes > PARALLEL_NODES_MAX {
         return 1;
     }
     let cores = available_parallelism().map_or(1, NonZero::get);
@@ -107,10 +107,10 @@ mod tests {
     #[test]
     fn large_worlds_and_small_machines_run_one_at_a_time() {
         let of = |nodes| world(Scenario::Steady, nodes, &[1]);
-        assert_eq!(side_by_side(&of(4001), None), 1);
-        assert_eq!(side_by_side(&of(1000), Some(of_world(&of(1000)) - 1)), 1);
+        assert_eq!(parallel(&of(4001), None), 1);
+        assert_eq!(parallel(&of(1000), Some(of_world(&of(1000)) - 1)), 1);
         let cores = available_parallelism().map_or(1, NonZero::get);
-        assert_eq!(side_by_side(&of(1000), None), cores);
+        assert_eq!(parallel(&of(1000), None), cores);
     }
 
     #[test]

@@ -61,11 +61,11 @@ pub(super) fn run(
         fits(&plan, memory::total())?;
     }
     warn(&plan, room);
-    let side_by_side = memory::side_by_side(&plan.setup, room);
+    let parallel = memory::parallel(&plan.setup, room);
     let (began, bar) = (Instant::now(), Bar::new(plan.seeds, &plan.scenario));
     let mut figures = Figures::default();
     let mut first = None;
-    runs::all(&plan, side_by_side, runner, &bar, stop, &mut |run| {
+    runs::all(&plan, parallel, runner, &bar, stop, &mut |run| {
         figures.add(&run);
         first.get_or_insert(run);
     })
@@ -79,7 +79,7 @@ pub(super) fn run(
     }
     let effort = Effort {
         took: began.elapsed(),
-        side_by_side: side_by_side.min(usize::try_from(plan.seeds).unwrap_or(usize::MAX)),
+        parallel: parallel.min(usize::try_from(plan.seeds).unwrap_or(usize::MAX)),
     };
     let printed = if args.json {
         print_json(out, &Report::new(&plan, &figures))
@@ -94,20 +94,20 @@ pub(super) fn run(
     printed?;
     match stopped {
         true => Err(interrupted(figures.runs, wanted)),
-        false => verdict(&plan, &figures),
+        false => check_runs(&plan, &figures),
     }
 }
 
 /// The error for a command that Ctrl-C has stopped.
 fn interrupted(runs: u64, wanted: u64) -> anyhow::Error {
-    let told = match runs {
+    let details = match runs {
         0 => "no results",
         _ => "results cover the completed runs only",
     };
     let (runs, wanted) = (words::count(runs), words::counted(wanted, "run"));
     Exit::error(
         Code::Interrupted,
-        format!("interrupted after {runs} of {wanted}: {told}"),
+        format!("interrupted after {runs} of {wanted}: {details}"),
     )
 }
 
@@ -141,23 +141,23 @@ fn warn(plan: &Plan, room: Option<u64>) {
             words::bytes(room as f64)
         )
     });
-    for warning in plan.vain.iter().chain(&short) {
+    for warning in plan.warnings.iter().chain(&short) {
         // A closed stderr is not an error.
         let _ = writeln!(io::stderr(), "convoke: warning: {warning}");
     }
 }
 
 /// Fails with the details of the failed runs, if there are any.
-fn verdict(plan: &Plan, figures: &Figures) -> anyhow::Result<()> {
+fn check_runs(plan: &Plan, figures: &Figures) -> anyhow::Result<()> {
     if figures.faulty == 0 {
         return Ok(());
     }
-    let told: Vec<String> = figures
+    let details: Vec<String> = figures
         .faults
         .iter()
         .map(|fault| table::fault(plan, fault))
         .collect();
-    let more = figures.faulty - told.len() as u64;
+    let more = figures.faulty - details.len() as u64;
     let more = match more {
         0 => String::new(),
         more => format!("\nand {} more", words::count(more)),
@@ -168,7 +168,7 @@ fn verdict(plan: &Plan, figures: &Figures) -> anyhow::Result<()> {
         format!(
             "{wrong} of {} failed\n{}{more}",
             words::counted(figures.runs, "run"),
-            told.join("\n")
+            details.join("\n")
         ),
     ))
 }

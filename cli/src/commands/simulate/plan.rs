@@ -8,7 +8,7 @@ use crate::args::{NetArg, ProtocolArg, SimulateArgs, word};
 use crate::exit::{Code, Exit};
 
 /// The default packet loss of the loss scenario.
-const LOSS_OF_LOSS: f64 = 0.1;
+const LOSS_DEFAULT: f64 = 0.1;
 
 /// What to simulate.
 #[derive(Clone, Debug)]
@@ -26,7 +26,7 @@ pub(super) struct Plan {
     pub(super) seeds: u64,
     pub(super) first_seed: u64,
     /// A warning for each setting that has no effect.
-    pub(super) vain: Vec<String>,
+    pub(super) warnings: Vec<String>,
     /// The command without its seed options.
     common: String,
 }
@@ -37,7 +37,7 @@ impl Plan {
     /// # Errors
     /// A usage error for an invalid setting or range of seeds.
     pub(super) fn new(args: &SimulateArgs) -> Result<Self, Exit> {
-        let told = set::told(args)?;
+        let overrides = set::overrides(args)?;
         let last = args.first_seed.checked_add(args.seeds - 1);
         last.ok_or_else(|| {
             let largest = u64::MAX;
@@ -60,8 +60,8 @@ impl Plan {
                 nodes: args.nodes,
                 loss: args.loss.unwrap_or_else(|| usual_loss(args)),
                 net: args.net.net(),
-                config: told.config,
-                params: told.params,
+                config: overrides.config,
+                params: overrides.params,
             },
             common: common(args, &scenario),
             scenario,
@@ -71,7 +71,7 @@ impl Plan {
             travel,
             seeds: args.seeds,
             first_seed: args.first_seed,
-            vain: told.vain,
+            warnings: overrides.warnings,
         })
     }
 
@@ -99,7 +99,7 @@ impl Plan {
 
 fn usual_loss(args: &SimulateArgs) -> f64 {
     match args.scenario.scenario() {
-        Scenario::Loss => LOSS_OF_LOSS,
+        Scenario::Loss => LOSS_DEFAULT,
         _ => 0.0,
     }
 }
@@ -165,7 +165,7 @@ pub(super) mod tests {
     fn the_scenario_of_loss_loses_something() {
         let loss = |line| plan(line).unwrap().setup.loss;
         assert_eq!(loss("crash|--nodes|8"), 0.0);
-        assert_eq!(loss("loss|--nodes|8"), LOSS_OF_LOSS);
+        assert_eq!(loss("loss|--nodes|8"), LOSS_DEFAULT);
         assert_eq!(loss("loss|--nodes|8|--loss|0"), 0.0);
     }
 

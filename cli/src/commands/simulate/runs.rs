@@ -38,19 +38,19 @@ pub(super) fn all(
 ) -> anyhow::Result<()> {
     thread::scope(|scope| {
         let (sender, ended) = channel();
-        let crew = Crew {
+        let workers = Workers {
             plan,
             runner,
             bar,
             stop,
             sender,
         };
-        crew.work(scope, threads as u64, &ended, each)
+        workers.work(scope, threads as u64, &ended, each)
     })
 }
 
 /// Starts one thread per seed, and collects the results.
-struct Crew<'a> {
+struct Workers<'a> {
     plan: &'a Plan,
     runner: Runner<'a>,
     bar: &'a Bar,
@@ -58,7 +58,7 @@ struct Crew<'a> {
     sender: Sender<Ended>,
 }
 
-impl<'a> Crew<'a> {
+impl<'a> Workers<'a> {
     fn work<'scope>(
         &self,
         scope: &'scope Scope<'scope, 'a>,
@@ -86,7 +86,7 @@ impl<'a> Crew<'a> {
             match run {
                 Ok(run) => drop(waiting.insert(index, run)),
                 Err(_) if self.stop.is_asked() => {}
-                Err(words) => return Err(self.gave_up(index, &words)),
+                Err(words) => return Err(self.panicked(index, &words)),
             }
             while let Some(run) = waiting.remove(&handed) {
                 each(run);
@@ -122,7 +122,7 @@ impl<'a> Crew<'a> {
         Ok(())
     }
 
-    fn gave_up(&self, index: u64, words: &str) -> anyhow::Error {
+    fn panicked(&self, index: u64, words: &str) -> anyhow::Error {
         let seed = self.plan.first_seed + index;
         let replay = self.plan.replay(seed);
         anyhow!("the simulator panicked at seed {seed}: {words}\n  replay: {replay}")

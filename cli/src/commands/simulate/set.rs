@@ -58,44 +58,44 @@ const PARAMETERS: [(&str, &[Scenario]); 11] = {
 
 /// The combined result of all `--set` options.
 #[derive(Clone, Debug)]
-pub(super) struct Told {
+pub(super) struct Overrides {
     pub(super) params: Params,
     /// The engine's configuration.
     pub(super) config: Config,
     /// A warning for each setting that has no effect, or is capped.
-    pub(super) vain: Vec<String>,
+    pub(super) warnings: Vec<String>,
 }
 
 /// Parses every `--set`.
 ///
 /// # Errors
 /// A usage error for the first invalid option, or for all invalid detector values together.
-pub(super) fn told(args: &SimulateArgs) -> Result<Told, Exit> {
+pub(super) fn overrides(args: &SimulateArgs) -> Result<Overrides, Exit> {
     let mut params = Params {
         checks: args.nodes <= CHECKED_NODES_MAX,
         ..Params::default()
     };
     let mut flags = profile(args);
-    let mut vain = Vec::new();
+    let mut warnings = Vec::new();
     for (key, value) in &args.set {
         if PARAMETERS.iter().any(|(name, _)| name == key) {
             parameter(&mut params, key, value, args.nodes).map_err(|wrong| refused(key, &wrong))?;
-            vain.extend(in_vain(key, args.scenario.scenario()));
+            warnings.extend(unused_warning(key, args.scenario.scenario()));
             possible(key, &params, args.scenario.scenario())
                 .map_err(|wrong| refused(key, &wrong))?;
         } else {
             flags.push(detector(key, value, args)?);
         }
     }
-    vain.extend(capped(&params, args));
-    vain.extend(unsplit(&params));
+    warnings.extend(capped(&params, args));
+    warnings.extend(unsplit(&params));
     let effective =
         config::from_flags(&flags).map_err(|error| Exit::new(Code::Usage, error.to_string()))?;
     let config = effective.settings.engine();
-    Ok(Told {
+    Ok(Overrides {
         params,
         config,
-        vain,
+        warnings,
     })
 }
 
@@ -166,7 +166,7 @@ fn unknown(key: &str) -> String {
 }
 
 /// A warning if the scenario does not use this parameter.
-fn in_vain(key: &str, scenario: Scenario) -> Option<String> {
+fn unused_warning(key: &str, scenario: Scenario) -> Option<String> {
     let (_, listen) = PARAMETERS.iter().find(|(name, _)| *name == key)?;
     if listen.is_empty() || listen.contains(&scenario) {
         return None;
@@ -229,8 +229,8 @@ fn capped(params: &Params, args: &SimulateArgs) -> Option<String> {
 }
 
 fn unsplit(params: &Params) -> Option<String> {
-    let vain = params.split.is_some() && params.cut == Some(Cut::Pairs);
-    vain.then(|| "--set split has no effect with cut=pairs".to_owned())
+    let is_unused = params.split.is_some() && params.cut == Some(Cut::Pairs);
+    is_unused.then(|| "--set split has no effect with cut=pairs".to_owned())
 }
 
 /// A scenario's name on the command line, such as `mass-crash`.
@@ -365,23 +365,23 @@ mod tests {
     }
 
     fn wrong(key: &str, value: &str) -> String {
-        let exit = told(&args(ScenarioArg::Crash, &[(key, value)])).expect_err(value);
+        let exit = overrides(&args(ScenarioArg::Crash, &[(key, value)])).expect_err(value);
         assert_eq!(exit.code, Code::Usage);
         exit.message
     }
 
     #[test]
     fn nothing_said_is_the_defaults() {
-        let told = told(&args(ScenarioArg::Crash, &[])).unwrap();
+        let overrides = overrides(&args(ScenarioArg::Crash, &[])).unwrap();
         let checked = Params {
             checks: true,
             ..Params::default()
         };
-        assert_eq!(told.params, checked);
-        assert_eq!(told.config, Config::lan());
+        assert_eq!(overrides.params, checked);
+        assert_eq!(overrides.config, Config::lan());
         let mut large = args(ScenarioArg::Crash, &[]);
         large.nodes = CHECKED_NODES_MAX + 1;
-        assert!(!super::told(&large).unwrap().params.checks);
+        assert!(!super::overrides(&large).unwrap().params.checks);
     }
 
     #[test]
@@ -399,7 +399,7 @@ mod tests {
             ("cpu", "off"),
             ("checks", "off"),
         ];
-        let told = told(&args(ScenarioArg::Anomalies, &set)).unwrap();
+        let overrides = overrides(&args(ScenarioArg::Anomalies, &set)).unwrap();
         let expected = Params {
             duration: Some(Duration::from_secs(60)),
             share: Some(0.1),
@@ -413,10 +413,10 @@ mod tests {
             cpu: Some(false),
             checks: false,
         };
-        assert_eq!(told.params, expected);
-        let vain = told.vain.join("\n");
-        assert_eq!(told.vain.len(), 4, "{vain}");
-        assert!(vain.contains("--set share has no effect here: it applies to join-storm,"));
+        assert_eq!(overrides.params, expected);
+        let warnings = overrides.warnings.join("\n");
+        assert_eq!(overrides.warnings.len(), 4, "{warnings}");
+        assert!(warnings.contains("--set share has no effect here: it applies to join-storm,"));
     }
 
     #[test]
@@ -426,7 +426,7 @@ mod tests {
             ("detector.suspicion_min", "2s"),
             ("cluster.autoclean", "never"),
         ];
-        let config = told(&args(ScenarioArg::Crash, &set)).unwrap().config;
+        let config = overrides(&args(ScenarioArg::Crash, &set)).unwrap().config;
         assert_eq!(config.suspicion_min, Duration::from_secs(2));
         assert_eq!(config.autoclean, None);
     }
@@ -435,9 +435,9 @@ mod tests {
     fn a_network_across_regions_has_its_profile_unless_another_is_set() {
         let mut args = args(ScenarioArg::Crash, &[]);
         args.net = NetArg::Wan;
-        assert_eq!(told(&args).unwrap().config, Config::wan());
+        assert_eq!(overrides(&args).unwrap().config, Config::wan());
         args.set = vec![("profile".into(), "lan".into())];
-        assert_eq!(told(&args).unwrap().config, Config::lan());
+        assert_eq!(overrides(&args).unwrap().config, Config::lan());
     }
 
     #[test]
@@ -485,10 +485,10 @@ mod tests {
 
     #[test]
     fn links_fail_only_as_the_scenario_knows_how_to() {
-        let cut = |scenario, cut: &str| told(&args(scenario, &[("cut", cut)]));
+        let cut = |scenario, cut: &str| overrides(&args(scenario, &[("cut", cut)]));
         assert!(cut(ScenarioArg::Partition, "pairs").is_ok());
         assert!(cut(ScenarioArg::Flapping, "one-way").is_ok());
-        assert_eq!(cut(ScenarioArg::Crash, "pairs").unwrap().vain.len(), 1);
+        assert_eq!(cut(ScenarioArg::Crash, "pairs").unwrap().warnings.len(), 1);
         let refusal = cut(ScenarioArg::Asymmetric, "both").unwrap_err();
         assert_eq!(
             refusal.message,
@@ -500,23 +500,25 @@ mod tests {
 
     #[test]
     fn a_share_of_everybody_leaves_one() {
-        let vain = |share| {
+        let warnings = |share| {
             let set = [("share", share)];
-            told(&args(ScenarioArg::MassCrash, &set)).unwrap().vain
+            overrides(&args(ScenarioArg::MassCrash, &set))
+                .unwrap()
+                .warnings
         };
-        assert_eq!(vain("99%"), [""; 0]);
+        assert_eq!(warnings("99%"), [""; 0]);
         let expected =
             "--set share: 99 of the 100 nodes will crash; one must survive as an observer";
-        assert_eq!(vain("0.999"), [expected]);
+        assert_eq!(warnings("0.999"), [expected]);
     }
 
     #[test]
     fn the_baselines_take_parameters_and_no_keys_of_the_detector() {
         let mut args = args(ScenarioArg::Steady, &[("duration", "1m")]);
         args.protocol = ProtocolArg::Swim;
-        assert!(told(&args).is_ok());
+        assert!(overrides(&args).is_ok());
         args.set = vec![("suspicion_min".into(), "2s".into())];
-        let message = told(&args).unwrap_err().message;
+        let message = overrides(&args).unwrap_err().message;
         assert!(message.contains("does not apply to swim"), "{message}");
     }
 

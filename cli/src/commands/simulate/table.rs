@@ -8,7 +8,7 @@ use convoke_core::sim::report::{Contender, Scenario};
 use super::distribution::Distribution;
 use super::figures::{Fault, Figures};
 use super::plan::Plan;
-use super::words::{bytes, count, counted, number, spoken};
+use super::words::{bytes, count, counted, human_duration, number};
 
 const BOLD: &str = "\x1b[1m";
 const DIM: &str = "\x1b[2m";
@@ -22,7 +22,7 @@ pub(super) struct Effort {
     /// Wall-clock time.
     pub(super) took: Duration,
     /// Number of runs in parallel.
-    pub(super) side_by_side: usize,
+    pub(super) parallel: usize,
 }
 
 /// Renders the report, with or without colors.
@@ -149,7 +149,7 @@ impl Page {
                 continue;
             }
             let [p50, p99, max] = [times.quantile(0.5), times.quantile(0.99), times.max()]
-                .map(|time| time.map_or_else(String::new, spoken));
+                .map(|time| time.map_or_else(String::new, human_duration));
             let samples = count(times.len());
             let meaning = self.paint(DIM, meaning);
             self.line(&format!(
@@ -250,14 +250,14 @@ impl Page {
         self.line(&verdict);
         let took = effort.took.as_secs_f64().max(1e-6);
         let factor = figures.simulated.as_secs_f64() / took;
-        let at_a_time = match effort.side_by_side {
+        let at_a_time = match effort.parallel {
             1 => String::new(),
             several => format!(", {several} runs in parallel"),
         };
         self.line(&format!(
             "{} simulated in {}{at_a_time}: {} as fast as real time",
-            spoken(figures.simulated),
-            spoken(effort.took),
+            human_duration(figures.simulated),
+            human_duration(effort.took),
             times(factor)
         ));
         self.line(&format!(
@@ -325,7 +325,7 @@ mod tests {
 
     const EFFORT: Effort = Effort {
         took: Duration::from_millis(500),
-        side_by_side: 2,
+        parallel: 2,
     };
 
     fn shown(colour: bool) -> String {

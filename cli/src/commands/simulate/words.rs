@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// Formats a duration with about three digits.
-pub(super) fn spoken(duration: Duration) -> String {
+pub(super) fn human_duration(duration: Duration) -> String {
     let seconds = duration.as_secs_f64();
     match seconds {
         _ if seconds < 0.000_999_5 => format!("{} µs", duration.as_micros()),
@@ -78,7 +78,7 @@ mod tests {
             (1_800_000_000, "30.0 min"),
         ];
         for (micros, expected) in cases {
-            assert_eq!(spoken(Duration::from_micros(micros)), expected);
+            assert_eq!(human_duration(Duration::from_micros(micros)), expected);
         }
     }
 

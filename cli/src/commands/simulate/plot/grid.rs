@@ -51,7 +51,7 @@ pub(super) fn rows(notes: &[Note], clock: &Clock) -> Vec<Row> {
 
 fn row(subject: u32, notes: &[Note], clock: &Clock) -> Row {
     let mut cells = vec![Held::default(); COLUMNS];
-    let mut minds: HashMap<u32, Health> = HashMap::new();
+    let mut latest: HashMap<u32, Health> = HashMap::new();
     let (mut held, mut column) = (Held::default(), 0);
     for note in notes {
         let next = clock.part(note.at, COLUMNS);
@@ -60,7 +60,7 @@ fn row(subject: u32, notes: &[Note], clock: &Clock) -> Row {
             *cell = most(*cell, held);
         }
         column = next.max(column);
-        let before = minds.insert(note.observer, note.health);
+        let before = latest.insert(note.observer, note.health);
         held = change(held, before, false);
         held = change(held, Some(note.health), true);
         cells[column] = most(cells[column], held);

@@ -8,11 +8,11 @@ use plotters::prelude::*;
 
 use super::super::distribution::Distribution;
 use super::super::figures::{Figures, Never};
-use super::super::words::{counted, spoken};
+use super::super::words::{counted, human_duration};
 use super::clock::{Clock, tick};
-use super::ink::{
-    self, AXIS, Area, BLUE, BODY, FAINT, GRID, INK, LEFT, RED, RIGHT, SMALL, bold, centred, ending,
-    heading, letters, width,
+use super::theme::{
+    self, AXIS, Area, BLUE, BODY, FAINT, GRID, LEFT, RED, RIGHT, SMALL, TEXT, bold, centred,
+    heading, regular, right_aligned, width,
 };
 
 /// The curve's resolution on each axis. Finer steps would not be visible.
@@ -73,7 +73,7 @@ pub(super) fn nothing(area: &Area<'_>, never: Never) -> anyhow::Result<()> {
     match never {
         Never { healed: 1.., .. } => warn(area, "The cluster did not heal."),
         Never { known: 1.., .. } => warn(area, "No node observed the event."),
-        _ => ink::nothing(area, "No membership change to propagate."),
+        _ => theme::nothing(area, "No membership change to propagate."),
     }
 }
 
@@ -106,8 +106,8 @@ pub(super) fn draw(area: &Area<'_>, subject: &Subject<'_>, seeds: u64) -> anyhow
         .bold_line_style(GRID)
         .light_line_style(TRANSPARENT)
         .axis_style(AXIS)
-        .label_style(letters(SMALL, FAINT))
-        .axis_desc_style(letters(BODY, INK))
+        .label_style(regular(SMALL, FAINT))
+        .axis_desc_style(regular(BODY, TEXT))
         .x_labels(7)
         .y_labels(6)
         .x_label_formatter(&|number| tick(*number))
@@ -128,7 +128,7 @@ pub(super) fn draw(area: &Area<'_>, subject: &Subject<'_>, seeds: u64) -> anyhow
         label(
             &area,
             (x - left, y - top),
-            &format!("{name} {}", spoken(time)),
+            &format!("{name} {}", human_duration(time)),
         )?;
     }
     Ok(())
@@ -137,9 +137,9 @@ pub(super) fn draw(area: &Area<'_>, subject: &Subject<'_>, seeds: u64) -> anyhow
 /// Places a label above and left of a point, or else below and right. A rising curve leaves both
 /// free.
 fn label(area: &Area<'_>, (x, y): (i32, i32), text: &str) -> anyhow::Result<()> {
-    let style = letters(BODY, INK);
+    let style = regular(BODY, TEXT);
     if x - LEFT > width(text, BODY) + 12 {
-        area.draw_text(text, &ending(&style), (x - 2, y - 14))?;
+        area.draw_text(text, &right_aligned(&style), (x - 2, y - 14))?;
     } else {
         area.draw_text(text, &style, (x + 9, y + 12))?;
     }

@@ -3,13 +3,13 @@
 use convoke_core::sim::report::Run;
 use plotters::prelude::*;
 
-use super::super::words::{bytes, spoken};
+use super::super::words::{bytes, human_duration};
 use super::clock::{Clock, tick};
-use super::ink::{
-    self, AXIS, Area, BODY, FAINT, GREEN, GRID, INK, LEFT, Plane, RIGHT, SHADE, SMALL, centred,
-    heading, letters, nothing,
-};
 use super::marks::{self, Marks};
+use super::theme::{
+    self, AXIS, Area, BODY, FAINT, GREEN, GRID, LEFT, Plane, RIGHT, SHADE, SMALL, TEXT, centred,
+    heading, nothing, regular,
+};
 
 /// With more bins than this, neighboring ones are merged.
 const BINS_MAX: usize = 320;
@@ -23,7 +23,7 @@ pub(super) fn draw(area: &Area<'_>, run: &Run, clock: &Clock, marks: &Marks) -> 
         true => String::new(),
         false => format!(
             "mean bytes sent per node, including headers; {} bins, peak {}/s",
-            spoken(width),
+            human_duration(width),
             bytes(most)
         ),
     };
@@ -47,8 +47,8 @@ pub(super) fn draw(area: &Area<'_>, run: &Run, clock: &Clock, marks: &Marks) -> 
         .bold_line_style(GRID)
         .light_line_style(TRANSPARENT)
         .axis_style(AXIS)
-        .label_style(letters(SMALL, FAINT))
-        .axis_desc_style(letters(BODY, INK))
+        .label_style(regular(SMALL, FAINT))
+        .axis_desc_style(regular(BODY, TEXT))
         .x_labels(12)
         .y_labels(5)
         .x_label_formatter(&|number| tick(*number))
@@ -77,8 +77,8 @@ fn unmeasured(
     plane.draw(&Rectangle::new([(from, 0.0), (end, top)], SHADE.filled()))?;
     let words = "not measured";
     let [left, right] = [from, end].map(|x| plane.map_coordinate(&(x, 0.0)).0);
-    if right - left > ink::width(words, SMALL) + 16 {
-        let style = centred(&letters(SMALL, FAINT));
+    if right - left > theme::width(words, SMALL) + 16 {
+        let style = centred(&regular(SMALL, FAINT));
         let middle = ((from + end) / 2.0, top / 2.0);
         plane.draw(&Text::new(words, middle, style))?;
     }

@@ -5,7 +5,9 @@ use convoke_core::sim::report::Run;
 use plotters::prelude::*;
 
 use super::clock::Clock;
-use super::ink::{Area, FAINT, INK, LEFT, Plane, RIGHT, SMALL, bold, ending, letters, width};
+use super::theme::{
+    Area, FAINT, LEFT, Plane, RIGHT, SMALL, TEXT, bold, regular, right_aligned, width,
+};
 
 /// Pixels between the labels and the chart below them.
 pub(super) const GAP: i32 = 2;
@@ -25,7 +27,7 @@ pub(super) struct Marks {
     labels: Vec<Label>,
     rows: usize,
     /// The number of marks without room for a label.
-    unnamed: usize,
+    unlabeled: usize,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,7 +46,7 @@ impl Marks {
         let mut marks: Vec<&(Instant, String)> = run.marks.iter().collect();
         marks.sort_by_key(|(at, _)| *at);
         let mut free = [0; ROWS_MAX];
-        let (mut labels, mut unnamed) = (Vec::new(), 0);
+        let (mut labels, mut unlabeled) = (Vec::new(), 0);
         for (at, text) in &marks {
             let x = (clock.at(*at) / clock.end() * f64::from(room)) as i32;
             let wide = width(text, SMALL);
@@ -59,7 +61,7 @@ impl Marks {
                         row,
                     });
                 }
-                None => unnamed += 1,
+                None => unlabeled += 1,
             }
         }
         let rows = labels.iter().map(|label| label.row + 1).max().unwrap_or(0);
@@ -68,7 +70,7 @@ impl Marks {
             moments: marks.iter().step_by(every).map(|(at, _)| *at).collect(),
             labels,
             rows,
-            unnamed,
+            unlabeled,
         }
     }
 
@@ -81,12 +83,12 @@ impl Marks {
     pub(super) fn draw_labels(&self, area: &Area<'_>) -> anyhow::Result<()> {
         for label in &self.labels {
             let y = (self.rows - label.row) as i32 * ROW_PIXELS - ROW_PIXELS / 2;
-            area.draw_text(&label.text, &bold(SMALL, INK), (LEFT + label.x, y))?;
+            area.draw_text(&label.text, &bold(SMALL, TEXT), (LEFT + label.x, y))?;
         }
-        if self.unnamed > 0 {
-            let text = format!("and {} more", self.unnamed);
+        if self.unlabeled > 0 {
+            let text = format!("and {} more", self.unlabeled);
             let right = area.dim_in_pixel().0 as i32 - RIGHT;
-            let style = ending(&letters(SMALL, FAINT));
+            let style = right_aligned(&regular(SMALL, FAINT));
             area.draw_text(&text, &style, (right, -28))?;
         }
         Ok(())
@@ -101,7 +103,7 @@ impl Marks {
     ) -> anyhow::Result<()> {
         for moment in &self.moments {
             let x = clock.at(*moment);
-            let line = PathElement::new([(x, 0.0), (x, top)], INK.mix(0.55).stroke_width(1));
+            let line = PathElement::new([(x, 0.0), (x, top)], TEXT.mix(0.55).stroke_width(1));
             chart.plotting_area().draw(&line)?;
         }
         Ok(())
@@ -129,8 +131,8 @@ mod tests {
     fn labels_never_lie_on_each_other() {
         let many: Vec<(u64, &str)> = (0..100).map(|second| (second, "links fail")).collect();
         let marks = marks(&many);
-        assert_eq!(marks.labels.len() + marks.unnamed, 100);
-        assert!(marks.unnamed > 0);
+        assert_eq!(marks.labels.len() + marks.unlabeled, 100);
+        assert!(marks.unlabeled > 0);
         for (index, label) in marks.labels.iter().enumerate() {
             let next = marks.labels[index + 1..]
                 .iter()

@@ -7,12 +7,12 @@
 mod clock;
 mod file;
 mod grid;
-mod ink;
 mod known;
 mod load;
 mod marks;
+mod states;
 mod summary;
-mod verdicts;
+mod theme;
 
 use std::time::Duration;
 
@@ -25,9 +25,9 @@ use super::table::{name, percent};
 use super::words::{count, counted};
 use clock::Clock;
 pub(super) use file::Target;
-use ink::{Area, FAINT, INK, SMALL, bold, fitted, letters};
 use known::Subject;
 use marks::Marks;
+use theme::{Area, FAINT, SMALL, TEXT, bold, fitted, regular};
 
 const WIDTH: u32 = 1200;
 const MARGIN: u32 = 32;
@@ -47,13 +47,13 @@ pub(super) fn svg(plan: &Plan, figures: &Figures, first: &Run) -> anyhow::Result
     let clock = Clock::new(first.began, shown(first));
     let never = figures.never(plan.setup.scenario);
     let rows = grid::rows(&first.notes, &clock);
-    let axis = (WIDTH - 2 * MARGIN) as i32 - ink::LEFT - ink::RIGHT;
+    let axis = (WIDTH - 2 * MARGIN) as i32 - theme::LEFT - theme::RIGHT;
     let marks = Marks::new(first, &clock, axis);
     let load = LOAD + marks.strip() as u32;
-    let verdicts = verdicts::height(rows.len());
+    let states = states::height(rows.len());
     let subject = Subject::of(figures, plan.setup.scenario);
     let above = if subject.is_some() { ABOVE } else { ABOVE_BARE };
-    let height = HEADER + above + BETWEEN + load + BETWEEN + verdicts + FOOTER;
+    let height = HEADER + above + BETWEEN + load + BETWEEN + states + FOOTER;
     let mut text = String::new();
     {
         let root = SVGBackend::with_string(&mut text, (WIDTH, height)).into_drawing_area();
@@ -65,7 +65,7 @@ pub(super) fn svg(plan: &Plan, figures: &Figures, first: &Run) -> anyhow::Result
         let (_, rest) = rest.split_vertically(BETWEEN);
         let (middle, rest) = rest.split_vertically(load);
         let (_, rest) = rest.split_vertically(BETWEEN);
-        let (below, foot) = rest.split_vertically(verdicts);
+        let (below, foot) = rest.split_vertically(states);
         header(&head, plan)?;
         match subject {
             Some(subject) => known::draw(&left, &subject, figures.runs)?,
@@ -74,7 +74,7 @@ pub(super) fn svg(plan: &Plan, figures: &Figures, first: &Run) -> anyhow::Result
         let right = right.margin(0, 0, 36, 0);
         summary::draw(&right, figures, never)?;
         load::draw(&middle, first, &clock, &marks)?;
-        verdicts::draw(&below, &rows, first, plan.setup.nodes, &clock, &marks)?;
+        states::draw(&below, &rows, first, plan.setup.nodes, &clock, &marks)?;
         footer(&foot, plan, figures)?;
         root.present()?;
     }
@@ -100,7 +100,7 @@ fn shown(run: &Run) -> Duration {
 
 fn header(area: &Area<'_>, plan: &Plan) -> anyhow::Result<()> {
     let setup = &plan.setup;
-    area.draw_text(&plan.meaning, &bold(ink::TITLE, INK), (0, 32))?;
+    area.draw_text(&plan.meaning, &bold(theme::TITLE, TEXT), (0, 32))?;
     let loss = match setup.loss {
         0.0 => "no loss".to_owned(),
         loss => format!("{} % loss", percent(loss)),
@@ -119,16 +119,23 @@ fn header(area: &Area<'_>, plan: &Plan) -> anyhow::Result<()> {
         name(setup.protocol),
         plan.net
     );
-    area.draw_text(&words, &letters(ink::HEADING, FAINT), (0, 56))?;
+    area.draw_text(&words, &regular(theme::HEADING, FAINT), (0, 56))?;
     Ok(())
 }
 
 fn footer(area: &Area<'_>, plan: &Plan, figures: &Figures) -> anyhow::Result<()> {
     let trace = format!("trace {}", figures.trace_hash());
-    let (right, room) = (area.dim_in_pixel().0 as i32, ink::width(&trace, SMALL) + 20);
+    let (right, room) = (
+        area.dim_in_pixel().0 as i32,
+        theme::width(&trace, SMALL) + 20,
+    );
     let command = fitted(&plan.command(), SMALL, right - room);
-    area.draw_text(&command, &letters(SMALL, FAINT), (0, 20))?;
-    area.draw_text(&trace, &ink::ending(&letters(SMALL, FAINT)), (right, 20))?;
+    area.draw_text(&command, &regular(SMALL, FAINT), (0, 20))?;
+    area.draw_text(
+        &trace,
+        &theme::right_aligned(&regular(SMALL, FAINT)),
+        (right, 20),
+    )?;
     Ok(())
 }
 

@@ -2,8 +2,10 @@
 
 use super::super::distribution::Distribution;
 use super::super::figures::{Figures, Never};
-use super::super::words::{bytes, count, counted, number, spoken};
-use super::ink::{Area, BODY, FAINT, GRID, INK, RED, SMALL, bold, ending, heading, letters};
+use super::super::words::{bytes, count, counted, human_duration, number};
+use super::theme::{
+    Area, BODY, FAINT, GRID, RED, SMALL, TEXT, bold, heading, regular, right_aligned,
+};
 
 use plotters::prelude::*;
 
@@ -16,7 +18,7 @@ pub(super) fn draw(area: &Area<'_>, figures: &Figures, never: Never) -> anyhow::
     heading(area, 0, "Summary", "")?;
     let right = area.dim_in_pixel().0 as i32 - 10;
     let mut y = 34;
-    let small = ending(&letters(SMALL, FAINT));
+    let small = right_aligned(&regular(SMALL, FAINT));
     let times: [(&str, &Distribution, u64); 6] = [
         ("known by all", &figures.known_by_all, never.known),
         ("known by a node", &figures.known, 0),
@@ -52,7 +54,7 @@ pub(super) fn draw(area: &Area<'_>, figures: &Figures, never: Never) -> anyhow::
             continue;
         }
         let numbers = [times.quantile(0.5), times.quantile(0.99), times.max()];
-        let numbers = numbers.map(|time| time.map_or_else(String::new, spoken));
+        let numbers = numbers.map(|time| time.map_or_else(String::new, human_duration));
         y += LINE_PIXELS;
         line(area, y, label, &numbers)?;
     }
@@ -94,9 +96,9 @@ fn line(area: &Area<'_>, y: i32, label: &str, numbers: &[String]) -> anyhow::Res
     let right = area.dim_in_pixel().0 as i32;
     let under = y + LINE_PIXELS / 2;
     area.draw(&PathElement::new([(0, under), (right - 10, under)], GRID))?;
-    area.draw_text(label, &letters(BODY, INK), (0, y))?;
+    area.draw_text(label, &regular(BODY, TEXT), (0, y))?;
     for (at, number) in COLUMNS.iter().zip(numbers) {
-        area.draw_text(number, &ending(&bold(BODY, INK)), (right - at, y))?;
+        area.draw_text(number, &right_aligned(&bold(BODY, TEXT)), (right - at, y))?;
     }
     Ok(())
 }

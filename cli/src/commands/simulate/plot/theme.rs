@@ -12,7 +12,7 @@ pub(super) type Plane = Cartesian2d<RangedCoordf64, RangedCoordf64>;
 /// A region of the plot.
 pub(super) type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
 
-pub(super) const INK: RGBColor = RGBColor(0x22, 0x2b, 0x33);
+pub(super) const TEXT: RGBColor = RGBColor(0x22, 0x2b, 0x33);
 pub(super) const FAINT: RGBColor = RGBColor(0x5f, 0x6b, 0x76);
 pub(super) const AXIS: RGBColor = RGBColor(0x9a, 0xa5, 0xae);
 pub(super) const SHADE: RGBColor = RGBColor(0xf4, 0xf6, 0xf7);
@@ -47,7 +47,7 @@ const HEIGHT_PER_SIZE: f64 = 1.24;
 const WIDTH_PER_SIZE: f64 = 0.58;
 
 /// A left-aligned text style.
-pub(super) fn letters(size: f64, colour: RGBColor) -> TextStyle<'static> {
+pub(super) fn regular(size: f64, colour: RGBColor) -> TextStyle<'static> {
     style(FontStyle::Normal, size, colour)
 }
 
@@ -66,7 +66,7 @@ fn style(style: FontStyle, size: f64, colour: RGBColor) -> TextStyle<'static> {
 }
 
 /// Makes a style right-aligned.
-pub(super) fn ending<'a>(style: &TextStyle<'a>) -> TextStyle<'a> {
+pub(super) fn right_aligned<'a>(style: &TextStyle<'a>) -> TextStyle<'a> {
     style.pos(Pos::new(HPos::Right, VPos::Center))
 }
 
@@ -101,10 +101,10 @@ pub(super) fn between((from, to): (RGBColor, RGBColor), share: f64) -> RGBColor 
 /// Draws a panel's title and subtitle.
 pub(super) fn heading(area: &Area<'_>, left: i32, title: &str, words: &str) -> anyhow::Result<()> {
     let room = area.dim_in_pixel().0 as i32 - left;
-    area.draw_text(title, &bold(HEADING, INK), (left, 12))?;
+    area.draw_text(title, &bold(HEADING, TEXT), (left, 12))?;
     area.draw_text(
         &fitted(words, BODY, room),
-        &letters(BODY, FAINT),
+        &regular(BODY, FAINT),
         (left, 31),
     )?;
     Ok(())
@@ -114,5 +114,5 @@ pub(super) fn heading(area: &Area<'_>, left: i32, title: &str, words: &str) -> a
 pub(super) fn nothing(area: &Area<'_>, words: &str) -> anyhow::Result<()> {
     let (width, height) = area.dim_in_pixel();
     let middle = (width as i32 / 2, height as i32 / 2);
-    Ok(area.draw_text(words, &centred(&letters(BODY, FAINT)), middle)?)
+    Ok(area.draw_text(words, &centred(&regular(BODY, FAINT)), middle)?)
 }

@@ -6,11 +6,11 @@ use plotters::prelude::*;
 use super::super::words::count;
 use super::clock::{Clock, tick};
 use super::grid::{COLUMNS, Held, Row};
-use super::ink::{
-    AXIS, Area, BODY, FAILED, FAINT, FORGOTTEN, GRID, INK, LEFT, RIGHT, SMALL, SUSPECT, between,
-    ending, heading, letters, nothing,
-};
 use super::marks::Marks;
+use super::theme::{
+    AXIS, Area, BODY, FAILED, FAINT, FORGOTTEN, GRID, LEFT, RIGHT, SMALL, SUSPECT, TEXT, between,
+    heading, nothing, regular, right_aligned,
+};
 
 /// Number of shades in a color ramp.
 const SHADES: u32 = 7;
@@ -57,8 +57,8 @@ pub(super) fn draw(
         .configure_mesh()
         .disable_mesh()
         .axis_style(AXIS)
-        .label_style(letters(SMALL, FAINT))
-        .axis_desc_style(letters(BODY, INK))
+        .label_style(regular(SMALL, FAINT))
+        .axis_desc_style(regular(BODY, TEXT))
         .x_labels(12)
         .y_labels(0)
         .x_label_formatter(&|number| tick(*number))
@@ -146,12 +146,12 @@ fn legend(area: &Area<'_>, nodes: usize) -> anyhow::Result<()> {
             let cell = [corner, (corner.0 + SWATCH, 18)];
             area.draw(&Rectangle::new(cell, colour.filled()))?;
         }
-        area.draw_text(name, &ending(&letters(BODY, INK)), (x - 8, 12))?;
-        let small = letters(SMALL, FAINT);
+        area.draw_text(name, &right_aligned(&regular(BODY, TEXT)), (x - 8, 12))?;
+        let small = regular(SMALL, FAINT);
         area.draw_text("1", &small, (x, 28))?;
         area.draw_text(
             &format!("{most} observers"),
-            &ending(&small),
+            &right_aligned(&small),
             (x + wide, 28),
         )?;
         x -= wide + 84;
@@ -164,7 +164,7 @@ fn labels(area: &Area<'_>, rows: &[Row]) -> anyhow::Result<()> {
     let high = area.dim_in_pixel().1 as i32 - 46 - 8;
     let wanted = LABEL_PIXELS as usize * rows.len();
     let every = wanted.div_ceil(usize::try_from(high).unwrap_or(0).max(1));
-    let style = ending(&letters(SMALL, FAINT));
+    let style = right_aligned(&regular(SMALL, FAINT));
     for (index, row) in rows.iter().enumerate().step_by(every.max(1)) {
         let label = match row.subjects {
             (first, last) if first == last => format!("node {first}"),

@@ -21,25 +21,25 @@ pub(super) fn zone(number: u16) -> &'static str {
 }
 
 /// A running node of the demo.
-pub(super) struct Actor {
+pub(super) struct Participant {
     pub(super) name: NodeName,
     pub(super) node: Node,
     /// The node's events, which are checked after each step.
-    pub(super) witness: Subscription,
+    pub(super) events: Subscription,
 }
 
 /// The demo's nodes, with their secret, network and data directories.
-pub(super) struct Stage {
+pub(super) struct Cluster {
     folder: TempDir,
     secret: Secret,
     network: Arc<FaultyNetwork>,
     /// Partitions and heals the network.
     pub(super) faults: FaultHandle,
     /// The running nodes, ordered by number.
-    pub(super) actors: Vec<Actor>,
+    pub(super) participants: Vec<Participant>,
 }
 
-impl Stage {
+impl Cluster {
     /// Creates a cluster without nodes. Their data directories will be in a temporary directory.
     ///
     /// # Errors
@@ -54,7 +54,7 @@ impl Stage {
             secret,
             network: Arc::new(network),
             faults,
-            actors: Vec::new(),
+            participants: Vec::new(),
         })
     }
 
@@ -67,7 +67,10 @@ impl Stage {
         let (since, mut known) = (Instant::now(), Known::default());
         let mut starting = JoinSet::new();
         for number in 1..=count {
-            starting.spawn(actor(number, self.options(number, Self::free_port(number))));
+            starting.spawn(participant(
+                number,
+                self.options(number, Self::free_port(number)),
+            ));
         }
         let mut started = Vec::new();
         while let Some(ended) = starting.join_next().await {
@@ -78,7 +81,10 @@ impl Stage {
             started.push(ended.context("a node panicked")??);
         }
         started.sort_by_key(|(number, _)| *number);
-        self.actors = started.into_iter().map(|(_, actor)| actor).collect();
+        self.participants = started
+            .into_iter()
+            .map(|(_, participant)| participant)
+            .collect();
         Ok(known)
     }
 
@@ -91,8 +97,8 @@ impl Stage {
         number: u16,
         address: SocketAddr,
     ) -> anyhow::Result<()> {
-        let (_, actor) = actor(number, self.options(number, address)).await?;
-        self.actors.push(actor);
+        let (_, participant) = participant(number, self.options(number, address)).await?;
+        self.participants.push(participant);
         Ok(())
     }
 
@@ -101,20 +107,24 @@ impl Stage {
     }
 
     /// Removes a node from the list without stopping it.
-    pub(super) fn take(&mut self, index: usize) -> Actor {
-        self.actors.remove(index)
+    pub(super) fn take(&mut self, index: usize) -> Participant {
+        self.participants.remove(index)
     }
 
     /// The first node, as a join target. It is given by address because its port was chosen by the
     /// system.
     pub(super) fn seed(&self) -> Peer {
-        Peer::Address(self.actors[0].node.gossip_address())
+        Peer::Address(self.participants[0].node.gossip_address())
     }
 
     /// Partitions the first `size` nodes from the others.
     pub(super) fn cut_after(&self, size: usize) {
-        let (left, right) = self.actors.split_at(size);
-        let sockets = |side: &[Actor]| side.iter().flat_map(Actor::sockets).collect::<Vec<_>>();
+        let (left, right) = self.participants.split_at(size);
+        let sockets = |side: &[Participant]| {
+            side.iter()
+                .flat_map(Participant::sockets)
+                .collect::<Vec<_>>()
+        };
         self.faults.cut(&[sockets(left), sockets(right)]);
     }
 
@@ -145,22 +155,15 @@ fn name(number: u16, address: SocketAddr) -> String {
     format!("n{number}@{}", address.ip())
 }
 
-async fn actor(number: u16, options: Options) -> anyhow::Result<(u16, Actor)> {
+async fn participant(number: u16, options: Options) -> anyhow::Result<(u16, Participant)> {
     let name = options.name.clone();
-    let (node, witness) = Node::start_subscribed(options)
+    let (node, events) = Node::start_subscribed(options)
         .await
         .with_context(|| format!("cannot start {name}"))?;
-    Ok((
-        number,
-        Actor {
-            name,
-            node,
-            witness,
-        },
-    ))
+    Ok((number, Participant { name, node, events }))
 }
 
-impl Actor {
+impl Participant {
     pub(super) fn sockets(&self) -> [SocketAddr; 2] {
         [self.node.gossip_address(), self.node.rpc_address()]
     }
