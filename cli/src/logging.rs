@@ -126,7 +126,7 @@ mod tests {
     use tracing::Level;
 
     #[test]
-    fn a_bare_level_is_ours_and_libraries_are_heard_from_warn_on() {
+    fn a_bare_level_applies_to_convoke_and_libraries_log_warnings() {
         let filter = filter("debug").unwrap();
         assert!(filter.would_enable("convoke::driver", &Level::DEBUG));
         assert!(filter.would_enable("convoke_cli::agent", &Level::DEBUG));
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_library_that_tells_of_every_try_is_heard_where_it_is_named_alone() {
+    fn the_kubernetes_client_logs_only_if_it_is_named() {
         let quiet = filter("debug").unwrap();
         assert!(!quiet.would_enable("kube_client::client::builder", &Level::ERROR));
         let named = filter("info,kube_client=error").unwrap();
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_library_that_is_named_is_heard_at_its_level() {
+    fn a_named_library_logs_at_its_level() {
         let filter = filter("error,quinn=trace").unwrap();
         assert!(filter.would_enable("quinn::endpoint", &Level::TRACE));
         assert!(!filter.would_enable("convoke", &Level::WARN));

@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_killed_node_left_behind_is_cleared_away() {
+    async fn stale_entries_are_removed() {
         let folder = tempfile::tempdir().unwrap();
         let registry = Registry::new(folder.path().to_path_buf());
         let never_bound = entry(folder.path(), "a@127.0.0.1");
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_that_ends_takes_only_its_own_entry_away() {
+    async fn a_stopping_node_removes_only_its_own_entry() {
         let folder = tempfile::tempdir().unwrap();
         let registry = Registry::new(folder.path().to_path_buf());
         let first = entry(folder.path(), "a@127.0.0.1");
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn the_folder_is_its_owners_alone() {
+    fn the_run_directory_has_mode_0700() {
         let folder = tempfile::tempdir().unwrap();
         let registry = Registry::new(folder.path().join("run"));
         registry.prepare().unwrap();

@@ -49,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn no_two_nodes_ask_in_step() {
+    fn intervals_are_jittered() {
         let wait =
             |seed| after_success(Duration::from_secs(4), &mut fastrand::Rng::with_seed(seed));
         let waits: Vec<_> = (0..8).map(wait).collect();

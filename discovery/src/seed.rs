@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_seed_is_refused_with_what_would_be_right() {
+    fn an_invalid_seed_is_refused_with_examples() {
         for text in ["", "10.0.0.7", "host:4370", "10.0.0.7:99999", "a@b c", "@h"] {
             let error = text.parse::<Seed>().expect_err(text).to_string();
             assert!(

@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn everyone_hears_what_happens_from_then_on() {
+    async fn a_subscriber_receives_only_later_notices() {
         let (mut notices, subscriptions) = Notices::new();
         notices.send(notice(1));
         let mut first = subscriptions.subscribe();
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn room_is_taken_only_for_what_somebody_has_yet_to_read() {
+    async fn the_queue_grows_only_for_unread_notices() {
         let (mut notices, subscriptions) = Notices::new();
         let mut subscription = subscriptions.subscribe();
         for seq in 1..=100 {

@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_loss_hits_its_share_of_datagrams() {
+    fn loss_drops_its_fraction_of_datagrams() {
         let (handle, drops) = network();
         assert!((0..1000).all(|_| !drops(1, 2)));
         handle.set_loss(0.1);
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_parts_groups_and_nothing_else() {
+    fn a_partition_separates_only_its_groups() {
         let (handle, drops) = network();
         handle.cut(&[vec![address(1), address(2)], vec![address(3)]]);
         assert!(drops(1, 3) && drops(3, 2));

@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_neither_is_refused_with_an_example_of_both() {
+    fn an_invalid_peer_is_refused_with_examples() {
         for text in ["", "convoke2", "10.0.0.7", "host:4999", "::1:4999:x"] {
             let error = text.parse::<Peer>().unwrap_err().to_string();
             assert!(

@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn times_are_by_the_clock_of_whoever_asks() {
+    fn times_are_converted_to_the_callers_clock() {
         let (a, b) = (name("a@10.0.0.1"), name("b@10.0.0.1"));
         let findings = [
             finding(&a, 1, What::Answered),
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn what_another_version_or_a_liar_says_is_passed_over() {
+    fn unknown_or_excess_findings_are_skipped() {
         let about = name("a@10.0.0.1");
         let mut encoded = tell(&[finding(&about, 1, What::Left)], &about, Instant::ORIGIN);
         encoded.insert(0, vec![0, 7, 250, 1]);

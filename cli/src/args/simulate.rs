@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_loss_that_was_meant_in_percent_is_told_how_to_write_it() {
+    fn a_loss_above_one_suggests_the_percent_form() {
         assert!(loss("5").unwrap_err().contains("write 5% "));
         assert!(loss("5").unwrap_err().contains("or 0.05"));
         for nonsense in ["1", "100%", "-1", "nan", "most", "250"] {
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_below_zero_are_told_what_would_be_right() {
+    fn negative_numbers_are_refused_with_the_valid_range() {
         use crate::args::Cli;
         use clap::Parser as _;
         for (flag, expected) in [
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn every_choice_has_its_word_and_its_meaning() {
+    fn every_scenario_has_a_name_and_help_text() {
         let words: Vec<(String, String)> = ScenarioArg::value_variants().iter().map(word).collect();
         let names: Vec<&str> = words.iter().map(|(name, _)| name.as_str()).collect();
         assert_eq!(

@@ -269,14 +269,14 @@ mod tests {
     }
 
     #[test]
-    fn a_line_without_end_is_refused() {
+    fn an_oversized_line_is_refused() {
         let mut lines = Lines::default();
         lines.push(&vec![b'x'; LINE_BYTES_MAX]).unwrap();
         assert!(lines.push(b"x").is_err());
     }
 
     #[test]
-    fn a_person_reads_when_what_and_who() {
+    fn an_event_line_has_its_time_kind_and_node() {
         let detail = Detail {
             node: Some("a@10.0.0.1".parse().unwrap()),
             incarnation: Some(7),

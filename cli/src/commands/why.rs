@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn who_tells_of_its_accusation_is_not_told_of_by_all_others_too() {
+    fn duplicate_suspicion_reports_are_omitted() {
         let of = |node: &str, rest: &str| {
             let mut found = found(rest);
             found.node = node.into();
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn the_account_says_how_it_stands_and_who_was_asked() {
+    fn the_account_shows_the_state_and_the_queried_nodes() {
         let asked = |name: &str, error: Option<&str>| Asked {
             name: name.parse().unwrap(),
             error: error.map(str::to_owned),

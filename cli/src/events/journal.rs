@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_reader_that_returns_goes_on_where_it_was() {
+    async fn a_reader_resumes_at_its_position() {
         let (journal, _latest) = journal(1..=5);
         let lost = || "quorum_lost".to_owned();
         let found = seen(&mut journal.read_after(Some(3)), 2).await;
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_reader_from_a_former_life_of_the_node_sees_everything() {
+    async fn a_reader_from_before_a_restart_sees_everything() {
         let (journal, _latest) = journal(1..=2);
         assert_eq!(seen(&mut journal.read_after(Some(900)), 2).await[1].0, 2);
     }

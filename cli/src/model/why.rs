@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn what_several_say_is_told_in_the_order_of_time() {
+    fn findings_of_several_nodes_are_sorted_by_time() {
         let (a, b, c) = (name("a@h"), name("b@h"), name("c@h"));
         let accused = What::Accused {
             by: Some(b.clone()),
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn of_whom_nobody_knows_anything_there_is_no_account() {
+    fn an_unknown_name_has_no_account() {
         let witness = |told| Witness {
             node: name("a@h"),
             answer: Ok(told),

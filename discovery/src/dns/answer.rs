@@ -115,7 +115,7 @@ mod tests {
     const SOON: Duration = Duration::from_millis(1);
 
     #[tokio::test(start_paused = true)]
-    async fn an_answer_is_used_while_its_records_live_and_then_told_of_once() {
+    async fn an_answer_is_cached_for_its_ttl_and_signals_expiry_once() {
         let (cache, second) = (Cache::default(), Duration::from_secs(1));
         assert!(!expires_within(&cache, 1000 * second).await, "nothing yet");
         cache.store(answer(30), Instant::now());
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn records_of_no_life_are_not_asked_for_again_and_again() {
+    async fn a_ttl_of_zero_does_not_cause_a_query_loop() {
         let cache = Cache::default();
         for _ in 0..100 {
             let at = Instant::now();
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn records_that_live_for_ever_are_asked_for_all_the_same() {
+    async fn a_very_long_ttl_is_capped() {
         let cache = Cache::default();
         cache.store(answer(u64::from(u32::MAX)), Instant::now());
         assert!(expires_within(&cache, 2 * TTL_MAX).await);
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_ran_out_while_nobody_waited_is_told_at_once() {
+    async fn an_expiry_without_a_waiter_is_signalled_later() {
         let cache = Cache::default();
         cache.store(answer(10), Instant::now());
         advance(Duration::from_secs(60)).await;

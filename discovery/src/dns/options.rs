@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_hosts_and_of_services_are_names() {
+    fn host_and_service_names_are_accepted() {
         for name in [
             "nodes",
             "nodes.example.org",
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_be_no_record_s_name_is_refused_in_words() {
+    fn invalid_names_are_refused_with_an_example() {
         let long = "a".repeat(64);
         for name in ["", ".", "..", "a..b", &long, &"a.".repeat(200)] {
             let error = checked(name, "convoke").unwrap_err();

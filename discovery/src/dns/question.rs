@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn hosts_without_addresses_have_their_turn() {
+    fn every_srv_target_is_eventually_sampled() {
         let hosts: Vec<Name> = (0..500).map(|n| name(&format!("n{n}.test."))).collect();
         assert_eq!(chosen(hosts.clone()).len(), HOSTS_MAX);
         let seen: BTreeSet<Name> = (0..200).flat_map(|_| chosen(hosts.clone())).collect();

@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn the_environment_says_where_as_it_does_for_erlang() {
+    fn the_variables_are_read_as_in_erlang() {
         assert_eq!(place("", ""), Ok(Place::default()));
         assert_eq!(Place::default().port, 4369);
         let listen = vec!["10.0.0.7".parse().unwrap(), "::1".parse().unwrap()];
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn an_invalid_variable_is_named() {
         for (port, address, named) in [
             ("0", "", "ERL_EPMD_PORT"),
             ("65536", "", "ERL_EPMD_PORT"),

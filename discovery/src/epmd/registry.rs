@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_free_again_when_its_place_is_given_up() {
+    fn a_name_is_free_again_when_its_guard_is_dropped() {
         let registry = Arc::new(Registry::default());
         let (first, guard) = registry.register(Entry::of("a", 1));
         let (second, refused) = registry.register(Entry::of("a", 2));
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn there_is_room_for_so_many_and_the_newest_is_listed_first() {
+    fn the_registry_is_bounded_and_lists_the_newest_first() {
         let registry = Arc::new(Registry::default());
         let register = |n: usize| registry.register(Entry::of(&format!("n{n}"), 1)).1;
         let guards: Vec<_> = (0..ENTRIES_MAX).map(register).collect();

@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read() {
+    fn an_entry_round_trips() {
         let address = "[fd00::1]:4371".parse().expect("an address");
         let me = Me {
             name: name(),
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn later_fields_are_passed_over_an_empty_value_is_the_name_and_garbage_is_nothing() {
+    fn unknown_fields_empty_values_and_garbage_are_tolerated() {
         let later = br#"{"address": "10.0.0.1:1", "weight": [1]}"#;
         assert_eq!(
             read(name(), later),

@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn no_cluster_lies_in_another_whatever_its_name() {
+    fn key_ranges_of_different_clusters_never_overlap() {
         let names = [
             "a",
             "a/nodes",

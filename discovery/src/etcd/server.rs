@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_none_is_refused_with_what_would_be_right() {
+    fn an_invalid_url_is_refused_with_the_expected_form() {
         for text in [
             "",
             "10.0.0.1:2379",

@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_kubernetes_are_names() {
+    fn valid_kubernetes_names_are_accepted() {
         for suffix in ["", "pod.cluster.local", "svc.cluster-2.local"] {
             let suffix = suffix.to_owned();
             assert_eq!(
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_name_nothing_is_refused() {
+    fn invalid_names_are_refused() {
         let long = "a".repeat(64);
         for text in [
             "a b", "-a", "a-", "A", "a_b", "a/b", &long, "a.b.", ".a", "a..b",

@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn ready_pods_come_first_and_those_that_are_not_are_no_less_proposed() {
+    fn ready_pods_come_first_and_others_are_also_proposed() {
         let mut slices = Slices::default();
         slices.put(&slice("b", [(3, Some(false)), (2, Some(true))].into_iter()));
         slices.put(&slice("a", [(1, None)].into_iter()));
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn where_there_is_no_room_for_all_the_ready_ones_stay() {
+    fn ready_pods_take_precedence_at_the_seed_limit() {
         let mut slices = Slices::default();
         slices.put(&slice("not", (0..1000).map(|n| (n, Some(false)))));
         slices.put(&slice("ready", (1000..1600).map(|n| (n, Some(true)))));
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn slices_are_bounded_and_what_is_no_address_is_passed_over() {
+    fn slices_are_bounded_and_invalid_addresses_are_skipped() {
         let mut slices = Slices::default();
         for n in 0..SLICES_MAX {
             assert!(slices.put(&slice(&n.to_string(), std::iter::empty())));

@@ -235,7 +235,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn another_secret_and_another_cluster_are_strangers() {
+    fn another_secret_or_cluster_name_is_rejected() {
         let said = beacon(Kind::Reply, "a@10.0.0.7", "10.0.0.7:4370");
         let packet = sealer(1, "convoke").seal(&said);
         for other in [sealer(2, "convoke"), sealer(1, "convok"), sealer(1, "")] {
@@ -268,7 +268,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn an_address_that_nobody_can_dial_is_no_message() {
+    fn an_address_that_cannot_be_dialed_is_rejected() {
         let sealer = sealer(1, "convoke");
         for address in ["0.0.0.0:4370", "239.1.1.1:4370", "10.0.0.7:0", "[::]:1"] {
             let packet = sealer.seal(&beacon(Kind::Reply, "a@10.0.0.7", address));
@@ -278,7 +278,7 @@ pub(super) mod tests {
 
     proptest! {
         #[test]
-        fn whatever_comes_is_refused_and_nothing_panics(
+        fn arbitrary_bytes_are_rejected_without_a_panic(
             bytes in prop::collection::vec(any::<u8>(), 0..2 * BEACON_BYTES_MAX),
             headed in any::<bool>(),
         ) {
@@ -304,7 +304,7 @@ pub(super) mod tests {
         }
 
         #[test]
-        fn what_a_holder_of_the_key_writes_is_a_message_or_refused(
+        fn any_authenticated_body_is_parsed_or_rejected(
             said in prop::collection::vec(any::<u8>(), 0..BEACON_BYTES_MAX),
         ) {
             if let Some(parsed) = parse(&said) {

@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_that_asks_too_much_leaves_the_others_theirs() {
+    fn one_host_cannot_use_up_the_shared_budget() {
         let (each, all) = (
             Rate {
                 burst: 4,
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn hosts_without_end_are_not_remembered_without_end() {
+    fn the_table_of_hosts_is_bounded() {
         let rate = Rate {
             burst: 2,
             per_second: 1,

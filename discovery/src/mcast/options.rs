@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_of_a_link_is_nothing_without_its_interface() {
+    fn a_link_local_group_needs_an_interface() {
         for group in ["ff02::4370", "ff12::1", "ff01::1"] {
             let error = options(group, Iface::Any).check().unwrap_err();
             assert!(matches!(error, McastOptionsError::Link(_)), "{group}");

@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_kind_is_counted_always_and_told_seldom() {
+    fn rejections_are_always_counted_and_rarely_logged() {
         let (rejections, at) = (Rejections::default(), Instant::now());
         let from = "10.0.0.9:5".parse().unwrap();
         for _ in 0..1000 {

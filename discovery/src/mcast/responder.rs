@@ -212,7 +212,7 @@ mod tests {
     const FROM: ([u8; 4], u16) = ([10, 0, 0, 2], 40_000);
 
     #[test]
-    fn a_question_is_answered_once_and_by_its_nonce() {
+    fn a_query_gets_one_reply_with_its_nonce() {
         let (now, asked) = (Instant::now(), nonce());
         let (mut policy, packet) = (policy(now), question(&me(2), asked, 0));
         let answer = policy.on_packet(&packet, FROM.into(), now).unwrap();
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_get_no_answer() {
+    fn unauthenticated_queries_get_no_reply() {
         let now = Instant::now();
         let mut policy = policy(now);
         let packet = question(&me(2), nonce(), 0);
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_that_asks_without_end_gets_its_share_and_others_theirs() {
+    fn a_flooding_host_is_limited_and_others_still_get_replies() {
         let now = Instant::now();
         let mut policy = policy(now);
         let mut answers = |from: ([u8; 4], u16), times: u32| {

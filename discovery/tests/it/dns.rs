@@ -47,7 +47,7 @@ fn with_code(query: &[u8], code: u8) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn a_server_with_a_fault_is_an_error_and_no_empty_list() {
+async fn an_error_code_is_an_error_and_not_an_empty_list() {
     for (code, word) in [(2, "SERVFAIL"), (5, "REFUSED"), (4, "NOTIMP")] {
         let at = server(move |query| with_code(query, code)).await;
         for record in [DnsRecord::A, DnsRecord::Aaaa, DnsRecord::Srv] {
@@ -65,7 +65,7 @@ async fn a_server_with_a_fault_is_an_error_and_no_empty_list() {
 }
 
 #[tokio::test]
-async fn answers_that_make_no_sense_are_an_error_within_the_time_of_a_pass() {
+async fn malformed_responses_are_an_error_in_bounded_time() {
     let noise: [Answer; 6] = [
         |_| Vec::new(),
         |_| vec![0xff; 4000],

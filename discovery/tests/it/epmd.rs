@@ -103,7 +103,7 @@ async fn a_name_that_is_taken_is_an_error_that_names_it() {
 }
 
 #[tokio::test]
-async fn a_name_is_back_when_its_server_is() {
+async fn a_node_registers_again_after_a_server_restart() {
     let (server, place, at) = server();
     let mut node = Registration::begin(registering("one", 6369, &place))
         .await
@@ -124,7 +124,7 @@ async fn a_name_is_back_when_its_server_is() {
 }
 
 #[tokio::test]
-async fn where_nobody_serves_one_of_those_who_may_does_and_then_the_next() {
+async fn an_embedded_server_starts_when_needed_and_fails_over() {
     let place = free_place();
     let at = SocketAddr::from((Ipv4Addr::LOCALHOST, place.port));
     let begin = async |name: &str, port| {
@@ -190,7 +190,7 @@ async fn pretender(answer: Vec<u8>, closes: bool) -> (SocketAddr, tokio::task::J
 }
 
 #[tokio::test]
-async fn whatever_answers_a_look_up_ends_in_a_clear_error_and_in_time() {
+async fn a_bad_lookup_response_is_a_clear_error_in_time() {
     let whole = encode_found(Some(&Entry::of("one", 6369)));
     let other = encode_found(Some(&Entry::of("two", 6369)));
     let mut strange = vec![
@@ -273,7 +273,7 @@ async fn a_node_waits_for_a_server_that_answers_nonsense_or_nothing() {
 }
 
 #[tokio::test]
-async fn a_server_that_takes_a_node_in_and_puts_it_out_at_once_is_not_asked_without_a_pause() {
+async fn a_registration_that_is_dropped_at_once_is_retried_with_backoff() {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await;
     let listener = listener.expect("loopback has ports");
     let place = Place {
@@ -317,7 +317,7 @@ async fn is_closed(stream: &mut TcpStream) -> bool {
 }
 
 #[tokio::test]
-async fn those_who_say_nothing_are_put_out_and_the_rest_is_served_meanwhile() {
+async fn idle_clients_are_disconnected_while_others_are_served() {
     let (_server, place, at) = server();
     let _node = Registration::begin(registering("one", 6369, &place))
         .await
@@ -380,7 +380,7 @@ async fn garbage_changes_nothing() {
 }
 
 #[tokio::test]
-async fn an_order_to_end_is_denied() {
+async fn a_kill_request_is_denied() {
     let (_server, _, at) = server();
     let mut stream = TcpStream::connect(at).await.unwrap();
     stream.write_all(&Request::Kill.encode()).await.unwrap();

@@ -128,7 +128,7 @@ async fn nodes_that_listen_are_found_and_those_that_withdrew_are_not() {
 }
 
 #[tokio::test]
-async fn of_many_who_listen_enough_answer_and_not_all() {
+async fn only_a_share_of_many_listeners_replies() {
     let many: Vec<Mcast> = (1..=200).map(|n| node(n, port(1))).collect();
     for listening in &many {
         listening.register().await.unwrap();
@@ -162,7 +162,7 @@ async fn other_clusters_and_other_secrets_are_neither_found_nor_answered() {
 }
 
 #[tokio::test]
-async fn what_was_heard_and_is_repeated_is_worth_one_answer_and_no_seed() {
+async fn a_replayed_query_gets_no_reply_and_yields_no_seed() {
     let port = port(3);
     let (listening, asker) = (node(1, port), node(2, port));
     let ears = eavesdropper(port);
@@ -188,7 +188,7 @@ async fn what_was_heard_and_is_repeated_is_worth_one_answer_and_no_seed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn noise_ends_nothing_and_only_costs_some_reading() {
+async fn noise_is_read_at_a_limited_rate_and_breaks_nothing() {
     let port = port(4);
     let (listening, asker) = (node(1, port), node(2, port));
     listening.register().await.unwrap();
@@ -223,7 +223,7 @@ async fn noise_ends_nothing_and_only_costs_some_reading() {
 }
 
 #[tokio::test]
-async fn a_port_that_another_program_holds_is_passed_over() {
+async fn a_port_that_another_program_holds_is_skipped() {
     let port = port(5);
     let held = std::net::UdpSocket::bind((Ipv4Addr::UNSPECIFIED, port)).unwrap();
     let (one, two) = (node(1, port), node(2, port));

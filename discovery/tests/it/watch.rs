@@ -159,7 +159,7 @@ async fn failures_are_retried_ever_later_but_within_a_minute() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_status_tells_the_last_result_since_when_and_what_comes_next() {
+async fn the_status_shows_the_last_and_the_next_pass() {
     let mut running = Running::start(&[fails, fails, one], every(5));
     assert!(running.watch.status().last.is_none());
     assert!(running.watch.run_once().await.is_err());
@@ -411,7 +411,7 @@ async fn a_node_is_registered_while_the_loop_is_enabled_and_withdrawn_once_when_
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_source_that_takes_no_registration_is_believed_all_the_same_and_asked_again() {
+async fn a_failed_registration_is_retried_and_seeds_are_still_proposed() {
     let source = Arc::new(Register::default());
     source.refuses.store(true, Ordering::Relaxed);
     let (watch, mut proposed) = run(source.clone(), every(5));
@@ -432,7 +432,7 @@ async fn a_source_that_takes_no_registration_is_believed_all_the_same_and_asked_
 }
 
 #[tokio::test(start_paused = true)]
-async fn news_cause_a_pass_at_once_but_a_flood_of_them_no_flood_of_passes() {
+async fn changes_trigger_passes_at_a_limited_rate() {
     let source = Arc::new(Register::default());
     let (watch, mut proposed) = run(source.clone(), every(3600));
     proposed.recv().await.expect("the first pass");

@@ -200,13 +200,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_strangers_reason_does_not_reach_the_terminal_raw() {
+    fn a_close_reason_is_sanitised_and_truncated() {
         assert_eq!(printable(b"no\x1b[2J\nway\xff"), "no[2Jway\u{fffd}");
         assert_eq!(printable(&[b'x'; 5000]).len(), REASON_CHARS_MAX);
     }
 
     #[test]
-    fn a_stranger_fills_no_log() {
+    fn logging_is_rate_limited_per_address() {
         let limit = LogLimit::default();
         let at = |secs| Instant::ORIGIN + Duration::from_secs(secs);
         let address = |port| SocketAddr::from(([10, 0, 0, 1], port));

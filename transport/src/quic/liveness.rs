@@ -169,14 +169,14 @@ mod tests {
     }
 
     #[test]
-    fn of_two_that_live_both_ends_take_the_smaller_initiators() {
+    fn both_ends_prefer_the_smaller_initiator() {
         let (a, b) = (received(SMALL, 0, &[10, 30]), received(LARGE, 1, &[20]));
         assert!(wins(&a, &b, 40));
         assert!(a.supersedes(&b));
     }
 
     #[test]
-    fn of_two_by_one_initiator_the_newer_wins() {
+    fn the_newer_connection_of_one_initiator_wins() {
         let (old, new) = (received(SMALL, 0, &[10, 300]), received(SMALL, 100, &[200]));
         assert!(wins(&new, &old, 400));
         let unproven = (received(SMALL, 0, &[]), received(SMALL, 100, &[]));
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_proven_wins_over_what_is_not() {
+    fn a_proven_connection_beats_an_unproven_one() {
         let (proven, unproven) = (received(LARGE, 0, &[10]), received(SMALL, 20, &[]));
         assert!(wins(&proven, &unproven, 30));
         assert!(!unproven.supersedes(&proven));
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn what_goes_unanswered_loses_unless_acknowledgements_come() {
+    fn an_unanswered_connection_loses_unless_acknowledgements_arrive() {
         let (preferred, other) = (received(SMALL, 0, &[10]), received(LARGE, 0, &[5]));
         assert!(preferred.on_sent(ms(100)), "the first one");
         assert!(!preferred.on_sent(ms(1000)) && preferred.may_be_stale());

@@ -153,7 +153,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_port_that_nobody_holds_refuses_and_one_that_is_held_does_not() {
+    async fn only_a_closed_port_refuses() {
         for host in ["127.0.0.1", "::1"] {
             let local: IpAddr = host.parse().unwrap();
             let Ok(held) = UdpSocket::bind((local, 0)).await else {
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_knock_is_repeated_while_the_host_says_nothing() {
+    async fn the_packet_is_repeated_until_there_is_a_response() {
         let local = IpAddr::from(Ipv4Addr::LOCALHOST);
         let held = UdpSocket::bind((local, 0)).await.unwrap();
         let at = held.local_addr().unwrap();

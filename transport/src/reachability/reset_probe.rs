@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_process_that_lives_answers_all_who_know_the_secret_and_its_name() {
+    async fn a_node_answers_only_probes_for_its_secret_and_name() {
         let secret = Secret::generate();
         let (a, b) = (name("a@127.0.0.1"), name("b@127.0.0.1"));
         let caller = Identity::new(&a, &secret).unwrap();
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nobody_answers_for_a_process_that_is_gone_or_for_another_hail() {
+    async fn a_closed_port_or_another_probes_token_is_no_answer() {
         let secret = Secret::generate();
         let b = name("b@127.0.0.1");
         let caller = Identity::new(&b, &secret).unwrap();
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn the_silent_are_tried_less_and_less_until_one_was_there() {
+    fn silent_peers_are_dialed_less_often_until_one_answers() {
         let probe_policy = ProbePolicy::default();
         let until_tried = |answered| {
             let silent = (1..).find(|_| probe_policy.on_silence(Instant::ORIGIN));

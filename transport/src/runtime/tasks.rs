@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_task_outlives_the_runtime_that_it_is_asked_for_on() {
+    async fn a_task_outlives_its_callers_runtime() {
         let tasks = Tasks::new();
         let (go, gone) = tokio::sync::oneshot::channel();
         let (tell, told) = tokio::sync::oneshot::channel();
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_has_ended_is_struck_off_and_what_has_not_is_aborted() {
+    async fn finished_tasks_are_removed_and_running_ones_are_aborted() {
         let tasks = Tasks::new();
         let (ended, end) = tokio::sync::oneshot::channel::<()>();
         tasks.spawn(async {});

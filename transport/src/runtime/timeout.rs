@@ -34,7 +34,7 @@ mod tests {
     const LIMIT: Duration = Duration::from_secs(2);
 
     #[tokio::test(start_paused = true)]
-    async fn it_waits_for_so_long_and_no_longer() {
+    async fn it_times_out_at_the_limit() {
         let began = Instant::now();
         assert_eq!(within(LIMIT, pending::<()>()).await, None);
         let took = began.elapsed();
@@ -44,7 +44,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_pause_of_ones_own_does_not_count() {
+    async fn a_local_stall_does_not_count() {
         let answer = sleep(LIMIT * 11 / 2);
         let waiting = tokio::spawn(within(LIMIT, answer));
         tokio::task::yield_now().await;

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn who_is_put_off_is_woken_once() {
+    async fn a_postponed_timer_wakes_once() {
         let (early, late) = (Duration::from_millis(20), Duration::from_millis(40));
         let woken = || Handle::current().metrics().worker_park_count(0);
         let start = Instant::now();

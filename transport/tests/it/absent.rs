@@ -1,5 +1,5 @@
 //! A secret rotation names every node that was admitted, is not running, and was not removed.
-#![allow(clippy::unwrap_used)] // A failing test is to panic.
+#![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,5 +1,5 @@
 //! Which side of a connection asks for immediate QUIC acknowledgements.
-#![allow(clippy::unwrap_used)] // A failing test is to panic.
+#![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use std::net::UdpSocket;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use quinn::{Endpoint, TokioRuntime};
 use tokio::time::{sleep, timeout};
 
 #[tokio::test]
-async fn who_was_dialed_asks_for_acknowledgements_at_once_and_who_dialed_does_not() {
+async fn only_the_server_asks_for_immediate_acknowledgements() {
     let secret = Secret::generate();
     let names: [NodeName; 2] = ["a@127.0.0.1", "b@127.0.0.1"].map(|name| name.parse().unwrap());
     let [(here, from), (there, to)] = names.map(|name| {

@@ -1,5 +1,5 @@
 //! Commands get the right reply when they overlap, or when a callback fails.
-#![allow(clippy::unwrap_used)] // A failing test is to panic.
+#![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use std::future::{Ready, pending};
 use std::sync::Arc;

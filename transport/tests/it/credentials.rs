@@ -1,5 +1,5 @@
 //! Credentials that change under a running node: sessions, probes, rotation and force-leave.
-#![allow(clippy::unwrap_used)] // A failing test is to panic.
+#![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use std::path::Path;
 use std::time::Duration;

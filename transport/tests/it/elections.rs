@@ -1,5 +1,5 @@
 //! The leadership guard, over real connections and data directories.
-#![allow(clippy::unwrap_used)] // A failing test is to panic.
+#![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use std::pin::pin;
 use std::time::Duration;

@@ -1,5 +1,5 @@
 //! A node that is stalled, has panicked or cannot write says so.
-#![allow(clippy::unwrap_used)] // A failing test is to panic.
+#![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use std::net::UdpSocket;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! Hello requests are limited: a client with the secret gets only a few at a time, and membership
 //! is unaffected.
-#![allow(clippy::unwrap_used)] // A failing test is to panic.
+#![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use std::net::SocketAddr;
 
@@ -26,7 +26,7 @@ fn is_refused(connection: &Connection) -> bool {
 }
 
 #[tokio::test]
-async fn of_many_who_ask_at_once_few_are_answered_and_the_rest_is_put_off() {
+async fn hello_requests_beyond_the_limit_are_refused() {
     let secret = Secret::generate();
     let nodes = [
         Node::start(options("a@127.0.0.1", &secret)).await.unwrap(),

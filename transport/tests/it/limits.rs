@@ -1,5 +1,5 @@
 //! The limits on handshakes, connections and messages, on loopback.
-#![allow(clippy::unwrap_used)] // A failing test is to panic.
+#![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

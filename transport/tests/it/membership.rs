@@ -1,5 +1,5 @@
 //! Membership over real QUIC on loopback: joins, leaves, failures and convergence.
-#![allow(clippy::unwrap_used)] // A failing test is to panic.
+#![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -277,7 +277,7 @@ async fn two_halves_see_the_cut_and_become_one_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_programs_of_the_smaller_side_are_told_that_it_gives_up_and_that_it_is_back() {
+async fn the_minority_side_runs_the_down_callback_and_is_restored() {
     let (network, faults) = FaultyNetwork::new(13);
     let network = Arc::new(network);
     let told = Arc::new(Mutex::new(BTreeMap::<String, Vec<bool>>::new()));

@@ -1,5 +1,5 @@
 //! Metrics follow what happens to a node.
-#![allow(clippy::unwrap_used)] // A failing test is to panic.
+#![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use std::collections::BTreeMap;
 use std::net::UdpSocket;

@@ -1,6 +1,6 @@
 //! A process that dies on a live host is detected by its closed port, without waiting for the
 //! suspicion timeout.
-#![allow(clippy::unwrap_used)] // A failing test is to panic.
+#![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -70,7 +70,7 @@ async fn a_process_behind_a_port_that_is_filtered_is_failed_by_its_silence() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_lives_neither_refuses_a_knock_nor_minds_it() {
+async fn a_running_node_ignores_port_checks() {
     let nodes = fleet(2, |_| {}).await;
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     socket.connect(nodes[0].gossip_address()).await.unwrap();

@@ -1,5 +1,5 @@
 //! A custom port map in place of the port rule.
-#![allow(clippy::unwrap_used)] // A failing test is to panic.
+#![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use std::collections::HashMap;
 use std::net::IpAddr;

@@ -1,5 +1,5 @@
 //! Peers with the wrong secret, protocol or cluster name are refused, and both sides report why.
-#![allow(clippy::unwrap_used)] // A failing test is to panic.
+#![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -227,7 +227,7 @@ async fn another_cluster_name_is_refused_and_both_sides_say_so() {
 }
 
 #[tokio::test]
-async fn bytes_that_are_no_packet_harm_nothing() {
+async fn malformed_packets_are_counted_and_harm_nothing() {
     let secret = Secret::generate();
     let here = Node::start(options("here@127.0.0.1", &secret))
         .await

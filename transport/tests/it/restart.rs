@@ -1,5 +1,5 @@
 //! The state that a node keeps across a restart.
-#![allow(clippy::unwrap_used)] // A failing test is to panic.
+#![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use std::fs;
 use std::net::{SocketAddr, UdpSocket};
@@ -90,7 +90,7 @@ async fn a_killed_node_returns_by_itself_with_a_higher_incarnation() {
 
 /// A node that rejoins at once would otherwise see its peers before the application can subscribe.
 #[tokio::test]
-async fn a_subscription_from_the_start_tells_who_was_there() {
+async fn a_subscription_from_the_start_sees_the_rejoined_members() {
     let hosts = Hosts::new();
     let mut nodes = vec![
         hosts.start("a@127.0.0.1").await,
@@ -146,7 +146,7 @@ async fn a_shut_down_node_is_left_and_returns_and_a_leaver_does_not() {
 }
 
 #[tokio::test]
-async fn what_is_used_as_an_incarnation_was_reserved_on_the_disk_before() {
+async fn an_incarnation_is_reserved_on_disk_before_its_use() {
     let hosts = Hosts::new();
     let node = hosts.start("a@127.0.0.1").await;
     let file = hosts.dir.path().join("a@127.0.0.1/state.json");

@@ -1,5 +1,5 @@
 //! A node whose process is paused, as by SIGSTOP or on an overloaded host.
-#![allow(clippy::unwrap_used)] // A failing test is to panic.
+#![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use std::sync::mpsc;
 use std::thread;
@@ -87,7 +87,7 @@ fn failures(events: &mut convoke::Subscription) -> Vec<NodeName> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn two_seconds_of_standing_still_fail_nobody_on_either_side() {
+async fn a_two_second_stall_causes_no_failure_on_either_side() {
     let (nodes, slow) = fleet(EngineConfig::lan()).await;
     let mut events: Vec<_> = nodes
         .iter()
@@ -104,7 +104,7 @@ async fn two_seconds_of_standing_still_fail_nobody_on_either_side() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_stood_still_until_it_was_failed_is_back_by_itself() {
+async fn a_node_that_failed_during_a_stall_rejoins_by_itself() {
     let (nodes, slow) = fleet(EngineConfig::lan()).await;
     let name = slow.node.name().clone();
     let mut events = slow.node.subscribe();

@@ -1,5 +1,5 @@
 //! Quorum by dynamic voting, over real connections and data directories.
-#![allow(clippy::unwrap_used)] // A failing test is to panic.
+#![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use std::fs;
 use std::net::UdpSocket;

@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bar_lies_where_the_step_did() {
+    fn a_bar_covers_the_time_of_its_step() {
         let total = Duration::from_secs(AXIS_COLUMNS as u64);
         assert_eq!(bar(&row(2, 3, 5), total), "  ░░░▓▓▓");
         assert_eq!(bar(&row(4, 0, 0), total), "    ▓");
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_terminal_there_are_neither_colours_nor_half_lines() {
+    fn without_a_terminal_there_are_no_colours_or_progress_lines() {
         let mut text = Vec::new();
         let mut screen = Screen {
             out: &mut text,

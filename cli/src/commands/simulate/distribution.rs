@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn long_durations_lose_a_hundred_thousandth_at_most() {
+    fn long_durations_keep_five_digits() {
         let p50 = of([59_999_999, 60_000_001, 120_000_003])
             .quantile(0.5)
             .unwrap();
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cumulative_distribution_rises_to_all_of_them() {
+    fn the_cumulative_distribution_ends_at_one() {
         let points: Vec<(Duration, f64)> = of([1000, 1000, 3000, 9000]).cumulative().collect();
         let millis: Vec<(u128, f64)> = points.iter().map(|(d, s)| (d.as_millis(), *s)).collect();
         assert_eq!(millis, [(1, 0.5), (3, 0.75), (9, 1.0)]);

@@ -368,7 +368,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_script_finds_every_key_of_the_contract() {
+    fn the_json_report_has_every_documented_key() {
         let plan = plan("crash|--nodes|10|--seeds|2|--loss|5%").unwrap();
         let figures = figures(&[crash(1, 4000), crash(2, 4500)]);
         let json = serde_json::to_value(Report::new(&plan, &figures)).unwrap();
@@ -413,7 +413,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_was_not_measured_has_no_rate_and_no_infinity() {
+    fn an_empty_measurement_has_a_rate_of_zero() {
         let run = Run {
             measured: Duration::ZERO,
             ..crash(1, 4000)
@@ -423,7 +423,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_never_came_about_is_counted_beside_the_samples() {
+    fn timeouts_are_counted_apart_from_the_samples() {
         let healed = |millis: Option<u32>| Run {
             healed: millis.map(|millis| MS * millis).into_iter().collect(),
             missed: u64::from(millis.is_none()),
@@ -454,7 +454,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn every_fault_counts_and_the_first_ones_are_told() {
+    fn all_failed_runs_are_counted_and_the_first_are_reported() {
         let mut wrong = crash(7, 4000);
         wrong.violations = vec!["n3 rose from the dead".into(); 50];
         let mut apart = crash(8, 4000);
@@ -474,7 +474,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn faults_without_end_are_counted_and_not_kept() {
+    fn the_stored_failures_are_bounded() {
         let apart = |seed| Run {
             converged: false,
             ..crash(seed, 4000)

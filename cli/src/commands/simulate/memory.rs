@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_parted_from_many_takes_more() {
+    fn an_even_partition_needs_more_memory() {
         let of = |split| of_world(&world(Scenario::Partition, 10_000, split));
         assert!(of(&[1, 1]) > 50_000_000_000);
         assert!(of(&[9998, 1, 1]) < 13_000_000_000);
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn the_kernel_tells_in_kibibytes() {
+    fn meminfo_is_parsed_as_kibibytes() {
         let text = "MemTotal:       24576 kB\nMemAvailable:    2048 kB\n";
         assert_eq!(parse(text, "MemAvailable:"), Some(2 << 20));
         assert_eq!(parse("MemTotal: 1 kB", "MemAvailable:"), None);

@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn what_went_wrong_is_told_after_all_is_printed_and_is_a_refusal() {
+    fn failed_runs_are_an_error_after_the_results_are_printed() {
         let (out, result) = ran("crash --nodes 8 --seeds 4 --json");
         let json: serde_json::Value = serde_json::from_str(&out).expect("one object");
         assert_eq!(json["result"]["converged"], false);
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn what_went_well_is_no_error_and_the_plot_is_there() {
+    fn a_successful_run_writes_its_plot() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("plot.svg");
         let (out, result) = ran(&format!("crash --nodes 8 --plot {}", file.display()));
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_stopped_tells_what_there_is_and_exits_so() {
+    fn an_interrupted_command_reports_the_completed_runs() {
         let stop = Stop::default();
         let runner = |_: &Setup, seed: u64, progress: &mut dyn FnMut(Progress)| {
             if seed == 3 {
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plot_that_cannot_be_written_is_told_before_anything_runs() {
+    fn an_unwritable_plot_is_reported_before_any_run() {
         let runner = |_: &Setup, _: u64, _: &mut dyn FnMut(Progress)| -> Run {
             unreachable!("nothing runs")
         };

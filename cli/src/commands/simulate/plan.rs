@@ -147,7 +147,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn the_command_is_the_shortest_that_gives_the_same() {
+    fn the_replay_command_omits_defaults() {
         let crash = plan("crash|--nodes|8|--protocol|convoke|--seeds|1").unwrap();
         assert_eq!(crash.command(), "convoke simulate crash --nodes 8");
         let replay = crash.replay(7);
@@ -162,7 +162,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn the_scenario_of_loss_loses_something() {
+    fn the_loss_scenario_has_a_default_loss() {
         let loss = |line| plan(line).unwrap().setup.loss;
         assert_eq!(loss("crash|--nodes|8"), 0.0);
         assert_eq!(loss("loss|--nodes|8"), LOSS_DEFAULT);
@@ -170,7 +170,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn seeds_end_where_numbers_do() {
+    fn a_seed_range_that_overflows_is_refused() {
         let last = "crash|--nodes|8|--first-seed|18446744073709551615";
         assert!(plan(last).is_ok());
         let exit = plan(&format!("{last}|--seeds|2")).unwrap_err();
@@ -178,7 +178,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_a_shell_would_take_apart_is_quoted() {
+    fn shell_metacharacters_are_quoted() {
         assert_eq!(quoted("split=9:1"), "split=9:1");
         assert_eq!(quoted("a=b c"), "'a=b c'");
         assert_eq!(quoted("a='$x'"), r"'a='\''$x'\'''");

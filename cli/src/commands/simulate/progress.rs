@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bar_counts_every_run_once_whatever_the_runs_say() {
+    fn a_bar_counts_each_run_once_despite_invalid_progress() {
         let bar = hidden(2);
         let mut lane = bar.run();
         for share in [0.1, 0.5, 0.2, f64::NAN, -1.0] {

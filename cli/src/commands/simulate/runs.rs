@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_run_at_a_time_than_there_is_room_for() {
+    fn parallel_runs_stay_within_the_thread_limit() {
         let (now, most) = (AtomicUsize::new(0), AtomicUsize::new(0));
         let runner = |_: &Setup, seed: u64, _: &mut dyn FnMut(Progress)| {
             most.fetch_max(now.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn what_had_ended_when_it_was_stopped_is_handed_on() {
+    fn runs_completed_before_a_stop_are_delivered() {
         let stop = Stop::default();
         let runner = |_: &Setup, seed: u64, progress: &mut dyn FnMut(Progress)| {
             if seed == 14 {
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_gives_up_is_named_with_the_command_that_repeats_it() {
+    fn a_panic_is_reported_with_its_replay_command() {
         let runner = |_: &Setup, seed: u64, _: &mut dyn FnMut(Progress)| {
             assert!(seed != 12, "the roster forgot itself");
             of(seed)

@@ -371,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_said_is_the_defaults() {
+    fn without_overrides_the_defaults_apply() {
         let overrides = overrides(&args(ScenarioArg::Crash, &[])).unwrap();
         let checked = Params {
             checks: true,
@@ -385,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scenario_is_told_its_parameters() {
+    fn scenario_parameters_are_parsed() {
         let set = [
             ("duration", "1m"),
             ("share", "10%"),
@@ -432,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_across_regions_has_its_profile_unless_another_is_set() {
+    fn the_wan_network_defaults_to_the_wan_profile() {
         let mut args = args(ScenarioArg::Crash, &[]);
         args.net = NetArg::Wan;
         assert_eq!(overrides(&args).unwrap().config, Config::wan());
@@ -441,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_told_with_what_would_be_right() {
+    fn an_invalid_override_is_refused_with_the_expected_form() {
         for (key, value, expected) in [
             ("suspicon_min", "2s", "did you mean suspicion_min?"),
             (
@@ -484,7 +484,7 @@ mod tests {
     }
 
     #[test]
-    fn links_fail_only_as_the_scenario_knows_how_to() {
+    fn an_unsupported_link_failure_mode_is_refused() {
         let cut = |scenario, cut: &str| overrides(&args(scenario, &[("cut", cut)]));
         assert!(cut(ScenarioArg::Partition, "pairs").is_ok());
         assert!(cut(ScenarioArg::Flapping, "one-way").is_ok());
@@ -499,7 +499,7 @@ mod tests {
     }
 
     #[test]
-    fn a_share_of_everybody_leaves_one() {
+    fn a_mass_crash_of_all_nodes_leaves_one() {
         let warnings = |share| {
             let set = [("share", share)];
             overrides(&args(ScenarioArg::MassCrash, &set))

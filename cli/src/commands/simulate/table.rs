@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn a_person_reads_what_happened_how_long_it_took_and_what_it_cost() {
+    fn the_report_shows_the_scenario_its_times_and_its_cost() {
         let text = shown(false);
         for expected in [
             "crash: one member crashes\n",
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn what_never_came_about_is_said_with_how_often() {
+    fn timeouts_are_shown_with_their_count() {
         let plan = plan("partition|--nodes|8|--seeds|2").unwrap();
         let mut figures = Figures::default();
         let never = Run {
@@ -397,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_is_told_with_its_seed_and_the_way_to_see_it_again() {
+    fn a_failed_run_is_shown_with_its_seed_and_replay_command() {
         let plan = plan("crash|--nodes|8|--seeds|9").unwrap();
         let fault = super::fault(
             &plan,
@@ -415,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn shares_are_told_in_percent() {
+    fn fractions_are_shown_in_percent() {
         assert_eq!(
             [0.05, 0.001, 0.5, 0.3].map(percent),
             ["5", "0.1", "50", "30"]

@@ -8,7 +8,7 @@ fn emqx() -> Entry {
 
 /// Compares the encoding with the bytes that Erlang's own programs exchange.
 #[test]
-fn the_bytes_are_those_of_erlangs_own() {
+fn the_encoding_matches_erlang() {
     let register = b"\x00\x11\x78\x11\x12\x4d\x00\x00\x06\x00\x05\x00\x04emqx\x00\x00";
     assert_eq!(Request::Register(emqx()).encode(), register);
     assert_eq!(
@@ -63,7 +63,7 @@ fn an_answer_that_is_cut_short_is_incomplete_at_every_byte() {
 }
 
 #[test]
-fn what_is_no_message_is_said_to_be_none() {
+fn malformed_messages_are_rejected() {
     let strange = |error| matches!(error, DecodeError::Strange(_));
     for body in [
         &b""[..],
@@ -116,7 +116,7 @@ fn requests() -> impl Strategy<Value = Request> {
 
 proptest! {
     #[test]
-    fn what_is_written_is_read_again(request in requests(), list in prop::collection::vec(entries(), 0..8)) {
+    fn messages_round_trip(request in requests(), list in prop::collection::vec(entries(), 0..8)) {
         let bytes = request.encode();
         let length = u16::from_be_bytes([bytes[0], bytes[1]]);
         prop_assert_eq!(usize::from(length), bytes.len() - 2);

@@ -1,6 +1,6 @@
 //! Starts nodes on loopback, and waits for conditions.
 #![allow(dead_code)] // Each test file uses its own part.
-#![allow(clippy::unwrap_used)] // A failing test is to panic.
+#![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};

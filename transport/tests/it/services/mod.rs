@@ -1,5 +1,5 @@
 //! The services of the library, over real sockets.
-#![allow(clippy::unwrap_used)] // A failing test is to panic.
+#![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 mod calls;
 mod embedding;

@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn moments_outside_are_at_the_ends() {
+    fn instants_outside_the_axis_are_clamped() {
         let began = Instant::from_micros(5_000_000);
         let clock = Clock::new(began, Duration::from_secs(10));
         assert_eq!(clock.at(Instant::ORIGIN), 0.0);
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_have_no_zeros_at_their_end() {
+    fn ticks_have_no_trailing_zeros() {
         assert_eq!(
             [0.0, -0.0, 2.50, 10.0, 0.125].map(tick),
             ["0", "0", "2.5", "10", "0.125"]

@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn looking_makes_no_file() {
+    fn checking_the_path_creates_no_file() {
         let folder = tempfile::tempdir().unwrap();
         drop(Target::new(&folder.path().join("a.svg")).unwrap());
         assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_a_plot_is_refused_with_the_reason() {
+    fn an_unsuitable_path_is_refused_with_the_reason() {
         let folder = tempfile::tempdir().unwrap();
         std::fs::create_dir(folder.path().join("dir.svg")).unwrap();
         std::fs::write(folder.path().join("file"), "").unwrap();

@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_counts_those_who_hold_it_so_at_the_time() {
+    fn a_row_counts_the_observers_of_each_state() {
         let notes = [
             note(2, 1, 9, Health::Suspect),
             note(3, 2, 9, Health::Suspect),
@@ -164,13 +164,13 @@ mod tests {
     }
 
     #[test]
-    fn what_stands_at_the_end_stands_until_the_end() {
+    fn the_last_state_extends_to_the_end_of_the_axis() {
         let rows = rows(&[note(350, 1, 2, Health::Failed)], &clock());
         assert!(rows[0].cells[350..].iter().all(|held| held.failed == 1));
     }
 
     #[test]
-    fn the_forgotten_are_not_the_well() {
+    fn reaped_members_are_not_shown_as_alive() {
         let notes = [
             note(2, 1, 9, Health::Failed),
             note(4, 1, 9, Health::Unknown),
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_word_twice_counts_once() {
+    fn a_repeated_state_counts_once() {
         let again = [
             note(1, 1, 2, Health::Suspect),
             note(2, 1, 2, Health::Suspect),
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn those_who_were_never_accused_have_no_row() {
+    fn members_that_were_never_suspected_have_no_row() {
         let well = [note(1, 1, 2, Health::Alive), note(1, 1, 3, Health::Left)];
         assert_eq!(rows(&well, &clock()), []);
     }

@@ -132,7 +132,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn bins_become_bytes_a_second_of_one_node() {
+    fn bins_become_bytes_per_second_per_node() {
         let run = Run {
             living: 10,
             load: Load {

@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn labels_never_lie_on_each_other() {
+    fn labels_never_overlap() {
         let many: Vec<(u64, &str)> = (0..100).map(|second| (second, "links fail")).collect();
         let marks = marks(&many);
         assert_eq!(marks.labels.len() + marks.unlabeled, 100);

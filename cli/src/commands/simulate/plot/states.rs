@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn the_colour_is_that_of_what_more_observers_hold() {
+    fn the_state_with_the_most_observers_decides_the_colour() {
         let colour = |suspect, failed| {
             let held = Held {
                 suspect,

@@ -101,7 +101,7 @@ fn the_same_runs_give_the_same_bytes() {
 }
 
 #[test]
-fn runs_in_which_next_to_nothing_happened_can_be_drawn() {
+fn empty_and_instant_runs_can_be_drawn() {
     let nothing = drawn("steady|--nodes|2", &Run::default());
     assert_well_formed(&nothing);
     for words in [
@@ -120,7 +120,7 @@ fn runs_in_which_next_to_nothing_happened_can_be_drawn() {
 }
 
 #[test]
-fn a_hundred_thousand_accusations_make_a_picture_that_a_browser_can_show() {
+fn a_plot_of_100_000_state_changes_stays_small() {
     let notes = (0..100_000_u64).map(|n| Note {
         at: at(n % 9000),
         observer: (n % 97) as u32,
@@ -159,7 +159,7 @@ fn a_picture_of_a_failed_run_says_that_it_failed() {
 }
 
 #[test]
-fn time_without_anything_to_see_is_not_drawn() {
+fn idle_time_is_not_drawn() {
     let quiet = Run {
         notes: Vec::new(),
         ..seen()
