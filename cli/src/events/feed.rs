@@ -1,4 +1,5 @@
-//! Merges membership events, changes of leaders, user events and queries into one stream, for clients and handlers.
+//! Merges membership events, changes of leaders, user events and queries into one stream, for
+//! clients and handlers.
 
 use std::collections::BTreeMap;
 use std::future::ready;

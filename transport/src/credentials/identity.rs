@@ -1,17 +1,18 @@
 //! Node certificates and mutual TLS, from the cluster secret or a CA.
 //!
-//! In secret mode, every node derives the same certificate authority from the secret and signs its own certificate,
-//! so no certificate is distributed. A peer without the secret cannot complete a handshake.
+//! In secret mode, every node derives the same certificate authority from the secret and signs its
+//! own certificate, so no certificate is distributed. A peer without the secret cannot complete a
+//! handshake.
 //!
 //! ```text
 //! secret ── HKDF ──▶ Ed25519 seed ──▶ authority ── signs ──▶ this process's certificate
 //!        ── HKDF, node name ──▶ stateless reset and connection id keys, stable across restarts
 //! ```
 //!
-//! A derived certificate names exactly one node, twice: as the URI `convoke://name@host`, and as the DNS
-//! name `n<id>.convoke.internal`, which keeps the TLS sessions of different nodes apart.
-//! It does not expire, so a wrong clock cannot lock a node out. A certificate from a CA needs only
-//! the URI, or a [`NameBinding`](crate::security::NameBinding): see [`crate::security`].
+//! A derived certificate names exactly one node, twice: as the URI `convoke://name@host`, and as
+//! the DNS name `n<id>.convoke.internal`, which keeps the TLS sessions of different nodes apart. It
+//! does not expire, so a wrong clock cannot lock a node out. A certificate from a CA needs only the
+//! URI, or a [`NameBinding`](crate::security::NameBinding): see [`crate::security`].
 
 pub(crate) mod authorities;
 pub(crate) mod credentials;
