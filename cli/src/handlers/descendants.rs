@@ -1,16 +1,27 @@
 //! The process of a handler or of `lead`'s command, and everything that it starts, as its supervisor sees them.
 //! `lead` watches its own supervisor in the same way, so that it can stand in for it.
 //!
-//! On Linux the supervisor is a subreaper: a process whose parent ends becomes its child. It signals
-//! only its own unreaped children and their groups, so a reused process id is never hit.
+//! On Linux the supervisor is a subreaper: a process whose parent ends becomes its child. So all
+//! have ended when it has no children. An unreaped child keeps its id and that of its group, so a
+//! signal for either cannot hit another process.
 
-use std::fmt::Display;
+mod process;
+
 use std::io;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Child, Command, ExitStatus};
+use std::time::Duration;
 
-use rustix::process::{self, Pid, Signal, WaitId, WaitIdOptions, WaitOptions};
+use rustix::io::Errno;
+use rustix::process::{
+    Pid, Signal, WaitId, WaitIdOptions, WaitOptions, kill_process, kill_process_group, wait, waitid,
+};
 use tokio::signal::unix::{self, SignalKind};
+
+use self::process::Process;
+
+/// How often a kill is repeated while a process survives it, because that may start others.
+const KILL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) struct Descendants {
     leader: Pid,
@@ -21,6 +32,10 @@ pub(crate) struct Descendants {
     /// After [`Self::terminate_other_groups`], the groups that need no further SIGTERM.
     terminated: Option<Vec<Pid>>,
     is_killed: bool,
+    /// Whether processes with a session of their own are signalled and awaited like the others.
+    includes_daemons: bool,
+    /// The processes that the last kill had no permission to signal.
+    survivors: Vec<Pid>,
 }
 
 impl Descendants {
@@ -28,7 +43,7 @@ impl Descendants {
     pub(crate) fn spawn(command: &mut Command) -> io::Result<(Self, Child)> {
         adopt_orphans();
         let exits = unix::signal(SignalKind::child())?;
-        let unrelated = children_in_session().collect();
+        let unrelated = children().collect();
         let child = command.spawn()?;
         let descendants = Self {
             leader: Pid::from_child(&child),
@@ -37,8 +52,16 @@ impl Descendants {
             unrelated,
             terminated: None,
             is_killed: false,
+            includes_daemons: false,
+            survivors: Vec::new(),
         };
         Ok((descendants, child))
+    }
+
+    /// Extends all signals to daemons, which have a session of their own, as after `setsid` or `su -c`.
+    pub(crate) fn including_daemons(mut self) -> Self {
+        self.includes_daemons = true;
+        self
     }
 
     pub(crate) fn leader(&self) -> i32 {
@@ -66,24 +89,25 @@ impl Descendants {
         }
     }
 
-    /// Like [`Self::ended`], but does not wait for daemons. Cancel safe.
-    pub(crate) async fn ended_except_daemons(&mut self) {
-        while self.reap()
-            && (has_child(WaitId::Pgid(Some(self.leader))) || self.jobs().next().is_some())
-        {
+    /// Like [`Self::ended`], but waits only for those that [`Self::kill`] applies to. Cancel safe.
+    pub(crate) async fn jobs_ended(&mut self) {
+        while self.reap() && self.has_jobs() {
             if self.is_killed {
                 self.kill();
             } else if self.terminated.is_some() {
                 self.terminate_other_groups();
             }
-            self.exits.recv().await;
+            tokio::select! {
+                _ = self.exits.recv() => {}
+                () = tokio::time::sleep(KILL_INTERVAL), if !self.survivors.is_empty() => {}
+            }
         }
     }
 
     /// The signal that has stopped the leader since the last call.
     pub(crate) fn take_stop(&self) -> Option<Signal> {
         let options = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG;
-        let status = process::waitid(WaitId::Pid(self.leader), options).ok()??;
+        let status = waitid(WaitId::Pid(self.leader), options).ok()??;
         Signal::from_named_raw(status.stopping_signal()?)
     }
 
@@ -91,44 +115,66 @@ impl Descendants {
         // Without a subreaper, the group may have members that are not children.
         if !cfg!(target_os = "linux") || has_child(WaitId::Pgid(Some(self.leader))) {
             // An error means that the group has ended, or belongs to another user.
-            let _ = process::kill_process_group(self.leader, signal);
+            let _ = kill_process_group(self.leader, signal);
         }
     }
 
     /// Sends one SIGTERM to each process group but the leader's. Groups that are adopted later are
-    /// reached by [`Self::ended_except_daemons`].
+    /// reached by [`Self::jobs_ended`].
     pub(crate) fn terminate_other_groups(&mut self) {
+        let group = |id| Pid::from_raw(Process::read(id)?.group);
         let groups = Vec::from_iter(self.jobs().filter_map(group));
         let terminated = self.terminated.get_or_insert_with(|| vec![self.leader]);
         for group in groups {
             if !terminated.contains(&group) {
                 terminated.push(group);
                 // A stopped process would not act on it. Errors are those of `signal_group`.
-                let _ = process::kill_process_group(group, Signal::TERM);
-                let _ = process::kill_process_group(group, Signal::CONT);
+                let _ = kill_process_group(group, Signal::TERM);
+                let _ = kill_process_group(group, Signal::CONT);
             }
         }
     }
 
-    /// Kills all but daemons, which have a session of their own. Those in other process groups are
-    /// reached by [`Self::ended`], one generation at a time.
+    /// Kills all but daemons, unless those are [included](Self::including_daemons). Await
+    /// [`Self::ended`] or [`Self::jobs_ended`] to reach those that are adopted later.
     pub(crate) fn kill(&mut self) {
         self.is_killed = true;
         self.signal_group(Signal::KILL);
-        for id in self.jobs() {
-            // An error means that it has ended, or belongs to another user.
-            let _ = process::kill_process(id, Signal::KILL);
-        }
+        let jobs = Vec::from_iter(self.jobs());
+        // A parent that is slow to exit, or belongs to another user, must not shield its children.
+        let below = self.includes_daemons.then(|| process::below(&jobs));
+        let jobs = jobs.iter().map(|id| (*id, kill_process(*id, Signal::KILL)));
+        let below = below.into_iter().flatten().map(|it| (it.id, it.kill()));
+        self.survivors = (jobs.chain(below))
+            .filter_map(|(id, result)| (result == Err(Errno::PERM)).then_some(id))
+            .filter(|id| Process::read(id).is_some_and(|it| !it.is_zombie))
+            .collect();
+    }
+
+    /// The processes that the last [`Self::kill`] had no permission to signal.
+    pub(crate) fn survivors(&self) -> &[Pid] {
+        &self.survivors
+    }
+
+    fn has_jobs(&self) -> bool {
+        // Every child is a job then, including one that `/proc` hides.
+        (self.includes_daemons && self.unrelated.is_empty() && has_child(WaitId::All))
+            || has_child(WaitId::Pgid(Some(self.leader)))
+            || self.jobs().next().is_some()
     }
 
     fn jobs(&self) -> impl Iterator<Item = Pid> {
-        children_in_session().filter(|id| !self.unrelated.contains(id))
+        let session = |process: Option<Process>| process.map(|it| it.session);
+        let is_daemon = move |id| session(Process::read(id)) != session(Process::read("self"));
+        children().filter(move |id| {
+            !self.unrelated.contains(id) && (self.includes_daemons || !is_daemon(*id))
+        })
     }
 
     /// Returns whether any child is still running.
     fn reap(&mut self) -> bool {
         loop {
-            match process::wait(WaitOptions::NOHANG) {
+            match wait(WaitOptions::NOHANG) {
                 Ok(Some((id, status))) if id == self.leader => {
                     self.leader_status = Some(ExitStatus::from_raw(status.as_raw()));
                 }
@@ -140,39 +186,20 @@ impl Descendants {
     }
 }
 
-fn children_in_session() -> impl Iterator<Item = Pid> {
-    let table = has_child(WaitId::All).then(|| std::fs::read_dir("/proc").ok());
-    let processes = table.flatten().into_iter().flatten().flatten();
-    let ids = processes.filter_map(|it| Pid::from_raw(it.file_name().to_str()?.parse().ok()?));
-    ids.filter(|id| has_child(WaitId::Pid(*id)) && session(id.as_raw_nonzero()) == session("self"))
+fn children() -> impl Iterator<Item = Pid> {
+    let ids = has_child(WaitId::All).then(process::ids);
+    (ids.into_iter().flatten()).filter(|id| has_child(WaitId::Pid(*id)))
 }
 
 fn has_child(id: WaitId<'_>) -> bool {
     let peek = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-    process::waitid(id, peek).is_ok()
-}
-
-fn group(process: Pid) -> Option<Pid> {
-    Pid::from_raw(stat_field(process.as_raw_nonzero(), 2)?)
-}
-
-/// Rustix's `getsid` cannot express session 0, which a process inherits into a new PID namespace.
-fn session(process: impl Display) -> Option<i32> {
-    stat_field(process, 3)
-}
-
-/// Counts from the field after the name.
-fn stat_field(process: impl Display, index: usize) -> Option<i32> {
-    let stat = std::fs::read(format!("/proc/{process}/stat")).ok()?;
-    let after_name = stat.rsplit(|byte| *byte == b')').next()?;
-    let mut fields = str::from_utf8(after_name).ok()?.split_whitespace();
-    fields.nth(index)?.parse().ok()
+    waitid(id, peek).is_ok()
 }
 
 #[cfg(target_os = "linux")]
 fn adopt_orphans() {
     // Where a sandbox refuses this, a running handler's process group is still killed.
-    let _ = process::set_child_subreaper(Some(process::getpid()));
+    let _ = rustix::process::set_child_subreaper(Some(rustix::process::getpid()));
 }
 
 #[cfg(not(target_os = "linux"))]

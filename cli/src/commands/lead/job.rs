@@ -28,6 +28,8 @@ pub(super) struct Job {
     /// The last one that the supervisor has acknowledged. If it passes, the supervisor is frozen.
     deadline: Option<Duration>,
     is_overdue: bool,
+    /// The supervisor has ended without an outcome.
+    is_standing_in: bool,
     timer: Timer,
 }
 
@@ -52,10 +54,11 @@ impl Job {
         let (descendants, _) = Descendants::spawn(&mut command)?;
         Ok(Self {
             link: Link::new(input.into(), output.into())?,
-            descendants,
+            descendants: descendants.including_daemons(),
             group: None,
             deadline: None,
             is_overdue: false,
+            is_standing_in: false,
             timer: Timer::new()?,
         })
     }
@@ -84,12 +87,15 @@ impl Job {
                     self.is_overdue = true;
                     self.kill();
                 }
-                // Also reaps the daemons of earlier runs, and what process 1 inherits.
+                // Also reaps the supervisors of earlier runs, and what process 1 inherits.
                 () = self.descendants.ended().then(|()| pending()) => {}
             }
         }
         self.kill();
-        self.descendants.ended_except_daemons().await;
+        if !std::mem::replace(&mut self.is_standing_in, true) {
+            super::report_survivors(&self.descendants);
+        }
+        self.descendants.jobs_ended().await;
         match (self.is_overdue, self.deadline) {
             (true, _) => Ok(Outcome::Killed),
             (false, None) => bail!("the supervisor process ended unexpectedly"),

@@ -27,6 +27,7 @@ use super::Wanted;
 use crate::args::LeadArgs;
 use crate::client::{Channel, Client};
 use crate::exit::Status;
+use crate::handlers::Descendants;
 use crate::logging;
 
 /// Delay before a campaign that follows a failed one or a term.
@@ -165,6 +166,15 @@ fn report_wait(args: &LeadArgs, last: &mut String, reason: &str) {
     if last != reason {
         report(&format!("waiting to lead {}: {reason}", args.name));
         reason.clone_into(last);
+    }
+}
+
+fn report_survivors(descendants: &Descendants) {
+    for id in descendants.survivors() {
+        report(&format!(
+            "no permission to end process {id} of the command: waiting for it, and it overlaps with \
+             the next leader if the lease is lost. Run `convoke lead` as that process's user or as root"
+        ));
     }
 }
 

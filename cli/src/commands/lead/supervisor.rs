@@ -153,7 +153,7 @@ async fn supervise(link: &mut Link, command: &mut Command) -> io::Result<()> {
         Some(Ok((descendants, _))) => {
             link.send(&Report::Started(descendants.leader())).await;
             Run {
-                descendants,
+                descendants: descendants.including_daemons(),
                 plan,
                 timer,
                 terminal,
@@ -164,6 +164,16 @@ async fn supervise(link: &mut Link, command: &mut Command) -> io::Result<()> {
     };
     link.send(&Report::Finished(outcome)).await;
     Ok(())
+}
+
+/// Shows `lead` that this process is not frozen while it waits for processes that it cannot end.
+async fn acknowledge<T>(link: &mut Link) -> T {
+    while let Some(order) = link.receive().await {
+        if let Order::Extend(deadline) = order {
+            link.send(&Report::Extended(deadline)).await;
+        }
+    }
+    std::future::pending().await
 }
 
 /// When the command gets which signal.
@@ -206,7 +216,11 @@ impl Run {
             self.end_background_jobs(link).await;
         }
         self.descendants.kill();
-        self.descendants.ended_except_daemons().await;
+        super::report_survivors(&self.descendants);
+        tokio::select! {
+            () = self.descendants.jobs_ended() => {}
+            never = acknowledge(link) => never,
+        }
         let status = self.descendants.leader_exited().await;
         let signalled = || 128 + status.signal().unwrap_or_default();
         let code = status.code().unwrap_or_else(signalled) as u8;
@@ -255,7 +269,7 @@ impl Run {
         self.descendants.terminate_other_groups();
         let limit = self.plan.kill_at().min(system::now() + self.plan.lease / 5);
         tokio::select! {
-            () = self.descendants.ended_except_daemons() => {}
+            () = self.descendants.jobs_ended() => {}
             () = self.timer.sleep_until(Some(limit)) => {}
             () = async { while link.receive::<Order>().await.is_some() {} } => {}
         }

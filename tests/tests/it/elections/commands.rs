@@ -3,7 +3,7 @@
 use convoke_tests::{Fleet, run};
 use rustix::process::Signal;
 
-use super::{HOLD, Process, is_running, single, start_single, without_expiry};
+use super::{HOLD, Process, is_running, single, start_single, without_expiry, wrapped};
 use crate::top::Terminal;
 
 #[test]
@@ -109,12 +109,7 @@ fn a_signal_that_was_ignored_stays_ignored() {
         "-c",
         "kill -HUP $$; echo survived",
     ]);
-    let mut nohup = std::process::Command::new("nohup");
-    nohup.arg(lead.get_program()).args(lead.get_args());
-    nohup.envs(
-        lead.get_envs()
-            .filter_map(|(key, value)| Some((key, value?))),
-    );
+    let mut nohup = wrapped(&["nohup"], &lead);
     assert_eq!(run(&mut nohup).expect_code(0).stdout, "survived\n");
 }
 

@@ -115,6 +115,16 @@ fn without_expiry<T>(handover: impl FnOnce() -> T) -> T {
     result
 }
 
+/// Runs `command` through a program such as `nohup`.
+fn wrapped(wrapper: &[&str], command: &Command) -> Command {
+    let mut outer = Command::new(wrapper[0]);
+    outer.args(&wrapper[1..]);
+    outer.arg(command.get_program()).args(command.get_args());
+    let variables = command.get_envs();
+    outer.envs(variables.filter_map(|(key, value)| Some((key, value?))));
+    outer
+}
+
 fn pid(number: u64) -> Pid {
     Pid::from_raw(number as i32).expect("a process id")
 }

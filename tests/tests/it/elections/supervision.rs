@@ -1,9 +1,14 @@
 //! The command ends in time, whichever of the processes around it is killed or frozen.
 
-use convoke_tests::{Fleet, Node};
+use std::process::Command;
+use std::time::Duration;
+
+use convoke_tests::{Fleet, Node, throughout};
 use rustix::process::{Signal, kill_process};
 
-use super::{HOLD, Process, is_running, pid, start_single, wait_until_gone};
+use super::{
+    HOLD, Process, is_running, pid, start_single, wait_until_gone, without_expiry, wrapped,
+};
 
 /// Only SIGKILL ends it and its background job.
 const STUBBORN: &str =
@@ -160,15 +165,74 @@ fn a_remaining_job_in_another_group_gets_sigterm_first() {
 }
 
 #[test]
-fn background_jobs_end_before_lead_resigns_and_daemons_do_not() {
+fn background_jobs_and_daemons_end_before_lead_resigns() {
     let (_fleet, node) = start_single();
-    let script = r#"trap '' TERM; sleep 600 & echo "job $!"
-        setsid sh -c 'echo "daemon $$"; exec sleep 120' &
-        until [ "$(cut -d' ' -f6 /proc/$!/stat)" = $! ]; do sleep 0.05; done"#;
+    let script = r#"trap '' TERM; sleep 600 & echo "job $!"; trap - TERM; trap 'exit 0' USR1
+        setsid sh -c 'trap "echo cleaned up" TERM; echo "daemon $$"; kill -USR1 $PPID
+            for _ in $(seq 1200); do sleep 0.1; done' &
+        wait"#;
     let mut lead = Process::lead(&node, "5s", script);
     assert_eq!(lead.exit_code(), Some(0));
-    assert!(!is_running(lead.number("job", 0)));
-    let daemon = lead.number("daemon", 0);
-    assert!(is_running(daemon));
+    assert!(!is_running(lead.number("job", 0)) && !is_running(lead.number("daemon", 0)));
+    assert!(lead.output().contains("cleaned up"), "{}", lead.output());
+}
+
+#[test]
+fn daemons_and_jobs_of_other_users_end_when_lead_or_the_supervisor_is_killed() {
+    let (_fleet, node) = start_single();
+    let su = has_other_users().then_some("su nobody -s /bin/sh");
+    for shell in ["setsid -f sh", "setsid -w sh"].into_iter().chain(su) {
+        let script = format!(
+            r#"echo "supervisor $PPID"; echo "pid $$"
+            {shell} -c 'echo "job $$"; exec sleep 120'; exec sleep 120"#
+        );
+        for kills_lead in [true, false] {
+            let first = Process::lead(&node, "60s", &script);
+            let mut second = successor(&node, &first);
+            match kills_lead {
+                true => first.signal(Signal::KILL),
+                false => kill_process(pid(first.number("supervisor", 0)), Signal::KILL).unwrap(),
+            }
+            let running = without_expiry(|| second.number("running", 0));
+            assert_eq!(running, 0, "{shell}: {}", first.output());
+            second.signal(Signal::TERM);
+            second.exit_code();
+        }
+    }
+}
+
+#[test]
+fn a_process_that_may_not_be_signalled_is_reported_and_keeps_the_lease() {
+    if !has_other_users() {
+        // Without a second user, every descendant may be signalled.
+        return;
+    }
+    let (_fleet, node) = start_single();
+    // The daemon changes its user after it has started a job, which stays within reach.
+    let script = r#"trap 'exit 7' USR1
+        setsid sh -c 'sleep 120 & echo "job $!"; exec setpriv --reuid=65534 sh -c "
+            echo pid $$; exec sleep 120"' &
+        wait"#;
+    let lead = node.command(&["lead", "job", "--lease", "3s", "--", "sh", "-c", script]);
+    let mut first = Process::start(&mut wrapped(&["setpriv", "--bounding-set=-kill"], &lead));
+    let second = successor(&node, &first);
+    let (daemon, job) = (first.number("pid", 0), first.number("job", 0));
+    first.signal(Signal::USR1);
+    first.wait_for(&format!("no permission to end process {daemon} "));
+    wait_until_gone(job);
+    throughout("the successor waits", Duration::from_secs(4), || {
+        let output = second.output();
+        (!output.contains("running")).then_some(()).ok_or(output)
+    });
     kill_process(pid(daemon), Signal::KILL).unwrap();
+    assert_eq!(first.exit_code(), Some(7), "{}", first.output());
+    assert_eq!(second.number("running", 0), 0);
+}
+
+/// A user namespace maps only one user.
+fn has_other_users() -> bool {
+    let switched = Command::new("setpriv")
+        .args(["--reuid=65534", "true"])
+        .output();
+    switched.is_ok_and(|it| it.status.success())
 }

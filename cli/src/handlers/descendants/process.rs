@@ -1,0 +1,87 @@
+//! The process table, as `/proc` shows it. Without `/proc` it is empty.
+
+use std::collections::HashMap;
+use std::fmt::Display;
+
+use rustix::io::Result;
+use rustix::process::{self, Pid, Signal};
+
+/// One entry. Ids are 0 if they belong to an outer PID namespace.
+#[derive(Clone, Copy)]
+pub(super) struct Process {
+    pub(super) id: Pid,
+    pub(super) is_zombie: bool,
+    parent: i32,
+    pub(super) group: i32,
+    pub(super) session: i32,
+    /// Distinguishes processes that had the same id.
+    start_ticks: u64,
+}
+
+impl Process {
+    /// `id` is a number or `self`.
+    pub(super) fn read(id: impl Display) -> Option<Self> {
+        let stat = std::fs::read(format!("/proc/{id}/stat")).ok()?;
+        let stat = String::from_utf8_lossy(&stat);
+        let (id, after_name) = (stat.split_once(' ')?.0, stat.rsplit_once(')')?.1);
+        let fields = Vec::from_iter(after_name.split_whitespace());
+        Some(Self {
+            id: Pid::from_raw(id.parse().ok()?)?,
+            is_zombie: *fields.first()? == "Z",
+            parent: fields.get(1)?.parse().ok()?,
+            group: fields.get(2)?.parse().ok()?,
+            session: fields.get(3)?.parse().ok()?,
+            start_ticks: fields.get(19)?.parse().ok()?,
+        })
+    }
+
+    /// Sends SIGKILL to a process that need not be a child, so its id may have been reused.
+    pub(super) fn kill(self) -> Result<()> {
+        kill_if(self.id, || {
+            Self::read(self.id).is_some_and(|now| now.start_ticks == self.start_ticks)
+        })
+    }
+}
+
+pub(super) fn ids() -> impl Iterator<Item = Pid> {
+    let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+    entries.filter_map(|it| Pid::from_raw(it.file_name().to_str()?.parse().ok()?))
+}
+
+/// The descendants of `roots`, parents first.
+pub(super) fn below(roots: &[Pid]) -> Vec<Process> {
+    // The `/proc` of another PID namespace has other ids.
+    if roots.is_empty() || Process::read("self").is_none_or(|it| it.id != process::getpid()) {
+        return Vec::new();
+    }
+    let mut children = HashMap::<i32, Vec<Process>>::new();
+    for process in ids().filter_map(Process::read) {
+        children.entry(process.parent).or_default().push(process);
+    }
+    let (mut parents, mut found) = (roots.to_vec(), Vec::new());
+    while let Some(parent) = parents.pop() {
+        for child in children.remove(&parent.as_raw_pid()).unwrap_or_default() {
+            parents.push(child.id);
+            found.push(child);
+        }
+    }
+    found
+}
+
+/// A pidfd keeps referring to the process that passed the check. Linux before 5.3 has none.
+#[cfg(target_os = "linux")]
+fn kill_if(id: Pid, is_same: impl FnOnce() -> bool) -> Result<()> {
+    match process::pidfd_open(id, process::PidfdFlags::empty()) {
+        _ if !is_same() => Ok(()),
+        Ok(pidfd) => process::pidfd_send_signal(pidfd, Signal::KILL),
+        Err(_) => process::kill_process(id, Signal::KILL),
+    }
+}
+
+#[cfg(not(target_os = "linux"))]
+fn kill_if(id: Pid, is_same: impl FnOnce() -> bool) -> Result<()> {
+    match is_same() {
+        true => process::kill_process(id, Signal::KILL),
+        false => Ok(()),
+    }
+}
