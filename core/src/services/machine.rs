@@ -41,6 +41,8 @@ pub struct Services {
     queries: Queries,
     readiness: Readiness,
     handoff: Option<Handoff>,
+    /// See [`Services::drain_after_handover`].
+    is_handing_over: bool,
     /// The node announces keys while this is above zero.
     holder_ticks: u32,
     /// Since when the node has had keys to compare, and has not agreed with a peer.
@@ -81,6 +83,7 @@ impl Services {
             kv,
             readiness: Readiness::default(),
             handoff: None,
+            is_handing_over: false,
             unconfirmed_since: None,
             events: Events::new(now.instant),
             queries: Queries::default(),
@@ -171,8 +174,18 @@ impl Services {
     /// Refuses new writes, events and queries from now on, and [hands off](Services::hand_off). The
     /// node may leave when nothing is [outstanding](Services::outstanding).
     pub fn drain(&mut self, now: Now) {
-        if !std::mem::replace(&mut self.cx.is_draining, true) {
+        let was_draining = std::mem::replace(&mut self.cx.is_draining, true);
+        if std::mem::take(&mut self.is_handing_over) || !was_draining {
             self.hand_off(now);
+        }
+    }
+
+    /// Like [`Services::drain`], but accepts this node's own writes, events and queries until that is
+    /// called, so that a leader can finish its work.
+    pub fn drain_after_handover(&mut self, now: Now) {
+        if !self.cx.is_draining {
+            self.drain(now);
+            self.is_handing_over = true;
         }
     }
 
@@ -369,7 +382,7 @@ impl Services {
 
     fn admit(&mut self, now: Now) -> Result<(), Rejected> {
         self.cx.now = now;
-        (!self.cx.is_draining)
+        (!self.cx.is_draining || self.is_handing_over)
             .then_some(())
             .ok_or(Rejected::Draining)
     }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use convoke_core::Departure;
+use futures_util::FutureExt as _;
 use tokio::time::timeout;
 
 use super::Node;
@@ -54,16 +55,17 @@ impl Node {
     /// for good, hands its keys and events to another member, and lets queries and calls finish. It
     /// stays a member, and still serves reads.
     ///
-    /// Before that phase it ends its campaigns, and waits up to the same timeout for each
-    /// [`Leadership`](crate::elections::Leadership) guard to be dropped, so that a leader can finish
-    /// its writes. If the future is dropped during that wait, call it again to begin the phase.
+    /// It also ends its campaigns, and waits for each [`Leadership`](crate::elections::Leadership)
+    /// guard to be dropped. So that a leader can finish its work, the node's own writes, events,
+    /// queries and calls are accepted until then, for at most four fifths of the timeout.
     ///
     /// Returns what was unfinished after
     /// [`drain_timeout`](crate::services::ServicesConfig::drain_timeout), which is also logged. Later
     /// calls return the same result. Dropping the future does not end the phase.
     pub async fn drain(&self) -> Abandoned {
-        self.0.started.campaigns.recall(Loss::Draining).await;
-        self.0.started.services.drain().await
+        let campaigns = self.0.started.campaigns.clone();
+        let handover = async move { campaigns.recall(Loss::Draining).await }.shared();
+        tokio::join!(handover.clone(), self.0.started.services.drain(handover)).1
     }
 
     /// Stops the node gracefully: [drains](Node::drain) it and sends a leave message, so that the

@@ -6,6 +6,7 @@ use std::fmt;
 use std::time::Duration;
 
 use convoke_core::services::{Lifecycle, Outstanding, Phase, Rejected};
+use futures_util::FutureExt as _;
 use thiserror::Error;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -20,6 +21,8 @@ const READ_WAIT: Duration = Duration::from_secs(15);
 const CHANGE_WAIT: Duration = Duration::from_secs(3);
 /// The least time that the task gets to begin a drain.
 const BEGIN_WAIT: Duration = Duration::from_secs(1);
+/// The share of the drain timeout that is kept to hand off a leader's last writes: one fifth.
+const HANDOFF_SHARE: u32 = 5;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Status {
@@ -133,19 +136,30 @@ impl Handle {
         }
     }
 
+    /// Accepts the node's own work until `handover` completes, or the handoff needs the remaining time.
     /// Later and concurrent calls return the result of the first.
-    pub(crate) async fn drain(&self) -> Abandoned {
-        *self.drained.get_or_init(|| self.drain_once()).await
+    pub(crate) async fn drain(&self, handover: impl Future + Send + 'static) -> Abandoned {
+        *self.drained.get_or_init(|| self.drain_once(handover)).await
     }
 
-    async fn drain_once(&self) -> Abandoned {
+    async fn drain_once(&self, handover: impl Future + Send + 'static) -> Abandoned {
         let deadline = Instant::now() + self.drain_timeout;
+        let close_at = deadline - self.drain_timeout / HANDOFF_SHARE;
+        let (this, mut handover) = (self.clone(), Box::pin(handover));
+        let is_handing_over = handover.as_mut().now_or_never().is_none();
+        let begin = async move {
+            if is_handing_over {
+                this.run(|task| task.begin_drain(true)).await?;
+                let _ = timeout_at(close_at, handover).await;
+            }
+            this.run(|task| task.begin_drain(false)).await
+        };
+        // In a task, so that new work is refused even if the caller goes away.
+        let (reply, begun) = tokio::sync::oneshot::channel();
+        (self.links.shared.tasks).spawn(begin.map(|begun| drop(reply.send(begun))));
         // The task may be stuck, but a limit of zero must still begin the phase.
-        let begun = timeout(
-            self.drain_timeout.max(BEGIN_WAIT),
-            self.run(Task::begin_drain),
-        );
-        if begun.await == Ok(Err(ServiceError::Stopped)) {
+        let begun = timeout(self.drain_timeout.max(BEGIN_WAIT), begun).await;
+        if matches!(begun, Ok(Ok(Err(ServiceError::Stopped)) | Err(_))) {
             return Abandoned::default();
         }
         // An unreachable member may return for this node's own work, but is not awaited for the rest.

@@ -175,7 +175,7 @@ async fn serve_stream(
             let (peer, _work) = (connection.peer().clone(), connection.work());
             // Closing the connection would discard a response that is not acknowledged.
             let delivered = send.stopped();
-            let call = links.begin_call();
+            let call = links.begin_incoming_call();
             Box::pin(call::serve(&links, peer, call.is_none(), send, receive)).await;
             let _ = timeout(CALL_TIMEOUT_MAX, delivered).await;
         }

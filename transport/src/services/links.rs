@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use convoke_core::services::Message;
+use convoke_core::services::{Message, Phase};
 use convoke_core::{ClusterId, Instance, Instant, NodeId, NodeName};
 use quinn::ClientConfig;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
@@ -115,6 +115,12 @@ impl Links {
     pub(super) fn begin_call(&self) -> Option<TaskTrackerToken> {
         let token = self.calls.token();
         (!self.calls.is_closed()).then_some(token)
+    }
+
+    /// The same for a call from a peer, which is also refused while a leader hands over.
+    pub(super) fn begin_incoming_call(&self) -> Option<TaskTrackerToken> {
+        let is_draining = self.status.borrow().lifecycle.phase == Phase::Draining;
+        self.begin_call().filter(|_| !is_draining)
     }
 
     /// Ends the present message streams, and waits until peers have acknowledged them.

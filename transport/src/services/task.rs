@@ -183,9 +183,14 @@ impl Task {
         ticket
     }
 
-    pub(super) fn begin_drain(&mut self) {
-        self.links.calls.close();
-        self.machine.drain(self.now());
+    /// `is_handing_over`: the node's own work is still accepted, until a call without it.
+    pub(super) fn begin_drain(&mut self, is_handing_over: bool) {
+        if is_handing_over {
+            self.machine.drain_after_handover(self.now());
+        } else {
+            self.links.calls.close();
+            self.machine.drain(self.now());
+        }
         self.publish();
     }
 

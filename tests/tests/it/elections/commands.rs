@@ -1,6 +1,8 @@
 //! What `lead` does while its processes are healthy, and what it refuses.
 
-use convoke_tests::{Fleet, run};
+use std::time::{Duration, Instant};
+
+use convoke_tests::{Fleet, Node, eventually, run};
 use rustix::process::Signal;
 
 use super::{HOLD, Process, is_running, single, start_single, without_expiry, wrapped};
@@ -144,6 +146,45 @@ fn a_draining_agent_lets_the_command_finish_and_hands_over() {
 }
 
 #[test]
+fn a_node_is_unready_while_its_leader_ends_and_stops_within_one_drain_timeout() {
+    let fleet = Fleet::new();
+    let launch = |n| {
+        let launch = fleet.launch(n).env("CONVOKE_NODE_DRAIN_TIMEOUT", "10s");
+        launch.args(&["--handler", "call:slow=sleep 60"])
+    };
+    let mut nodes = Node::start_all((1..=2).map(launch));
+    Node::form_cluster(&nodes);
+    let lead = Process::lead(&nodes[0], "5s", &format!("trap '' TERM; {HOLD}"));
+    lead.number("pid", 0);
+    let slow = ["call", &nodes[0].name, "slow", "--timeout", "50s"];
+    let _call = Process::start(&mut nodes[1].command(&slow));
+    eventually("the call runs", || {
+        let calls = nodes[0].metric("convoke_calls_total")?;
+        (calls > 0).then_some(()).ok_or("no call".into())
+    });
+
+    let began = Instant::now();
+    nodes[0].signal(Signal::TERM);
+    eventually("the node is unready", || {
+        nodes[0].ready().err().map(drop).ok_or("ready".into())
+    });
+    let put = || nodes[0].convoke(&["kv", "put", "state", "saved"]);
+    put().expect_code(0);
+    let refused = nodes[1].convoke(&slow);
+    refused.expect_code(1).expect_complaint(&["is stopping"]);
+    eventually("writes are refused before the limit", || {
+        let reply = nodes[0].api().send("PUT /v1/kv/late", "1")?;
+        let is_refused = reply.is_unavailable("draining");
+        is_refused.then_some(()).ok_or(reply.body)
+    });
+    assert_eq!(nodes[0].wait_until_ended(), Some(0));
+    assert!(began.elapsed() < Duration::from_secs(20), "two timeouts");
+    nodes[0].wait_for_log(&["the drain abandoned work (calls: 1)"]);
+    let saved = nodes[1].convoke(&["kv", "get", "state"]);
+    assert_eq!(saved.expect_code(0).stdout.trim(), "saved");
+}
+
+#[test]
 fn sigterm_and_a_drain_send_the_command_one_sigterm() {
     for drains_first in [false, true] {
         let (_fleet, mut node) = start_single();
@@ -156,7 +197,7 @@ fn sigterm_and_a_drain_send_the_command_one_sigterm() {
         lead.wait_for("got TERM");
         steps[usize::from(!drains_first)]();
         // A second signal would leave no other trace to wait for.
-        std::thread::sleep(std::time::Duration::from_secs(1));
+        std::thread::sleep(Duration::from_secs(1));
         lead.signal(Signal::USR1);
         assert_eq!(lead.exit_code(), Some(5));
         lead.wait_for("no longer leading job: this node is draining");
