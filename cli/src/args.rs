@@ -91,7 +91,7 @@ pub(crate) enum Command {
     /// Run a command on one member at a time, while this node leads an election
     ///
     /// Waits until this node leads, and runs COMMAND with CONVOKE_FENCING_TOKEN set. If the lease cannot
-    /// be renewed, ends the command's process group in time (SIGTERM, then SIGKILL) and campaigns
+    /// be renewed, ends the command and its descendants in time (SIGTERM, then SIGKILL) and campaigns
     /// again. When the command exits by itself, resigns and exits with its code.
     Lead(LeadArgs),
     /// Print the holder and fencing token of an election; exits 1 if it has no leader

@@ -64,6 +64,11 @@ impl fmt::Display for Exit {
 
 impl Error for Exit {}
 
+/// The [`Exit::problem`] of an error.
+pub(crate) fn problem(error: &anyhow::Error) -> Option<&str> {
+    error.downcast_ref::<Exit>()?.problem.as_deref()
+}
+
 /// The exit code of another program, which is passed on without a message.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Status(u8);

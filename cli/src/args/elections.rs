@@ -6,7 +6,8 @@ use std::time::Duration;
 use clap::Args;
 use convoke::elections::ElectionName;
 
-use crate::config::cli_lease;
+use crate::config::{cli_duration, cli_lease};
+use crate::exit::Code;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct LeadArgs {
@@ -15,6 +16,12 @@ pub(crate) struct LeadArgs {
     /// From 1s to 60s; a shorter lease replaces a crashed leader sooner, and tolerates only shorter pauses
     #[arg(long, value_name = "T", default_value = "5s", value_parser = cli_lease)]
     pub(crate) lease: Duration,
+    /// Give up if this node does not lead within this time; 0 tries once [default: wait forever]
+    #[arg(long, value_name = "T", value_parser = cli_duration)]
+    pub(crate) wait: Option<Duration>,
+    /// The exit code when --wait gives up before the command has run
+    #[arg(long, value_name = "CODE", default_value_t = Code::Timeout as u8, requires = "wait")]
+    pub(crate) wait_exit_code: u8,
     /// The program and its arguments; no shell is involved
     #[arg(last = true, required = true)]
     pub(crate) command: Vec<OsString>,
@@ -30,4 +37,10 @@ pub(crate) struct LeaderArgs {
     /// Keep running, and print again after every change
     #[arg(long)]
     pub(crate) watch: bool,
+    /// Print what the node knows, even if it cannot tell who leads
+    #[arg(long)]
+    pub(crate) stale: bool,
+    /// Ask the leader to end its command and hand over, and wait until it has
+    #[arg(long, requires = "name", conflicts_with_all = ["json", "watch", "stale"])]
+    pub(crate) step_down: bool,
 }

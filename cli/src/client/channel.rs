@@ -65,6 +65,22 @@ impl Channel {
         self.json(get(path)?).await
     }
 
+    /// The `Authorization` header of its requests.
+    pub(crate) fn authorization(&self) -> Option<&str> {
+        match self {
+            Self::Local { .. } => None,
+            Self::Remote(remote) => remote.authorization.as_ref()?.to_str().ok(),
+        }
+    }
+
+    /// Uses the [`Self::authorization`] of another channel.
+    pub(crate) fn authorized(mut self, header: Option<&str>) -> Self {
+        if let Self::Remote(remote) = &mut self {
+            remote.authorization = header.and_then(|it| it.parse().ok());
+        }
+        self
+    }
+
     pub(crate) async fn is_listening(&self) -> bool {
         let is_open = self.connect().await.is_ok();
         let (true, Self::Remote(_), Ok(probe)) = (is_open, self, get("/livez")) else {

@@ -12,15 +12,13 @@ use super::system;
 use crate::args::LeadArgs;
 use crate::client::{Client, Url};
 use crate::commands::monitor::Events;
-use crate::exit::Exit;
+use crate::exit::problem;
 use crate::model::elections::{CampaignEvent, Renewal};
 
 /// Four of the intervals at which a node repeats `waiting`.
 const SILENCE_MAX: Duration = Duration::from_secs(20);
 /// Delay before a failed renewal is repeated.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
-/// Without a resignation, the successor only waits longer.
-const RESIGN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A lease that the node holds for this process.
 pub(super) struct Grant {
@@ -38,13 +36,13 @@ pub(super) enum Update {
     Stop(String),
 }
 
-/// Runs one campaign, and passes each reason for waiting to `waiting`. Returns the grant and its
-/// first deadline.
+/// Runs one campaign, and passes each reason for waiting to `waiting`. Dropping the future, or a
+/// grant that was never renewed, releases the lease.
 pub(super) async fn win(
     client: Client,
     args: &LeadArgs,
     mut waiting: impl FnMut(&str),
-) -> anyhow::Result<(Grant, Duration)> {
+) -> anyhow::Result<Grant> {
     let lease = format!("{}ms", args.lease.as_millis());
     let url = route(&args.name, "campaign").with("lease", [lease]);
     let mut events = Events::new(client.stream(Method::POST, &url, Vec::new()).await?);
@@ -61,15 +59,13 @@ pub(super) async fn win(
         }
     };
     let name = args.name.clone();
-    let grant = Grant {
+    Ok(Grant {
         token,
         id,
         name,
         client,
         events,
-    };
-    let deadline = grant.renew().await?;
-    Ok((grant, deadline))
+    })
 }
 
 /// Whether the node has answered with an error that waiting does not cure.
@@ -89,18 +85,6 @@ impl Grant {
         })
     }
 
-    /// Releases the lease when awaited, which is safe only after the command has ended.
-    pub(super) fn resignation(&self) -> impl Future<Output = ()> + use<> {
-        let (client, url) = (self.client.clone(), self.url("resign"));
-        async move {
-            let _ = timeout(
-                RESIGN_TIMEOUT,
-                client.post_bytes(&url, Vec::new(), Duration::ZERO),
-            )
-            .await;
-        }
-    }
-
     async fn next_update(&mut self) -> anyhow::Result<Update> {
         match next_event(&mut self.events, &self.client).await? {
             CampaignEvent::StepDown { reason } => return Ok(Update::Stop(reason)),
@@ -115,13 +99,14 @@ impl Grant {
         }
     }
 
-    async fn renew(&self) -> anyhow::Result<Duration> {
+    /// Returns the new deadline.
+    pub(super) async fn renew(&self) -> anyhow::Result<Duration> {
         let (url, sent) = (self.url("renew"), system::now());
         let renewal: Renewal = self.client.json(Method::POST, &url, Vec::new()).await?;
         Ok(sent + Duration::from_millis(renewal.remaining_ms))
     }
 
-    fn url(&self, action: &str) -> Url {
+    pub(super) fn url(&self, action: &str) -> Url {
         route(&self.name, action)
             .with("token", [self.token])
             .with("id", [&self.id])
@@ -137,8 +122,4 @@ async fn next_event(events: &mut Events, client: &Client) -> anyhow::Result<Camp
     let json = json.with_context(|| format!("the connection to {} was closed", client.name()))?;
     serde_json::from_str(&json)
         .context("cannot parse an event: use the same convoke version as the node")
-}
-
-fn problem(error: &anyhow::Error) -> Option<&str> {
-    error.downcast_ref::<Exit>()?.problem.as_deref()
 }

@@ -12,14 +12,15 @@ use futures_util::FutureExt as _;
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use super::supervisor::{ARGUMENT, Link, Order, Outcome, Report};
+use super::link::{Link, Order, Outcome, Report};
+use super::supervisor::ARGUMENT;
 use super::system::Timer;
 use crate::args::LeadArgs;
 use crate::handlers::{Descendants, this_program};
 
 const SEND_TIMEOUT: Duration = Duration::from_millis(10);
 
-/// Dropping it kills the command.
+/// Dropping it kills the command, and leaves a lease that has not been released to the supervisor.
 pub(super) struct Job {
     link: Link,
     /// The supervisor, and the processes that it leaves behind if it dies.
@@ -34,7 +35,7 @@ pub(super) struct Job {
 }
 
 impl Job {
-    /// Starts a supervisor that waits for [`Order::Start`].
+    /// Starts a supervisor that waits for [`Order::Hold`].
     pub(super) fn prepare(args: &LeadArgs, node: Option<&str>) -> io::Result<Self> {
         let ((their_input, output), (input, their_output)) = (io::pipe()?, io::pipe()?);
         fcntl_setfd(&their_input, FdFlags::empty())?;

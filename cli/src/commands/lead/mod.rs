@@ -3,115 +3,92 @@
 //! Three processes take part. The agent holds the lease. This one campaigns and renews through it
 //! (`campaign`), and passes each new deadline to a `supervisor`, which is the command's parent. Only
 //! the supervisor has to be running for the command to end in time. If it dies or stops
-//! acknowledging deadlines, this process ends the command instead.
+//! acknowledging deadlines, this process ends the command instead. Whichever of the two has seen
+//! the command end releases the lease (`resignation`).
 
 mod campaign;
+mod candidate;
 mod job;
+mod link;
+mod resignation;
 mod signals;
 pub(crate) mod supervisor;
 mod system;
 mod terminal;
 
 use std::pin::pin;
-use std::time::Duration;
 
 use anyhow::Context as _;
 use futures_util::StreamExt as _;
 use rustix::process::Signal;
 
 use self::campaign::{Grant, Update};
+use self::candidate::Candidate;
 use self::job::Job;
+use self::link::{Order, Outcome};
 use self::signals::Signals;
-use self::supervisor::{Order, Outcome};
 use super::Wanted;
 use crate::args::LeadArgs;
-use crate::client::{Channel, Client};
-use crate::exit::Status;
+use crate::exit::{Code, Status};
 use crate::handlers::Descendants;
 use crate::logging;
 
-/// Delay before a campaign that follows a failed one or a term.
-const RETRY_DELAY: Duration = Duration::from_millis(250);
-
 pub(super) async fn run(args: &LeadArgs, wanted: &Wanted) -> anyhow::Result<()> {
-    let client = wanted.client().await?;
+    let mut candidate = Candidate::new(args, wanted).await?;
     let mut signals = Signals::listen().context("cannot install signal handlers")?;
-    let is_local = matches!(client.channel(), Channel::Local { .. });
-    let node = is_local.then(|| client.name().to_string());
-    let mut candidate = Candidate {
-        args,
-        // While this node restarts, another one may be the only one on the host.
-        wanted: Wanted {
-            node: node.clone(),
-            ..wanted.clone()
-        },
-        client,
-        was_accepted: false,
-        last_reason: String::new(),
-    };
+    let mut has_led = false;
     let code = loop {
         // Started in advance, so that a takeover does not wait for it.
-        let mut job =
-            Job::prepare(args, node.as_deref()).context("cannot start the supervisor process")?;
-        let (grant, deadline) = tokio::select! {
-            won = candidate.win() => won?,
+        let mut job = Job::prepare(args, candidate.local_node())
+            .context("cannot start the supervisor process")?;
+        let grant = tokio::select! {
+            won = candidate.win() => match won? {
+                Ok(grant) => grant,
+                Err(reason) => break give_up(args, has_led, &reason),
+            },
             Err(error) = job.outcome() => return Err(error),
             signal = signals.ending() => break status_after(signal),
         };
-        report(&format!("leading {} with token {}", args.name, grant.token));
-        job.order(&Order::Start {
-            token: grant.token,
-            deadline,
+        // Before the first renewal, after which only a resignation releases the lease.
+        let resignation = candidate.resignation(&grant);
+        job.order(&Order::Hold {
             lease: args.lease,
+            resignation: resignation.clone(),
         })
         .await;
-        if let Some(code) = lead(args, grant, job, &mut signals).await? {
+        let deadline = tokio::select! {
+            renewed = grant.renew() => match renewed {
+                Ok(deadline) => deadline,
+                Err(error) => {
+                    report(&format!("waiting to lead {}: {error:#}", args.name));
+                    continue;
+                }
+            },
+            signal = signals.ending() => break status_after(signal),
+        };
+        let token = grant.token;
+        report(&format!("leading {} with token {token}", args.name));
+        job.order(&Order::Start { token, deadline }).await;
+        has_led = true;
+        let resign = resignation.send(candidate.client());
+        if let Some(code) = lead(args, grant, job, resign, &mut signals).await? {
             break code;
         }
     };
     Status::result(code)
 }
 
-struct Candidate<'a> {
-    args: &'a LeadArgs,
-    wanted: Wanted,
-    client: Client,
-    /// Only the refusal of the first campaign is final, so that a service outlasts an upgrade.
-    was_accepted: bool,
-    last_reason: String,
-}
-
-impl Candidate<'_> {
-    /// Campaigns until a grant has been renewed once. Returns it with its deadline.
-    async fn win(&mut self) -> anyhow::Result<(Grant, Duration)> {
-        self.last_reason.clear();
-        if self.was_accepted {
-            // After a handover, the candidates that were waiting go first.
-            tokio::time::sleep(RETRY_DELAY).await;
-        }
-        loop {
-            let client = self.client.clone();
-            let waiting = |reason: &str| {
-                self.was_accepted = true;
-                report_wait(self.args, &mut self.last_reason, reason);
-            };
-            match campaign::win(client, self.args, waiting).await {
-                Ok(won) => {
-                    self.was_accepted = true;
-                    return Ok(won);
-                }
-                Err(error) if !self.was_accepted && campaign::is_refusal(&error) => {
-                    return Err(error);
-                }
-                Err(error) => report_wait(self.args, &mut self.last_reason, &format!("{error:#}")),
-            }
-            tokio::time::sleep(RETRY_DELAY).await;
-            // A restarted node may have another socket or token. Otherwise the next campaign fails.
-            if let Ok(client) = self.wanted.client().await {
-                self.client = client;
-            }
-        }
+/// Returns the exit code. That of `--wait` means that the command has not run.
+fn give_up(args: &LeadArgs, has_led: bool, reason: &str) -> u8 {
+    let name = &args.name;
+    if has_led {
+        report(&format!(
+            "the command was interrupted, and is not run again: gave up leading {name}: {reason}"
+        ));
+        return Code::Refused as u8;
     }
+    report(&format!("gave up waiting to lead {name}: {reason}"));
+    args.wait_exit_code
 }
 
 /// Keeps the lease until the command has ended, and resigns. Returns the exit code, or `None` to
@@ -120,9 +97,10 @@ async fn lead(
     args: &LeadArgs,
     grant: Grant,
     mut job: Job,
+    resign: impl Future<Output = bool>,
     signals: &mut Signals,
 ) -> anyhow::Result<Option<u8>> {
-    let (resign, mut updates) = (grant.resignation(), pin!(grant.updates()));
+    let mut updates = pin!(grant.updates());
     let (mut is_exiting, mut reason) = (false, None);
     let outcome = loop {
         tokio::select! {
@@ -140,7 +118,9 @@ async fn lead(
             },
         }
     };
-    resign.await;
+    if resign.await {
+        job.order(&Order::Resigned).await;
+    }
     let (code, reason) = match outcome? {
         Outcome::Exited(code) => return Ok(Some(code)),
         Outcome::NotRun { code, reason } => {
@@ -160,13 +140,6 @@ async fn lead(
     };
     report(&format!("no longer leading {}: {reason}", args.name));
     Ok(is_exiting.then_some(code))
-}
-
-fn report_wait(args: &LeadArgs, last: &mut String, reason: &str) {
-    if last != reason {
-        report(&format!("waiting to lead {}: {reason}", args.name));
-        reason.clone_into(last);
-    }
 }
 
 fn report_survivors(descendants: &Descendants) {

@@ -2,7 +2,7 @@
 //!
 //! It is this program, started again with [`ARGUMENT`], the numbers of two inherited pipes and the
 //! command. Its standard streams are the command's. It ends the command before the last deadline
-//! that it was given, and at once when `lead` is gone.
+//! that it was given, and at once when `lead` is gone. Then it resigns, unless `lead` has.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -13,12 +13,11 @@ use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use rustix::process::Signal;
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
-use tokio::net::unix::pipe;
+use rustix::process::{Signal, getppid};
+use rustix::stdio::{dup2_stderr, dup2_stdin, dup2_stdout};
+use tokio::time::timeout;
 
+use super::link::{Link, Order, Outcome, Report};
 use super::signals::Signals;
 use super::system::{self, Timer};
 use super::terminal::Terminal;
@@ -26,71 +25,8 @@ use crate::handlers::Descendants;
 
 /// The first argument of a supervisor. It is not a command for users.
 pub(crate) const ARGUMENT: &str = "supervise-leader";
-
-/// From `lead`. Deadlines are values of [`system::now`].
-#[derive(Serialize, Deserialize)]
-pub(super) enum Order {
-    Start {
-        token: u64,
-        deadline: Duration,
-        lease: Duration,
-    },
-    Extend(Duration),
-    /// Sends SIGTERM, unless one has been forwarded. The command may take for as long as its deadline is extended.
-    Stop,
-    Signal(i32),
-}
-
-/// To `lead`.
-#[derive(Serialize, Deserialize)]
-pub(super) enum Report {
-    /// The id of the command's process and process group.
-    Started(i32),
-    /// Acknowledges [`Order::Extend`].
-    Extended(Duration),
-    /// None of its processes runs any more.
-    Finished(Outcome),
-}
-
-/// How a run ended, with the exit code that a shell would report.
-#[derive(Serialize, Deserialize)]
-pub(super) enum Outcome {
-    Exited(u8),
-    /// By [`Order::Stop`] or the deadline.
-    Stopped(u8),
-    /// By `lead`, together with a supervisor that had not reported by the deadline.
-    Killed,
-    NotRun {
-        code: u8,
-        reason: String,
-    },
-}
-
-/// One end of the two pipes, which carry lines of JSON.
-pub(super) struct Link {
-    input: Lines<BufReader<pipe::Receiver>>,
-    output: pipe::Sender,
-}
-
-impl Link {
-    pub(super) fn new(input: OwnedFd, output: OwnedFd) -> io::Result<Self> {
-        Ok(Self {
-            input: BufReader::new(pipe::Receiver::from_owned_fd(input)?).lines(),
-            output: pipe::Sender::from_owned_fd(output)?,
-        })
-    }
-
-    /// A failure means that the other process has ended, which [`Self::receive`] reports.
-    pub(super) async fn send(&mut self, message: &impl Serialize) {
-        let line = serde_json::to_string(message).expect("a message is plain data") + "\n";
-        let _ = self.output.write_all(line.as_bytes()).await;
-    }
-
-    /// `None` when the other process has ended. Cancel safe.
-    pub(super) async fn receive<T: DeserializeOwned>(&mut self) -> Option<T> {
-        serde_json::from_str(&self.input.next_line().await.ok()??).ok()
-    }
-}
+/// How long `lead` has to resign, in case it is frozen.
+const RESIGN_WAIT: Duration = Duration::from_millis(250);
 
 /// Supervises one run, in a process that was started with [`ARGUMENT`].
 pub(crate) fn main() -> anyhow::Result<()> {
@@ -121,26 +57,63 @@ async fn supervise(link: &mut Link, command: &mut Command) -> io::Result<()> {
     // A signal for every `convoke` process must not leave the command unsupervised.
     let _signals = Signals::listen()?;
     let (timer, terminal) = (Timer::new()?, Terminal::open()?);
-    let Some(Order::Start {
-        token,
-        deadline,
-        lease,
-    }) = link.receive().await
-    else {
+    let lead = getppid();
+    let Some(Order::Hold { lease, resignation }) = link.receive().await else {
         return Ok(());
     };
-    let plan = Plan {
-        deadline,
-        lease,
-        is_stopping: false,
-        is_final: false,
-        got_sigterm: false,
-    };
-    command
-        .env("CONVOKE_FENCING_TOKEN", token.to_string())
-        .process_group(0);
+    if let Some(Order::Start { token, deadline }) = link.receive().await {
+        command.env("CONVOKE_FENCING_TOKEN", token.to_string());
+        let plan = Plan {
+            deadline,
+            lease,
+            is_stopping: false,
+            is_final: false,
+            got_sigterm: false,
+        };
+        let outcome = run(link, command, plan, timer, terminal).await;
+        link.send(&Report::Finished(outcome)).await;
+        if timeout(RESIGN_WAIT, has_resigned(link)).await == Ok(true) {
+            return Ok(());
+        }
+    }
+    // Voters that restart hold the lease anew, so it is worth releasing for as long as `lead` campaigns.
+    let limit = system::now() + lease;
+    let is_futile = || getppid() != lead && system::now() >= limit;
+    let mut signals = Signals::listen()?;
+    close_standard_streams();
+    tokio::select! {
+        () = resignation.deliver(is_futile) => {}
+        _ = signals.ending() => {}
+    }
+    Ok(())
+}
+
+async fn has_resigned(link: &mut Link) -> bool {
+    while let Some(order) = link.receive().await {
+        if matches!(order, Order::Resigned) {
+            return true;
+        }
+    }
+    false
+}
+
+/// Lets the reader of the command's output finish. After an error, it waits for this process.
+fn close_standard_streams() {
+    if let Ok(null) = File::options().read(true).write(true).open("/dev/null") {
+        let _ = (dup2_stdin(&null), dup2_stdout(&null), dup2_stderr(&null));
+    }
+}
+
+async fn run(
+    link: &mut Link,
+    command: &mut Command,
+    plan: Plan,
+    timer: Timer,
+    terminal: Terminal,
+) -> Outcome {
+    command.process_group(0);
     let spawned = (system::now() < plan.terminate_at()).then(|| Descendants::spawn(command));
-    let outcome = match spawned {
+    match spawned {
         None => Outcome::Stopped(super::status_after(Signal::TERM)),
         Some(Err(error)) => Outcome::NotRun {
             code: if error.kind() == io::ErrorKind::NotFound {
@@ -161,9 +134,7 @@ async fn supervise(link: &mut Link, command: &mut Command) -> io::Result<()> {
             .finish(link)
             .await
         }
-    };
-    link.send(&Report::Finished(outcome)).await;
-    Ok(())
+    }
 }
 
 /// Shows `lead` that this process is not frozen while it waits for processes that it cannot end.
@@ -248,7 +219,7 @@ impl Run {
                     Order::Stop => self.terminate(),
                     Order::Signal(number) if number == Signal::TERM.as_raw() => self.forward_sigterm(),
                     Order::Signal(number) => self.forward(number),
-                    Order::Start { .. } | Order::Extend(_) => {}
+                    Order::Hold { .. } | Order::Start { .. } | Order::Extend(_) | Order::Resigned => {}
                 },
                 status = self.descendants.leader_exited() => return Some(status),
                 () = self.timer.sleep_until(Some(due)) => {

@@ -1,0 +1,114 @@
+//! Repeats campaigns until one is won or `--wait` has passed, and reports why it waits.
+
+use std::cell::RefCell;
+use std::future::pending;
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::time::{sleep, timeout};
+
+use super::campaign::{self, Grant};
+use super::report;
+use super::resignation::Resignation;
+use crate::args::LeadArgs;
+use crate::client::{Channel, Client};
+use crate::commands::Wanted;
+
+/// Delay before a campaign that follows a failed one or a term.
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// How long a shorter `--wait` waits for the outcome of its first claim.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(super) struct Candidate<'a> {
+    args: &'a LeadArgs,
+    wanted: Wanted,
+    client: Client,
+    /// Only the refusal of the first campaign is final, so that a service outlasts an upgrade.
+    was_accepted: bool,
+}
+
+impl<'a> Candidate<'a> {
+    pub(super) async fn new(args: &'a LeadArgs, wanted: &Wanted) -> anyhow::Result<Self> {
+        let client = wanted.client().await?;
+        let is_local = matches!(client.channel(), Channel::Local { .. });
+        Ok(Self {
+            args,
+            // While this node restarts, another one may be the only one on the host.
+            wanted: Wanted {
+                node: is_local.then(|| client.name().to_string()),
+                ..wanted.clone()
+            },
+            client,
+            was_accepted: false,
+        })
+    }
+
+    /// The name of the node, if it is on this host.
+    pub(super) fn local_node(&self) -> Option<&str> {
+        self.wanted.node.as_deref()
+    }
+
+    pub(super) fn client(&self) -> &Client {
+        &self.client
+    }
+
+    pub(super) fn resignation(&self, grant: &Grant) -> Resignation {
+        Resignation::new(grant.url("resign"), &self.wanted, &self.client)
+    }
+
+    /// Returns a grant that has not been renewed yet or, when `--wait` has passed, the last reason
+    /// for waiting.
+    pub(super) async fn win(&mut self) -> anyhow::Result<Result<Grant, String>> {
+        let (args, last, answered) = (self.args, RefCell::new(None), Notify::new());
+        let waiting = |reason: &str| {
+            let is_new = last.replace(Some(reason.to_owned())).as_deref() != Some(reason);
+            if is_new && args.wait != Some(Duration::ZERO) {
+                report(&format!("waiting to lead {}: {reason}", args.name));
+            }
+            answered.notify_one();
+        };
+        let limit = async {
+            match args.wait {
+                Some(wait) => {
+                    tokio::join!(sleep(wait), timeout(ATTEMPT_TIMEOUT, answered.notified()))
+                }
+                None => pending().await,
+            }
+        };
+        tokio::select! {
+            biased;
+            grant = self.campaign(waiting) => grant.map(Ok),
+            _ = limit => Ok(Err(last.take().unwrap_or_else(|| {
+                format!("no decision within {ATTEMPT_TIMEOUT:?}: check the node and its voters")
+            }))),
+        }
+    }
+
+    async fn campaign(&mut self, waiting: impl Fn(&str)) -> anyhow::Result<Grant> {
+        if self.was_accepted {
+            // After a handover, the candidates that were waiting go first.
+            sleep(RETRY_DELAY).await;
+        }
+        loop {
+            let accepted = |reason: &str| {
+                self.was_accepted = true;
+                waiting(reason);
+            };
+            match campaign::win(self.client.clone(), self.args, accepted).await {
+                Ok(grant) => {
+                    self.was_accepted = true;
+                    return Ok(grant);
+                }
+                Err(error) if !self.was_accepted && campaign::is_refusal(&error) => {
+                    return Err(error);
+                }
+                Err(error) => waiting(&format!("{error:#}")),
+            }
+            sleep(RETRY_DELAY).await;
+            // A restarted node may have another socket or token. Otherwise the next campaign fails.
+            if let Ok(client) = self.wanted.client().await {
+                self.client = client;
+            }
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! The messages between `lead` and its [supervisor](super::supervisor).
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
+use tokio::net::unix::pipe;
+
+use super::resignation::Resignation;
+
+/// From `lead`. Deadlines are values of [`now`](super::system::now).
+#[derive(Serialize, Deserialize)]
+pub(super) enum Order {
+    /// The node has been elected.
+    Hold {
+        lease: Duration,
+        resignation: Resignation,
+    },
+    Start {
+        token: u64,
+        deadline: Duration,
+    },
+    Extend(Duration),
+    /// Sends SIGTERM, unless one has been forwarded. The command may take for as long as its deadline is extended.
+    Stop,
+    Signal(i32),
+    /// The node has answered the resignation.
+    Resigned,
+}
+
+/// To `lead`.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Report {
+    /// The id of the command's process and process group.
+    Started(i32),
+    /// Acknowledges [`Order::Extend`].
+    Extended(Duration),
+    /// None of its processes runs any more.
+    Finished(Outcome),
+}
+
+/// How a run ended, with the exit code that a shell would report.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Outcome {
+    Exited(u8),
+    /// By [`Order::Stop`] or the deadline.
+    Stopped(u8),
+    /// By `lead`, together with a supervisor that had not reported by the deadline.
+    Killed,
+    NotRun {
+        code: u8,
+        reason: String,
+    },
+}
+
+/// One end of the two pipes, which carry lines of JSON.
+pub(super) struct Link {
+    input: Lines<BufReader<pipe::Receiver>>,
+    output: pipe::Sender,
+}
+
+impl Link {
+    pub(super) fn new(input: OwnedFd, output: OwnedFd) -> io::Result<Self> {
+        Ok(Self {
+            input: BufReader::new(pipe::Receiver::from_owned_fd(input)?).lines(),
+            output: pipe::Sender::from_owned_fd(output)?,
+        })
+    }
+
+    /// A failure means that the other process has ended, which [`Self::receive`] reports.
+    pub(super) async fn send(&mut self, message: &impl Serialize) {
+        let line = serde_json::to_string(message).expect("a message is plain data") + "\n";
+        let _ = self.output.write_all(line.as_bytes()).await;
+    }
+
+    /// `None` when the other process has ended. Cancel safe.
+    pub(super) async fn receive<T: DeserializeOwned>(&mut self) -> Option<T> {
+        serde_json::from_str(&self.input.next_line().await.ok()??).ok()
+    }
+}

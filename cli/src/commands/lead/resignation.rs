@@ -1,0 +1,77 @@
+//! Releases a lease whose command has ended.
+//!
+//! Only the command's parent knows that it has. `lead` resigns as soon as it is told. If it cannot,
+//! because it was killed or its agent is down, the supervisor does.
+
+use std::ffi::OsString;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio::time::{sleep, timeout};
+
+use super::campaign::is_refusal;
+use crate::args::RemoteArgs;
+use crate::client::{Client, Url};
+use crate::commands::Wanted;
+
+/// Without a resignation, the successor only waits longer.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Adds to the takeover after an agent's restart.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+
+/// The request, and all that another process needs to send it.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Resignation {
+    request: Url,
+    node: Option<String>,
+    address: Option<String>,
+    ca_file: Option<OsString>,
+    /// The token file may be a pipe, which can be read only once.
+    authorization: Option<String>,
+}
+
+impl Resignation {
+    pub(super) fn new(request: Url, wanted: &Wanted, client: &Client) -> Self {
+        Self {
+            request,
+            node: wanted.node.clone(),
+            address: wanted.remote.url.clone(),
+            ca_file: wanted.remote.ca_file.clone().map(Into::into),
+            authorization: client.channel().authorization().map(Into::into),
+        }
+    }
+
+    /// Tries once. Returns whether the node has given a final answer.
+    pub(super) async fn send(&self, client: &Client) -> bool {
+        let request = client.post_bytes(&self.request, Vec::new(), Duration::ZERO);
+        let answer = timeout(ATTEMPT_TIMEOUT, request).await;
+        answer.is_ok_and(|answer| answer.err().is_none_or(|error| is_refusal(&error)))
+    }
+
+    /// Tries until the node answers, also after its restart, or until `is_futile`.
+    pub(super) async fn deliver(&self, is_futile: impl Fn() -> bool) {
+        loop {
+            let is_answered = match timeout(ATTEMPT_TIMEOUT, self.connect()).await {
+                Ok(Ok(client)) => self.send(&client).await,
+                _ => false,
+            };
+            if is_answered || is_futile() {
+                return;
+            }
+            sleep(RETRY_DELAY).await;
+        }
+    }
+
+    async fn connect(&self) -> anyhow::Result<Client> {
+        let wanted = Wanted {
+            node: self.node.clone(),
+            remote: RemoteArgs {
+                url: self.address.clone(),
+                token_file: None,
+                ca_file: self.ca_file.clone().map(Into::into),
+            },
+        };
+        let channel = wanted.channel().await?;
+        Client::new(channel.authorized(self.authorization.as_deref())).await
+    }
+}
