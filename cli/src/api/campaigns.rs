@@ -9,16 +9,16 @@
 
 use std::collections::BTreeMap;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use convoke::Node;
 use convoke::elections::{
     CandidacyState, ElectionError, ElectionName, Leadership, Loss, WaitReason,
 };
+use convoke::{Call, CallError, Node};
+use convoke_core::NodeName;
 use futures_util::StreamExt as _;
 use ring::rand::{self, SystemRandom};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
 use crate::model::elections::CampaignEvent;
@@ -30,17 +30,22 @@ const ACCEPT_TIME_MIN: Duration = Duration::from_secs(1);
 /// For how long renewals succeed after another client has asked for a handover.
 const STEP_DOWN_TIME: Duration = Duration::from_secs(15);
 const STEP_DOWN_REASON: &str = "another client asked for a handover";
+/// The call by which another member passes on such a request. Its payload is a [`GrantId`], and its
+/// response says whether this node holds that. Both are JSON.
+const STEP_DOWN_CALL: &str = "convoke.step-down";
+const STEP_DOWN_CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Unread events of one campaign, of which further ones are dropped, and its waiting requests.
 const QUEUE_MAX: usize = 16;
 
 type Update = Result<CampaignEvent, ElectionError>;
 /// An election and a token.
-type GrantId = (ElectionName, u64);
+pub(super) type GrantId = (ElectionName, u64);
 
 /// The grants that clients hold. Clones share them.
-/// Only HTTP tasks take the lock, and never across an `await`.
-#[derive(Clone, Default)]
-pub(super) struct Campaigns(Arc<Mutex<BTreeMap<GrantId, Holder>>>);
+#[derive(Clone)]
+pub(super) struct Campaigns {
+    holders: watch::Sender<BTreeMap<GrantId, Holder>>,
+}
 
 #[derive(Clone)]
 struct Holder {
@@ -72,6 +77,24 @@ enum Request {
 }
 
 impl Campaigns {
+    /// Also serves the requests of other members to step down.
+    pub(super) fn new(node: &Node) -> Self {
+        let campaigns = Self {
+            holders: watch::Sender::default(),
+        };
+        let served = campaigns.clone();
+        let step_down = move |call: Call| {
+            let campaigns = served.clone();
+            async move {
+                let grant = serde_json::from_slice(&call.payload)?;
+                let effect = campaigns.resign(&grant, None).await;
+                serde_json::to_vec(&matches!(effect, Resignation::Requested))
+            }
+        };
+        (node.handle_calls(STEP_DOWN_CALL, step_down)).expect("the name is valid");
+        campaigns
+    }
+
     /// Starts a campaign. Dropping the receiver withdraws it, unless time has been promised.
     pub(super) fn start(
         &self,
@@ -83,7 +106,7 @@ impl Campaigns {
         let campaigns = self.clone();
         tokio::spawn(async move {
             let outcome = tokio::select! {
-                outcome = win(&node, &name, lease, &client) => outcome,
+                outcome = campaigns.win(&node, &name, lease, &client) => outcome,
                 () = client.closed() => return,
             };
             match outcome {
@@ -116,22 +139,23 @@ impl Campaigns {
     }
 
     fn holder(&self, grant: &GrantId) -> Option<Holder> {
-        self.lock().get(grant).cloned()
+        self.holders.borrow().get(grant).cloned()
     }
 
     async fn serve(&self, leadership: Leadership, lease: Duration, client: &mpsc::Sender<Update>) {
         let (token, (sender, requests)) = (leadership.token(), mpsc::channel(QUEUE_MAX));
-        let (grant, id) = ((leadership.name().clone(), token), random_id());
+        let grant = (leadership.name().clone(), token);
+        let id = random_id();
         let mut held = Held(None);
         let leadership = held.0.insert(leadership);
         let holder = Holder {
             id: id.clone(),
             requests: sender,
         };
-        self.lock().insert(grant.clone(), holder);
+        (self.holders).send_modify(|all| drop(all.insert(grant.clone(), holder)));
         notify(client, Ok(CampaignEvent::Elected { token, id }));
         let (reason, resigned) = hold(leadership, lease, client, requests).await;
-        self.lock().remove(&grant);
+        self.holders.send_modify(|all| drop(all.remove(&grant)));
         notify(client, Ok(CampaignEvent::Lost { reason }));
         held.resign().await;
         if let Some(reply) = resigned {
@@ -139,8 +163,65 @@ impl Campaigns {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<GrantId, Holder>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Campaigns, and tells the client why it waits.
+    async fn win(
+        &self,
+        node: &Node,
+        name: &ElectionName,
+        lease: Duration,
+        client: &mpsc::Sender<Update>,
+    ) -> Result<Leadership, ElectionError> {
+        let mut campaign = pin!(node.campaign(name, lease));
+        let (mut changes, mut holders) = (pin!(node.election_changes()), self.holders.subscribe());
+        let (mut told, mut repeat_at) = (None, Instant::now() + WAITING_INTERVAL);
+        loop {
+            let is_due = tokio::select! {
+                biased;
+                outcome = &mut campaign => return outcome,
+                Some(_) = changes.next() => false,
+                Ok(()) = holders.changed() => false,
+                () = sleep_until(repeat_at) => true,
+            };
+            let reason = match self.obstacle(node, name) {
+                Ok(reason) if is_due || told.as_ref() != Some(&reason) => reason,
+                Err(passing) if is_due => passing.to_string(),
+                _ => continue,
+            };
+            (told, repeat_at) = (Some(reason.clone()), Instant::now() + WAITING_INTERVAL);
+            notify(client, Ok(CampaignEvent::Waiting { reason }));
+        }
+    }
+
+    /// Why a campaign waits. `Err` if that usually ends within a round trip, because a client that
+    /// tries only once gives up at the first reason.
+    fn obstacle(&self, node: &Node, name: &ElectionName) -> Result<String, WaitReason> {
+        if self.holders.borrow().keys().any(|(held, _)| held == name) {
+            return Ok("another client of this node leads".into());
+        }
+        match node.elections().campaign(name) {
+            // A member that is not a voter has yet to hear from one.
+            Some(CandidacyState::Waiting(WaitReason::NoQuorum)) if node.view().quorum() => {
+                Err(WaitReason::NoQuorum)
+            }
+            Some(CandidacyState::Waiting(reason)) if *reason != WaitReason::Claiming => {
+                Ok(reason.to_string())
+            }
+            _ => Err(WaitReason::Claiming),
+        }
+    }
+}
+
+/// Asks the client of another member to step down. Returns whether that member holds the grant.
+pub(super) async fn ask_to_step_down(
+    node: &Node,
+    holder: &NodeName,
+    grant: &GrantId,
+) -> Result<bool, CallError> {
+    let payload = serde_json::to_vec(grant).expect("a grant is plain data");
+    match (node.call(holder, STEP_DOWN_CALL, payload, STEP_DOWN_CALL_TIMEOUT)).await {
+        // Its drain has asked already.
+        Err(CallError::Draining(_)) => Ok(true),
+        response => Ok(*response? == *b"true"),
     }
 }
 
@@ -165,49 +246,6 @@ impl Drop for Held {
         if let Some(leadership) = self.0.take() {
             leadership.abandon();
         }
-    }
-}
-
-/// Campaigns, and tells the client why it waits.
-async fn win(
-    node: &Node,
-    name: &ElectionName,
-    lease: Duration,
-    client: &mpsc::Sender<Update>,
-) -> Result<Leadership, ElectionError> {
-    let earlier = node.elections().campaign(name).and_then(token);
-    let mut campaign = pin!(node.campaign(name, lease));
-    let mut changes = pin!(node.election_changes());
-    let (mut told, mut repeat_at) = (None, Instant::now() + WAITING_INTERVAL);
-    loop {
-        let reason = tokio::select! {
-            biased;
-            outcome = &mut campaign => return outcome,
-            Some(now) = changes.next() => match now.campaign(name) {
-                // A claim usually ends within milliseconds, and a new grant may be this campaign's own.
-                None | Some(CandidacyState::Waiting(WaitReason::Claiming)) => continue,
-                Some(state) if token(state).is_some() && token(state) != earlier => continue,
-                state if told == Some(wait_reason(state)) => continue,
-                state => wait_reason(state),
-            },
-            () = sleep_until(repeat_at) => wait_reason(node.elections().campaign(name)),
-        };
-        (told, repeat_at) = (Some(reason.clone()), Instant::now() + WAITING_INTERVAL);
-        notify(client, Ok(CampaignEvent::Waiting { reason }));
-    }
-}
-
-fn wait_reason(state: Option<&CandidacyState>) -> String {
-    match state {
-        Some(CandidacyState::Waiting(reason)) => reason.to_string(),
-        _ => "another client of this node leads".into(),
-    }
-}
-
-fn token(state: &CandidacyState) -> Option<u64> {
-    match state {
-        CandidacyState::Leading { token, .. } => Some(*token),
-        _ => None,
     }
 }
 

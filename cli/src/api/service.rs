@@ -49,6 +49,7 @@ impl Service {
         details: Arc<Details>,
     ) -> Self {
         Self {
+            campaigns: Campaigns::new(&node),
             node,
             journal,
             discovery,
@@ -60,7 +61,6 @@ impl Service {
             streams: StreamLimits::default(),
             rotation: watch::Sender::default(),
             held_queries: Arc::default(),
-            campaigns: Campaigns::default(),
             stop: Arc::default(),
             changes: Arc::default(),
         }

@@ -1,16 +1,24 @@
-//! `convoke leader`: who leads an election.
+//! `convoke leader`: who leads an election, and the operator's controls.
 
 use std::io::Write;
+use std::time::Duration;
 
 use anyhow::Context as _;
+use convoke::elections::{ElectionName, LEASE_MAX};
 use hyper::Method;
 
 use super::monitor::{Events, Interrupt};
 use super::{Wanted, print_json, table};
 use crate::args::LeaderArgs;
 use crate::client::{Client, Url};
+use crate::exit::{Code, Exit, problem};
 use crate::model::elections::{Leader, Leaders};
 use crate::{escape, logging};
+
+/// What `--json` prints if the node cannot tell, as a string.
+const UNKNOWN: &str = "unknown";
+/// A holder can renew for 15 s after it was asked to step down, and that last lease may run out.
+const STEP_DOWN_TIMEOUT: Duration = LEASE_MAX.saturating_add(Duration::from_secs(30));
 
 pub(super) async fn run(
     args: &LeaderArgs,
@@ -18,30 +26,82 @@ pub(super) async fn run(
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
     let client = wanted.client().await?;
-    if args.watch {
-        return watch(args, &client, out).await;
-    }
-    let leaders: Vec<Leader> = client.get("/v1/elections").await?;
-    let Some(name) = &args.name else {
-        return match args.json {
-            true => print_json(out, &leaders),
-            false => print_table(&leaders, out),
-        };
+    let shown = match &args.name {
+        Some(name) if args.step_down => step_down(name, &client, out).await,
+        _ if args.watch => watch(args, &client, out).await,
+        Some(name) => show_one(args, name, &client, out).await,
+        None => show_all(args, &client, out).await,
     };
-    let leader = leaders.iter().find(|leader| leader.name == *name);
-    match leader {
-        _ if args.json => print_json(out, &leader)?,
-        Some(leader) => writeln!(out, "{}", line(leader))?,
-        None => {}
+    match shown.as_ref().err().and_then(problem) {
+        Some("leader-unknown") if args.json => print_json(out, &UNKNOWN)?,
+        Some("no-leader") if args.json => print_json(out, &None::<Leader>)?,
+        _ => {}
     }
-    leader
-        .map(drop)
-        .with_context(|| format!("{name} has no leader"))
+    shown
+}
+
+async fn show_one(
+    args: &LeaderArgs,
+    name: &ElectionName,
+    client: &Client,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
+    let url = read_url(args, "/v1/elections", &[name.as_str()]);
+    let leader: Leader = client.get(url.as_str()).await?;
+    match args.json {
+        true => print_json(out, &leader),
+        false => Ok(writeln!(out, "{}", line(&leader))?),
+    }
+}
+
+async fn show_all(args: &LeaderArgs, client: &Client, out: &mut dyn Write) -> anyhow::Result<()> {
+    let url = read_url(args, "/v1/elections", &[]);
+    let leaders: Vec<Leader> = client.get(url.as_str()).await?;
+    match args.json {
+        true => print_json(out, &leaders),
+        false => print_table(&leaders, out),
+    }
+}
+
+fn read_url(args: &LeaderArgs, route: &str, segments: &[&str]) -> Url {
+    Url::new(route, segments).with("stale", args.stale.then_some(true))
+}
+
+async fn step_down(
+    name: &ElectionName,
+    client: &Client,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
+    let url = Url::new("/v1/elections", &[name.as_str()]);
+    let Leader { holder, token, .. } = client.get(url.as_str()).await?;
+    let url = Url::new("/v1/elections", &[name.as_str(), "resign"]).with("token", [token]);
+    let asked = client.post_bytes(&url, Vec::new(), Duration::ZERO).await;
+    asked.with_context(|| format!("cannot ask {holder} to step down"))?;
+    let ended = async {
+        let url = Url::new("/v1/elections-watch", &[]);
+        let mut events = Events::new(client.stream(Method::GET, &url, Vec::new()).await?);
+        loop {
+            let now: Leaders = serde_json::from_str(&events.expect_next(client).await?)?;
+            let leader = now.leaders.iter().find(|leader| leader.name == *name);
+            if leader.map_or(now.complete, |leader| leader.token != token) {
+                return anyhow::Ok(());
+            }
+        }
+    };
+    let timed_out = format!(
+        "{} did not see it within {STEP_DOWN_TIMEOUT:?}",
+        client.name()
+    );
+    let ended = tokio::time::timeout(STEP_DOWN_TIMEOUT, ended).await;
+    ended
+        .unwrap_or_else(|_| Err(Exit::error(Code::Timeout, timed_out)))
+        .with_context(|| format!("{holder} was asked to step down, but may not have done so"))?;
+    Ok(writeln!(out, "{holder} has stepped down from {name}")?)
 }
 
 async fn watch(args: &LeaderArgs, client: &Client, out: &mut dyn Write) -> anyhow::Result<()> {
     let mut interrupt = Interrupt::listen()?;
-    let url = Url::new("/v1/elections-watch", &[]);
+    let url = read_url(args, "/v1/elections-watch", &[]);
     let mut events = Events::new(client.stream(Method::GET, &url, Vec::new()).await?);
     let (mut last, mut was_complete) = (Vec::new(), true);
     while let Some(json) = interrupt.or(events.expect_next(client)).await.transpose()? {
@@ -67,9 +127,10 @@ async fn watch(args: &LeaderArgs, client: &Client, out: &mut dyn Write) -> anyho
 
 fn print_change(args: &LeaderArgs, now: &Leaders, out: &mut dyn Write) -> anyhow::Result<()> {
     let Leaders { leaders, complete } = now;
+    let is_known = *complete || args.stale;
     let text = match (args.name.is_some(), args.json, leaders.first()) {
-        (_, true, None) if !complete => r#""unknown""#.into(),
-        (_, false, None) if !complete => "unknown".into(),
+        (_, true, None) if !is_known => serde_json::to_string(UNKNOWN)?,
+        (_, false, None) if !is_known => UNKNOWN.into(),
         (false, true, _) => serde_json::to_string(leaders)?,
         (false, false, _) => return print_table(leaders, out),
         (true, true, leader) => serde_json::to_string(&leader)?,

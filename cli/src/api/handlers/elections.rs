@@ -6,20 +6,23 @@ use axum::response::Response;
 use axum::response::sse::Event;
 use axum::{Extension, Json};
 use convoke::elections::{ElectionError, ElectionName, LEASE_DEFAULT};
+use convoke::{CallError, Node};
 use futures_util::stream::{self, StreamExt as _};
 
 use super::Answer;
 use super::extract::Segments;
 use super::parameters::Parameters;
 use crate::api::access::Caller;
-use crate::api::campaigns::Resignation;
+use crate::api::campaigns::{GrantId, Resignation, ask_to_step_down};
 use crate::api::service::Service;
 use crate::config::cli_lease;
 use crate::model::elections::{CampaignEvent, Leader, Leaders, Renewal};
 use crate::model::problem::Problem;
 
 /// List the leaders of all elections, sorted by name
-#[utoipa::path(get, path = "/v1/elections", responses(
+#[utoipa::path(get, path = "/v1/elections", params(
+    ("stale" = Option<bool>, Query, description = "Use what the node knows, even if it cannot tell who leads"),
+), responses(
     (status = 200, description = "The leaders, which may be out of date by one lease", body = Vec<Leader>),
     (status = 503, description = "The node has no quorum, or reaches no voter"),
 ))]
@@ -27,14 +30,19 @@ pub(in crate::api) async fn list_leaders(
     State(service): State<Service>,
     uri: Uri,
 ) -> Answer<Vec<Leader>> {
-    Parameters::only(&uri, &[])?;
-    Ok(Json(Leader::all(&service.node.leaders().await?)))
+    Ok(Json(match is_stale(&uri)? {
+        true => Leader::all(&service.node.elections().leaders),
+        false => Leader::all(&service.node.leaders().await?),
+    }))
 }
 
 /// Get the leader of an election
-#[utoipa::path(get, path = "/v1/elections/{election}", params(("election" = String, Path)), responses(
+#[utoipa::path(get, path = "/v1/elections/{election}", params(
+    ("election" = String, Path),
+    ("stale" = Option<bool>, Query, description = "Use what the node knows, even if it cannot tell who leads"),
+), responses(
     (status = 200, description = "The leader, which may be out of date by one lease", body = Leader),
-    (status = 404, description = "The election has no leader"),
+    (status = 404, description = "The election has no leader or, with `stale`, the node knows of none"),
     (status = 503, description = "The node has no quorum, or reaches no voter"),
 ))]
 pub(in crate::api) async fn get_leader(
@@ -42,23 +50,22 @@ pub(in crate::api) async fn get_leader(
     Segments(name): Segments<String>,
     uri: Uri,
 ) -> Answer<Leader> {
-    Parameters::only(&uri, &[])?;
-    let leader = service
-        .node
-        .leader(&election(&name)?)
-        .await?
-        .ok_or_else(|| {
-            Problem::new(
-                StatusCode::NOT_FOUND,
-                "no-leader",
-                format!("{name} has no leader"),
-            )
-        })?;
+    let (name, node) = (election(&name)?, &service.node);
+    let (leader, absent) = match is_stale(&uri)? {
+        true => (
+            node.elections().leader(&name).cloned(),
+            format!("{} knows of no leader of {name}", node.name()),
+        ),
+        false => (node.leader(&name).await?, format!("{name} has no leader")),
+    };
+    let leader = leader.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, "no-leader", absent))?;
     Ok(Json(Leader::of(&leader)))
 }
 
 /// Stream the leaders of all elections, now and after every change
-#[utoipa::path(get, path = "/v1/elections-watch", responses(
+#[utoipa::path(get, path = "/v1/elections-watch", params(
+    ("stale" = Option<bool>, Query, description = "Begin at once, without waiting for a voter"),
+), responses(
     (status = 200, description = "Server-sent events; the schema describes each `data` field",
         body = Leaders, content_type = "text/event-stream"),
     (status = 429, description = "Too many streams are open"),
@@ -68,10 +75,12 @@ pub(in crate::api) async fn watch_leaders(
     Extension(caller): Extension<Caller>,
     uri: Uri,
 ) -> Result<Response, Problem> {
-    Parameters::only(&uri, &[])?;
+    let is_stale = is_stale(&uri)?;
     let permit = service.streams.acquire(caller.role)?;
-    // Waits for a voter's first answer. Without one, the first item says that it is incomplete.
-    let _ = service.node.leaders().await;
+    if !is_stale {
+        // Waits for a voter's first answer. Without one, the first item says that it is incomplete.
+        let _ = service.node.leaders().await;
+    }
     let mut last = None;
     let changes = service
         .node
@@ -165,7 +174,7 @@ pub(in crate::api) async fn renew(
 /// Release a lease after its work has stopped, or ask its holder to step down
 ///
 /// Without the holder's `id`, the holder gets `step_down` and can renew for 15 s more. The lease is
-/// released when it resigns or its last renewal has run out.
+/// released when it resigns or its last renewal has run out. Any member passes that request on.
 #[utoipa::path(post, path = "/v1/elections/{election}/resign",
     params(
         ("election" = String, Path),
@@ -175,7 +184,9 @@ pub(in crate::api) async fn renew(
     responses(
         (status = 202, description = "The holder has been asked to step down"),
         (status = 204, description = "This node no longer holds that grant, and a successor may start at once"),
-        (status = 409, description = "No id was given, and this node does not hold that grant"),
+        (status = 409, description = "No id was given, and that grant has ended or its holder must be asked directly"),
+        (status = 502, description = "No id was given, and the holder's node did not answer"),
+        (status = 503, description = "No id was given, and the node cannot tell who leads"),
     ),
 )]
 pub(in crate::api) async fn resign(
@@ -186,12 +197,38 @@ pub(in crate::api) async fn resign(
     let (grant, id) = grant(&name, &uri)?;
     match service.campaigns.resign(&grant, id.as_deref()).await {
         Resignation::Requested => Ok(StatusCode::ACCEPTED),
-        Resignation::NotHeld if id.is_none() => Err(not_leader(format!(
-            "this node does not lead {name} with token {}: send the current token to the holder's node",
-            grant.1
-        ))),
+        Resignation::NotHeld if id.is_none() => pass_on(&service.node, &grant).await,
         Resignation::Released | Resignation::NotHeld => Ok(StatusCode::NO_CONTENT),
     }
+}
+
+/// Takes a request to step down to the member that holds the grant.
+async fn pass_on(node: &Node, grant @ (name, token): &GrantId) -> Result<StatusCode, Problem> {
+    let leader = node.leader(name).await?.filter(|it| it.token == *token);
+    let Some(holder) = leader.map(|it| it.holder) else {
+        return Err(not_leader(format!(
+            "no member leads {name} with token {token}: `convoke leader {name}` prints the current one"
+        )));
+    };
+    let directly = format!("run `convoke leader {name} --step-down` on {holder}");
+    match ask_to_step_down(node, &holder, grant).await {
+        Ok(true) => Ok(StatusCode::ACCEPTED),
+        Ok(false) => Err(not_leader(format!(
+            "no client of {holder} leads {name} with token {token} any more: the lease ends by itself"
+        ))),
+        Err(CallError::NoHandler(_) | CallError::Unsupported(_)) => Err(not_leader(format!(
+            "{holder} leads {name}, and takes this request from no other member: {directly}, \
+             unless it is embedded in another program"
+        ))),
+        Err(error) => {
+            let detail = format!("{holder} leads {name}, but {error}. Retry, or {directly}");
+            Err(Problem::new(StatusCode::BAD_GATEWAY, "unreachable", detail))
+        }
+    }
+}
+
+fn is_stale(uri: &Uri) -> Result<bool, Problem> {
+    Ok(Parameters::only(uri, &["stale"])?.one("stale", str::parse)? == Some(true))
 }
 
 fn election(name: &str) -> Result<ElectionName, Problem> {
@@ -199,7 +236,7 @@ fn election(name: &str) -> Result<ElectionName, Problem> {
 }
 
 /// The election and the token, and the id if there is one.
-fn grant(name: &str, uri: &Uri) -> Result<((ElectionName, u64), Option<String>), Problem> {
+fn grant(name: &str, uri: &Uri) -> Result<(GrantId, Option<String>), Problem> {
     let parameters = Parameters::only(uri, &["token", "id"])?;
     let token = parameters.one("token", str::parse)?;
     let grant = (election(name)?, token.ok_or_else(|| missing("token"))?);
@@ -224,7 +261,11 @@ impl From<ElectionError> for Problem {
             ElectionError::TooMany => (StatusCode::TOO_MANY_REQUESTS, "busy"),
             ElectionError::Draining => (StatusCode::SERVICE_UNAVAILABLE, "draining"),
             ElectionError::Leaving => (StatusCode::SERVICE_UNAVAILABLE, "leaving"),
-            ElectionError::NoAnswer => (StatusCode::SERVICE_UNAVAILABLE, "leader-unknown"),
+            ElectionError::NoAnswer => {
+                let detail =
+                    format!("{error}. `convoke leader --stale` (stale=true) shows what it knows");
+                return Self::new(StatusCode::SERVICE_UNAVAILABLE, "leader-unknown", detail);
+            }
             _ => (StatusCode::CONFLICT, "elections-refused"),
         };
         Self::new(status, slug, error.to_string())

@@ -53,6 +53,10 @@ fn bad_arguments_and_unsuitable_settings_are_refused_with_the_reason() {
         ("lead job --lease 500ms -- true", 2, "from 1s to 60s"),
         ("lead job --lease 61s -- true", 2, "from 1s to 60s"),
         ("lead job", 2, "COMMAND"),
+        ("lead job --wait soon -- true", 2, "--wait"),
+        ("lead job --wait-exit-code 0 -- true", 2, "--wait <T>"),
+        ("leader --step-down", 2, "<NAME>"),
+        ("leader job --step-down --watch", 2, "cannot be used with"),
         ("leader a.b", 2, "use a-z"),
         ("lead job -- true", 3, "no node is running"),
     ] {

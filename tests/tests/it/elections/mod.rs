@@ -2,6 +2,7 @@
 
 mod commands;
 mod examples;
+mod handover;
 mod history;
 mod observing;
 mod routes;

@@ -97,8 +97,37 @@ fn a_member_without_quorum_does_not_claim_that_there_is_no_leader() {
     nodes[0]
         .convoke(&["leader", "job"])
         .expect_code(1)
-        .expect_complaint(&["unknown", "no quorum"]);
+        .expect_complaint(&["unknown", "no quorum", "--stale"]);
+    for (line, code, expected) in [
+        ("leader job --json", 1, "\"unknown\"\n"),
+        ("leader job --json --stale", 1, "null\n"),
+        ("leader --json --stale", 0, "[]\n"),
+    ] {
+        let run = nodes[0].convoke(&Vec::from_iter(line.split(' ')));
+        assert_eq!(run.expect_code(code).stdout, expected, "{line}");
+    }
+    Process::start(&mut nodes[0].command(&["leader", "job", "--watch", "--stale"]))
+        .wait_for("none\n");
     Process::lead(&nodes[0], "5s", HOLD).wait_for("no quorum");
+}
+
+#[test]
+fn stale_shows_the_last_known_leader_on_a_member_without_quorum() {
+    let mut nodes = Fleet::new().start_cluster(3);
+    let lead = Process::lead(&nodes[1], "60s", HOLD);
+    let expected = format!("{} {}\n", nodes[1].name, lead.number("token", 0));
+    let shows = |node: &convoke_tests::Node, wanted: &str| {
+        eventually("the member shows it", || {
+            let run = node.convoke(&["leader", "job"]);
+            let text = run.stdout + &run.stderr;
+            text.contains(wanted).then_some(()).ok_or(text)
+        });
+    };
+    shows(&nodes[0], &expected);
+    nodes[1..].iter_mut().for_each(|node| node.kill());
+    shows(&nodes[0], "the leader is unknown");
+    let stale = nodes[0].convoke(&["leader", "job", "--stale"]);
+    assert_eq!(stale.expect_code(0).stdout, expected);
 }
 
 #[test]
