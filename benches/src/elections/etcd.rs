@@ -20,7 +20,8 @@ pub(super) struct Etcd {
     ip: PathBuf,
     /// A process in the first member's namespace.
     host: Child,
-    servers: Vec<Child>,
+    /// Each with the command that starts it.
+    servers: Vec<(Child, Command)>,
 }
 
 impl Etcd {
@@ -51,12 +52,8 @@ impl Etcd {
                 command.arg(format!("--{flag}={}", url(n, port)));
             }
             command.arg("--data-dir").arg(folder.join(n.to_string()));
-            etcd.servers.push(
-                command
-                    .stdout(Stdio::null())
-                    .stderr(Stdio::null())
-                    .spawn()?,
-            );
+            command.stdout(Stdio::null()).stderr(Stdio::null());
+            etcd.servers.push((command.spawn()?, command));
         }
         for n in 0..MEMBERS {
             while execute(etcd.etcdctl(n).args(["endpoint", "health"]), "").is_err() {
@@ -126,7 +123,14 @@ impl Cluster for Etcd {
     }
 
     fn kill_first(&mut self) -> anyhow::Result<()> {
-        Ok(self.servers[0].kill()?)
+        Ok(self.servers[0].0.kill()?)
+    }
+
+    fn restart_first(&mut self) -> anyhow::Result<()> {
+        let (server, command) = &mut self.servers[0];
+        server.wait()?;
+        *server = command.spawn()?;
+        Ok(())
     }
 
     /// Frames for an unknown hardware address are dropped, and neither sender learns of it.

@@ -27,9 +27,11 @@ const LEASE: Duration = Duration::from_secs(5);
 const COMMAND: [&str; 3] = ["/bin/sh", "-c", "echo leading; exec sleep 600"];
 /// Time for the other candidates to begin waiting.
 const SETTLE: Duration = Duration::from_secs(2);
+/// Time between the crash of a server and its restart, as under a service manager.
+const DOWNTIME: Duration = Duration::from_millis(100);
 const ROUND_LIMIT: Duration = Duration::from_secs(60);
 
-/// Compares the takeover of `convoke lead` with that of etcd. Exits with 1 if Convoke is slower.
+/// Compares the takeover of `convoke lead` with that of etcd. Exits with 1 if Convoke is slower or misses a goal.
 #[derive(Parser)]
 #[command(name = "elections")]
 struct Arguments {
@@ -44,20 +46,41 @@ struct Arguments {
 enum Fault {
     /// SIGTERM for the leading client.
     Stop,
+    /// SIGKILL for that client.
+    Kill,
     /// SIGKILL for that client and its server.
     Crash,
+    /// The same, and then the server restarts.
+    Restart,
     /// Its server is cut off from the others, without any error.
     Partition,
 }
 
 impl Fault {
-    const ALL: [Self; 3] = [Self::Stop, Self::Crash, Self::Partition];
+    const ALL: [Self; 5] = [
+        Self::Stop,
+        Self::Kill,
+        Self::Restart,
+        Self::Crash,
+        Self::Partition,
+    ];
 
     fn figure(self) -> &'static str {
         match self {
             Self::Stop => "Takeover after a graceful stop",
+            Self::Kill => "Takeover after kill -9 of the candidate",
+            Self::Restart => "Takeover after a restart of the server",
             Self::Crash => "Takeover after a crash",
             Self::Partition => "Takeover after a partition",
+        }
+    }
+
+    /// Convoke's limit, besides the time of etcd.
+    fn goal_ms(self) -> f64 {
+        match self {
+            Self::Kill => 100.0,
+            Self::Restart => 500.0,
+            _ => f64::INFINITY,
         }
     }
 }
@@ -75,6 +98,7 @@ trait Cluster {
     /// A client of one server, which prints a line when it leads.
     fn candidate(&self, number: usize) -> Command;
     fn kill_first(&mut self) -> anyhow::Result<()>;
+    fn restart_first(&mut self) -> anyhow::Result<()>;
     fn isolate_first(&self, namespace: &Namespace) -> anyhow::Result<()>;
 }
 
@@ -121,8 +145,10 @@ fn compare(rounds: u32) -> anyhow::Result<[Run; 2]> {
     }
     let [ours, theirs] = &mut runs;
     for record in &mut ours.records {
-        let goal = theirs.record(&record.name).map(|it| it.samples.median());
-        record.target = goal.map(|goal| Target::Median(Limit::AtMost(goal)));
+        let fault = Fault::ALL.into_iter().find(|it| it.figure() == record.name);
+        let goal = fault.map_or(f64::INFINITY, Fault::goal_ms);
+        let limit = (theirs.record(&record.name)).map(|it| it.samples.median().min(goal));
+        record.target = limit.map(|limit| Target::Median(Limit::AtMost(limit)));
     }
     theirs.baseline = Some(ours.title.clone());
     report::print(&runs);
@@ -142,11 +168,20 @@ fn measure(cluster: &mut dyn Cluster, round: &Round, namespace: &Namespace) -> a
     );
     let signal = |signal| kill_process(Pid::from_child(&first), signal);
     let mut began = Instant::now();
+    // A server is killed before its client, so that it does not learn of the client's end.
     match round.fault {
         Fault::Stop => signal(Signal::TERM)?,
         Fault::Crash => {
-            signal(Signal::KILL)?;
             cluster.kill_first()?;
+            signal(Signal::KILL)?;
+        }
+        Fault::Kill => signal(Signal::KILL)?,
+        Fault::Restart => {
+            cluster.kill_first()?;
+            signal(Signal::KILL)?;
+            thread::sleep(DOWNTIME);
+            began = Instant::now();
+            cluster.restart_first()?;
         }
         Fault::Partition => {
             cluster.isolate_first(namespace)?;
@@ -217,6 +252,12 @@ impl Cluster for Convoke {
 
     fn kill_first(&mut self) -> anyhow::Result<()> {
         self.agents[0].signal(Signal::KILL)
+    }
+
+    fn restart_first(&mut self) -> anyhow::Result<()> {
+        self.agents[0].wait()?;
+        self.agents[0] = self.launcher.start(0, None)?.0;
+        Ok(())
     }
 
     fn isolate_first(&self, namespace: &Namespace) -> anyhow::Result<()> {
