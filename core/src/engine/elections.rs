@@ -43,6 +43,35 @@ impl Engine {
         });
     }
 
+    /// Releases a grant whose campaign has ended, also in an earlier run of this node. Call it only
+    /// when the work has certainly stopped. `token` and `key` are those of
+    /// [`CandidacyState::Leading`](crate::voting::CandidacyState::Leading); with others, nothing happens.
+    pub fn release(&mut self, now: Instant, name: ElectionName, token: u64, key: u64) {
+        self.vote(now, |election, fleet| {
+            election.release(fleet, name, token, key);
+        });
+    }
+
+    /// Starts a vote after which every token, for any name, exceeds `floor`. It has ended when
+    /// [`Elections::token_floor`] has reached `floor`. Leaders keep their leases and tokens.
+    ///
+    /// # Errors
+    /// If `floor` is too high, the quorum rule rules out elections, or the node has no quorum.
+    pub fn raise_token_floor(&mut self, now: Instant, floor: u64) -> Result<(), ElectionError> {
+        let mut begun = Err(ElectionError::QuorumRule);
+        self.vote(now, |election, fleet| {
+            begun = election.raise_floor(fleet, floor);
+        });
+        begun
+    }
+
+    /// Announces version 0.1.2, and follows its rules for leases.
+    #[cfg(feature = "sim")]
+    pub(crate) fn pose_as_0_1_2(&mut self, now: Instant) {
+        self.set_version(now, "0.1.2");
+        self.vote(now, |election, _| election.forget_floor());
+    }
+
     /// Keeps [`Elections::leaders`] current for this long. A voter always knows them. Any other
     /// member asks a voter once a second.
     pub fn observe_elections(&mut self, now: Instant, duration: Duration) {

@@ -28,6 +28,8 @@ const LARGE_SYNC_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time without a new member after which the list counts as complete, even if churn keeps the
 /// fingerprints from matching.
 const STABLE: Duration = Duration::from_secs(1);
+/// The least time to catch up after a change of cluster, whose preparation may have used up the join's.
+const TIME_MIN: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) struct CatchUp {
@@ -70,7 +72,8 @@ impl CatchUp {
             began: now,
             learned: now,
             delay: DELAY_MIN,
-            deadline: grant.deadline,
+            deadline: (grant.deadline)
+                .map(|at| at.max(now + TIME_MIN * u32::from(changed_cluster))),
             changed_cluster,
         }
     }

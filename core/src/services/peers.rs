@@ -32,6 +32,16 @@ pub(crate) fn is_current_release(version: &str) -> bool {
     matches!(Release::of(version), Some(Release::Current { .. }))
 }
 
+/// Whether a member with this version runs `release` or later.
+pub(crate) fn is_at_least(version: &str, release: (u64, u64, u64)) -> bool {
+    numbers(version) >= Some(release)
+}
+
+fn numbers(version: &str) -> Option<(u64, u64, u64)> {
+    let mut numbers = version.split(['.', '-', '+']).map(|it| it.parse().ok());
+    Some((numbers.next()??, numbers.next()??, numbers.next()??))
+}
+
 /// The [`Profile::version`](crate::Profile::version) of a node that runs `release`, given
 /// [`Services::holds_keys`](super::Services::holds_keys).
 pub fn announced_version(release: &str, holds_keys: bool) -> String {
@@ -86,10 +96,8 @@ impl Peer {
 
 impl Release {
     fn of(version: &str) -> Option<Self> {
-        let mut numbers = version.split(['.', '-', '+']).map(|it| it.parse().ok());
-        let numbers: (u64, u64, u64) = (numbers.next()??, numbers.next()??, numbers.next()??);
         let holds_keys = version.ends_with(HOLDS_KEYS);
-        match numbers {
+        match numbers(version)? {
             (0, 0, _) | (0, 1, 0) => None,
             (0, 1, 1) => Some(Self::Old),
             _ => Some(Self::Current { holds_keys }),

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use super::convoke::Memory;
 use super::protocol::Protocol;
 use super::world::World;
 use crate::engine::Engine;
 use crate::time::Instant;
-use crate::voting::{CandidacyState, ElectionError, ElectionName};
+use crate::voting::{CandidacyState, ElectionError, ElectionName, VoteRecord};
 
 /// The time for which a node believed that it led, by the world's clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +28,10 @@ pub struct Term {
     pub has_resigned: bool,
 }
 
+/// A copy of a node's data directory.
+#[derive(Clone, Debug)]
+pub struct Backup(Memory, Option<(u128, VoteRecord)>);
+
 impl<P: Protocol> World<P> {
     /// Records a change in what a process knows of elections.
     pub(super) fn note_elections(&mut self, node: usize) {
@@ -35,7 +40,7 @@ impl<P: Protocol> World<P> {
             return;
         };
         for campaign in &elections.campaigns {
-            let CandidacyState::Leading { token, until } = campaign.state else {
+            let CandidacyState::Leading { token, until, .. } = campaign.state else {
                 continue;
             };
             let (name, ended) = (&campaign.name, process.when(until));
@@ -92,6 +97,30 @@ impl World<Engine> {
             (term.ended, term.has_resigned) = (term.ended.min(self.now), true);
         }
         self.tell(node, |engine, now| engine.resign(now, name));
+    }
+
+    /// Copies the data directory of a node.
+    ///
+    /// # Panics
+    /// If the node is stopped.
+    pub fn back_up(&self, node: usize) -> Backup {
+        let mut memory = self.nodes[node].memory.clone();
+        self.nodes[node].engine().persist(&mut memory);
+        Backup(memory, self.nodes[node].votes.clone())
+    }
+
+    /// Replaces the data directory of a stopped node.
+    pub fn restore(&mut self, node: usize, backup: Backup) {
+        Backup(self.nodes[node].memory, self.nodes[node].votes) = backup;
+        self.checked.note_forgotten(node);
+    }
+
+    /// Has a node's process announce version 0.1.2, and use only the lease messages of that release.
+    ///
+    /// # Panics
+    /// If the node is stopped.
+    pub fn pose_as_0_1_2(&mut self, node: usize) {
+        self.tell(node, Engine::pose_as_0_1_2);
     }
 
     /// The state of a node's campaign, if its process has one.

@@ -47,7 +47,7 @@ mod world;
 
 pub use check::{Checks, Invariant, Violation};
 pub use convoke::{Fleet, Memory};
-pub use elections::Term;
+pub use elections::{Backup, Term};
 pub use ledger::{Ledger, Watch, WrongFailure};
 pub use network::{Delay, Network};
 pub use node::{Dropped, Life, Node, Process, SOCKET_PACKETS_MAX, Sent};

@@ -41,6 +41,8 @@ pub struct Node<P: Protocol> {
     pub tags: BTreeMap<String, String>,
     /// The offset of the host's wall clock, in milliseconds. Positive is ahead.
     pub wall_offset_ms: i64,
+    /// How far ahead the engine's time begins in a new process, as on a host whose clock is wrong.
+    pub clock_ahead: Duration,
     /// The drift of the host's clock, in parts per million. Positive is faster.
     pub drift_ppm: i64,
     /// The stored state.
@@ -184,6 +186,7 @@ impl<P: Protocol> Node<P> {
             cluster_name: "convoke".into(),
             tags: BTreeMap::new(),
             wall_offset_ms: 0,
+            clock_ahead: Duration::ZERO,
             drift_ppm: 0,
             memory: P::blank(seed),
             bootstrap: Bootstrap::Alone,
@@ -223,7 +226,7 @@ impl<P: Protocol> Node<P> {
         rng: &mut fastrand::Rng,
     ) {
         let identity = self.identity(now, rng);
-        let clock = Clock::new(self.drift_ppm);
+        let clock = Clock::new(self.drift_ppm, self.clock_ahead);
         let mut engine = P::start(
             config,
             &identity,
@@ -265,7 +268,7 @@ impl<P: Protocol> Node<P> {
             unanswered: None,
             silent: 0,
             tried_every: TRIED_EVERY,
-            clock: Clock::new(self.drift_ppm),
+            clock: Clock::new(self.drift_ppm, self.clock_ahead),
             woken: (now, 0),
             unsummed: 0,
         });
@@ -382,8 +385,9 @@ pub(super) fn hold<T>(held: &mut Vec<T>, item: T) {
 }
 
 impl Clock {
-    const fn new(ppm: i64) -> Self {
-        Self { ppm, ahead: 0 }
+    fn new(ppm: i64, ahead: Duration) -> Self {
+        let ahead = i64::try_from(ahead.as_micros()).expect("less than an age");
+        Self { ppm, ahead }
     }
 
     fn shown(self, now: Instant) -> Instant {
@@ -391,7 +395,7 @@ impl Clock {
     }
 
     fn set(&mut self, now: Instant, shown: Instant) {
-        let scaled = Self::new(self.ppm).shown(now);
+        let scaled = Self::new(self.ppm, Duration::ZERO).shown(now);
         let micros = |at: Instant| i64::try_from(at.as_micros()).expect("less than an age");
         self.ahead = micros(shown) - micros(scaled);
     }

@@ -111,7 +111,7 @@ impl Election {
             .filter(|record| !is_new || has_voted(record))
             .unwrap_or(blank);
         let mut election = Self {
-            leases: Leases::new(fleet.now, record.ledger()),
+            leases: Leases::new(fleet.now, &record),
             record,
             bootstrap: bootstrap.normalized(),
             rng: fastrand::Rng::with_seed(seed),
@@ -152,6 +152,7 @@ impl Election {
         });
         let mut election = Self::new(fleet, Some(record), Bootstrap::Alone, false, seed);
         election.outcome.confirmed = true;
+        election.forget_floor();
         election
     }
 
@@ -282,8 +283,9 @@ impl Election {
     }
 
     fn restart(&mut self, fleet: Fleet<'_>, basis: Basis, confirmed: bool) {
-        self.record = VoteRecord::new(fleet.local.life.incarnation, basis);
-        self.forget_leases();
+        let record = VoteRecord::new(fleet.local.life.incarnation, basis);
+        let former = std::mem::replace(&mut self.record, record);
+        self.on_moved(fleet, &former);
         self.non_voting.clear();
         (self.rival, self.removals, self.leaving) = Default::default();
         (self.outcome.confirmed, self.resigning) = (confirmed, false);
@@ -600,7 +602,7 @@ impl Election {
             removals: &self.removals,
             rival: self.rival,
             resigning: self.resigning,
-            renewing: self.renewal != Renewal::Unneeded || self.leases.needs_vote,
+            renewing: self.renewal != Renewal::Unneeded || self.needs_tokens(fleet),
         }
     }
 

@@ -6,7 +6,7 @@ use crate::member::{Member, Profile, State};
 use crate::members::Roster;
 use crate::message::ClusterTag;
 use crate::name::NodeId;
-use crate::services::is_current_release;
+use crate::services::{is_at_least, is_current_release};
 use crate::time::Instant;
 
 #[derive(Clone, Copy)]
@@ -75,6 +75,13 @@ impl Fleet<'_> {
     pub(super) fn is_current(&self, id: NodeId) -> bool {
         let member = self.roster.member(id);
         member.is_some_and(|member| is_current_release(&member.profile.version))
+    }
+
+    /// Whether this node and a member both run 0.1.3 or later, which extended the lease protocol.
+    pub(super) fn extends_leases(&self, id: NodeId) -> bool {
+        let is_recent = |profile: &Profile| is_at_least(&profile.version, (0, 1, 3));
+        let member = self.roster.member(id);
+        is_recent(self.local) && member.is_some_and(|member| is_recent(&member.profile))
     }
 
     pub(super) fn is_reaped(&self, id: NodeId) -> bool {

@@ -130,10 +130,10 @@ fn lease() -> Lease {
 fn handover() -> super::Handover {
     let mut ledger = Ledger::unknown();
     ledger.inherit(lease());
-    Grantor::new(Instant::ORIGIN, &ledger).handover(Instant::from_micros(1500), &ledger)
+    Grantor::new(Instant::ORIGIN, &ledger, 0).handover(Instant::from_micros(1500), &ledger)
 }
 
-fn packets() -> [VotePacket; 17] {
+fn packets() -> [VotePacket; 25] {
     let request = Request {
         lease: lease(),
         serial: 2,
@@ -143,6 +143,22 @@ fn packets() -> [VotePacket; 17] {
         campaign: 7,
         serial: 2,
         refusal: Some(Refusal::Token(300)),
+    };
+    let floor = LeaseMessage::Answer {
+        campaign: 7,
+        serial: 2,
+        refusal: Some(Refusal::Floor(300)),
+    };
+    let provisional = LeaseMessage::Provisional {
+        campaign: 7,
+        serial: 2,
+        since: Incarnation(STARTED_MS),
+        successor: Some(proposal().set.version),
+    };
+    let relay = LeaseMessage::Relay {
+        lease: lease(),
+        remaining_ms: Some(4500),
+        to: vec![voter(1).id()],
     };
     let pending = Sender {
         confirmed: false,
@@ -178,6 +194,14 @@ fn packets() -> [VotePacket; 17] {
         packet(confirmed(), LeaseMessage::Release(lease()).into()),
         packet(confirmed(), LeaseMessage::Watch.into()),
         packet(confirmed(), LeaseMessage::Table(handover()).into()),
+        packet(confirmed(), floor.into()),
+        packet(pending, provisional.into()),
+        packet(confirmed(), LeaseMessage::FetchSuccessor.into()),
+        packet(pending, LeaseMessage::Successor(proposal().set).into()),
+        packet(confirmed(), LeaseMessage::Standby(handover()).into()),
+        packet(confirmed(), LeaseMessage::Ready.into()),
+        packet(confirmed(), relay.into()),
+        packet(confirmed(), LeaseMessage::Outranked(lease()).into()),
     ]
 }
 
@@ -198,10 +222,18 @@ fn fixture_name(body: &Body) -> &'static str {
         Body::Amended(_) => "amended",
         Body::Lease(message) => match **message {
             LeaseMessage::Request(_) => "lease-request",
+            LeaseMessage::Answer { .. } if message.is_extension() => "lease-floor",
             LeaseMessage::Answer { .. } => "lease-answer",
             LeaseMessage::Release(_) => "lease-release",
             LeaseMessage::Watch => "lease-watch",
             LeaseMessage::Table(_) => "lease-table",
+            LeaseMessage::Provisional { .. } => "lease-provisional",
+            LeaseMessage::FetchSuccessor => "lease-fetch-successor",
+            LeaseMessage::Successor(_) => "lease-successor",
+            LeaseMessage::Standby(_) => "lease-standby",
+            LeaseMessage::Ready => "lease-ready",
+            LeaseMessage::Relay { .. } => "lease-relay",
+            LeaseMessage::Outranked(_) => "lease-outranked",
         },
     }
 }

@@ -11,24 +11,33 @@
 //! 2. A voter counts a term from the arrival of a request. The holder counts nine tenths of it from
 //!    before it sent the request, and only consents that arrive while it still leads (`campaign`).
 //! 3. Each voter set has its own range of tokens, above those of the sets before it.
-//! 4. A voter that has accepted a successor set consents to nothing more, and its acceptance lists
-//!    the leases that it backs. The successor's voters inherit those of a quorum.
+//! 4. A voter that has accepted a successor set consents to no more claims, and its acceptance lists
+//!    the leases that it backs. The successor's voters inherit those of a quorum. Its consent to a
+//!    renewal counts only together with a quorum of the successor (`consents`).
+//! 5. A voter gives no token that a lost history may have given, as far as its clock tells (`floor`).
 //!
 //! Any two quorums share a voter, so 1 and 3 make tokens rise, and 1, 2 and 4 exclude two holders.
 //! The failure detector only decides whom to ask. Sources: Gray and Cheriton, "Leases"; Burrows,
 //! "The Chubby lock service", §2.4.
 
 mod campaign;
+mod consents;
+mod detour;
+mod floor;
 mod grantor;
 mod ledger;
 mod message;
 mod name;
 mod status;
+mod turn;
 mod watch;
 
 use std::time::Duration;
 
 pub(super) use campaign::{Campaign, Circumstances, recipients};
+pub(super) use consents::{Consent, Consents};
+pub use floor::TOKEN_FLOOR_MAX;
+pub(super) use floor::{DERIVED_FLOOR_MAX, Demands, clock_floor, clock_seconds};
 pub(super) use grantor::Grantor;
 pub(super) use ledger::Ledger;
 pub(crate) use message::Handover;

@@ -111,10 +111,7 @@ impl VotePacket {
     pub fn class(&self) -> Class {
         match &self.vote.body {
             Body::Query(_) | Body::Status(_) | Body::Fetch => Class::Datagram,
-            Body::Lease(message) => match **message {
-                LeaseMessage::Release(_) | LeaseMessage::Table(_) => Class::Reliable,
-                _ => Class::Datagram,
-            },
+            Body::Lease(message) if !message.needs_stream() => Class::Datagram,
             _ => Class::Reliable,
         }
     }

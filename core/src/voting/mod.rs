@@ -55,7 +55,7 @@ pub(crate) use fleet::Fleet;
 pub(crate) use lease::Handover;
 pub use lease::{
     Candidacy, CandidacyState, ELECTIONS_MAX, ElectionError, ElectionName, ElectionNameError,
-    Elections, LEASE_DEFAULT, LEASE_MAX, LEASE_MIN, Leader, WaitReason,
+    Elections, LEASE_DEFAULT, LEASE_MAX, LEASE_MIN, Leader, TOKEN_FLOOR_MAX, WaitReason,
 };
 pub use message::VotePacket;
 pub use record::VoteRecord;

@@ -83,6 +83,11 @@ impl Proposer {
         *at = soon.min(*at);
     }
 
+    /// The vote is this node's to start, but not before `at`.
+    pub(super) fn postpone(&mut self, at: Instant) {
+        self.review = self.review.map(|(since, _)| (since, at));
+    }
+
     /// The comparison found nothing to propose.
     pub(super) fn rest(&mut self) {
         (self.review, self.growth, self.urgent) = (None, None, false);

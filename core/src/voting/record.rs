@@ -8,7 +8,7 @@ use super::lease::{Lease, Ledger, Refusal};
 use super::message::Body;
 use super::voters::{Version, VoterSet};
 use crate::member::Incarnation;
-use crate::name::NodeId;
+use crate::name::{NodeId, NodeName};
 
 /// The voting state that must survive a restart. Store it atomically with the
 /// [`Membership`](crate::Membership), and pass it to the next
@@ -72,6 +72,10 @@ impl VoteRecord {
 
     pub(super) fn basis(&self) -> &Basis {
         &self.basis
+    }
+
+    pub(super) fn since(&self) -> Incarnation {
+        self.since
     }
 
     pub(super) fn set(&self) -> Option<&Arc<VoterSet>> {
@@ -152,17 +156,33 @@ impl VoteRecord {
     }
 
     /// Decides on a claim or a renewal made under this record's version: see [`Ledger::consent`].
-    pub(super) fn consent(&mut self, lease: &Lease) -> Result<bool, Refusal> {
+    /// While a successor is accepted, a consent is provisional.
+    pub(super) fn consent(&mut self, lease: &Lease, floor: u64) -> Result<bool, Refusal> {
         match self.accepted {
-            Some(_) => Err(Refusal::Replaced),
-            None => self.ledger.consent(lease, self.version().tokens()),
+            Some(_) if !lease.granted => Err(Refusal::Replaced),
+            _ => self.ledger.consent(lease, self.version().tokens(), floor),
         }
+    }
+
+    /// What the ledger of `me` in its next cluster starts with.
+    pub(super) fn ledger_to_move(&self, me: &NodeName) -> Ledger {
+        let mut ledger = self.ledger.held_by(me);
+        if self.ledger.is_used() {
+            ledger.raise_floor(self.version().tokens().end);
+        }
+        ledger
     }
 
     /// Moves to a chosen set. False if it is not newer.
     pub(super) fn adopt(&mut self, set: Arc<VoterSet>) -> bool {
         let newer = set.version > self.version();
         if newer {
+            // In a merge, voters before this node may have given tokens that it has not seen.
+            let version = self.version();
+            let may_have_tokens = version.epoch > 0 || self.ledger.is_used();
+            if set.version.founded != version.founded && may_have_tokens {
+                self.ledger.leave_history(version.tokens().end);
+            }
             (self.generation, self.basis) = (set.version.generation, Basis::Voters(set));
             (self.promised, self.accepted) = Default::default();
             self.ledger.forget_tokens();
@@ -172,6 +192,9 @@ impl VoteRecord {
 
     /// Falls back to counting members. Sets of earlier generations are never adopted again.
     pub(super) fn suspend(&mut self, generation: u32) {
+        if self.ledger.is_used() {
+            self.ledger.raise_floor(self.version().tokens().end);
+        }
         if Version::none(generation) != self.version() {
             (self.promised, self.accepted) = Default::default();
         }

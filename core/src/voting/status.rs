@@ -63,7 +63,8 @@ pub enum NoQuorum {
 }
 
 impl QuorumStatus {
-    /// How many votes led to the voter set. `None` while the node has no set.
+    /// The version of the voter set. Each vote adds one, or more if it also raises the fencing tokens.
+    /// `None` while the node has no set.
     pub fn epoch(&self) -> Option<u64> {
         self.set.as_ref().map(|set| set.version.epoch)
     }

@@ -16,7 +16,10 @@ use crate::time::Instant;
 pub const VOTERS_MAX: usize = 127;
 
 /// The fencing tokens that one voter set can give for a name.
-const TOKENS_PER_SET: u64 = 1_000_000;
+pub(super) const TOKENS_PER_SET: u64 = 1_000_000;
+/// The latest clock reading that tokens follow, in the year 2128. No clock can thus take more than
+/// 56% of the tokens below 2⁵³.
+pub(super) const CLOCK_SECONDS_MAX: u64 = 5_000_000_000;
 
 /// A member, as it was when it was voted in.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -34,7 +37,8 @@ pub(super) struct Version {
     pub(super) generation: u32,
     /// When the first set of this history was formed. `None`: the node has no set.
     pub(super) founded: Option<Instance>,
-    /// Number of votes in this history; 0 for a node that started alone.
+    /// Rises with each vote in this history, by one unless the vote also raises the tokens. It is 0
+    /// for a node that started alone.
     pub(super) epoch: u64,
     /// Separates two sets of one epoch, which only `force-leave` can produce.
     digest: u64,
@@ -91,10 +95,11 @@ impl Version {
 
     /// The same version, starting a history unless a vote has. Running alone earns no seniority.
     pub(super) fn found(self, now: Instant, random: u64) -> Self {
+        let now_ms = (now.as_micros() / 1000).min(CLOCK_SECONDS_MAX * 1000);
         let founded = self
             .founded
             .filter(|_| self.epoch > 0)
-            .or(Some(Instance::new(now.as_micros() / 1000, random)));
+            .or(Some(Instance::new(now_ms, random)));
         Self { founded, ..self }
     }
 
@@ -105,8 +110,18 @@ impl Version {
         }
     }
 
-    /// The fencing tokens of this voter set. They start from the founding time, so that those of a
-    /// rebuilt cluster are normally higher too, and stay below 2⁵³, which JSON numbers hold exactly.
+    /// The first version from this one on whose tokens all exceed `floor`. It skips epochs, so that
+    /// version 0.1.2 derives the same tokens.
+    pub(super) fn above(self, floor: u64) -> Self {
+        let missing = floor.saturating_sub(self.tokens().start - 1);
+        Self {
+            epoch: self.epoch.saturating_add(missing.div_ceil(TOKENS_PER_SET)),
+            ..self
+        }
+    }
+
+    /// The fencing tokens of this voter set. They start from the founding time in microseconds, and
+    /// stay below 2⁵³, which JSON numbers hold exactly.
     pub(super) fn tokens(self) -> Range<u64> {
         let founded = self.founded.map_or(0, |it| it.started_ms() / 1000);
         let first = founded

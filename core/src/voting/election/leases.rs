@@ -1,5 +1,9 @@
 //! Connects leases to the voter set: routes their messages, and hands them over at a vote.
 
+mod floors;
+mod releases;
+mod succession;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,18 +17,23 @@ use crate::services::is_current_release;
 use crate::time::Instant;
 use crate::voting::fleet::Fleet;
 use crate::voting::lease::{
-    Campaign, Candidacy, Circumstances, ELECTIONS_MAX, ElectionError, ElectionName, Elections,
-    Grantor, Handover, LEASE_MAX, LEASE_MIN, Leader, Lease, LeaseMessage, Ledger, Refusal, Request,
-    WaitReason, Watch, Watchers, recipients,
+    Campaign, Candidacy, Circumstances, Consent, ELECTIONS_MAX, ElectionError, ElectionName,
+    Elections, Grantor, Handover, LEASE_MAX, LEASE_MIN, Leader, Lease, LeaseMessage, Refusal,
+    Request, WaitReason, Watch, Watchers, clock_floor, clock_seconds, recipients,
 };
 use crate::voting::message::{Body, Sender};
+use crate::voting::record::VoteRecord;
+use floors::Wish;
+use releases::LateRelease;
+use succession::Succession;
 
 /// A node's part in all elections.
 #[derive(Debug, Default)]
 pub(super) struct Leases {
     grantor: Grantor,
-    /// A claim was refused for want of a token, so the voter set must be replaced.
-    pub(super) needs_vote: bool,
+    wish: Wish,
+    succession: Succession,
+    late_releases: Vec<LateRelease>,
     /// The node was configured to be a cluster of one, and has not moved since.
     pub(super) may_stand_alone: bool,
     campaigns: BTreeMap<ElectionName, Campaign>,
@@ -39,11 +48,22 @@ pub(super) struct Leases {
 }
 
 impl Leases {
-    pub(super) fn new(now: Instant, ledger: &Ledger) -> Self {
+    pub(super) fn new(now: Instant, record: &VoteRecord) -> Self {
         Self {
-            grantor: Grantor::new(now, ledger),
+            grantor: Grantor::new(now, record.ledger(), clock_floor(record, now)),
             ..Self::default()
         }
+    }
+
+    /// Assumes that no history was lost, as a voter may that has run since the last vote.
+    #[cfg(feature = "sim")]
+    pub(super) fn forget_floor(&mut self) {
+        self.grantor.forget_floor();
+    }
+
+    fn campaign(&mut self, id: u64) -> Option<&mut Campaign> {
+        let mut campaigns = self.campaigns.values_mut();
+        campaigns.find(|it| it.lease().campaign == id)
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
@@ -87,17 +107,21 @@ impl Election {
 
     /// `release`: the application no longer relies on the lease, so a successor may start at once.
     pub(crate) fn end_campaign(&mut self, fleet: Fleet<'_>, name: &ElectionName, release: bool) {
-        let campaign = self.leases.campaigns.remove(name);
-        if let Some(lease) = campaign
-            .as_ref()
-            .filter(|it| it.is_backed())
-            .map(Campaign::lease)
-            && (release || !lease.granted)
+        if let Some(campaign) = self.leases.campaigns.remove(name)
+            && campaign.is_backed()
+            && (release || !campaign.lease().granted)
         {
             self.leases.resigned = Some(name.clone());
-            let voters = recipients(fleet, self.record.set().map(Arc::as_ref));
-            self.send(fleet, voters, &LeaseMessage::Release(lease.clone()).into());
+            for (voters, message) in campaign.releases(fleet, self.record.set().map(Arc::as_ref)) {
+                self.send_lease(fleet, voters, message);
+            }
         }
+    }
+
+    /// Behaves as version 0.1.2, whose voters have no floor.
+    #[cfg(feature = "sim")]
+    pub(crate) fn forget_floor(&mut self) {
+        self.leases.forget_floor();
     }
 
     pub(crate) fn observe_leases(&mut self, until: Instant) {
@@ -129,6 +153,7 @@ impl Election {
             leaders: granted.into_iter().map(leader).collect(),
             is_complete: known.is_some() && self.outcome.confirmed,
             campaigns: campaigns.filter_map(candidacy).collect(),
+            token_floor: self.record.version().tokens().start - 1,
         };
         (elections != self.leases.reported).then(|| {
             self.leases.reported = elections.clone();
@@ -145,60 +170,126 @@ impl Election {
         sender: Sender,
         message: LeaseMessage,
     ) -> Option<Body> {
-        let version = self.record.version();
-        let is_voter = self.is_seated(fleet.me());
-        match message {
-            _ if sender.version.founded != version.founded => {}
-            LeaseMessage::Request(_) if sender.version != version => {
+        let (version, is_voter) = (self.record.version(), self.is_seated(fleet.me()));
+        let agrees = sender.version == version;
+        let consent = |since, successor| Consent {
+            intact: sender.intact,
+            since,
+            successor,
+        };
+        let reply = match message {
+            _ if sender.version.founded != version.founded => None,
+            _ if message.is_extension() && !fleet.extends_leases(fleet.me()) => None,
+            LeaseMessage::Request(_) | LeaseMessage::Standby(_) if !agrees => {
                 return Some(Body::Status(None));
             }
-            LeaseMessage::Request(request) if is_voter && request.lease.holder == from.name => {
-                return self.on_request(fleet, from, &request);
+            LeaseMessage::Request(request) if request.lease.holder == from.name => {
+                self.on_request(fleet, from, &request)
             }
             LeaseMessage::Answer {
                 campaign,
                 serial,
                 refusal,
-            } if sender.version == version => {
-                let mut campaigns = self.leases.campaigns.values_mut();
-                let campaign = campaigns.find(|it| it.lease().campaign == campaign)?;
-                campaign.on_answer(fleet, (from.id(), sender.intact), serial, refusal);
+            } if agrees => {
+                let answer = refusal.map_or(Ok(consent(None, None)), Err);
+                (self.leases.campaign(campaign)?).on_answer(fleet, from.id(), serial, answer);
+                None
+            }
+            LeaseMessage::Provisional {
+                campaign,
+                serial,
+                since,
+                successor,
+            } if agrees => {
+                let answer = Ok(consent(Some(since), successor));
+                (self.leases.campaign(campaign)?).on_answer(fleet, from.id(), serial, answer);
+                self.look_up(fleet, successor?)
+            }
+            LeaseMessage::FetchSuccessor if agrees => {
+                Some(LeaseMessage::Successor(self.record.accepted()?.set.clone()))
+            }
+            LeaseMessage::Successor(set) if agrees => {
+                self.leases.succession.learn(set);
+                None
+            }
+            LeaseMessage::Standby(leases) if leases.is_plausible() => {
+                self.on_standby(fleet, &leases)
+            }
+            LeaseMessage::Ready if agrees => {
+                self.leases.succession.ready.insert(from.id());
+                None
             }
             LeaseMessage::Release(lease) if lease.holder == from.name => {
-                self.leases
-                    .grantor
-                    .on_release(self.record.ledger_mut(), &lease);
+                (self.leases.grantor).on_release(self.record.ledger_mut(), &lease);
+                None
+            }
+            LeaseMessage::Relay {
+                lease,
+                remaining_ms,
+                to,
+            } if to.is_empty() || lease.holder == from.name => {
+                self.on_relay(fleet, lease, remaining_ms, to);
+                None
+            }
+            LeaseMessage::Outranked(lease) => {
+                self.leases.campaign(lease.campaign)?.on_outranked(&lease);
+                None
             }
             LeaseMessage::Watch if is_voter => {
                 self.leases.watchers.insert(fleet.now, from);
-                return Some(LeaseMessage::Table(self.handover(fleet)).into());
+                Some(LeaseMessage::Table(self.handover(fleet)))
             }
             LeaseMessage::Table(table) if table.is_plausible() => {
-                self.leases
-                    .watch
-                    .as_mut()?
-                    .on_table(fleet.now, from.id(), table);
+                (self.leases.watch.as_mut()?).on_table(fleet.now, from.id(), table);
+                None
             }
-            _ => {}
-        }
-        None
+            _ => None,
+        };
+        reply.map(Body::from)
     }
 
     /// Returns a refusal. A consent is sent once it is stored.
-    fn on_request(&mut self, fleet: Fleet<'_>, from: &Contact, request: &Request) -> Option<Body> {
-        let grantor = &mut self.leases.grantor;
-        let stored = (&mut self.record, &mut self.outbox);
-        let refusal = grantor.on_request(fleet.now, stored, from, request).err()?;
-        if refusal == Refusal::Exhausted {
-            self.leases.needs_vote = true;
-            self.review_soon(fleet, true);
-        }
-        let answer = LeaseMessage::Answer {
+    fn on_request(
+        &mut self,
+        fleet: Fleet<'_>,
+        from: &Contact,
+        request: &Request,
+    ) -> Option<LeaseMessage> {
+        let (is_voter, is_recent) = (self.is_seated(fleet.me()), fleet.extends_leases(from.id()));
+        let is_provisional = !is_voter || self.record.accepted().is_some();
+        let refusal = match is_provisional && !(is_recent && request.lease.granted) {
+            true => is_voter.then_some(Refusal::Replaced)?,
+            false => {
+                let (grantor, stored) = (
+                    &mut self.leases.grantor,
+                    (&mut self.record, &mut self.outbox),
+                );
+                (grantor.on_request(fleet.now, stored, from, request, is_provisional)).err()?
+            }
+        };
+        let refusal = match refusal {
+            // A candidate of version 0.1.2 cannot have the floor raised.
+            Refusal::Floor(floor) if !is_recent => {
+                self.demand(fleet, floor, false);
+                Refusal::Exhausted
+            }
+            Refusal::Exhausted => {
+                self.on_exhausted(fleet);
+                refusal
+            }
+            _ => refusal,
+        };
+        Some(LeaseMessage::Answer {
             campaign: request.lease.campaign,
             serial: request.serial,
             refusal: Some(refusal),
-        };
-        Some(answer.into())
+        })
+    }
+
+    /// Sends a message to those of the nodes that can decode it.
+    fn send_lease(&mut self, fleet: Fleet<'_>, mut to: Vec<NodeId>, message: LeaseMessage) {
+        to.retain(|&id| !message.is_extension() || fleet.extends_leases(id));
+        self.send(fleet, to, &message.into());
     }
 
     // ---- changes of the voter set ----
@@ -218,25 +309,13 @@ impl Election {
 
     /// The record has a new basis, which is stored as `revision`.
     pub(super) fn on_grantors_changed(&mut self, fleet: Fleet<'_>, revision: u64) {
-        self.leases.needs_vote = false;
+        self.on_range_changed();
+        self.leases.succession = Succession::default();
+        self.record.ledger_mut().date(clock_seconds(fleet.now));
         self.leases.grantor.on_set_changed(revision);
         for campaign in self.leases.campaigns.values_mut() {
             campaign.on_set_changed(fleet.now);
         }
-    }
-
-    /// The node has moved to another history, whose leases and tokens are unrelated.
-    pub(super) fn forget_leases(&mut self) {
-        *self.record.ledger_mut() = Ledger::new();
-        (
-            self.leases.grantor,
-            self.leases.watch,
-            self.leases.may_stand_alone,
-        ) = Default::default();
-        self.leases
-            .campaigns
-            .values_mut()
-            .for_each(Campaign::on_cluster_changed);
     }
 
     // ---- after every input ----
@@ -252,7 +331,11 @@ impl Election {
         self.leases
             .grantor
             .expire(fleet.now, self.record.ledger_mut());
-        for (to, consent) in self.leases.grantor.take_consents(&self.outbox) {
+        for (to, consent) in self
+            .leases
+            .grantor
+            .take_consents(&self.record, &self.outbox)
+        {
             self.reply(fleet, &to, consent.into());
         }
         let leases = self.record.ledger().leases();
@@ -263,28 +346,34 @@ impl Election {
                 LeaseMessage::Table(self.handover(fleet)).into(),
             );
         }
+        self.send_late_releases(fleet);
+        self.warn_outranked(fleet);
         let is_waiting = self.leases.campaigns.values().any(|it| !it.lease().granted);
         self.keep_watch(fleet, is_waiting || fleet.now < self.leases.observe_until);
         let obstacle = is_waiting.then(|| self.obstacle(fleet)).flatten();
         let (mut campaigns, mut sent) = (std::mem::take(&mut self.leases.campaigns), Vec::new());
+        let mut floor = 0;
         campaigns.retain(|name, campaign| {
             let mut rng = self.rng.fork();
             campaign.advance(&mut Circumstances {
                 fleet,
                 set: self.record.set().map(Arc::as_ref),
+                successors: &self.leases.succession.successors,
                 obstacle: obstacle.as_ref(),
                 leases: self.known_leases(fleet.me()).unwrap_or_default().0,
                 consented: self.record.ledger().last_token(name),
                 released: self.leases.grantor.released(name),
                 rng: &mut rng,
                 sent: &mut sent,
+                floor: &mut floor,
             });
             campaign.state().is_some()
         });
         self.leases.campaigns = campaigns;
         for (voters, message) in sent {
-            self.send(fleet, voters, &message.into());
+            self.send_lease(fleet, voters, message);
         }
+        self.demand(fleet, floor, true);
     }
 
     fn keep_watch(&mut self, fleet: Fleet<'_>, is_needed: bool) {
@@ -320,7 +409,9 @@ impl Election {
             _ if self.leaving.is_some() || self.resigning => Some(WaitReason::Leaving),
             _ if is_alone && !self.leases.may_stand_alone => Some(WaitReason::Alone),
             (_, Some((_, true))) => Some(WaitReason::RecentUpgrade),
-            (_, Some(_)) if self.outcome.confirmed && self.has_voters() => None,
+            (_, Some(_)) if self.outcome.confirmed && self.has_voters() => {
+                self.is_below_floor().then_some(WaitReason::Claiming)
+            }
             _ => Some(WaitReason::NoQuorum),
         }
     }

@@ -11,6 +11,7 @@ use crate::voting::fleet::Fleet;
 use crate::voting::lease::Handover;
 use crate::voting::message::{Body, Sender};
 use crate::voting::proposer::Attempt;
+use crate::voting::renewal::Renewal;
 use crate::voting::round::Progress;
 use crate::voting::voters::{Voter, VoterSet};
 
@@ -60,7 +61,8 @@ impl Election {
         let may_propose = !self.has_voters()
             || self.seated_at(fleet.me()).is_some()
             || self.is_commanded()
-            || self.rival.is_some();
+            || self.rival.is_some()
+            || self.needs_tokens(fleet);
         if may_propose && self.non_voting.is_empty() {
             self.proposer
                 .review_soon(fleet, urgent || self.renewal.is_overdue());
@@ -70,6 +72,14 @@ impl Election {
     /// Whether an operator asked this node for a change, of which no other node knows.
     fn is_commanded(&self) -> bool {
         !self.removals.is_empty() || self.tally.is_overridden()
+    }
+
+    /// Whether quorum or an operator waits for the next vote.
+    pub(super) fn is_vote_urgent(&self) -> bool {
+        self.renewal != Renewal::Unneeded
+            || self.resigning
+            || self.is_commanded()
+            || self.rival.is_some()
     }
 
     /// Starts a vote if one is needed, can succeed, and is this node's to start.
@@ -85,22 +95,24 @@ impl Election {
         let needed = self.non_voting.is_empty() && (pending || wanted.is_some());
         let Some(electorate) = needed.then(|| change.electorate()).flatten() else {
             self.proposer.rest();
+            self.forget_new_voters();
             return None;
         };
-        let is_growth = !pending && wanted.is_some_and(|wanted| change.is_growth(&wanted));
+        let is_growth = !pending && wanted.as_ref().is_some_and(|it| change.is_growth(it));
         if let Some(set) = self.record.set().filter(|_| is_growth)
             && self.proposer.defers_growth(fleet, set.voters.len())
         {
             return None;
         }
         let rank = match fleet.rank(self.record.set().map(Arc::as_ref)) {
-            _ if self.resigning || self.is_commanded() => 0,
+            _ if self.resigning || self.is_commanded() || self.needs_tokens_alone() => 0,
             rank if self.rival.is_some() => rank.min(RIVAL_RANK_MAX),
-            // The voters ranked before this one may not know of the unfinished vote.
-            rank if pending => (rank + 1).ilog2() as usize,
+            // The voters ranked before this one may not know that a vote is needed.
+            rank if pending || self.needs_tokens(fleet) => (rank + 1).ilog2() as usize,
             rank => rank,
         };
-        let is_turn = self.proposer.is_turn(fleet, rank);
+        let is_turn =
+            self.proposer.is_turn(fleet, rank) && !self.awaits_new_voters(fleet, wanted.as_ref());
         is_turn.then(|| {
             self.proposer
                 .begin(fleet, self.record.promised(), self.rng.u64(..), electorate)
@@ -117,10 +129,12 @@ impl Election {
                     .accepted()
                     .map(|proposal| (*proposal.set).clone())
             };
-            match attempt
-                .round
-                .advance(|| change.wanted(random).or_else(accepted))
-            {
+            let wanted = || {
+                let set = change.wanted(random);
+                let set = set.filter(|set| !self.depends_on_unready(fleet, set))?;
+                Some(self.with_range(fleet, set))
+            };
+            match attempt.round.advance(|| wanted().or_else(accepted)) {
                 Progress::Proposed => is_proposed = true,
                 Progress::Abandoned => return,
                 Progress::Chosen(set) => {

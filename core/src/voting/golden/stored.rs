@@ -46,7 +46,7 @@ fn a_ledger_adds_one_key_to_the_record() {
         "name": "job", "campaign": 7, "holder": "a@b", "token": token, "term_ms": 5000, "granted": false
     });
     let claim: Lease = serde_json::from_value(lease.clone()).unwrap();
-    assert_eq!(record.consent(&claim), Ok(true));
+    assert_eq!(record.consent(&claim, 0), Ok(true));
     let mut expected = json!(without);
     expected["ledger"] = json!({"tokens": {"job": token}, "leases": [lease], "incomplete": false});
     assert_eq!(json!(record), expected);
@@ -54,6 +54,24 @@ fn a_ledger_adds_one_key_to_the_record() {
         serde_json::from_value::<VoteRecord>(expected).unwrap(),
         record
     );
+}
+
+#[test]
+fn a_merged_history_adds_keys_to_the_ledger() {
+    let (mut ledger, claim) = (Ledger::new(), super::lease());
+    ledger
+        .consent(&claim, set_of(2).version.tokens(), 0)
+        .unwrap();
+    ledger.remove(|_| true);
+    ledger.leave_history(300);
+    ledger.forget_tokens();
+    ledger.date(Some(9));
+    let expected = json!({
+        "tokens": {}, "leases": [], "incomplete": false,
+        "used": true, "dated": 9, "floor": 300, "foreign": {"job": claim.token}
+    });
+    assert_eq!(json!(ledger), expected);
+    assert_eq!(serde_json::from_value::<Ledger>(expected).unwrap(), ledger);
 }
 
 #[test]

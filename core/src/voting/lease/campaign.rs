@@ -1,23 +1,24 @@
 //! One candidate in one election: when it claims the lease, and how it renews it.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
-
+use super::detour::Detour;
 use super::message::to_millis;
-use super::{CandidacyState, ElectionName, Lease, LeaseMessage, Refusal, Request, WaitReason};
+use super::turn::{self, step};
+use super::{
+    CandidacyState, Consent, Consents, Demands, ElectionName, Lease, LeaseMessage, Refusal,
+    Request, WaitReason,
+};
 use crate::name::NodeId;
 use crate::time::Instant;
 use crate::voting::fleet::Fleet;
-use crate::voting::round::Answers;
-use crate::voting::voters::{Voter, VoterSet};
+use crate::voting::voters::{VOTERS_MAX, Voter, VoterSet};
 
 /// The part of a term that the holder relies on. It is safe with a clock 5% slow against one 5% fast.
 const TRUSTED_TENTHS: u32 = 9;
 const RENEWALS_PER_TERM: u32 = 3;
-/// The time that a claim takes to be seen, as a fraction of the gossip interval.
-const STEPS_PER_GOSSIP_INTERVAL: u32 = 20;
 /// The least time, in steps, before a retransmission, or for consents after the first refusal.
 const ANSWER_STEPS: u32 = 5;
 
@@ -34,6 +35,11 @@ pub(in crate::voting) struct Campaign {
     failures: u32,
     /// Why the last of them failed.
     refusal: Option<Refusal>,
+    /// The last claim that failed, and until when a voter may list it.
+    withdrawn: Option<(Lease, Instant)>,
+    /// The voter set has changed since, and its new voters may have inherited that claim.
+    repeats_release: bool,
+    detour: Detour,
     phase: Phase,
 }
 
@@ -62,7 +68,8 @@ enum Phase {
 struct Poll {
     began: Instant,
     send_at: Instant,
-    consents: Answers,
+    consents: Consents,
+    demands: Demands,
     refusers: BTreeSet<NodeId>,
 }
 
@@ -70,6 +77,8 @@ struct Poll {
 pub(in crate::voting) struct Circumstances<'a> {
     pub(in crate::voting) fleet: Fleet<'a>,
     pub(in crate::voting) set: Option<&'a VoterSet>,
+    /// The known proposals for the next set.
+    pub(in crate::voting) successors: &'a [Arc<VoterSet>],
     /// Why this node can claim no lease at present.
     pub(in crate::voting) obstacle: Option<&'a WaitReason>,
     /// The claims and leases that this node knows of.
@@ -80,6 +89,8 @@ pub(in crate::voting) struct Circumstances<'a> {
     pub(in crate::voting) rng: &'a mut fastrand::Rng,
     /// Receives the messages to send, each with its recipients.
     pub(in crate::voting) sent: &'a mut Vec<(Vec<NodeId>, LeaseMessage)>,
+    /// Receives the floor that a claim has failed for.
+    pub(in crate::voting) floor: &'a mut u64,
 }
 
 impl Campaign {
@@ -104,6 +115,9 @@ impl Campaign {
             predecessor,
             failures: 0,
             refusal: None,
+            withdrawn: None,
+            repeats_release: false,
+            detour: Detour::default(),
             phase: Phase::Blocked(WaitReason::Claiming),
         }
     }
@@ -114,11 +128,11 @@ impl Campaign {
 
     /// `None` once the lease has been lost.
     pub(in crate::voting) fn state(&self) -> Option<CandidacyState> {
-        let token = self.lease.token;
+        let (token, key) = (self.lease.token, self.lease.campaign);
         Some(CandidacyState::Waiting(match &self.phase {
             Phase::Ended => return None,
             &Phase::Leading { until, .. } | &Phase::Renewing { until, .. } => {
-                return Some(CandidacyState::Leading { token, until });
+                return Some(CandidacyState::Leading { token, until, key });
             }
             Phase::Blocked(reason) => reason.clone(),
             _ if self.refusal == Some(Refusal::Full) => WaitReason::TooManyElections,
@@ -129,7 +143,10 @@ impl Campaign {
     pub(in crate::voting) fn deadline(&self) -> Option<Instant> {
         match &self.phase {
             Phase::Blocked(_) | Phase::Ended => None,
-            Phase::Due(at) | Phase::Leading { renew_at: at, .. } => Some(*at),
+            Phase::Due(at) => Some(*at),
+            &Phase::Leading { renew_at, .. } => {
+                Some((self.detour.deadline(&self.lease)).map_or(renew_at, |at| at.min(renew_at)))
+            }
             Phase::Claiming {
                 poll,
                 give_up_at: end,
@@ -143,23 +160,29 @@ impl Campaign {
         self.lease.granted || matches!(self.phase, Phase::Claiming { .. })
     }
 
-    /// Counts the answer of a voter that has this node's voter set.
+    /// Counts the answer of a node that has this node's voter set.
     pub(in crate::voting) fn on_answer(
         &mut self,
         fleet: Fleet<'_>,
-        (from, intact): (NodeId, bool),
+        from: NodeId,
         serial: u32,
-        refusal: Option<Refusal>,
+        answer: Result<Consent, Refusal>,
     ) {
-        let grace = self.backoff(fleet).max(step(fleet) * ANSWER_STEPS);
-        match (&mut self.phase, refusal) {
+        let grace = self.grace(fleet);
+        if serial == self.serial && answer.is_ok() {
+            self.detour.on_consent(from);
+        }
+        match (&mut self.phase, answer) {
             _ if serial != self.serial => {}
-            (Phase::Claiming { poll, .. } | Phase::Renewing { poll, .. }, None) => {
-                poll.consents.insert(from, intact);
+            (Phase::Claiming { poll, .. } | Phase::Renewing { poll, .. }, Ok(consent)) => {
+                poll.consents.insert(from, consent);
             }
             // The claim is repeated under the next voter set, or to the same one if that stays.
-            (_, Some(Refusal::Replaced)) => {}
-            (Phase::Claiming { poll, give_up_at }, Some(refusal)) => {
+            (_, Err(Refusal::Replaced)) => {}
+            (Phase::Claiming { poll, .. }, Err(Refusal::Floor(floor))) => {
+                poll.demands.insert(from, floor);
+            }
+            (Phase::Claiming { poll, give_up_at }, Err(refusal)) => {
                 poll.refusers.insert(from);
                 *give_up_at = (fleet.now + grace).min(*give_up_at);
                 self.refusal = Some(refusal);
@@ -171,8 +194,27 @@ impl Campaign {
         }
     }
 
+    /// The messages that release the claim or the lease, each with its recipients.
+    pub(in crate::voting) fn releases(
+        &self,
+        fleet: Fleet<'_>,
+        set: Option<&VoterSet>,
+    ) -> impl Iterator<Item = (Vec<NodeId>, LeaseMessage)> + use<> {
+        let release = LeaseMessage::Release(self.lease.clone());
+        std::iter::once((recipients(fleet, set), release))
+            .chain(self.detour.relay(&self.lease, None))
+    }
+
+    /// Ends the campaign if it holds `lease`, and leaves that to expire.
+    pub(in crate::voting) fn on_outranked(&mut self, lease: &Lease) {
+        if self.lease == *lease {
+            self.phase = Phase::Ended;
+        }
+    }
+
     /// The voter set changed, so the answers are void.
     pub(in crate::voting) fn on_set_changed(&mut self, now: Instant) {
+        self.repeats_release = true;
         match self.phase {
             Phase::Claiming { .. } => {
                 self.phase = Phase::Claiming {
@@ -193,7 +235,7 @@ impl Campaign {
     /// The node moved to another cluster. A lease is left to expire, because its user may still
     /// rely on it.
     pub(in crate::voting) fn on_cluster_changed(&mut self) {
-        (self.seen, self.lease.token) = (0, 0);
+        (self.seen, self.lease.token, self.withdrawn) = (0, 0, None);
         self.phase = match self.lease.granted {
             true => Phase::Ended,
             false => Phase::Blocked(WaitReason::Claiming),
@@ -205,13 +247,37 @@ impl Campaign {
         while let Some(next) = self.next_phase(cx) {
             self.phase = next;
         }
+        let (fleet, grace) = (cx.fleet, self.grace(cx.fleet));
+        if std::mem::take(&mut self.repeats_release)
+            && let Some((claim, _)) = self.withdrawn.as_ref().filter(|it| fleet.now < it.1)
+        {
+            let release = LeaseMessage::Release(claim.clone());
+            cx.sent.push((recipients(fleet, cx.set), release));
+        }
+        match &mut self.phase {
+            // The other voters may have slower disks, or lower floors.
+            Phase::Claiming { poll, give_up_at } if poll.floor(cx).is_some() => {
+                *give_up_at = (fleet.now + grace + fleet.now.since(poll.began)).min(*give_up_at);
+            }
+            Phase::Leading { .. }
+                if (self.detour.deadline(&self.lease)).is_some_and(|at| at <= fleet.now) =>
+            {
+                let voters = recipients(fleet, cx.set);
+                cx.sent
+                    .extend(self.detour.check(fleet, &self.lease, voters, cx.rng));
+            }
+            _ => {}
+        }
         if let Phase::Claiming { poll, .. } | Phase::Renewing { poll, .. } = &mut self.phase
             && poll.send_at <= cx.fleet.now
         {
             let pause = step(cx.fleet) * ANSWER_STEPS + cx.fleet.now.since(poll.began);
             poll.send_at = cx.fleet.now + pause.min(self.lease.term() / 10);
             let mut silent = recipients(cx.fleet, cx.set);
-            silent.retain(|&id| !poll.consents.contains(id));
+            if self.lease.granted {
+                silent.extend(future_voters(cx));
+            }
+            silent.retain(|&id| !poll.consents.is_final(id));
             let request = Request {
                 lease: self.lease.clone(),
                 serial: self.serial,
@@ -233,15 +299,23 @@ impl Campaign {
                 // No release: a user on another host may rely on the lease by a slower clock.
                 Some(Phase::Ended)
             }
-            &Phase::Leading { until, renew_at } => (renew_at <= now).then(|| Phase::Renewing {
-                until,
-                poll: self.poll(now),
+            &Phase::Leading { until, renew_at } => (renew_at <= now).then(|| {
+                self.detour.on_renewal(now);
+                Phase::Renewing {
+                    until,
+                    poll: self.poll(now),
+                }
             }),
             Phase::Renewing { poll, .. } => {
                 (poll.is_won(cx)).then(|| leading(poll, poll.began + term / RENEWALS_PER_TERM))
             }
             Phase::Claiming { poll, give_up_at } if *give_up_at <= now || poll.is_lost(cx) => {
-                self.release(cx);
+                if let Some(floor) = poll.floor(cx) {
+                    let corroborated = poll.demands.corroborated(cx.fleet.me(), now);
+                    *cx.floor = floor.max(corroborated).max(*cx.floor);
+                }
+                cx.sent.extend(self.releases(cx.fleet, cx.set));
+                self.withdrawn = Some((self.lease.clone(), now + term));
                 let pause = self.backoff(cx.fleet).mul_f64(cx.rng.f64());
                 self.failures = self.failures.saturating_add(1);
                 Some(Phase::Due(now + step(cx.fleet) / 10 + pause))
@@ -284,9 +358,8 @@ impl Campaign {
             }
             (_, None) => {
                 let contention = self.backoff(cx.fleet) - step(cx.fleet).min(self.lease.term() / 5);
-                Some(Phase::Due(
-                    now + self.turn(cx.fleet) + contention.mul_f64(cx.rng.f64()),
-                ))
+                let turn = turn::delay(cx.fleet, &self.lease.name, self.predecessor, cx.rng);
+                Some(Phase::Due(now + turn + contention.mul_f64(cx.rng.f64())))
             }
         }
     }
@@ -296,31 +369,15 @@ impl Campaign {
         Poll {
             began: now,
             send_at: now,
-            consents: Answers::default(),
+            consents: Consents::default(),
+            demands: Demands::default(),
             refusers: BTreeSet::new(),
         }
     }
 
-    fn release(&self, cx: &mut Circumstances<'_>) {
-        let release = LeaseMessage::Release(self.lease.clone());
-        cx.sent.push((recipients(cx.fleet, cx.set), release));
-    }
-
-    /// How long the other members go first. Each step admits twice as many as the one before, so
-    /// few claims collide even if all members campaign.
-    fn turn(&self, fleet: Fleet<'_>) -> Duration {
-        let seed = xxh3_64(self.lease.name.as_str().as_bytes());
-        let order = |id: NodeId| {
-            let hash = xxh3_64_with_seed(&id.0.to_le_bytes(), seed);
-            (Some(id) == self.predecessor, hash)
-        };
-        let mine = order(fleet.me());
-        let rank = fleet
-            .roster
-            .healthy_ids()
-            .filter(|&id| order(id) < mine)
-            .count();
-        step(fleet) * (rank + 1).next_power_of_two().ilog2()
+    /// How long to wait for the remaining answers to a claim that looks lost.
+    fn grace(&self, fleet: Fleet<'_>) -> Duration {
+        self.backoff(fleet).max(step(fleet) * ANSWER_STEPS)
     }
 
     fn backoff(&self, fleet: Fleet<'_>) -> Duration {
@@ -331,24 +388,49 @@ impl Campaign {
 impl Poll {
     fn is_won(&self, cx: &Circumstances<'_>) -> bool {
         let tie = cx.fleet.config.quorum_tie;
-        cx.set
-            .is_some_and(|set| self.consents.are_quorum(set, set.all(), tie))
+        (cx.set).is_some_and(|set| self.consents.are_quorum(set, cx.successors, tie))
     }
 
-    /// Whether the voters that have not refused are too few.
+    /// Whether the voters that have not refused are too few, and a higher floor is not all they need.
     fn is_lost(&self, cx: &Circumstances<'_>) -> bool {
-        let may_consent = |id| {
-            self.consents.contains(id) || (cx.fleet.may_answer(id) && !self.refusers.contains(&id))
+        let is_silent = |id| {
+            cx.fleet.may_answer(id) && !self.refusers.contains(&id) && !self.demands.contains(id)
         };
         cx.set.is_none_or(|set| {
-            let side = set.seats(|voter| may_consent(voter.id()));
-            !self.refusers.is_empty() && !set.is_quorum(side, set.all(), cx.fleet.config.quorum_tie)
+            let may_consent = |id| is_silent(id) || self.demands.contains(id);
+            let has_all = set
+                .voters
+                .iter()
+                .all(|it| self.consents.is_final(it.id()) || !is_silent(it.id()));
+            let is_refused = !self.refusers.is_empty() && !self.suffices_with(cx, &may_consent);
+            is_refused || (has_all && !self.is_won(cx) && self.floor(cx).is_some())
+        })
+    }
+
+    /// The lowest floor under which the claim would have won.
+    fn floor(&self, cx: &Circumstances<'_>) -> Option<u64> {
+        self.demands.lowest(|met| self.suffices_with(cx, met))
+    }
+
+    /// Whether the consents would be a quorum together with those of `others`.
+    fn suffices_with(&self, cx: &Circumstances<'_>, others: &dyn Fn(NodeId) -> bool) -> bool {
+        cx.set.is_some_and(|set| {
+            let side = set.seats(|it| self.consents.is_final(it.id()) || others(it.id()));
+            set.is_quorum(side, set.all(), cx.fleet.config.quorum_tie)
         })
     }
 }
 
-fn step(fleet: Fleet<'_>) -> Duration {
-    fleet.config.gossip_interval / STEPS_PER_GOSSIP_INTERVAL
+/// The members that are not voters yet, and may be in the next set. They get the renewals too.
+fn future_voters(cx: &Circumstances<'_>) -> BTreeSet<NodeId> {
+    let fleet = cx.fleet;
+    let members = fleet.roster.by_id().filter(|(_, it)| it.is_healthy());
+    let proposed = cx.successors.iter().flat_map(|set| &set.voters);
+    let is_new = |id| cx.set.is_some_and(|set| set.seat(id).is_none());
+    (members.map(|(id, _)| id).take(VOTERS_MAX))
+        .chain(proposed.map(Voter::id))
+        .filter(|&id| is_new(id) && fleet.may_answer(id) && fleet.extends_leases(id))
+        .collect()
 }
 
 /// The voters that may answer a message about leases.

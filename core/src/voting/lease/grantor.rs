@@ -22,6 +22,10 @@ pub(in crate::voting) struct Grantor {
     complete_at: Option<Instant>,
     /// The highest granted token of each name that its holder has given up.
     released: BTreeMap<ElectionName, u64>,
+    /// By campaign, the highest token that it has given up. A late request or handover may list it.
+    withdrawn: BTreeMap<u64, u64>,
+    /// No claim gets a token up to this one: see [`super::floor`].
+    floor: u64,
     /// The ledger has changes that may be stored late.
     is_dirty: bool,
 }
@@ -29,23 +33,37 @@ pub(in crate::voting) struct Grantor {
 #[derive(Debug, Default)]
 struct Backing {
     until: Instant,
-    /// The revision of the record that lists the lease.
-    revision: u64,
-    /// A consent that waits for that revision: its recipient and serial number.
-    unsent: Option<(Contact, u32)>,
+    /// The first revision of the record that lists the lease, once one does.
+    revision: Option<u64>,
+    /// A consent that waits for that revision.
+    unsent: Option<Unsent>,
+}
+
+#[derive(Debug)]
+struct Unsent {
+    to: Contact,
+    serial: u32,
+    is_provisional: bool,
 }
 
 impl Grantor {
     /// Each stored lease may have been renewed just before the restart.
-    pub(in crate::voting) fn new(now: Instant, ledger: &Ledger) -> Self {
+    pub(in crate::voting) fn new(now: Instant, ledger: &Ledger, floor: u64) -> Self {
         let mut grantor = Self {
             complete_at: ledger.is_incomplete().then(|| now + LEASE_MAX),
+            floor,
             ..Self::default()
         };
         for lease in ledger.leases() {
-            grantor.extend(lease.campaign, now + lease.term());
+            grantor.extend(lease.campaign, now + lease.term()).revision = Some(0);
         }
         grantor
+    }
+
+    /// Assumes that no history was lost.
+    #[cfg(feature = "sim")]
+    pub(in crate::voting) fn forget_floor(&mut self) {
+        self.floor = 0;
     }
 
     pub(in crate::voting) fn deadline(&self) -> Option<Instant> {
@@ -60,6 +78,12 @@ impl Grantor {
         self.released.get(name).copied().unwrap_or(0)
     }
 
+    /// The highest token under which a lease has certainly ended.
+    fn ended(&self, lease: &Lease) -> u64 {
+        let withdrawn = self.withdrawn.get(&lease.campaign).copied();
+        self.released(&lease.name).max(withdrawn.unwrap_or(0))
+    }
+
     /// Decides on a request. [`Self::take_consents`] yields a consent once it is stored.
     pub(in crate::voting) fn on_request(
         &mut self,
@@ -67,22 +91,28 @@ impl Grantor {
         (record, outbox): (&mut VoteRecord, &mut Outbox),
         from: &Contact,
         request: &Request,
+        is_provisional: bool,
     ) -> Result<(), Refusal> {
         let lease = &request.lease;
         self.note_released(record.ledger_mut(), &lease.name, request.released);
         self.expire(now, record.ledger_mut());
-        if lease.token <= self.released(&lease.name) {
-            return Err(Refusal::Token(self.released(&lease.name)));
+        if lease.token <= self.ended(lease) {
+            return Err(Refusal::Token(self.ended(lease)));
         }
         let is_listed = record.ledger().leases().contains(lease);
-        let is_new = record.consent(lease)?;
+        let is_new = record.consent(lease, self.floor)?;
         self.is_dirty |= !is_listed && !is_new;
         let backing = self.extend(lease.campaign, now + lease.term());
-        if is_new {
-            backing.revision = outbox.on_record_changed();
+        if is_new || backing.revision.is_none() {
+            backing.revision = Some(outbox.on_record_changed());
         }
-        let (_, serial) = backing.unsent.get_or_insert((from.clone(), 0));
-        *serial = request.serial.max(*serial);
+        if (backing.unsent.as_ref()).is_none_or(|it| it.serial < request.serial) {
+            backing.unsent = Some(Unsent {
+                to: from.clone(),
+                serial: request.serial,
+                is_provisional,
+            });
+        }
         Ok(())
     }
 
@@ -90,6 +120,25 @@ impl Grantor {
         self.is_dirty |= ledger.remove(|other| lease.supersedes(other));
         if lease.granted {
             self.note_released(ledger, &lease.name, lease.token);
+            return;
+        }
+        if self.withdrawn.len() == RELEASES_MAX {
+            self.withdrawn.clear();
+        }
+        let token = self.withdrawn.entry(lease.campaign).or_default();
+        *token = lease.token.max(*token);
+    }
+
+    /// Backs a lease whose renewal another voter has passed on.
+    pub(in crate::voting) fn on_relay(
+        &mut self,
+        now: Instant,
+        ledger: &mut Ledger,
+        lease: &Lease,
+        remaining_ms: u32,
+    ) {
+        if self.back(ledger, lease, now + from_millis(remaining_ms)) {
+            ledger.take_relayed(lease);
         }
     }
 
@@ -133,8 +182,7 @@ impl Grantor {
         from: &Handover,
     ) {
         for (lease, remaining) in &from.leases {
-            if lease.token > self.released(&lease.name) {
-                self.extend(lease.campaign, now + from_millis(*remaining));
+            if self.back(ledger, lease, now + from_millis(*remaining)) {
                 ledger.inherit(lease.clone());
             }
         }
@@ -142,6 +190,36 @@ impl Grantor {
             let at = now + from_millis(from.unknown_ms);
             self.complete_at = self.complete_at.max(Some(at));
             ledger.set_incomplete(true);
+        }
+    }
+
+    /// Times a lease that is about to be listed. False if it is known to have ended.
+    fn back(&mut self, ledger: &Ledger, lease: &Lease, until: Instant) -> bool {
+        if lease.token <= self.ended(lease) {
+            return false;
+        }
+        let backing = self.extend(lease.campaign, until);
+        let is_listed = |it: &Lease| it.campaign == lease.campaign && it.token >= lease.token;
+        if !ledger.leases().iter().any(is_listed) {
+            backing.revision = None;
+        }
+        true
+    }
+
+    /// Starts a write if an inherited lease has had none.
+    pub(in crate::voting) fn store_inherited(&mut self, outbox: &mut Outbox) {
+        if self.backings.values().any(|it| it.revision.is_none()) {
+            self.on_listed(outbox.on_record_changed());
+        }
+    }
+
+    pub(in crate::voting) fn is_stored(&self, outbox: &Outbox) -> bool {
+        self.backings.values().all(|it| it.is_stored(outbox))
+    }
+
+    fn on_listed(&mut self, revision: u64) {
+        for backing in self.backings.values_mut() {
+            backing.revision.get_or_insert(revision);
         }
     }
 
@@ -155,31 +233,43 @@ impl Grantor {
         backing
     }
 
-    /// The record has another voter set, and lists every lease as of `revision`.
+    /// The record has another voter set, and lists every lease as of `revision`. A lease that is
+    /// stored under the set before is backed after a restart too, so its renewals need not wait.
     pub(in crate::voting) fn on_set_changed(&mut self, revision: u64) {
+        self.on_listed(revision);
         for backing in self.backings.values_mut() {
-            (backing.revision, backing.unsent) = (revision, None);
+            backing.unsent = None;
         }
+    }
+
+    pub(in crate::voting) fn on_history_changed(&mut self, ledger: &mut Ledger) {
+        ledger.demote_leases();
+        (self.complete_at, self.released, self.withdrawn) = Default::default();
     }
 
     /// The consents that have reached the disk since the last call, with their recipients.
     pub(in crate::voting) fn take_consents(
         &mut self,
+        record: &VoteRecord,
         outbox: &Outbox,
     ) -> Vec<(Contact, LeaseMessage)> {
         let consents = self.backings.iter_mut().filter_map(|(&campaign, backing)| {
-            let (to, serial) = backing
-                .unsent
-                .take_if(|_| outbox.is_stored(backing.revision))?;
-            let refusal = None;
-            Some((
-                to,
-                LeaseMessage::Answer {
+            let is_stored = backing.is_stored(outbox);
+            let unsent = backing.unsent.take_if(|_| is_stored)?;
+            let consent = match unsent.is_provisional {
+                true => LeaseMessage::Provisional {
                     campaign,
-                    serial,
-                    refusal,
+                    serial: unsent.serial,
+                    since: record.since(),
+                    successor: record.accepted().map(|it| it.set.version),
                 },
-            ))
+                false => LeaseMessage::Answer {
+                    campaign,
+                    serial: unsent.serial,
+                    refusal: None,
+                },
+            };
+            Some((unsent.to, consent))
         });
         consents.collect()
     }
@@ -187,5 +277,11 @@ impl Grantor {
     /// Whether the ledger has changed in a way that needed no write at once.
     pub(in crate::voting) fn take_dirty(&mut self) -> bool {
         std::mem::take(&mut self.is_dirty)
+    }
+}
+
+impl Backing {
+    fn is_stored(&self, outbox: &Outbox) -> bool {
+        self.revision.is_some_and(|it| outbox.is_stored(it))
     }
 }

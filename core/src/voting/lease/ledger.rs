@@ -5,13 +5,17 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ELECTIONS_MAX, ElectionName, Lease, Refusal};
+use super::{DERIVED_FLOOR_MAX, ELECTIONS_MAX, ElectionName, Lease, Refusal};
+use crate::name::NodeName;
 
 /// The most names whose tokens are remembered. A new voter set starts with none.
 const NAMES_MAX: usize = 4 * ELECTIONS_MAX;
 
-/// Part of the [`VoteRecord`](crate::voting::VoteRecord).
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+/// The token of a lease from another history. Every grant supersedes it, and no claim does.
+const FOREIGN_TOKEN: u64 = 1;
+
+/// Part of the [`VoteRecord`](crate::voting::VoteRecord). Version 0.1.2 drops the fields after the third.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(in crate::voting) struct Ledger {
     /// The highest token consented to under the current voter set. `None` if that is unknown.
     tokens: Option<BTreeMap<ElectionName, u64>>,
@@ -20,23 +24,33 @@ pub(in crate::voting) struct Ledger {
     leases: Vec<Lease>,
     /// Whether there may be leases that are not listed.
     incomplete: bool,
+    /// Whether there were leases under an earlier voter set.
+    #[serde(default, skip_serializing_if = "is_default")]
+    used: bool,
+    /// When the node took up its voter set, in seconds on its clock.
+    #[serde(default, skip_serializing_if = "is_default")]
+    dated: Option<u64>,
+    /// A bound on the tokens of the histories that the node was in before.
+    #[serde(default, skip_serializing_if = "is_default")]
+    floor: u64,
+    /// The highest known tokens of the last history that was merged into this one.
+    #[serde(default, skip_serializing_if = "is_default")]
+    foreign: BTreeMap<ElectionName, u64>,
 }
 
 impl Ledger {
     pub(in crate::voting) fn new() -> Self {
         Self {
             tokens: Some(BTreeMap::new()),
-            leases: Vec::new(),
-            incomplete: false,
+            ..Self::default()
         }
     }
 
     /// The ledger of a record that version 0.1.1 wrote, which may have erased one.
     pub(in crate::voting) fn unknown() -> Self {
         Self {
-            tokens: None,
-            leases: Vec::new(),
             incomplete: true,
+            ..Self::default()
         }
     }
 
@@ -56,17 +70,44 @@ impl Ledger {
         self.tokens.as_ref().is_some_and(|it| !it.is_empty())
     }
 
+    /// Whether this node has ever known of an election.
+    pub(in crate::voting) fn is_used(&self) -> bool {
+        self.used || self.has_tokens() || !self.leases.is_empty()
+    }
+
+    pub(in crate::voting) fn dated(&self) -> Option<u64> {
+        self.dated
+    }
+
+    /// Dates the voter set, unless that has been done.
+    pub(in crate::voting) fn date(&mut self, seconds: Option<u64>) {
+        self.dated = self.dated.or(seconds);
+    }
+
+    pub(in crate::voting) fn floor(&self) -> u64 {
+        self.floor
+    }
+
+    pub(in crate::voting) fn raise_floor(&mut self, floor: u64) {
+        self.floor = self.floor.max(floor.min(DERIVED_FLOOR_MAX));
+    }
+
+    pub(in crate::voting) fn foreign(&self, name: &ElectionName) -> u64 {
+        self.foreign.get(name).copied().unwrap_or(0)
+    }
+
     pub(in crate::voting) fn last_token(&self, name: &ElectionName) -> u64 {
         let token = self.tokens.as_ref().and_then(|tokens| tokens.get(name));
         token.copied().unwrap_or(0)
     }
 
-    /// Backs a claim or a renewal. `range` has the tokens of the current voter set. Returns whether
-    /// the ledger must be stored before the consent is sent.
+    /// Backs a claim or a renewal. `range` has the tokens of the current voter set, which a claim
+    /// needs to exceed `floor`. Returns whether the ledger must be stored before the consent is sent.
     pub(in crate::voting) fn consent(
         &mut self,
         lease: &Lease,
         range: Range<u64>,
+        floor: u64,
     ) -> Result<bool, Refusal> {
         let on_name = || self.leases.iter().filter(|it| it.name == lease.name);
         if self.incomplete || !on_name().all(|other| lease.supersedes(other)) {
@@ -78,6 +119,10 @@ impl Ledger {
         let is_new =
             known.is_none() || (!lease.granted && self.last_token(&lease.name) < lease.token);
         if is_new && !lease.granted {
+            let floor = floor.max(self.floor);
+            if floor >= range.start {
+                return Err(Refusal::Floor(floor));
+            }
             self.take_token(lease, range)?;
         }
         self.remove(|other| other.name == lease.name);
@@ -118,6 +163,12 @@ impl Ledger {
         }
     }
 
+    /// Backs a granted lease that another voter passed on, in place of those that it supersedes.
+    pub(in crate::voting) fn take_relayed(&mut self, lease: &Lease) {
+        self.remove(|other| other.campaign != lease.campaign && lease.supersedes(other));
+        self.inherit(lease.clone());
+    }
+
     /// Stops backing the leases that match. Returns whether there were any.
     pub(in crate::voting) fn remove(&mut self, matches: impl Fn(&Lease) -> bool) -> bool {
         let before = self.leases.len();
@@ -131,6 +182,39 @@ impl Ledger {
 
     /// The voter set was replaced by one with a higher range of tokens.
     pub(in crate::voting) fn forget_tokens(&mut self) {
+        (self.used, self.dated) = (self.is_used(), None);
         self.tokens = Some(BTreeMap::new());
     }
+
+    /// The history, whose tokens are below `end`, is merged into another.
+    pub(in crate::voting) fn leave_history(&mut self, end: u64) {
+        self.raise_floor(end);
+        self.foreign = self.tokens.clone().unwrap_or_default();
+        for lease in &self.leases {
+            let token = self.foreign.entry(lease.name.clone()).or_default();
+            *token = lease.token.max(*token);
+        }
+    }
+
+    /// A new ledger with the floor of this one and the leases of one holder.
+    pub(in crate::voting) fn held_by(&self, holder: &NodeName) -> Self {
+        let leases = self.leases.iter().filter(|it| it.holder == *holder);
+        Self {
+            leases: leases.cloned().collect(),
+            floor: self.floor,
+            ..Self::new()
+        }
+    }
+
+    /// The leases are those of another history. They hold up claims, and disturb no holder.
+    pub(in crate::voting) fn demote_leases(&mut self) {
+        self.incomplete = false;
+        for lease in &mut self.leases {
+            (lease.token, lease.granted) = (FOREIGN_TOKEN, false);
+        }
+    }
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }

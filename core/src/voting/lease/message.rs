@@ -1,12 +1,14 @@
 //! Messages about leases. Since 0.1.2.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::{ELECTIONS_MAX, ElectionName, LEASE_MAX};
-use crate::name::NodeName;
-use crate::voting::VOTERS_MAX;
+use crate::member::Incarnation;
+use crate::name::{NodeId, NodeName};
+use crate::voting::voters::{VOTERS_MAX, Version, VoterSet};
 
 /// A lease that was claimed, and perhaps granted. Its field names are keys of `state.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -31,7 +33,7 @@ pub(in crate::voting) struct Request {
     pub(in crate::voting) released: u64,
 }
 
-/// Append variants only: their order is the wire format.
+/// Append variants only: their order is the wire format. Those after `Table` are since 0.1.3.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(in crate::voting) enum LeaseMessage {
     Request(Request),
@@ -46,6 +48,30 @@ pub(in crate::voting) enum LeaseMessage {
     /// Asks a voter for its `Table`, now and after each change in the next seconds.
     Watch,
     Table(Handover),
+    /// A consent to a renewal from a node that has accepted a successor set, or is not a voter yet.
+    Provisional {
+        campaign: u64,
+        serial: u32,
+        /// When the sender's record was created.
+        since: Incarnation,
+        successor: Option<Version>,
+    },
+    /// Asks for the `Successor` that the receiver has accepted.
+    FetchSuccessor,
+    Successor(Arc<VoterSet>),
+    /// Asks a future voter to store these leases, and to answer `Ready` if it has.
+    Standby(Handover),
+    Ready,
+    /// A renewal or a release, for voters that its holder does not reach.
+    Relay {
+        lease: Lease,
+        /// `None` for a release.
+        remaining_ms: Option<u32>,
+        /// The voters to pass it on to. Empty on the second hop.
+        to: Vec<NodeId>,
+    },
+    /// A merged history gave a higher token than this lease has.
+    Outranked(Lease),
 }
 
 /// Why a voter does not consent.
@@ -61,6 +87,8 @@ pub(in crate::voting) enum Refusal {
     Exhausted,
     /// Its voter set may have been replaced.
     Replaced,
+    /// It gives no token until those of its voter set exceed this. Since 0.1.3.
+    Floor(u64),
 }
 
 /// The leases that a node backs.
@@ -70,6 +98,28 @@ pub(crate) struct Handover {
     pub(super) leases: Vec<(Lease, u32)>,
     /// For how many milliseconds there may be other leases.
     pub(super) unknown_ms: u32,
+}
+
+impl LeaseMessage {
+    /// Whether version 0.1.2 cannot decode it.
+    pub(in crate::voting) fn is_extension(&self) -> bool {
+        match self {
+            Self::Answer { refusal, .. } => matches!(refusal, Some(Refusal::Floor(_))),
+            Self::Request(_) | Self::Release(_) | Self::Watch | Self::Table(_) => false,
+            _ => true,
+        }
+    }
+
+    /// Whether it is sent only once, or may exceed a datagram.
+    pub(in crate::voting) fn needs_stream(&self) -> bool {
+        match self {
+            Self::Relay {
+                remaining_ms, to, ..
+            } => remaining_ms.is_none() || !to.is_empty(),
+            Self::Release(_) | Self::Table(_) | Self::Successor(_) | Self::Standby(_) => true,
+            _ => false,
+        }
+    }
 }
 
 impl Lease {

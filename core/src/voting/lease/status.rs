@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::{ELECTIONS_MAX, ElectionName, LEASE_MAX, LEASE_MIN};
+use super::{ELECTIONS_MAX, ElectionName, LEASE_MAX, LEASE_MIN, TOKEN_FLOOR_MAX};
 use crate::name::NodeName;
 use crate::time::Instant;
 
@@ -18,6 +18,8 @@ pub struct Elections {
     pub is_complete: bool,
     /// This node's campaigns, sorted by name. One that has lost its lease is no longer listed.
     pub campaigns: Vec<Candidacy>,
+    /// Every token that is claimed from now on, for any name, is larger than this.
+    pub token_floor: u64,
 }
 
 /// The holder of a lease.
@@ -55,6 +57,8 @@ pub enum CandidacyState {
         token: u64,
         /// The engine time before which no other node leads. Each renewal moves it.
         until: Instant,
+        /// Random. With it, [`Engine::release`](crate::Engine::release) ends the grant after a restart.
+        key: u64,
     },
 }
 
@@ -115,6 +119,12 @@ pub enum ElectionError {
     /// The node has stopped.
     #[error("the node has stopped")]
     Stopped,
+    /// The floor is above [`TOKEN_FLOOR_MAX`].
+    #[error("the token floor can be at most {TOKEN_FLOOR_MAX}, not {0}")]
+    Floor(u64),
+    /// The node has no quorum or is not in a cluster, or the vote did not finish in time.
+    #[error("the voters have not raised the token floor: try again on a member that has quorum")]
+    FloorNotRaised,
 }
 
 impl Elections {

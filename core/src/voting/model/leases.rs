@@ -1,6 +1,6 @@
 //! Exhaustive exploration of leases together with a change of voters.
 //!
-//! Two campaigns compete for one name, with the production `VoteRecord`, `Ledger` and `Answers`. The
+//! Two campaigns compete for one name, with the production `VoteRecord`, `Ledger` and `Consents`. The
 //! search checks that they never lead at once, and that their tokens differ and rise.
 //!
 //! Time is an order. Each request *lapses* at some point, when its sender stops relying on it. The
@@ -11,6 +11,11 @@
 //! once, under either voter set and with either of two tokens, and may renew once and resign. A
 //! restart changes no stored state; one voter may lose its record. The parent module shows that a
 //! set has one successor, so it is fixed here and has one ballot.
+//!
+//! A renewal may be answered provisionally, by a voter that has accepted the successor or by a future
+//! voter, and by one that has adopted the successor and crashes before it has stored that. It may be
+//! relayed. A grant may be released as such, or as a claim, as it is after a restart. The first set
+//! may be a backup of a history that went on.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,14 +23,16 @@ use std::sync::Arc;
 use super::scope::{Nodes, Rule, Scope, each, voter};
 use super::table::{Id, Table};
 use crate::name::NodeId;
-use crate::voting::lease::{ElectionName, Lease, Ledger};
+use crate::time::Instant;
+use crate::voting::lease::{Consent, Consents, ElectionName, Lease, Ledger, clock_floor};
 use crate::voting::message::Body;
 use crate::voting::record::{Ballot, Basis, Proposal, VoteRecord};
-use crate::voting::round::Answers;
 use crate::voting::voters::VoterSet;
 
 const NODES: usize = 3;
 const STATES_MAX: usize = 12_000_000;
+/// The number of votes in a lost history, and of seconds until it is restored.
+const LOST_VOTES: u64 = 5;
 
 #[derive(Clone, Copy, Debug)]
 struct Bounds {
@@ -36,7 +43,11 @@ struct Bounds {
     renews: bool,
     /// Whether each campaign may release its claim or lease.
     resigns: [bool; 2],
+    /// Whether a renewal may be relayed, and a grant be released as a claim.
+    is_indirect: bool,
     may_lose: Nodes,
+    /// The voters that read a right clock after a restore. If there are none, no history was lost.
+    restored: Nodes,
     clocks_hold: bool,
     defect: Option<Defect>,
 }
@@ -44,7 +55,10 @@ struct Bounds {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Defect {
     PendingVoterConsents,
+    ProvisionalCountsAlone,
+    FutureVoterForgets,
     NoHandover,
+    NoFloor,
     RenewalIgnoresClaims,
     LateRenewalCounts,
     TokensNotStored,
@@ -63,6 +77,7 @@ enum Witness {
     SecondGrant,
     GrantsUnderBothSets,
     RenewedUnderSuccessor,
+    RenewedProvisionally,
 }
 
 /// A claim or a renewal.
@@ -70,11 +85,19 @@ enum Witness {
 struct Request {
     /// The index of its voter set.
     set: u8,
-    /// The voters that consented, and those of them that were intact.
-    consents: Nodes,
-    intact: Nodes,
+    tally: Tally,
     won: bool,
     lapsed: bool,
+}
+
+/// The nodes that answered.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+struct Tally {
+    consents: Nodes,
+    /// Those that had lost their record.
+    lost: Nodes,
+    /// Those that had accepted the successor.
+    pending: Nodes,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -96,7 +119,8 @@ struct State {
     voters: [Backing; NODES],
     /// What each acceptance listed, until the successor is chosen.
     acceptances: [Option<Backing>; NODES],
-    intact: Nodes,
+    /// The acceptors that had lost their record.
+    lost: Nodes,
     chosen: Option<Backing>,
     has_lost: bool,
 }
@@ -107,6 +131,9 @@ struct Search {
     ids: [NodeId; NODES],
     name: ElectionName,
     sets: [Arc<VoterSet>; 2],
+    /// What a right clock demands after a restore, and the highest token of the lost history.
+    floor: u64,
+    lost_token: u64,
     records: Table<VoteRecord>,
     witnesses: BTreeSet<Witness>,
 }
@@ -150,15 +177,16 @@ impl Search {
             let voters = each(nodes).map(|node| voter(node, false)).collect();
             Arc::new(VoterSet::new(version, all.keep_oldest, voters))
         };
-        let sets = [
-            set(all.version, bounds.sets[0]),
-            set(all.version.next(), bounds.sets[1]),
-        ];
+        let first = set(all.version, bounds.sets[0]);
+        let record = VoteRecord::new(Default::default(), Basis::Voters(first.clone()));
+        let lost = (0..LOST_VOTES).fold(all.version, |version, _| version.next());
+        let (lost_token, floor) = match (bounds.restored, lost.tokens().end) {
+            (0, _) => (0, 0),
+            (_, end) => (end - 1, clock_floor(&record, Instant::from_micros(end))),
+        };
+        let sets = [first, set(all.version.next().above(floor), bounds.sets[1])];
         let mut records = Table::new();
-        let record = records.id(VoteRecord::new(
-            Default::default(),
-            Basis::Voters(sets[0].clone()),
-        ));
+        let record = records.id(record);
         let ids = std::array::from_fn(|node| voter(node, false).id());
         let mut search = Self {
             bounds,
@@ -166,6 +194,8 @@ impl Search {
             ids,
             name: "job".parse().expect("a valid name"),
             sets,
+            floor,
+            lost_token,
             records,
             witnesses: BTreeSet::new(),
         };
@@ -174,7 +204,7 @@ impl Search {
             campaigns: Default::default(),
             voters: [(record, [0; 2]); NODES],
             acceptances: [None; NODES],
-            intact: 0,
+            lost: 0,
             chosen: None,
             has_lost: false,
         });
@@ -224,14 +254,24 @@ impl Search {
         for is_renewal in [false, true] {
             self.request_steps(state, index, is_renewal, next)?;
         }
-        for node in (0..NODES).filter(|_| campaign.released) {
-            let (release, mut state) = (self.lease(&campaign, index, campaign.is_granted()), state);
-            state.voters[node].0 = self.edit(state.voters[node].0, |record| {
-                record
-                    .ledger_mut()
-                    .remove(|lease| release.supersedes(lease));
-            });
-            next.push(state);
+        for node in 0..NODES {
+            let (record, grant) = (state.voters[node].0, self.lease(&campaign, index, true));
+            let is_granted = campaign.is_granted();
+            for granted in [is_granted, is_granted && !self.bounds.is_indirect]
+                .into_iter()
+                .filter(|_| campaign.released)
+            {
+                let (release, mut state) = (self.lease(&campaign, index, granted), state);
+                let is_released = |lease: &Lease| release.supersedes(lease);
+                state.voters[node].0 = self.edit(record, |it| it.ledger_mut().remove(is_released));
+                next.push(state);
+            }
+            if self.bounds.is_indirect && campaign.renewal.is_some() {
+                let mut state = state;
+                state.voters[node].0 = self.edit(record, |it| it.ledger_mut().take_relayed(&grant));
+                state.voters[node].1[index] = 2;
+                next.push(state);
+            }
         }
         Ok(())
     }
@@ -259,54 +299,63 @@ impl Search {
         };
         let counts = is_in_time && !request.won && !campaign.released;
         if !is_renewal || claim_lapsed {
-            let (consents, intact) = if self.bounds.clocks_hold {
-                (0, 0)
-            } else {
-                (request.consents, request.intact)
+            let tally = match self.bounds.clocks_hold {
+                true => Tally::default(),
+                false => request.tally,
             };
             next.push(with(Request {
                 lapsed: true,
-                consents,
-                intact,
+                tally,
                 ..request
             }));
         }
         let lease = self.lease(&campaign, index, is_renewal);
-        for node in each(self.bounds.sets[usize::from(request.set)]) {
-            if let Some((record, intact)) =
-                self.consent(state.voters[node].0, node, request.set, &lease)
-            {
-                let bit = Nodes::from(counts) << node;
-                let (consents, intact) = (
-                    request.consents | bit,
-                    request.intact | (bit * Nodes::from(intact)),
-                );
-                let mut state = with(Request {
-                    consents,
-                    intact,
-                    ..request
-                });
-                let (_, mut backed) = state.voters[node];
-                backed[index] = backed[index].max(1 + u8::from(is_renewal));
-                state.voters[node] = (record, backed);
-                next.push(state);
+        let future_voters = self.bounds.sets[1] * Nodes::from(is_renewal);
+        for node in each(self.bounds.sets[usize::from(request.set)] | future_voters) {
+            let (before, mut backed) = state.voters[node];
+            let unstored = || {
+                (is_renewal && request.set == 1)
+                    .then_some(state.chosen)
+                    .flatten()
+            };
+            let record = self.consent(before, node, request.set, &lease);
+            let record = record
+                .or_else(|| self.consent_unstored(state.voters[node], node, unstored()?, &lease));
+            let Some(record) = record else {
+                continue;
+            };
+            let (mut tally, bit) = (request.tally, Nodes::from(counts) << node);
+            let is_pending =
+                is_renewal && request.set == 0 && self.records[record].accepted().is_some();
+            if tally.consents & bit == 0 {
+                tally.consents |= bit;
+                tally.lost |= bit * Nodes::from(self.has_lost(&self.records[record]));
+                tally.pending |= bit * Nodes::from(is_pending);
             }
+            let mut state = with(Request { tally, ..request });
+            backed[index] = backed[index].max(1 + u8::from(is_renewal));
+            state.voters[node] = (record, backed);
+            next.push(state);
         }
-        if counts && self.is_quorum(request.set, request.consents, request.intact) {
+        if counts && self.is_quorum(request.set, request.tally) {
             let won = with(Request {
                 won: true,
-                consents: 0,
-                intact: 0,
+                tally: Tally::default(),
                 ..request
             });
             self.check(&won, index, is_renewal)?;
+            let is_provisional =
+                request.tally.pending == request.tally.consents & self.bounds.sets[0];
+            self.witnesses.extend(
+                (is_provisional && request.set == 0).then_some(Witness::RenewedProvisionally),
+            );
             next.push(won);
         }
         Ok(())
     }
 
-    /// The voter's record and whether it is intact, if it consents.
-    fn consent(&mut self, record: Id, node: usize, set: u8, lease: &Lease) -> Option<(Id, bool)> {
+    /// The voter's record, if it consents.
+    fn consent(&mut self, record: Id, node: usize, set: u8, lease: &Lease) -> Option<Id> {
         let (mut record, version) = (
             self.records[record].clone(),
             self.sets[usize::from(set)].version,
@@ -319,21 +368,33 @@ impl Search {
                 record.ledger_mut().remove(|_| true);
             }
             Some(Defect::InheritedTokenNotStored) if record.ledger().leases().contains(lease) => {
-                let intact = record
-                    .accepted()
-                    .is_none()
-                    .then(|| self.is_intact(node, &record))?;
-                return Some((self.records.id(record), intact));
+                return record.accepted().is_none().then(|| self.records.id(record));
             }
             Some(Defect::TokensNotStored) => record.ledger_mut().forget_tokens(),
             _ => {}
         }
+        let has_floor = self.bounds.restored >> node & 1 == 1 && !self.has(Defect::NoFloor);
+        let floor = self.floor * u64::from(has_floor);
         match self.has(Defect::PendingVoterConsents) {
-            true => record.ledger_mut().consent(lease, version.tokens()).ok()?,
-            false => record.consent(lease).ok()?,
+            true => (record.ledger_mut().consent(lease, version.tokens(), floor)).ok()?,
+            false => record.consent(lease, floor).ok()?,
         };
-        let intact = self.is_intact(node, &record);
-        Some((self.records.id(record), intact))
+        Some(self.records.id(record))
+    }
+
+    /// The record of a voter that adopts the successor, renews a stored lease, and crashes.
+    fn consent_unstored(
+        &mut self,
+        (stored, backed): Backing,
+        node: usize,
+        chosen: Backing,
+        lease: &Lease,
+    ) -> Option<Id> {
+        let (mut record, successor) = (self.records[stored].clone(), self.sets[1].clone());
+        let is_stored = (record.ledger().leases().iter()).any(|it| it.campaign == lease.campaign);
+        let adopted = (is_stored && record.adopt(successor)).then(|| self.records.id(record))?;
+        let (adopted, _) = self.merged(Some((adopted, backed)), chosen);
+        self.consent(adopted, node, 1, lease).map(|_| stored)
     }
 
     fn check(&mut self, state: &State, index: usize, is_renewal: bool) -> Result<(), Violation> {
@@ -344,6 +405,9 @@ impl Search {
         }
         if self.bounds.clocks_hold && other.leads() {
             return Err(Violation::TwoLeaders);
+        }
+        if self.token(&campaign) <= self.lost_token {
+            return Err(Violation::TokenDidNotRise);
         }
         if is_renewal && other.is_granted() && self.token(&other) > self.token(&campaign) {
             return Err(Violation::TokenDidNotRise);
@@ -378,8 +442,7 @@ impl Search {
                 after.voters[node].0 = self.edit(record, |record| record.vote(&accept));
                 if state.chosen.is_none() && state.acceptances[node].is_none() {
                     after.acceptances[node] = Some(self.merged(None, state.voters[node]));
-                    after.intact |=
-                        Nodes::from(self.is_intact(node, &self.records[record])) << node;
+                    after.lost |= Nodes::from(self.has_lost(&self.records[record])) << node;
                 }
                 next.push(after);
             }
@@ -388,7 +451,11 @@ impl Search {
             sources.retain(|&(other, _)| self.records[other].version() == successor.version);
             sources.extend(state.chosen);
             for source in sources.into_iter().filter(|_| version < successor.version) {
-                let adopted = self.edit(record, |record| record.adopt(successor.clone()));
+                let forgets = self.has(Defect::FutureVoterForgets) && !is_voter;
+                let adopted = self.edit(record, |record| {
+                    record.ledger_mut().remove(|_| forgets);
+                    record.adopt(successor.clone())
+                });
                 let mut after = state;
                 after.voters[node] = self.merged(Some((adopted, backed)), source);
                 next.push(after);
@@ -407,7 +474,12 @@ impl Search {
         let has_accepted =
             |nodes: &Nodes| each(*nodes).all(|node| state.acceptances[node].is_some());
         for nodes in (1..1 << NODES).filter(has_accepted) {
-            if self.is_quorum(0, nodes, state.intact) {
+            let tally = Tally {
+                consents: nodes,
+                lost: state.lost,
+                pending: 0,
+            };
+            if self.is_quorum(0, tally) {
                 let mut chosen = None;
                 for listed in each(nodes).filter_map(|node| state.acceptances[node]) {
                     chosen = Some(self.merged(chosen, listed));
@@ -415,7 +487,7 @@ impl Search {
                 next.push(State {
                     chosen,
                     acceptances: [None; NODES],
-                    intact: 0,
+                    lost: 0,
                     ..state
                 });
             }
@@ -484,14 +556,24 @@ impl Search {
         self.sets[set].version.tokens().start + u64::from(campaign.count)
     }
 
-    fn is_quorum(&self, set: u8, nodes: Nodes, intact: Nodes) -> bool {
-        let (set, mut answers) = (&self.sets[usize::from(set)], Answers::default());
-        each(nodes).for_each(|node| answers.insert(self.ids[node], intact >> node & 1 == 1));
-        answers.are_quorum(set, set.all(), self.scope.tie())
+    fn is_quorum(&self, set: u8, tally: Tally) -> bool {
+        let (set, mut consents) = (&self.sets[usize::from(set)], Consents::default());
+        for node in each(tally.consents) {
+            let has_lost = tally.lost >> node & 1 == 1;
+            let is_pending = tally.pending >> node & 1 == 1;
+            let consent = Consent {
+                intact: !has_lost,
+                since: Some(voter(node, has_lost).life.incarnation),
+                successor: Some(self.sets[1].version)
+                    .filter(|_| is_pending && !self.has(Defect::ProvisionalCountsAlone)),
+            };
+            consents.insert(self.ids[node], consent);
+        }
+        consents.are_quorum(set, &self.sets[1..], self.scope.tie())
     }
 
-    fn is_intact(&self, node: usize, record: &VoteRecord) -> bool {
-        record.is_intact(self.ids[node]) || self.has(Defect::LostRecordCounts)
+    fn has_lost(&self, record: &VoteRecord) -> bool {
+        record.since() != Default::default() && !self.has(Defect::LostRecordCounts)
     }
 
     fn has(&self, defect: Defect) -> bool {
@@ -505,7 +587,9 @@ fn bounds(first: Nodes, successor: Nodes) -> Bounds {
         sets: [first, successor],
         renews: false,
         resigns: [false; 2],
+        is_indirect: false,
         may_lose: 0,
+        restored: 0,
         clocks_hold: true,
         defect: None,
     }
@@ -522,14 +606,17 @@ fn verify(scopes: &[Bounds]) {
             explored.unwrap_or_else(|found| panic!("{found:?} in {bounds:?}"));
         println!("{states} states in {bounds:?}");
         assert!(witnesses.contains(&Witness::SecondGrant), "{bounds:?}");
-        assert!(
-            witnesses.contains(&Witness::GrantsUnderBothSets),
-            "{bounds:?}"
-        );
-        assert_eq!(
-            witnesses.contains(&Witness::RenewedUnderSuccessor),
-            bounds.renews
-        );
+        for (witness, is_expected) in [
+            (Witness::GrantsUnderBothSets, bounds.restored == 0),
+            (Witness::RenewedUnderSuccessor, bounds.renews),
+            (Witness::RenewedProvisionally, bounds.renews),
+        ] {
+            assert_eq!(
+                witnesses.contains(&witness),
+                is_expected,
+                "{witness:?} in {bounds:?}"
+            );
+        }
     }
 }
 
@@ -574,6 +661,33 @@ fn releases_and_a_lost_record_leave_one_leader() {
 }
 
 #[test]
+fn relayed_renewals_and_a_future_voter_that_loses_its_record_leave_one_leader() {
+    let renewing = |first, successor| Bounds {
+        renews: true,
+        ..bounds(first, successor)
+    };
+    verify(&[
+        Bounds {
+            is_indirect: true,
+            resigns: [true, false],
+            ..renewing(0b011, 0b110)
+        },
+        Bounds {
+            may_lose: 0b010,
+            ..renewing(0b001, 0b111)
+        },
+    ]);
+}
+
+#[test]
+fn one_right_clock_in_every_quorum_outruns_a_lost_history() {
+    verify(&[Bounds {
+        restored: 0b011,
+        ..bounds(0b111, 0b111)
+    }]);
+}
+
+#[test]
 fn tokens_rise_whatever_the_clocks() {
     let timeless = |first, successor| Bounds {
         clocks_hold: false,
@@ -600,10 +714,21 @@ fn each_rule_of_leases_is_needed() {
         clocks_hold: false,
         ..plain
     };
+    let moving = Bounds {
+        sets: [0b001, 0b110],
+        ..renewing
+    };
+    let restored = Bounds {
+        restored: 0b111,
+        ..plain
+    };
     for (defect, bounds, expected) in [
         (Defect::PendingVoterConsents, plain, TwoLeaders),
         (Defect::PendingVoterConsents, timeless, TokenDidNotRise),
         (Defect::NoHandover, plain, TwoLeaders),
+        (Defect::ProvisionalCountsAlone, moving, TwoLeaders),
+        (Defect::FutureVoterForgets, moving, TwoLeaders),
+        (Defect::NoFloor, restored, TokenDidNotRise),
         (Defect::RenewalIgnoresClaims, renewing, TwoLeaders),
         (Defect::LateRenewalCounts, renewing, TokenDidNotRise),
         (

@@ -1,5 +1,8 @@
 //! Leader elections: one leader at a time, rising tokens, and a quick takeover.
 
+mod continuity;
+mod tokens;
+
 use std::time::Duration;
 
 use convoke_core::config::QuorumRule;
@@ -49,6 +52,16 @@ fn waits_for(world: &World, node: usize, reason: WaitReason) -> bool {
     world.candidacy(node, &job()) == Some(&CandidacyState::Waiting(reason))
 }
 
+fn writes(world: &World) -> u64 {
+    world.nodes.iter().map(|node| node.vote_writes).sum()
+}
+
+/// The token of the leader that a node names.
+fn known_token(world: &World, node: usize) -> Option<u64> {
+    let leader = world.nodes[node].process.as_ref()?.elections.leader(&job());
+    leader.map(|leader| leader.token)
+}
+
 fn assert_orderly(world: &World, terms: usize) {
     assert_eq!(world.terms.len(), terms, "{:#?}", world.terms);
     for pair in world.terms.windows(2) {
@@ -73,17 +86,26 @@ fn the_election_campaign_passes() {
 }
 
 #[test]
-fn both_checkers_reject_a_weakened_rule() {
+fn the_checkers_reject_a_weakened_rule() {
     for (weakness, expected) in [
-        (Weakness::NoClockMargin, "two nodes led at once"),
-        (Weakness::NothingStored, "two nodes led at once"),
-        (Weakness::NothingStored, "a token did not rise"),
+        (Weakness::NoClockMargin, &["two nodes led at once"][..]),
+        (Weakness::NothingStored, &["two nodes led at once"]),
+        (
+            Weakness::OldRules,
+            &[
+                "a token did not rise",
+                "a healthy holder lost its lease",
+                "denies that there is a leader",
+            ],
+        ),
     ] {
+        let mut missing = expected.to_vec();
         let mut found = (0..200).filter_map(|seed| elections(seed, Some(weakness)).violation);
-        assert!(
-            found.any(|it| it.contains(expected)),
-            "{weakness:?}: {expected}"
-        );
+        let has_all = found.any(|violation| {
+            missing.retain(|text| !violation.contains(text));
+            missing.is_empty()
+        });
+        assert!(has_all, "{weakness:?}: {missing:?}");
     }
 }
 
@@ -161,7 +183,6 @@ fn a_leader_keeps_its_lease_while_all_other_nodes_are_restarted_and_replaced() {
 fn renewals_need_no_disk() {
     let mut world = led(1, 3, 1..3);
     world.run_for(s(5));
-    let writes = |world: &World| world.nodes.iter().map(|node| node.vote_writes).sum::<u64>();
     let before = writes(&world);
     world.run_for(s(30));
     assert_eq!(writes(&world), before);

@@ -1,8 +1,15 @@
-//! The election trial: every node campaigns all the time, under every fault at once.
+//! The election trial: every node campaigns all the time, first under every fault at once. Then
+//! follow routine operations (`steady`), or a loss of history or a merge (`disasters`).
 //!
-//! The checkers read the world's [terms](crate::sim::World::terms): tokens rise, and no two terms
-//! overlap. When the faults end, every election must have a leader that all nodes know.
+//! The checkers read the world's [terms](crate::sim::World::terms): tokens rise, no two terms overlap,
+//! and a holder that reaches a quorum keeps its lease through routine operations. After each part, every
+//! election must have a leader that all nodes know. In one seed of four, nodes switch between this
+//! release and 0.1.2 at each start.
 
+mod disasters;
+mod steady;
+
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Report, Rule, SAMPLE_INTERVAL, Trial};
@@ -26,6 +33,8 @@ pub enum Weakness {
     NoClockMargin,
     /// Voters keep leases and tokens in memory only.
     NothingStored,
+    /// All nodes follow version 0.1.2, which pauses renewals in a vote, relays none, and reads no clock.
+    OldRules,
 }
 
 /// Runs the election trial of a seed.
@@ -38,6 +47,10 @@ pub fn elections(seed: u64, weakness: Option<Weakness>) -> Report {
         names,
         weakness,
         has_erased: false,
+        has_raised: false,
+        is_mixed: weakness.is_none() && seed % 4 == 3,
+        lost: BTreeSet::new(),
+        new_disk: Disk::Fast,
         trial,
     };
     let result = run.play();
@@ -52,12 +65,37 @@ struct Run {
     weakness: Option<Weakness>,
     /// One data directory may be lost, which is never a quorum of three or more voters.
     has_erased: bool,
+    /// The tokens are ahead of the clocks, so a rebuild cannot outrun them.
+    has_raised: bool,
+    is_mixed: bool,
+    /// The nodes that never start again.
+    lost: BTreeSet<usize>,
+    /// The disk of the nodes that are added.
+    new_disk: Disk,
 }
 
 impl Run {
     fn play(&mut self) -> Result<(), String> {
+        self.suffer_faults();
+        let result = self.go_on();
+        self.check_terms().and(result)
+    }
+
+    fn go_on(&mut self) -> Result<(), String> {
+        if !self.settle()? {
+            return Ok(());
+        }
+        // A voter of 0.1.2 pauses renewals in a vote.
+        match self.is_mixed || self.trial.rng.bool() {
+            true => self.suffer_disaster()?,
+            false => self.stay_steady()?,
+        }
+        self.settle().map(drop)
+    }
+
+    fn suffer_faults(&mut self) {
         type Step = fn(&mut Run, usize);
-        const KINDS: [(&str, Step); 12] = [
+        const KINDS: [(&str, Step); 14] = [
             ("resigns", Run::resign),
             ("stops", Run::stop),
             ("stops", Run::stop),
@@ -67,6 +105,8 @@ impl Run {
             ("admits new nodes", Run::grow),
             ("is paused", |run, node| run.trial.world.pause(node)),
             ("is cut off", Run::cut),
+            ("loses a link", Run::break_link),
+            ("raises the floor", Run::raise_floor),
             ("changes its disk's speed", Run::change_disk),
             ("sees a recovery", |run, _| run.recover(false)),
             ("sees a recovery", |run, _| run.recover(true)),
@@ -74,10 +114,12 @@ impl Run {
         if self.trial.rng.u8(..4) == 0 {
             self.trial.world.network.travel(Net::Wan);
         }
-        (0..self.trial.world.nodes.len()).for_each(|node| self.draw_drift(node));
+        for node in 0..self.trial.world.nodes.len() {
+            self.draw_drift(node);
+            self.draw_release(node);
+        }
         for _ in 0..STEPS {
-            let scale = SCALES_MS[self.trial.rng.usize(..SCALES_MS.len())];
-            let time = Duration::from_micros(self.trial.rng.u64(..scale * 1000));
+            let time = self.draw_interval();
             self.pass(time);
             let (what, step) = KINDS[self.trial.rng.usize(..KINDS.len())];
             match self.target() {
@@ -88,8 +130,11 @@ impl Run {
                 None => self.recover(true),
             }
         }
-        let settled = self.settle();
-        self.check_terms().and(settled)
+    }
+
+    fn draw_interval(&mut self) -> Duration {
+        let scale = SCALES_MS[self.trial.rng.usize(..SCALES_MS.len())];
+        Duration::from_micros(self.trial.rng.u64(..scale * 1000))
     }
 
     /// A running member, which is a leader half of the time.
@@ -156,6 +201,7 @@ impl Run {
         for _ in 0..self.trial.rng.usize(1..4) {
             let node = self.trial.world.add_down();
             self.draw_drift(node);
+            self.trial.world.set_disk(node, self.new_disk);
             self.start(node);
             self.trial.join(node, by);
         }
@@ -177,6 +223,27 @@ impl Run {
         }
     }
 
+    fn break_link(&mut self, node: usize) {
+        let other = self.trial.rng.choice(self.members());
+        if let Some(other) = other.filter(|&other| other != node) {
+            self.trial
+                .log(format_args!("n{node} cannot reach n{other}"));
+            self.trial.world.network.cut_pair(node, other);
+        }
+    }
+
+    /// Raises the floor by up to a day.
+    fn raise_floor(&mut self, node: usize) {
+        let highest = self.trial.world.terms.last().map_or(0, |term| term.token);
+        let floor = highest + self.trial.rng.u64(..86_400_000_000);
+        if self.trial.rng.u8(..4) == 0 && self.weakness.is_none() {
+            let world = &mut self.trial.world;
+            let begun = world.tell(node, |engine, now| engine.raise_token_floor(now, floor));
+            self.trial.log(format_args!("to {floor}: {begun:?}"));
+            self.has_raised = true;
+        }
+    }
+
     fn change_disk(&mut self, node: usize) {
         let slow = |millis| Disk::Slow(Duration::from_millis(millis));
         let disks = [slow(30), slow(300), slow(1_000), Disk::Full];
@@ -189,7 +256,7 @@ impl Run {
     fn recover(&mut self, all: bool) {
         self.trial.world.network.mend();
         for node in 0..self.trial.world.nodes.len() {
-            if all || self.trial.rng.bool() {
+            if !self.lost.contains(&node) && (all || self.trial.rng.bool()) {
                 match &self.trial.world.nodes[node] {
                     host if !host.is_up() => self.start(node),
                     host if !host.is_running() => self.trial.world.resume(node),
@@ -208,6 +275,14 @@ impl Run {
             record.erase_ledger();
         }
         self.trial.world.start(node);
+        self.draw_release(node);
+    }
+
+    fn draw_release(&mut self, node: usize) {
+        if self.weakness == Some(Weakness::OldRules) || (self.is_mixed && self.trial.rng.bool()) {
+            self.trial.log(format_args!("n{node} runs 0.1.2"));
+            self.trial.world.pose_as_0_1_2(node);
+        }
     }
 
     fn draw_drift(&mut self, node: usize) {
@@ -235,7 +310,9 @@ impl Run {
     // ---- checks ----
 
     /// Ends all faults, and waits until every node knows the leaders. Joins stand in for discovery.
-    fn settle(&mut self) -> Result<(), String> {
+    /// Returns whether the cluster has regained quorum.
+    fn settle(&mut self) -> Result<bool, String> {
+        self.new_disk = Disk::Fast;
         self.trial.log("-- all faults end");
         self.recover(true);
         let end = self.trial.world.now + LEASE_MAX * 2;
@@ -255,7 +332,7 @@ impl Run {
                 .iter()
                 .all(|&node| self.names.iter().all(|name| knows(node, name)))
             {
-                return Ok(());
+                return Ok(true);
             }
             if !members.iter().all(|&node| self.trial.serves(node)) {
                 quorum_since = world.now;
@@ -273,7 +350,7 @@ impl Run {
         }
         // These faults can exceed what quorum survives without an operator.
         self.trial.log("the cluster did not regain quorum");
-        Ok(())
+        Ok(false)
     }
 
     fn check_terms(&mut self) -> Result<(), String> {

@@ -1,0 +1,140 @@
+//! Raises the range of tokens by a vote, and carries tokens and leases into another history.
+
+use super::Election;
+use crate::config::QuorumRule;
+use crate::time::Instant;
+use crate::voting::fleet::Fleet;
+use crate::voting::lease::{
+    Campaign, DERIVED_FLOOR_MAX, ElectionError, LEASE_MIN, LeaseMessage, TOKEN_FLOOR_MAX,
+    clock_floor,
+};
+use crate::voting::record::VoteRecord;
+use crate::voting::voters::VoterSet;
+
+/// What this node wants of the next voter set.
+#[derive(Debug, Default)]
+pub(super) struct Wish {
+    /// Its tokens must exceed this.
+    floor: u64,
+    /// No other node knows of that, so this one proposes at once.
+    is_own: bool,
+    /// A claim was refused for want of a token, so any new set will do.
+    is_exhausted: bool,
+    /// When to tell outranked holders again.
+    warn_at: Instant,
+}
+
+impl Election {
+    /// Has the voters agree that all later tokens exceed `floor`.
+    pub(crate) fn raise_floor(
+        &mut self,
+        fleet: Fleet<'_>,
+        floor: u64,
+    ) -> Result<(), ElectionError> {
+        match floor {
+            _ if floor > TOKEN_FLOOR_MAX => Err(ElectionError::Floor(floor)),
+            _ if fleet.config.quorum != QuorumRule::Majority => Err(ElectionError::QuorumRule),
+            _ if !self.may_raise(fleet) => Err(ElectionError::FloorNotRaised),
+            _ => {
+                self.demand(fleet, floor, true);
+                Ok(())
+            }
+        }
+    }
+
+    /// `is_own`: see [`Wish::is_own`].
+    pub(super) fn demand(&mut self, fleet: Fleet<'_>, floor: u64, is_own: bool) {
+        let tokens = self.record.version().tokens();
+        if floor >= tokens.start {
+            let wish = &mut self.leases.wish;
+            wish.floor = wish.floor.max(floor.min(DERIVED_FLOOR_MAX.max(tokens.end)));
+            wish.is_own |= is_own;
+            self.review_soon(fleet, true);
+        }
+    }
+
+    pub(super) fn on_exhausted(&mut self, fleet: Fleet<'_>) {
+        self.leases.wish.is_exhausted = true;
+        self.review_soon(fleet, true);
+    }
+
+    pub(super) fn on_range_changed(&mut self) {
+        let wish = &mut self.leases.wish;
+        wish.is_exhausted = false;
+        if wish.floor < self.record.version().tokens().start {
+            (wish.floor, wish.is_own) = (0, false);
+        }
+    }
+
+    fn wanted_floor(&self) -> u64 {
+        self.leases.wish.floor.max(self.record.ledger().floor())
+    }
+
+    /// Whether this node knows that the tokens of its voter set are too low.
+    pub(super) fn is_below_floor(&self) -> bool {
+        self.has_voters() && self.wanted_floor() >= self.record.version().tokens().start
+    }
+
+    /// A vote would make a cluster of a lone node, which only one that expects no other may become.
+    fn may_raise(&self, fleet: Fleet<'_>) -> bool {
+        let stands_alone = self.leases.may_stand_alone && self.is_seated(fleet.me());
+        self.outcome.confirmed && (self.record.version().epoch > 0 || stands_alone)
+    }
+
+    /// Whether elections need a new voter set, even with the same voters.
+    pub(in crate::voting::election) fn needs_tokens(&self, fleet: Fleet<'_>) -> bool {
+        self.leases.wish.is_exhausted || (self.is_below_floor() && self.may_raise(fleet))
+    }
+
+    /// Whether no other node knows that they do.
+    pub(in crate::voting::election) fn needs_tokens_alone(&self) -> bool {
+        self.leases.wish.is_own
+    }
+
+    /// Gives a proposed set its range of tokens. In a forced recovery the lost voters may have gone
+    /// on without this node, so the range starts above what they can have reached.
+    pub(in crate::voting::election) fn with_range(
+        &self,
+        fleet: Fleet<'_>,
+        mut set: VoterSet,
+    ) -> VoterSet {
+        let is_recovery = self.tally.is_overridden() && fleet.extends_leases(fleet.me());
+        let lost = is_recovery.then(|| clock_floor(&self.record, fleet.now));
+        set.version = set
+            .version
+            .above(self.wanted_floor().max(lost.unwrap_or(0)));
+        set
+    }
+
+    // ---- other histories ----
+
+    /// The node has left the cluster of `former`, which goes on. Only its own leases concern the next.
+    pub(in crate::voting::election) fn on_moved(&mut self, fleet: Fleet<'_>, former: &VoteRecord) {
+        *self.record.ledger_mut() = former.ledger_to_move(&fleet.local.name);
+        self.forget_leases();
+    }
+
+    /// The node has moved to another history. Its leases end, and hold up claims until they expire.
+    pub(in crate::voting::election) fn forget_leases(&mut self) {
+        let leases = &mut self.leases;
+        leases.grantor.on_history_changed(self.record.ledger_mut());
+        (leases.watch, leases.may_stand_alone, leases.wish) = Default::default();
+        (leases.campaigns.values_mut()).for_each(Campaign::on_cluster_changed);
+    }
+
+    /// After a merge, a store may reject a holder because the other history gave a higher token for
+    /// its name. Tells such a holder, once the next token is certain to be higher.
+    pub(super) fn warn_outranked(&mut self, fleet: Fleet<'_>) {
+        let (ledger, start) = (self.record.ledger(), self.record.version().tokens().start);
+        if fleet.now < self.leases.wish.warn_at {
+            return;
+        }
+        let mut outranked = ledger.leases().to_vec();
+        outranked.retain(|it| it.granted && (it.token..start).contains(&ledger.foreign(&it.name)));
+        for lease in outranked {
+            self.leases.wish.warn_at = fleet.now + LEASE_MIN;
+            let holder = vec![lease.holder.id()];
+            self.send_lease(fleet, holder, LeaseMessage::Outranked(lease));
+        }
+    }
+}

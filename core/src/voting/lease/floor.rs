@@ -1,0 +1,98 @@
+//! How tokens outrun a history that was lost.
+//!
+//! A node cannot tell a restart from a restore from backup, after which its voter set may have given
+//! tokens that it does not remember. Token ranges count seconds, so the clock bounds what a lost history
+//! can have reached. A voter therefore gives no token below a *floor* that it reads from its clock at
+//! its start, and a candidate that is refused for this reason has the range raised by a vote.
+//!
+//! The candidate raises it only as far as some quorum demands. One right clock in that quorum outruns
+//! the lost history, and a clock that is ahead matters only if no quorum exists without it.
+
+use std::collections::BTreeMap;
+
+use crate::name::NodeId;
+use crate::time::Instant;
+use crate::voting::record::VoteRecord;
+use crate::voting::voters::{CLOCK_SECONDS_MAX, TOKENS_PER_SET};
+
+/// The highest floor that an operator can set. It leaves a billion voter sets below 2⁵³.
+pub const TOKEN_FLOOR_MAX: u64 = 8_000_000_000_000_000;
+/// The highest floor that follows from a clock or from another node.
+pub(in crate::voting) const DERIVED_FLOOR_MAX: u64 = 8_500_000_000_000_000;
+/// A voter set that seems older than this, in seconds, was dated by a clock that had not been set.
+const AGE_MAX: u64 = 20 * 365 * 24 * 3600;
+
+/// The clock in seconds, unless it is certainly wrong.
+pub(in crate::voting) fn clock_seconds(now: Instant) -> Option<u64> {
+    Some(now.as_micros() / 1_000_000).filter(|&seconds| seconds <= CLOCK_SECONDS_MAX)
+}
+
+/// A bound on the tokens that the history of `record` can have given until `now`.
+pub(in crate::voting) fn clock_floor(record: &VoteRecord, now: Instant) -> u64 {
+    let seconds = clock_seconds(now).unwrap_or(0);
+    let by_clock = seconds * TOKENS_PER_SET;
+    if record.set().is_none() {
+        return by_clock;
+    }
+    // The range may be ahead of the clock, as after an operator has raised it.
+    let tokens = record.version().tokens();
+    let age = record.ledger().dated().map(|at| seconds.saturating_sub(at));
+    let age = age.filter(|&age| age <= AGE_MAX).unwrap_or(0);
+    let by_age = (tokens.start - 1).saturating_add(age * TOKENS_PER_SET);
+    by_clock.max(by_age.min(DERIVED_FLOOR_MAX)).max(tokens.end)
+}
+
+/// The floors with which voters have refused a claim.
+#[derive(Debug, Default)]
+pub(in crate::voting) struct Demands(BTreeMap<NodeId, u64>);
+
+impl Demands {
+    pub(in crate::voting) fn insert(&mut self, voter: NodeId, floor: u64) {
+        self.0.insert(voter, floor);
+    }
+
+    pub(in crate::voting) fn contains(&self, voter: NodeId) -> bool {
+        self.0.contains_key(&voter)
+    }
+
+    /// The lowest floor that wins a quorum. `is_quorum` gets the voters that the floor satisfies.
+    pub(in crate::voting) fn lowest(
+        &self,
+        is_quorum: impl Fn(&dyn Fn(NodeId) -> bool) -> bool,
+    ) -> Option<u64> {
+        let mut floors: Vec<_> = self.0.values().copied().collect();
+        floors.sort_unstable();
+        let too_low = floors.partition_point(|&floor| {
+            !is_quorum(&|voter| self.0.get(&voter).is_some_and(|&it| it <= floor))
+        });
+        floors.get(too_low).copied()
+    }
+
+    /// The highest floor of another voter that the clock of `me` bears out. Meeting it saves later votes.
+    pub(in crate::voting) fn corroborated(&self, me: NodeId, now: Instant) -> u64 {
+        let others = self.0.iter().filter(|(voter, _)| **voter != me);
+        let floors = others.map(|(_, &floor)| floor);
+        let passed = floors.filter(|&floor| floor <= now.as_micros().min(DERIVED_FLOOR_MAX));
+        passed.max().unwrap_or(0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lowest_floor_of_a_quorum_leaves_out_one_wrong_clock() {
+        let is_majority =
+            |met: &dyn Fn(NodeId) -> bool| (0..3).filter(|&n| met(NodeId(n))).count() > 1;
+        for (floors, expected) in [
+            (&[100, 101, 9000][..], Some(101)),
+            (&[0, 100, 101], Some(100)),
+            (&[100, 9000], Some(9000)),
+            (&[100], None),
+        ] {
+            let demands = Demands((0..).map(NodeId).zip(floors.iter().copied()).collect());
+            assert_eq!(demands.lowest(is_majority), expected, "{floors:?}");
+        }
+    }
+}

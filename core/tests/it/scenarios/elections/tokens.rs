@@ -1,0 +1,114 @@
+//! Tokens under wrong clocks, a raised floor, and voters of 0.1.2.
+
+use std::time::Duration;
+
+use convoke_core::voting::{ElectionError, TOKEN_FLOOR_MAX};
+
+use super::{assert_orderly, await_term, campaign, job, led};
+use crate::scenarios::{World, s};
+
+const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
+
+fn raise(world: &mut World, node: usize, floor: u64) -> Result<(), ElectionError> {
+    world.tell(node, |engine, now| engine.raise_token_floor(now, floor))
+}
+
+/// Gives node 0 a new grant, and returns its token.
+fn next_token(world: &mut World) -> u64 {
+    let terms = world.terms.len();
+    world.resign(0, &job());
+    campaign(world, 0);
+    await_term(world, terms + 1);
+    world.terms[terms].token
+}
+
+/// Stops all nodes for a minute, calls `change`, and starts them again.
+fn restart_all(world: &mut World, change: impl FnOnce(&mut World)) {
+    let nodes = world.running();
+    nodes.iter().for_each(|&node| world.crash(node));
+    world.run_for(s(60));
+    change(world);
+    nodes.iter().for_each(|&node| world.start(node));
+    world.run_for(s(10));
+}
+
+#[test]
+fn one_clock_that_is_ahead_does_not_move_the_tokens() {
+    for wrong in 0..3 {
+        let mut world = led(1, 3, []);
+        restart_all(&mut world, |world| {
+            world.nodes[wrong].clock_ahead = YEAR * 50;
+        });
+        let token = next_token(&mut world);
+        assert!(token <= world.now.as_micros(), "n{wrong}: {token}");
+        assert_orderly(&world, 2);
+    }
+}
+
+#[test]
+fn no_clock_uses_up_the_tokens() {
+    let mut world = led(1, 2, []);
+    for years in [150, 0, 150, 10_000, 0, 15, 0, 200] {
+        restart_all(&mut world, |world| {
+            world.nodes[1].clock_ahead = YEAR * years;
+        });
+        assert!(next_token(&mut world) < TOKEN_FLOOR_MAX);
+    }
+    assert_orderly(&world, 9);
+}
+
+#[test]
+fn a_raised_floor_keeps_the_leader_and_survives_a_restore_and_a_rollback() {
+    let mut world = led(1, 3, []);
+    let too_high = TOKEN_FLOOR_MAX + 1;
+    assert_eq!(
+        raise(&mut world, 2, too_high),
+        Err(ElectionError::Floor(too_high))
+    );
+    world.pose_as_0_1_2(1);
+    assert_eq!(raise(&mut world, 2, TOKEN_FLOOR_MAX), Ok(()));
+    world.run_for(s(10));
+    assert_orderly(&world, 1);
+    assert!(next_token(&mut world) > TOKEN_FLOOR_MAX);
+    let backups = [0, 1, 2].map(|node| (node, world.back_up(node)));
+    restart_all(&mut world, |_| {});
+    next_token(&mut world);
+    restart_all(&mut world, |world| {
+        (backups.into_iter()).for_each(|(node, backup)| world.restore(node, backup));
+    });
+    next_token(&mut world);
+    restart_all(&mut world, |_| {});
+    (0..3).for_each(|node| world.pose_as_0_1_2(node));
+    assert!(next_token(&mut world) < 1 << 53);
+    assert_orderly(&world, 5);
+}
+
+#[test]
+fn a_node_without_quorum_or_without_a_cluster_cannot_raise_the_floor() {
+    let mut world = led(1, 3, []);
+    (1..3).for_each(|node| world.crash(node));
+    let lone = world.add();
+    world.run_for(s(20));
+    for node in [0, lone] {
+        assert_eq!(
+            raise(&mut world, node, 1 << 50),
+            Err(ElectionError::FloorNotRaised)
+        );
+    }
+}
+
+#[test]
+fn a_candidate_of_0_1_2_gets_a_higher_token_from_restored_voters() {
+    let mut world = led(1, 3, []);
+    let backups = [0, 1, 2].map(|node| (node, world.back_up(node)));
+    for _ in 0..3 {
+        next_token(&mut world);
+    }
+    restart_all(&mut world, |world| {
+        (backups.into_iter()).for_each(|(node, backup)| world.restore(node, backup));
+    });
+    world.pose_as_0_1_2(0);
+    world.run_for(s(1));
+    next_token(&mut world);
+    assert_orderly(&world, 5);
+}
