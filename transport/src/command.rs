@@ -38,6 +38,10 @@ pub(crate) enum Command {
     Campaign(ElectionName, Duration, Reply<Result<(), ElectionError>>),
     /// End a campaign, and release its lease or leave it to expire.
     EndCampaign(ElectionName, bool, Reply<()>),
+    /// Release a grant whose campaign has ended, by its token and key.
+    Release(ElectionName, u64, u64, Reply<()>),
+    /// Start a vote that raises all later tokens above this one.
+    RaiseTokenFloor(u64, Reply<Result<(), ElectionError>>),
     /// Keep the leaders current for this long.
     ObserveElections(Duration),
     /// Advertise another gossip address.

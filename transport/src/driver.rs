@@ -30,6 +30,7 @@ use crate::crash_hints::Observer;
 use crate::driver::absent::AbsentRecord;
 use crate::driver::callbacks::CallbackRunner;
 use crate::driver::replies::Replies;
+use crate::elections::Campaigns;
 use crate::health::{Beat, Health};
 use crate::options::Options;
 use crate::quic::checker::PeerChecker;
@@ -86,6 +87,7 @@ impl Driver {
         publisher: Publisher,
         checkpointer: Checkpointer,
         absent: AbsentRecord,
+        campaigns: Arc<Campaigns>,
         options: &Options,
     ) -> Self {
         let checker = Arc::new(PeerChecker::new(shared.clone(), options.network.clone()));
@@ -97,7 +99,7 @@ impl Driver {
             dials: Dials::new(shared.clone(), checker.clone(), ports, engine.config()),
             seeds: Arc::default(),
             bootstrap: BootstrapSeeds::new(options.bootstrap.clone()),
-            caller: CallbackRunner::start(options.callbacks.clone(), shared.clone()),
+            caller: CallbackRunner::start(options.callbacks.clone(), shared.clone(), campaigns),
             replies: Replies::new(checkpointer.writer(), shared.tasks.clone()),
             swept: now,
             observer: Observer::new(shared.clone()),

@@ -25,9 +25,10 @@
 //! A process can be paused between checking the guard and acting. Send the token with each write,
 //! and have the store refuse one that is lower than the highest it has seen.
 //!
-//! Both assume that the cluster was formed once, that no quorum of the voters loses its data
-//! directories at the same time, that no directory is restored from a backup, and that no member
-//! runs version 0.1.0.
+//! Where the cluster has lost part of its history, in a forced recovery, a restore from backup or a
+//! rebuild, tokens rise only if the clocks are roughly right, and exclusion needs the lost nodes to
+//! have been stopped for one lease. [`Node::raise_token_floor`](crate::Node::raise_token_floor) covers
+//! a store that has seen more. Two clusters that formed separately each have a leader until they meet.
 
 mod campaigns;
 mod leadership;
@@ -35,6 +36,6 @@ mod leadership;
 pub(crate) use campaigns::Campaigns;
 pub use convoke_core::voting::{
     Candidacy, CandidacyState, ELECTIONS_MAX, ElectionError, ElectionName, ElectionNameError,
-    Elections, LEASE_DEFAULT, LEASE_MAX, LEASE_MIN, Leader, WaitReason,
+    Elections, LEASE_DEFAULT, LEASE_MAX, LEASE_MIN, Leader, TOKEN_FLOOR_MAX, WaitReason,
 };
 pub use leadership::{Leadership, Loss};

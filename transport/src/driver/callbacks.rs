@@ -11,6 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use crate::elections::Campaigns;
 use crate::options::{BoxFuture, Callbacks};
 use crate::quic::input::Input;
 use crate::quic::shared::Shared;
@@ -38,33 +39,47 @@ type Queued = (Call, oneshot::Sender<()>);
 #[derive(Debug)]
 pub(crate) struct CallbackRunner {
     shared: Arc<Shared>,
+    campaigns: Arc<Campaigns>,
     queue: mpsc::Sender<Queued>,
     /// How many [`Input::Prepared`] are still to come.
     preparing: usize,
 }
 
 impl CallbackRunner {
-    pub(crate) fn start(callbacks: Callbacks, shared: Arc<Shared>) -> Self {
+    pub(crate) fn start(
+        callbacks: Callbacks,
+        shared: Arc<Shared>,
+        campaigns: Arc<Campaigns>,
+    ) -> Self {
         let (queue, calls) = mpsc::channel(CALLS_MAX);
         shared.tasks.spawn(run(callbacks, calls));
         Self {
             shared,
+            campaigns,
             queue,
             preparing: 0,
         }
     }
 
-    /// Queues a callback. If the engine waits for it, an [`Input::Prepared`] always follows.
+    /// Queues a callback. If the engine waits for it, an [`Input::Prepared`] always follows. A
+    /// join also waits for the leaders to hand over.
     pub(crate) fn call(&mut self, call: Call) {
         let (running, ended) = oneshot::channel();
         if self.queue.try_send((call, running)).is_err() {
             tracing::warn!(node = %self.shared.name(), ?call, "callbacks are stalled; skipping one call");
         }
-        if matches!(call, Call::Prepare(Change::Join | Change::Leave)) {
+        if matches!(call, Call::Resume(..)) {
+            self.campaigns.end_move();
+        }
+        if let Call::Prepare(change @ (Change::Join | Change::Leave)) = call {
+            let handover = (change == Change::Join).then(|| self.campaigns.begin_move());
             self.preparing += 1;
             let shared = self.shared.clone();
             self.shared.tasks.spawn(async move {
                 let _ = timeout(QUEUED_TIMEOUT, ended).await;
+                if let Some(handover) = handover {
+                    handover.await;
+                }
                 shared.submit(Input::Prepared).await;
             });
         }

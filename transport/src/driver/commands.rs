@@ -63,6 +63,16 @@ impl Driver {
                 self.drain();
                 answer(reply, ());
             }
+            Command::Release(name, token, key, reply) => {
+                self.engine.release(now, name, token, key);
+                self.drain();
+                answer(reply, ());
+            }
+            Command::RaiseTokenFloor(floor, reply) => {
+                let begun = self.engine.raise_token_floor(now, floor);
+                self.drain();
+                answer(reply, begun);
+            }
             Command::ObserveElections(time) => self.engine.observe_elections(now, time),
             Command::SetAddress(address) => self.engine.set_address(now, address),
             Command::AnnounceKeys(holds_keys) => {

@@ -8,10 +8,10 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use convoke_core::voting::{CandidacyState, ELECTIONS_MAX, ElectionError, ElectionName, Elections};
-use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::sync::{RwLock, RwLockReadGuard, Semaphore, oneshot, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::leadership::{Leadership, Loss, Term};
+use super::leadership::{Grant, Leadership, Loss, Term};
 use crate::command::{Command, Reply};
 use crate::quic::shared::Shared;
 use crate::runtime::clock::Awake;
@@ -38,6 +38,10 @@ pub(crate) struct Campaigns {
     recall_timeout: Duration,
     /// Set when that time has passed.
     overdue: watch::Sender<bool>,
+    /// The node is about to join another cluster. Leaders must hand over, and candidates wait.
+    moving: watch::Sender<bool>,
+    /// Each task that leads holds a read lock.
+    leading: RwLock<()>,
 }
 
 struct Task {
@@ -57,6 +61,8 @@ impl Campaigns {
             recall: watch::Sender::new(None),
             recall_timeout,
             overdue: watch::Sender::new(false),
+            moving: watch::Sender::new(false),
+            leading: RwLock::new(()),
         })
     }
 
@@ -109,6 +115,18 @@ impl Campaigns {
         }
     }
 
+    /// Asks every leader to hand over before a join, and holds candidates until [`Self::end_move`].
+    /// The future waits for the guards, as long as a recall does.
+    pub(crate) fn begin_move(self: &Arc<Self>) -> impl Future<Output = ()> + use<> {
+        self.moving.send_replace(true);
+        let campaigns = self.clone();
+        async move { drop(timeout(campaigns.recall_timeout, campaigns.leading.write()).await) }
+    }
+
+    pub(crate) fn end_move(&self) {
+        self.moving.send_replace(false);
+    }
+
     fn turn(&self, name: &ElectionName) -> Arc<Turn> {
         let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
         turns.retain(|_, turn| turn.strong_count() > 0);
@@ -125,18 +143,18 @@ impl Task {
             () = reply.closed() => return,
             loss = recalled(&mut self.recall) => return drop(reply.send(Err(refusal(loss)))),
         };
-        let mut recall = self.recall.clone();
+        let (mut recall, campaigns) = (self.recall.clone(), self.campaigns.clone());
         let granted = tokio::select! {
-            granted = self.win() => granted,
+            granted = self.win(&campaigns) => granted,
             () = reply.closed() => Err(ElectionError::Stopped),
             loss = recalled(&mut recall) => Err(refusal(loss)),
         };
         match granted {
-            Ok((token, until, awake)) => {
+            Ok((grant, until, awake, _leading)) => {
                 let (term, watched) = watch::channel(Term { until, loss: None });
                 let (abandon, abandoned) = oneshot::channel();
                 // If the caller has gone, the guard is dropped here.
-                let guard = Leadership::new(self.name.clone(), token, awake, watched, abandon);
+                let guard = Leadership::new(self.name.clone(), grant, awake, watched, abandon);
                 drop(reply.send(Ok(guard)));
                 let release = self.lead(&term, awake, abandoned).await;
                 self.end(release).await;
@@ -149,8 +167,13 @@ impl Task {
     }
 
     /// Campaigns until a grant arrives that has not expired.
-    async fn win(&mut self) -> Result<(u64, Instant, Awake), ElectionError> {
+    async fn win<'a>(
+        &mut self,
+        campaigns: &'a Campaigns,
+    ) -> Result<(Grant, Instant, Awake, RwLockReadGuard<'a, ()>), ElectionError> {
+        let mut moving = campaigns.moving.subscribe();
         loop {
+            drop(moving.wait_for(|&moving| !moving).await);
             let awake = Awake::now();
             let begun = self
                 .campaigns
@@ -164,9 +187,14 @@ impl Task {
                 )
             };
             drop(self.elections.wait_for(has_waited).await);
-            match self.grant() {
-                Some((token, until)) if Instant::now() < until && !awake.has_slept() => {
-                    return Ok((token, until, awake));
+            let leading = campaigns
+                .leading
+                .try_read()
+                .ok()
+                .filter(|_| !*moving.borrow());
+            match self.grant().zip(leading) {
+                Some(((grant, until), leading)) if Instant::now() < until && !awake.has_slept() => {
+                    return Ok((grant, until, awake, leading));
                 }
                 _ => self.end(true).await,
             }
@@ -182,11 +210,13 @@ impl Task {
     ) -> bool {
         let (node, name) = (self.campaigns.shared.name().clone(), self.name.clone());
         let mut overdue = self.campaigns.overdue.subscribe();
+        let mut moving = self.campaigns.moving.subscribe();
         loop {
             let before = *term.borrow();
+            let moves = moving.borrow_and_update().then_some(Loss::Leaving);
             let (now, loss) = (
                 Instant::now(),
-                before.loss.or(*self.recall.borrow_and_update()),
+                before.loss.or(*self.recall.borrow_and_update()).or(moves),
             );
             let ended = match self.grant() {
                 _ if before.until <= now || awake.has_slept() => Loss::Expired,
@@ -203,6 +233,7 @@ impl Task {
                         }
                         _ = self.elections.changed() => continue,
                         _ = self.recall.changed() => continue,
+                        _ = moving.changed() => continue,
                         () = sleep_until(until.min(now + SUSPEND_CHECK)) => continue,
                     }
                 }
@@ -216,12 +247,15 @@ impl Task {
         }
     }
 
-    /// The token of the lease that the engine holds, and its end.
-    fn grant(&mut self) -> Option<(u64, Instant)> {
+    /// The lease that the engine holds, and its end.
+    fn grant(&mut self) -> Option<(Grant, Instant)> {
         match self.elections.borrow_and_update().campaign(&self.name)? {
-            &CandidacyState::Leading { token, until, .. } => {
-                Some((token, self.campaigns.shared.clock.timer(until)))
-            }
+            &CandidacyState::Leading {
+                token, until, key, ..
+            } => Some((
+                Grant { token, key },
+                self.campaigns.shared.clock.timer(until),
+            )),
             _ => None,
         }
     }

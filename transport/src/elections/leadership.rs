@@ -17,11 +17,18 @@ use crate::runtime::clock::Awake;
 #[must_use = "dropping the guard resigns"]
 pub struct Leadership {
     name: ElectionName,
-    token: u64,
+    grant: Grant,
     awake: Awake,
     term: watch::Receiver<Term>,
     /// Dropped to resign, and used to abandon.
     abandon: oneshot::Sender<()>,
+}
+
+/// Identifies a grant.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Grant {
+    pub(super) token: u64,
+    pub(super) key: u64,
 }
 
 /// The state of a lease, as of its last renewal.
@@ -40,9 +47,11 @@ pub enum Loss {
     /// The node is [draining](crate::Node::drain). It keeps the lease until the guard is dropped,
     /// for at most the drain timeout.
     Draining,
-    /// The node is [leaving](crate::Node::leave) its cluster, and waits as it does in a drain.
+    /// The node is [leaving](crate::Node::leave) its cluster or [joining](crate::Node::join) another,
+    /// and waits as it does in a drain.
     Leaving,
-    /// The node has moved to another cluster, or was removed from its own.
+    /// The node has moved to another cluster or was removed from its own, or its cluster has merged
+    /// with one that gave a higher token.
     ClusterChanged,
     /// The node has stopped. No other leads before [`Leadership::remaining`] has passed.
     Stopped,
@@ -51,14 +60,14 @@ pub enum Loss {
 impl Leadership {
     pub(super) fn new(
         name: ElectionName,
-        token: u64,
+        grant: Grant,
         awake: Awake,
         term: watch::Receiver<Term>,
         abandon: oneshot::Sender<()>,
     ) -> Self {
         Self {
             name,
-            token,
+            grant,
             awake,
             term,
             abandon,
@@ -73,7 +82,13 @@ impl Leadership {
     /// The fencing token: larger than that of every earlier grant for this name. Tokens are not
     /// consecutive.
     pub fn token(&self) -> u64 {
-        self.token
+        self.grant.token
+    }
+
+    /// A random number that only this node and the voters know. Keep it with the token to
+    /// [release](crate::Node::release) the grant after the node has crashed and restarted.
+    pub fn key(&self) -> u64 {
+        self.grant.key
     }
 
     /// Whether this node leads now. It reads the clock, so it is right even if the node's tasks are
@@ -148,7 +163,7 @@ impl fmt::Display for Loss {
             Self::Expired => "the lease was not renewed in time",
             Self::Draining => "this node is draining",
             Self::Leaving => "this node is leaving its cluster",
-            Self::ClusterChanged => "this node is no longer in that cluster",
+            Self::ClusterChanged => "this node's cluster has changed",
             Self::Stopped => "this node has stopped",
         })
     }

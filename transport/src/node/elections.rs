@@ -17,6 +17,8 @@ use crate::quic::input::Input;
 const OBSERVE_TIME: Duration = Duration::from_secs(30);
 /// How long [`Node::leaders`] waits for a voter's answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long [`Node::raise_token_floor`] waits for its vote.
+const VOTE_TIMEOUT: Duration = Duration::from_secs(15);
 
 impl Node {
     /// Waits until this node leads the election `name`. The [module](crate::elections) has an
@@ -43,6 +45,48 @@ impl Node {
         }
         let outcome = answer_or_end(started.campaigns.begin(name, lease)?, self.closed());
         outcome.await.unwrap_or(Err(ElectionError::Stopped))
+    }
+
+    /// Releases a grant that this node got in an earlier run, or has lost in this one, so that a
+    /// successor need not wait for it to expire. Call it only when the work has certainly stopped.
+    ///
+    /// `token` and `key` are those of its [`Leadership`]. With other values, or while a guard still
+    /// holds the grant, nothing happens. The node tells each voter as soon as it reaches it, so this
+    /// may be called before the node has quorum. Dropping the future does not undo the release.
+    ///
+    /// # Errors
+    /// If the node has stopped.
+    pub async fn release(
+        &self,
+        name: &ElectionName,
+        token: u64,
+        key: u64,
+    ) -> Result<(), ElectionError> {
+        let released = self.command(|reply| Command::Release(name.clone(), token, key, reply));
+        released.await.ok_or(ElectionError::Stopped)
+    }
+
+    /// Makes every later token, in all elections of the cluster, larger than `floor`. Use it for a
+    /// store that has seen a higher token than the cluster knows of. Returns the floor that is now in
+    /// force, which never falls. Leaders keep their leases and their tokens.
+    ///
+    /// This takes one vote, which goes on if the future is dropped.
+    ///
+    /// # Errors
+    /// If `floor` exceeds [`TOKEN_FLOOR_MAX`](crate::elections::TOKEN_FLOOR_MAX), the node has no
+    /// quorum or no data directory, the quorum rule rules out elections, the vote takes more than
+    /// 15 s, or the node stops.
+    #[doc(alias("bump", "fence"))]
+    pub async fn raise_token_floor(&self, floor: u64) -> Result<u64, ElectionError> {
+        if !self.0.started.writer.is_kept() {
+            return Err(ElectionError::NoDataDirectory);
+        }
+        let begun = self.command(|reply| Command::RaiseTokenFloor(floor, reply));
+        begun.await.ok_or(ElectionError::Stopped)??;
+        let floors = self.election_changes().map(|it| it.token_floor);
+        let raised = floors.filter(|&reached| std::future::ready(reached >= floor));
+        let raised = timeout(VOTE_TIMEOUT, pin!(raised).next()).await;
+        (raised.map_err(|_| ElectionError::FloorNotRaised)?).ok_or(ElectionError::Stopped)
     }
 
     /// The leader of an election, if it has one. Otherwise the same as [`Node::leaders`].

@@ -24,6 +24,9 @@ impl Node {
     /// this node owns. The join waits up to 3 s more for it, and a backup of the former state goes
     /// to the data directory.
     ///
+    /// Once the peer has admitted this node, its leaders hand over as in [`Node::leave`]. That adds
+    /// to the time of the join. Its candidates go on in the new cluster.
+    ///
     /// This makes one attempt. To join at every start and keep retrying, use [`Node::discover`].
     ///
     /// Dropping the future does not stop a join that has begun.

@@ -145,12 +145,14 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     let start_writer = |dir| AbsentWriter::start(dir, &shared.tasks, shared.disk.clone());
     let absent_writer = options.data_dir.clone().map(start_writer);
     let record = AbsentRecord::new(shared.clone(), &engine, reaped, absent_writer);
+    let campaigns = Campaigns::new(shared.clone(), options.services.drain_timeout);
     let driver = Driver::new(
         shared.clone(),
         engine,
         publisher,
         checkpointer,
         record,
+        campaigns.clone(),
         &options,
     );
     let seeds = driver.seeds.clone();
@@ -164,7 +166,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     unwind.0 = None;
     warnings.extend(ports.warnings);
     let started = Started {
-        campaigns: Campaigns::new(shared.clone(), options.services.drain_timeout),
+        campaigns,
         shared,
         published,
         seeds,

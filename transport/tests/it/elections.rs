@@ -5,14 +5,15 @@ use std::pin::pin;
 use std::time::Duration;
 
 use convoke::elections::{
-    CandidacyState, ElectionError, ElectionName, LEASE_MAX, LEASE_MIN, Leadership, Loss, WaitReason,
+    CandidacyState, ElectionError, ElectionName, LEASE_MAX, LEASE_MIN, Leadership, Loss,
+    TOKEN_FLOOR_MAX, WaitReason,
 };
 use convoke::{Bootstrap, Node, Options, Secret, StreamExt};
 use futures_util::FutureExt;
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
 
-use crate::common::{options, until};
+use crate::common::{address, options, until};
 use crate::voting::{restart, stored_fleet};
 
 /// Shorter than [`LEASE_MAX`], so a test that holds such a lease shows that it was released.
@@ -133,6 +134,53 @@ async fn a_leader_without_quorum_steps_down_and_tokens_survive_a_restart_of_all(
     assert_eq!(alone.leaders().await, Err(ElectionError::NoAnswer));
     let _other = restart(&nodes[2], dir.path(), &secret).await;
     assert!(lead(&alone, LEASE_MAX).await.token() > first.token());
+}
+
+#[tokio::test]
+async fn a_restarted_node_releases_the_grant_of_its_earlier_run() {
+    let (dir, secret, nodes) = cluster().await;
+    let first = lead(&nodes[0], LEASE_MAX).await;
+    let second = follow(&nodes[1], &nodes[0]).await;
+    nodes[0].abort();
+    let restarted = restart(&nodes[0], dir.path(), &secret).await;
+    let released = restarted.release(first.name(), first.token(), first.key());
+    assert_eq!(released.await, Ok(()));
+    assert!(soon(second).await.unwrap().unwrap().token() > first.token());
+}
+
+#[tokio::test]
+async fn a_raised_floor_applies_from_the_next_grant() {
+    let (_dir, _, nodes) = cluster().await;
+    let (first, floor) = (lead(&nodes[0], LEASE_MAX).await, TOKEN_FLOOR_MAX - 1);
+    let refusal = nodes[1].raise_token_floor(u64::MAX).await;
+    assert_eq!(refusal, Err(ElectionError::Floor(u64::MAX)));
+    let raised = soon(nodes[1].raise_token_floor(floor)).await.unwrap();
+    assert!(raised >= floor && first.is_valid());
+    assert!(soon(nodes[1].raise_token_floor(1)).await.unwrap() >= raised);
+    drop(first);
+    assert!(lead(&nodes[2], LEASE_MAX).await.token() > raised);
+}
+
+#[tokio::test]
+async fn a_join_asks_the_leader_to_hand_over_and_keeps_the_candidates() {
+    let ((_dir, secret, nodes), dir) = (cluster().await, tempfile::tempdir().unwrap());
+    let options = Options {
+        data_dir: Some(dir.path().into()),
+        bootstrap: Bootstrap::Expect(1),
+        ..options("single@127.0.0.1", &secret)
+    };
+    let node = Node::start(options).await.unwrap();
+    let first = lead(&node, LEASE_MAX).await;
+    let (token, peer) = (first.token(), address(&nodes[0]));
+    let work = async {
+        assert_eq!(first.lost().await, Loss::Leaving);
+        assert_eq!(node.view().size(), 1);
+        first.resign().await;
+    };
+    let (joined, (), second) =
+        soon(async { tokio::join!(node.join(&peer), work, lead(&node, LEASE_MAX)) }).await;
+    joined.unwrap();
+    assert!(second.is_valid() && second.token() > token);
 }
 
 #[tokio::test]
