@@ -5,6 +5,7 @@ mod examples;
 mod handover;
 mod history;
 mod observing;
+mod recovery;
 mod routes;
 mod supervision;
 
