@@ -1,4 +1,4 @@
-//! Carriage: how a packet gets from a process to another one, or does not.
+//! Packet delivery between processes: handshakes, link queues, loss and retransmission.
 //!
 //! ```text
 //!   transmit ─ warm ───────────▶ depart ── datagram ─▶ land ────┐
@@ -6,7 +6,7 @@
 //!                       └ nobody ▶ fail                 └ lost ▶ retry
 //! ```
 //!
-//! While peers are silent a dial begins with a [hail](super::hail).
+//! After a recent timeout, a dial starts with [reset probes](super::hail).
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -22,29 +22,29 @@ use crate::name::NodeName;
 use crate::output::{Class, Event, Target};
 use crate::time::Instant;
 
-/// The time, beyond a round trip, before the first repetition of what a stream lost; both double, up to
+/// The first retransmission waits this long plus a round trip. The delay then doubles, up to
 /// [`RETRY_MAX`] (RFC 9002 §6.2).
 const RETRY_MIN: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(1);
-/// The same for a handshake, of which nothing is known about the round trip.
+/// The first retransmission delay of a handshake, which has no round-trip estimate yet.
 const DIAL_RETRY_MIN: Duration = Duration::from_millis(300);
-/// How many packets a handshake takes after the first exchange: certificates, and what proves them.
+/// Number of packets that carry a handshake's certificates and signatures.
 const CERTIFICATE_PACKETS: usize = 3;
-/// How long a handshake is tried.
+/// The handshake timeout.
 pub(super) const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
-/// What a stream puts into one packet, in bytes.
+/// Stream bytes per packet.
 const SEGMENT_BYTES: u64 = 1150;
-/// So many packets may be on their way at first; each round trip doubles them (RFC 9002 §7.2, §7.3.1; TCP
-/// alike: RFC 6928).
+/// The initial congestion window, in packets. It doubles with each round trip (RFC 9002 §7.2 and
+/// §7.3.1; for TCP, RFC 6928).
 const WINDOW_PACKETS: u64 = 10;
-/// How many packets wait for one handshake; more are dropped.
+/// Maximum number of packets queued for one handshake. Further ones are dropped.
 const WAITING_MAX: usize = 16;
 
-/// A packet on its way.
+/// A packet in transit.
 #[derive(Debug)]
 pub(super) struct Flight<P: Protocol> {
     pub(super) from: usize,
-    /// The process that sent it: nobody else is told how it ended.
+    /// The sending process. A failure is not reported to its successors.
     pub(super) from_life: Life,
     sender: Contact,
     to: Target,
@@ -53,28 +53,28 @@ pub(super) struct Flight<P: Protocol> {
     bytes: u64,
     sent: Instant,
     tries: u32,
-    /// For a stream: how many packets its data still takes.
+    /// Number of stream segments that have not arrived yet.
     left: u64,
-    /// It has come through the receiver's link.
+    /// Whether it has passed the receiver's link queue.
     received: bool,
-    /// For a stream: the process at the other end of the connection, once it has been reached.
+    /// The process at the other end of a stream, once it has been reached.
     to_life: Option<Life>,
 }
 
-/// A handshake that goes on.
+/// A handshake in progress.
 #[derive(Debug)]
 pub(super) struct Dial<P: Protocol> {
     pub(super) life: Life,
     pub(super) begun: Instant,
-    /// Its time limits while only datagrams wait, and with a stream.
+    /// The timeout while only datagrams wait. With a stream, `timeout` applies.
     pub(super) patience: Duration,
     pub(super) timeout: Duration,
     tries: u32,
-    /// When its next packet leaves.
+    /// When to send the next packet.
     pub(super) next: Instant,
-    /// Before it begins: how often the peer was hailed.
+    /// Number of reset probes sent, or `None` once the handshake has started.
     pub(super) hailed: Option<u32>,
-    /// When its only try ends, for nobody answered those.
+    /// The deadline of the single attempt that may follow unanswered reset probes.
     pub(super) last: Option<Instant>,
     pub(super) waiting: Vec<Flight<P>>,
 }
@@ -82,7 +82,7 @@ pub(super) struct Dial<P: Protocol> {
 impl<P: Protocol> World<P> {
     // ---- packets ----
 
-    /// Puts a packet on its way.
+    /// Sends a packet, after a handshake if there is no connection.
     pub(super) fn transmit(
         &mut self,
         from: usize,
@@ -124,7 +124,7 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// When there is a connection for a packet. `None`: one has to be made.
+    /// When the packet's connection is usable, or `None` if it needs a new one.
     fn ready(&self, flight: &Flight<P>) -> Option<Instant> {
         if P::carrier() == Carrier::UdpTcp {
             return Some(self.now);
@@ -141,21 +141,22 @@ impl<P: Protocol> World<P> {
         self.host_at(address(target))
     }
 
-    /// Whose address it is: nobody's, once its node has moved.
+    /// The host that currently has this address. A node that moves gives up its old one.
     pub(super) fn host_at(&self, address: SocketAddr) -> Option<usize> {
         let host = self.addresses.get(&address).copied()?;
         (self.nodes[host].address == address).then_some(host)
     }
 
-    /// When what a process hands to its socket now is on the wire: after the work that the CPU has
-    /// before, and what the link carries before. `None`: the link is full.
+    /// When a packet that is sent now leaves the host, after the queued CPU work and the link's
+    /// backlog. Returns `None` if the link's queue is full.
     fn departure(&mut self, from: usize, bytes: u64) -> Option<Instant> {
         let process = self.nodes[from].process.as_ref();
         let ready = process.map_or(self.now, |process| process.busy_until.max(self.now));
         self.through_uplink(from, ready, bytes)
     }
 
-    /// When what is ready to be sent is through the host's link. `None`: the link is full.
+    /// When `bytes` that are queued at `ready` have passed the host's outgoing link. Returns `None`
+    /// if the queue is full.
     pub(super) fn through_uplink(
         &mut self,
         from: usize,
@@ -178,17 +179,17 @@ impl<P: Protocol> World<P> {
         through
     }
 
-    /// A host's bandwidth, and what may wait for it.
+    /// A host's bandwidth and its queue size in bytes.
     fn link_of(&self, host: usize) -> (Option<u64>, u64) {
         let network = &self.network;
         (network.bandwidth_of(host), network.backlog_bytes_max)
     }
 
-    /// A packet leaves its host, on a connection that is there.
+    /// Sends a packet on an established connection.
     fn depart(&mut self, flight: Flight<P>) {
         let quic = P::carrier() == Carrier::Quic;
         let Some(to) = self.host_of(&flight.to) else {
-            // No host has that address: nothing ever comes back.
+            // No host has that address, so there is no reply.
             if flight.class == Class::Reliable {
                 self.fail_after(&flight, DIAL_TIMEOUT, "timed out");
             }
@@ -228,7 +229,7 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// A datagram is at its address.
+    /// Handles a datagram that has reached its destination address.
     pub(super) fn land(&mut self, flight: Flight<P>) {
         let Some(to) = self.host_of(&flight.to) else {
             return;
@@ -252,7 +253,8 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// A datagram waits at the receiver's link if others came before it.
+    /// Returns the datagram if it passes the receiver's link at once. Otherwise it is rescheduled
+    /// or dropped.
     fn through_downlink(&mut self, to: usize, flight: Flight<P>) -> Option<Flight<P>> {
         let bytes = flight.bytes + UDP_BYTES;
         match self.reception(to, &flight, bytes) {
@@ -267,7 +269,7 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// When a packet that has come to a host is through its link. `None`: the link is full.
+    /// When an incoming packet has passed the host's link. Returns `None` if the queue is full.
     fn reception(&mut self, to: usize, flight: &Flight<P>, bytes: u64) -> Option<Instant> {
         let (Some(bandwidth), max) = self.link_of(to) else {
             return Some(self.now);
@@ -283,7 +285,7 @@ impl<P: Protocol> World<P> {
         at.map(Instant::from_micros)
     }
 
-    /// Whether the receiver still has the connection that a packet came on.
+    /// Records an arrival, and returns whether the receiver still has the packet's connection.
     fn arrive(&mut self, flight: &Flight<P>, to: usize, life: Life) -> bool {
         let from = (flight.from, flight.from_life);
         if P::carrier() == Carrier::UdpTcp {
@@ -303,8 +305,8 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// A process closes its connections to whom it holds as failed: what it does not hear in them
-    /// would not reach it any more.
+    /// Closes the connections to a member that was declared failed. They may be stale at its end,
+    /// and would then lose everything sent on them.
     pub(super) fn hang_up(&mut self, from: usize, event: &Event) {
         let Event::MemberFailed { member, .. } = event else {
             return;
@@ -352,7 +354,7 @@ impl<P: Protocol> World<P> {
             })
     }
 
-    /// One try to carry a packet over a stream. It needs both directions, and a process that runs.
+    /// Attempts to deliver a stream packet. That needs both directions and a running receiver.
     pub(super) fn attempt(&mut self, mut flight: Flight<P>) {
         let Some(to) = self.host_of(&flight.to) else {
             return self.fail(&flight, "timed out");
@@ -375,7 +377,7 @@ impl<P: Protocol> World<P> {
                 self.take_in(to, life, flight);
             }
             met => {
-                // Where nothing is acknowledged, one packet is sent again until something is (RFC 9002 §6.2).
+                // Without acknowledgements, the sender retransmits only one packet (RFC 9002 §6.2).
                 let answers = met.is_some_and(|(_, frozen)| !frozen);
                 let again = if answers { lost.max(1) } else { 1 };
                 if answers && lost > 0 {
@@ -387,7 +389,7 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// A stream's packet has come to a host that takes it, once it is through the host's link.
+    /// Passes a stream packet through the receiver's link, and delivers it.
     fn take_in(&mut self, to: usize, life: Life, mut flight: Flight<P>) {
         let bytes = stream_bytes(P::carrier() == Carrier::Quic, false, flight.bytes);
         match self.reception(to, &flight, bytes) {
@@ -401,14 +403,14 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// Whether a process's buffers take another packet. Of a stream, what they do not take is sent
-    /// again.
+    /// Whether the process's receive buffer has room. Stream data that does not fit is
+    /// retransmitted.
     fn has_room(&self, number: usize) -> bool {
         let process = self.nodes[number].process.as_ref();
         process.is_some_and(|process| process.inbox.len() < self.socket_packets_max)
     }
 
-    /// Sends so many packets of a stream again, after a while.
+    /// Retransmits `packets` segments of a stream after a backoff, unless the stream has failed.
     fn retry(&mut self, mut flight: Flight<P>, packets: u64) {
         if self.now.since(flight.sent) >= STREAM_TIMEOUT {
             return self.fail(&flight, "timed out");
@@ -421,7 +423,7 @@ impl<P: Protocol> World<P> {
         let wait = repetition(round_trip, flight.tries);
         flight.tries += 1;
         let bytes = packets * datagram_bytes(true, flight.bytes.min(SEGMENT_BYTES));
-        // What does not fit into the link is lost once more: the next try is due by then.
+        // A full queue is ignored here, because the next attempt is scheduled in any case.
         self.through_uplink(flight.from, self.now, bytes);
         self.queue
             .schedule(self.now + wait, Happening::Stream(flight));
@@ -432,7 +434,7 @@ impl<P: Protocol> World<P> {
         there + self.network.delay(to, from, &mut self.rng)
     }
 
-    /// For how much longer a handshake goes on that loses certificates.
+    /// The extra time that a handshake takes to retransmit lost certificate packets.
     fn certificates_lost(&mut self, from: usize, to: usize, round_trip: Duration) -> Duration {
         let (mut left, mut tries, mut time) = (CERTIFICATE_PACKETS, 0, Duration::ZERO);
         while time < DIAL_TIMEOUT {
@@ -464,7 +466,7 @@ impl<P: Protocol> World<P> {
         self.receive(to, received);
     }
 
-    /// Tells the sender that a packet did not arrive.
+    /// Reports a delivery failure to the sender, after the return delay.
     fn fail(&mut self, flight: &Flight<P>, cause: &'static str) {
         let back = match self.host_of(&flight.to) {
             Some(to) => self.network.delay(to, flight.from, &mut self.rng),
@@ -524,7 +526,7 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// A handshake's next packet leaves, or nobody waits for it any longer.
+    /// Advances a dial: sends its next packet, or ends it at its deadline.
     pub(super) fn dial(&mut self, from: usize, to: SocketAddr) {
         let Some(dial) = self.dials.get_mut(&(from, to)) else {
             return;
@@ -536,7 +538,7 @@ impl<P: Protocol> World<P> {
             return;
         };
         if process.is_frozen() {
-            // Goes on when it runs again.
+            // Continue after the process resumes.
             let at = self.now + DIAL_RETRY_MIN;
             return self.queue.schedule(at, Happening::Dial { from, to });
         }
@@ -548,7 +550,7 @@ impl<P: Protocol> World<P> {
             if last.is_some() {
                 self.note_try(from, false);
             }
-            // Who gives up says so, in one more padded packet.
+            // Abandoning a handshake sends one more padded packet.
             self.through_uplink(from, self.now, INITIAL_BYTES);
             self.end_dial(from, to, "timed out");
         } else if self.now >= dial.next {
@@ -564,7 +566,7 @@ impl<P: Protocol> World<P> {
         self.queue.schedule(at, Happening::Dial { from, to });
     }
 
-    /// One try of a handshake: both directions must carry it, and somebody must be there.
+    /// Makes one handshake attempt. It needs both directions and a running peer.
     fn try_dial(&mut self, from: usize, to: SocketAddr) {
         let now = self.now;
         let dial = self
@@ -577,7 +579,7 @@ impl<P: Protocol> World<P> {
         if tries > 0 {
             self.note_unanswered(from);
         }
-        // Until it is answered, a handshake is one padded packet, and two at each repetition.
+        // The first attempt is one padded packet, and each retransmission is two.
         let packets = if tries == 0 { 1 } else { 2 };
         let leaves = self.through_uplink(from, now, INITIAL_BYTES * packets);
         self.nodes[from].sent.dials += 1;
@@ -599,7 +601,7 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// A handshake succeeds: a round trip and both CPUs' work later what waits goes out.
+    /// Completes a handshake. The queued packets leave after a round trip and both ends' CPU work.
     fn shake_hands(&mut self, from: usize, life: Life, host: usize, there: Life, to: SocketAddr) {
         let mut dial = self.dials.remove(&(from, to)).expect("found by the caller");
         let rest = self.through_uplink(from, self.now, DIAL_BYTES - INITIAL_BYTES);
@@ -609,13 +611,13 @@ impl<P: Protocol> World<P> {
         self.spend(host, self.machine.handshake);
         let process = self.nodes[host].process.as_ref();
         let free = process.map_or(self.now, |process| process.busy_until.max(self.now));
-        // Of what did not fit into a link, the repetition is through by then.
+        // A packet that a full queue dropped has been retransmitted by this time.
         let late = self.now + RETRY_MIN;
         let answered = free.max(rest.unwrap_or(late)).max(answer.unwrap_or(late));
         let round_trip = self.round_trip(from, host);
         let done = answered + round_trip + self.certificates_lost(from, host, round_trip);
         if done >= dial.end() {
-            // This end has given up by then, and the other one has worked in vain.
+            // The dial times out first, so the peer's work is wasted.
             dial.next = dial.begun + dial.timeout;
             self.dials.insert((from, to), dial);
             return;
@@ -632,7 +634,7 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// A packet that waited for a handshake leaves when it is done.
+    /// Sends a packet at `done`, when its connection's handshake completes.
     fn depart_at(&mut self, done: Instant, flight: Flight<P>) {
         let Some(to) = self.host_of(&flight.to) else {
             return;
@@ -669,7 +671,7 @@ impl<P: Protocol> World<P> {
 }
 
 impl<P: Protocol> Dial<P> {
-    /// When it is given up: datagrams are worth less time than a stream.
+    /// The dial's deadline, which is earlier if only datagrams wait.
     fn end(&self) -> Instant {
         let reliable = |flight: &Flight<P>| flight.class == Class::Reliable;
         match self.last {
@@ -698,7 +700,7 @@ fn address(target: &Target) -> SocketAddr {
     }
 }
 
-/// Whether a node is the one that a packet is for.
+/// Whether the node `name` is an intended recipient for `target`.
 fn is_meant(target: &Target, name: &NodeName) -> bool {
     match target {
         Target::Node(contact) => contact.name == *name,
@@ -706,12 +708,12 @@ fn is_meant(target: &Target, name: &NodeName) -> bool {
     }
 }
 
-/// How long until what was lost is sent again, after so many tries.
+/// The retransmission delay after `tries` earlier retransmissions.
 fn repetition(round_trip: Duration, tries: u32) -> Duration {
     ((RETRY_MIN + round_trip) * (1 << tries.min(10))).min(RETRY_MAX.max(round_trip * 2))
 }
 
-/// How many round trips a stream waits for acknowledgements before its last packet leaves.
+/// Number of round trips that slow start adds before a stream's last packet leaves.
 fn waits(packets: u64) -> u32 {
     (packets.div_ceil(WINDOW_PACKETS) + 1)
         .next_power_of_two()

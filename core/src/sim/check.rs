@@ -1,8 +1,8 @@
-//! What must hold after every step, whatever happens.
+//! The invariants that hold after every step, under any fault.
 //!
-//! A process that has just done something is looked at; so every process is, whenever its state
-//! can have changed. What can only be seen from above (that the healthy find together, that
-//! nobody is removed by mistake) is looked at by [`super::chaos`].
+//! A process is checked after each of its steps, which is whenever its state can change.
+//! [`super::chaos`] checks the cluster-wide properties, such as convergence and the absence of
+//! wrong removals.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -63,35 +63,35 @@ impl fmt::Display for Violation {
 /// The state and results of the invariant checks: see [`World::checks`].
 #[derive(Clone, Debug, Default)]
 pub struct Checks {
-    /// The cluster that each node is in, and the last fact that it held there of each member.
+    /// For each node, its cluster and its last record of each member.
     held: BTreeMap<usize, (u128, BTreeMap<NodeId, Held>)>,
-    /// The highest life that each name's owner ever had in a cluster.
+    /// The highest version that each member has given itself, by cluster.
     owned: BTreeMap<(u128, NodeId), Life>,
-    /// Nodes that left or were removed, and that nobody asked back.
+    /// Nodes that left or were removed, and have not been told to join since.
     gone: BTreeSet<usize>,
-    /// Those of them that are asked back at this moment.
+    /// Nodes that were in `gone` and whose join is in progress.
     asked: BTreeSet<usize>,
     /// The first 20 violations.
     pub violations: Vec<Violation>,
 }
 
-/// The last fact that a node held of a member.
+/// A node's last record of a member.
 #[derive(Clone, Copy, Debug)]
 struct Held {
     standing: Standing,
-    /// The member was forgotten since, or the node restarted.
+    /// Whether the member has since been reaped, or the node has restarted.
     forgotten: bool,
 }
 
-/// Sums over so many members are checked after every step, over twice as many after every other one:
-/// it costs the same in a cluster of any size. A sum that is wrong stays so until then.
+/// Cached counts and hashes are checked once every `members / SUMMED_AT_ONCE` steps, so the cost
+/// per step does not depend on the cluster size. A wrong value persists until that check.
 const SUMMED_AT_ONCE: usize = 16;
-/// The most violations that are kept.
+/// Maximum number of recorded violations.
 const VIOLATIONS_MAX: usize = 20;
 
 impl Held {
-    /// Whether it is stale to hold this after it. Of one who was forgotten as gone it is stale to
-    /// say that it is there; how it went may be learned anew.
+    /// Whether `after` is a regression from this record. Once the record is forgotten, older states
+    /// may be learned again, but a departed member must not become live.
     fn forbids(self, after: Standing) -> bool {
         let returns = after.is_present() && !self.standing.is_present();
         after < self.standing && (!self.forgotten || returns)
@@ -99,22 +99,22 @@ impl Held {
 }
 
 impl Checks {
-    /// A node is asked to come to another one's cluster.
+    /// Records that `joiner` was told to join `target`.
     pub(super) fn note_join(&mut self, joiner: usize, target: usize) {
         if self.gone.remove(&joiner) {
             self.asked.insert(joiner);
         }
-        // Whoever is joined is alone no more.
+        // The target also gains members without a join command of its own.
         self.gone.remove(&target);
     }
 
-    /// A node lost what it remembered.
+    /// Records that a node lost its stored state.
     pub(super) fn note_forgotten(&mut self, node: usize) {
         self.held.remove(&node);
         self.gone.insert(node);
     }
 
-    /// A process begins, with what its node remembers.
+    /// Records a restart, after which the node has only its stored state.
     pub(super) fn note_start(&mut self, node: usize) {
         let held = self.held.get_mut(&node).into_iter();
         for held in held.flat_map(|(_, held)| held.values_mut()) {
@@ -122,7 +122,7 @@ impl Checks {
         }
     }
 
-    /// A process told something to its program.
+    /// Tracks departures and join results from a process's signals.
     pub(super) fn note_signal(&mut self, node: usize, signal: &Signal) {
         match signal {
             Signal::Resume(Change::Leave | Change::Removed, true) => {
@@ -141,7 +141,7 @@ impl Checks {
 }
 
 impl<P: Protocol> World<P> {
-    /// Looks at what a process holds of a member that has changed there.
+    /// Checks a process's record of a member after it has changed.
     pub(super) fn check_changed(&mut self, observer: usize, id: NodeId) {
         let Some(process) = &self.nodes[observer].process else {
             return;
@@ -181,7 +181,7 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// Looks at a process by itself.
+    /// Checks a process's local invariants.
     pub(super) fn check(&mut self, number: usize) {
         let Some(process) = &mut self.nodes[number].process else {
             return;
@@ -212,7 +212,7 @@ impl<P: Protocol> World<P> {
     }
 }
 
-/// Each invariant is broken on purpose, and the checkers notice.
+/// Each test violates an invariant on purpose, and expects the checks to detect it.
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
@@ -276,7 +276,7 @@ mod tests {
         world.crash(1);
         world.nodes[1].memory.tombstones.clear();
         world.start(1);
-        // Before it is told anew.
+        // Send the stale rumor before the node learns of the removal again.
         for _ in 0..20 {
             let rumor = Rumor::Alive(stale.clone());
             world.forge(0, 1, vec![Message::Rumor(rumor)]);

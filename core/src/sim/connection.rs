@@ -1,16 +1,16 @@
-//! Connections: what it takes before a packet can travel, and what travels besides it.
+//! The connection model: which connections exist, and the bytes of their overhead.
 //!
-//! A QUIC connection is warm or cold. On a warm one a packet leaves at once; to a cold peer a
-//! handshake comes first: a round trip, some kilobytes and two thirds of a millisecond of CPU time
-//! at each end, repeated with a growing delay while the network loses it. An end that restarts
-//! forgets its connections, and tells so by a reset when the other one uses them. What arrives is
-//! acknowledged: along with what goes back within 25 ms, or by a packet of its own.
+//! On an established QUIC connection a packet leaves at once. Otherwise a handshake comes first. It
+//! costs a round trip, a few kilobytes and 0.65 ms of CPU time at each end, and is retransmitted
+//! with backoff if lost. A restarted process has lost its connections, and answers packets on them
+//! with a stateless reset. An acknowledgement travels with a packet that goes back within 25 ms, or
+//! else in a packet of its own.
 //!
-//! Who holds a peer as failed closes its end, and says so in one packet. Where that does not get
-//! through, the other end goes on until a reset tells it; and where a reset does not either, what it
-//! sends is lost until the connection is idle: one that hears its peer and is not heard.
+//! A node that declares a peer failed closes their connection with one packet. If that packet is
+//! lost, the peer keeps sending until it receives a reset. If resets are lost too, its packets are
+//! discarded until the idle timeout, so that it can receive but is not heard.
 //!
-//! Of TCP (the baselines' streams) only a connection for each exchange is modelled.
+//! The baselines' streams use TCP, modeled as one connection per exchange.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
@@ -19,39 +19,39 @@ use std::time::Duration;
 use super::node::Life;
 use crate::time::Instant;
 
-/// After how long without a packet a connection is closed.
+/// The idle timeout of a QUIC connection.
 const IDLE_MAX: Duration = Duration::from_secs(30);
-/// How long a receiver waits for something to go back before it acknowledges.
+/// How long an acknowledgement waits for an outgoing packet to carry it.
 const ACK_DELAY: Duration = Duration::from_millis(25);
-/// So many packets are acknowledged at once.
+/// This many unacknowledged packets cause an immediate acknowledgement.
 const ACK_PACKETS: u8 = 2;
-/// How long the two ends of a TCP exchange keep it for the answer.
+/// How long a TCP connection stays open for the reply.
 const TCP_IDLE_MAX: Duration = Duration::from_secs(1);
 
-/// IPv4 and UDP.
+/// The IPv4 and UDP headers.
 pub(super) const UDP_BYTES: u64 = 28;
-/// What QUIC adds to a datagram: flags, connection id, packet number, seal, frame, and the
-/// acknowledgement that mostly goes along. As seen on the wire.
+/// QUIC's overhead per datagram, as measured on the wire: flags, connection id, packet number,
+/// authentication tag, frame header, and the acknowledgement that it usually carries.
 pub(super) const QUIC_BYTES: u64 = 1 + 8 + 2 + 16 + 3 + 6;
-/// A packet that only acknowledges, as seen on the wire.
+/// A packet with only an acknowledgement, as measured on the wire.
 const ACK_BYTES: u64 = 63;
-/// A packet that closes a connection, and says why.
+/// A packet that closes a connection, including the reason.
 pub(super) const CLOSE_BYTES: u64 = 90;
-/// The first packet of a handshake, padded.
+/// The padded first packet of a handshake.
 pub(super) const INITIAL_BYTES: u64 = UDP_BYTES + 1200;
-/// What the dialling end sends for a handshake with certificates on both sides, headers included,
-/// as seen on the wire.
+/// The bytes that the dialer sends in a handshake with mutual certificates, including headers, as
+/// measured on the wire.
 pub(super) const DIAL_BYTES: u64 = 2900;
-/// What the other end sends for it.
+/// The bytes that the accepting end sends in that handshake.
 pub(super) const ANSWER_BYTES: u64 = 1800;
-/// How many bytes of a stream a packet carries.
+/// Stream bytes per packet.
 const SEGMENT_BYTES: u64 = 1150;
-/// IPv4 and TCP with timestamps.
+/// The IPv4 and TCP headers, with the timestamp option.
 const TCP_BYTES: u64 = 52;
-/// What one end sends to open and close a TCP connection.
+/// The bytes that one end sends to open and close a TCP connection.
 const TCP_CONNECTION_BYTES: u64 = 60 + 52 + 2 * 52;
 
-/// All of a world, by their two ends, the lower number first.
+/// All connections of a world, keyed by the pair of node indices, lower index first.
 #[derive(Debug, Default)]
 pub(super) struct Connections {
     table: HashMap<u64, Connection, BuildHasherDefault<PairHasher>>,
@@ -60,13 +60,13 @@ pub(super) struct Connections {
 #[derive(Debug)]
 struct Connection {
     lives: [Life; 2],
-    /// Which end has closed it.
+    /// Whether each end has closed it.
     closed: [bool; 2],
-    /// When its handshake is done.
+    /// When its handshake completes.
     opened: Instant,
     /// When a packet last arrived, at either end.
     used: Instant,
-    /// What each end has not acknowledged.
+    /// The unacknowledged packets at each end.
     owed: [Owed; 2],
 }
 
@@ -76,19 +76,19 @@ struct Owed {
     due: Instant,
 }
 
-/// What became of a connection that a packet arrived on.
+/// The state of the connection on which a packet arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Arrival {
-    /// It is known at both ends.
+    /// The receiver has the connection.
     Known {
-        /// Whether the receiver acknowledged by packets of its own.
+        /// Number of separate acknowledgement packets that the receiver sent.
         acks: u64,
     },
-    /// The receiver has restarted since, or closed its end: the sender is told, where that reaches it.
+    /// The receiver has restarted or closed its end, and answers with a reset.
     Reset,
 }
 
-/// Spreads pairs of small numbers, the same in every run.
+/// A deterministic hasher for pairs of node indices.
 #[derive(Default)]
 struct PairHasher(u64);
 
@@ -107,7 +107,7 @@ impl Hasher for PairHasher {
     }
 }
 
-/// The key of a pair, and which of its ends the first one is.
+/// The key of a pair of nodes, and which end of it `a` is (0 or 1).
 fn key(a: usize, b: usize) -> (u64, usize) {
     let pair = |low: usize, high: usize| (low as u64) << 32 | high as u64;
     if a <= b {
@@ -118,8 +118,8 @@ fn key(a: usize, b: usize) -> (u64, usize) {
 }
 
 impl Connections {
-    /// When a process can send to a host on a connection that it holds: at once, or when the
-    /// handshake is done.
+    /// When a process can send on its connection to a host: now, or when the handshake completes.
+    /// Returns `None` if it has no connection.
     pub(super) fn ready(
         &self,
         from: usize,
@@ -134,8 +134,8 @@ impl Connections {
             .map(|c| c.opened.max(now))
     }
 
-    /// A process closes its end; `told`: the other one hears of it. Where it was open: the process at the
-    /// other end.
+    /// Closes one end, and both if the peer is `told`. Returns the process at the other end, if the
+    /// connection was open.
     pub(super) fn close(&mut self, from: usize, life: Life, to: usize, told: bool) -> Option<Life> {
         let (key, end) = key(from, to);
         let held = self.table.get_mut(&key);
@@ -148,14 +148,14 @@ impl Connections {
         Some(other)
     }
 
-    /// Whether a process has closed its end of the connection to a host, and has no other.
+    /// Whether a process has no open connection to a host.
     pub(super) fn is_closed(&self, from: usize, life: Life, to: usize) -> bool {
         let (key, end) = key(from, to);
         let held = self.table.get(&key);
         held.is_none_or(|c| c.lives[end] != life || c.closed[end])
     }
 
-    /// A handshake is done.
+    /// Records a connection whose handshake completes at `now`.
     pub(super) fn open(&mut self, a: (usize, Life), b: (usize, Life), now: Instant) {
         let (key, end) = key(a.0, b.0);
         let mut lives = [a.1, b.1];
@@ -175,8 +175,8 @@ impl Connections {
         );
     }
 
-    /// A packet leaves: what its sender owes goes along. Returns how many bytes the sender has
-    /// spent on acknowledgements that did not wait for it.
+    /// Records an outgoing packet, which carries the pending acknowledgement. Returns the bytes of
+    /// the separate acknowledgement that was sent instead, if it was due earlier.
     pub(super) fn leave(&mut self, from: usize, to: usize, now: Instant) -> u64 {
         let (key, end) = key(from, to);
         let Some(connection) = self.table.get_mut(&key) else {
@@ -186,7 +186,7 @@ impl Connections {
         ACK_BYTES * u64::from(owed.packets > 0 && owed.due <= now)
     }
 
-    /// A packet of a sender's life arrived. `told`: a reset reaches the sender.
+    /// Records an incoming packet. `told` is whether a reset would reach the sender.
     pub(super) fn arrive(
         &mut self,
         from: (usize, Life),
@@ -199,7 +199,7 @@ impl Connections {
             return Arrival::Reset;
         };
         if connection.lives[sender] != from.1 {
-            // Sent by a process that is gone, on a connection that the receiver has not given up.
+            // The sending process has ended, but the receiver still has its connection.
             return Arrival::Known { acks: 0 };
         }
         if connection.lives[1 - sender] != to.1 || connection.closed[1 - sender] {
@@ -226,7 +226,7 @@ impl Connections {
         Arrival::Known { acks }
     }
 
-    /// Whether an exchange over TCP goes on between two hosts, so that an answer needs no new one.
+    /// Whether two hosts have an open TCP exchange, so that a reply needs no new connection.
     pub(super) fn is_exchange_open(&self, from: usize, to: usize, now: Instant) -> bool {
         let (key, _) = key(from, to);
         self.table
@@ -235,18 +235,18 @@ impl Connections {
     }
 }
 
-/// The bytes of acknowledgements.
+/// The size on the wire of `acks` acknowledgement packets.
 pub(super) fn ack_bytes(acks: u64) -> u64 {
     acks * ACK_BYTES
 }
 
-/// The bytes of a datagram with this payload.
+/// The size on the wire of a datagram with this payload.
 pub(super) fn datagram_bytes(quic: bool, payload: u64) -> u64 {
     UDP_BYTES + if quic { QUIC_BYTES } else { 0 } + payload
 }
 
-/// The bytes of a reliable message with this payload, at its sender; `opens` a connection for it
-/// (TCP only).
+/// The bytes sent for a reliable message with this payload. `opens` adds the cost of a new TCP
+/// connection.
 pub(super) fn stream_bytes(quic: bool, opens: bool, payload: u64) -> u64 {
     let segments = payload.div_ceil(SEGMENT_BYTES).max(1);
     let opening = if opens { TCP_CONNECTION_BYTES } else { 0 };

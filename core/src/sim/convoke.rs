@@ -1,4 +1,4 @@
-//! The engine as a protocol of the simulator, and what only it can be asked.
+//! The engine's [`Protocol`] implementation, and the world's engine-specific operations.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +34,7 @@ pub struct Memory {
 #[derive(Debug)]
 pub struct Fleet(Roster);
 
-/// The cluster that a settled fleet is.
+/// The cluster id of a settled cluster.
 const SETTLED: ClusterId = ClusterId(7);
 
 impl Memory {
@@ -48,7 +48,7 @@ impl Memory {
     }
 }
 
-/// What a process says of itself.
+/// The initial profile of a process.
 pub(super) fn profile(identity: &Identity) -> Arc<Profile> {
     Arc::new(Profile {
         name: identity.contact.name.clone(),
@@ -153,12 +153,12 @@ impl Protocol for Engine {
     }
 
     fn join(&mut self, now: Instant, seed: &Target) {
-        // A node that can't begin a join now tells so by not being a member.
+        // A join that cannot start shows as a node that is not a member.
         let _ = Self::join(self, now, seed.clone());
     }
 
     fn leave(&mut self, now: Instant) {
-        // The same of one that is alone.
+        // An error means that the node is alone, so there is no cluster to leave.
         let _ = Self::leave(self, now, Departure::Leave);
     }
 

@@ -1,13 +1,13 @@
-//! What views differ in, in words: whom who holds as what.
+//! Describes how the nodes' member lists differ from the expected membership.
 
 use std::collections::BTreeMap;
 
 use super::protocol::{Health, Protocol};
 use super::world::World;
 
-/// The most members that are told one by one.
+/// Maximum number of members that are described individually.
 const TOLD_MAX: usize = 6;
-/// The most nodes whose views are looked into.
+/// Maximum number of nodes whose member lists are examined.
 const OBSERVERS_MAX: usize = 1000;
 
 impl<P: Protocol> World<P> {
@@ -39,7 +39,7 @@ impl<P: Protocol> World<P> {
         told
     }
 
-    /// How many hold a member as what it should not be.
+    /// Number of observers that see `subject` in each unexpected state.
     fn held_wrongly(
         &self,
         subject: usize,
@@ -71,7 +71,7 @@ impl<P: Protocol> World<P> {
     }
 }
 
-/// As what a member is held.
+/// The name of a state in a description.
 const fn word(health: Health) -> &'static str {
     match health {
         Health::Alive => "alive",

@@ -1,8 +1,8 @@
-//! Hails: whether anybody is there, before a handshake is spent on it.
+//! Reset probes: a cheap test of whether a peer is running, before a handshake.
 //!
 //! ```text
-//!   hail ──▶ a process reads: ──▶ answered     (a stateless reset) ─▶ handshake
-//!        ──▶ nobody:          again, and again ─▶ given up; a few are dialed once all the same
+//! probe ──▶ a running process: a stateless reset ─▶ handshake
+//!       ──▶ no answer:         retries ─▶ timeout; a few peers still get one handshake attempt
 //! ```
 
 use std::net::SocketAddr;
@@ -16,30 +16,30 @@ use super::world::{Happening, World};
 use crate::output::{Class, Event};
 use crate::time::Instant;
 
-/// After a handshake or a hail went unanswered, for so long others begin with a hail.
+/// Dials start with reset probes for this long after a handshake or a probe went unanswered.
 const UNEASY: Duration = Duration::from_secs(30);
-/// How often a peer is hailed in the time that datagrams are worth, and again in what a stream is
-/// worth beyond that; in pauses that double.
+/// Number of reset probes within the datagram timeout, with doubling pauses. If a stream waits, as
+/// many follow in the rest of the dial timeout.
 const HAILS_MAX: u32 = 3;
-/// One in so many of those who do not answer is tried all the same, and fewer each time that it is in
-/// vain.
+/// One in this many silent peers still gets a handshake attempt. The number doubles each time that
+/// attempt fails.
 pub(super) const TRIED_EVERY: u32 = 8;
 const TRIED_EVERY_MAX: u32 = 64;
-/// The part of the datagrams' patience that a handshake gets where nobody answered.
+/// A handshake attempt with a silent peer lasts for the datagram timeout divided by this.
 const LAST_TRY_DIVISOR: u32 = 3;
-/// A hail, which looks like a packet of a connection, and the reset that answers it.
+/// A reset probe looks like a packet of an unknown connection. The answer is a stateless reset.
 const HAIL_BYTES: u64 = UDP_BYTES + 45;
 const HAIL_ANSWER_BYTES: u64 = UDP_BYTES + 44;
 
 impl<P: Protocol> World<P> {
-    /// Whether somebody did not answer of late: then a handshake may be for nobody.
+    /// Whether a peer was silent recently, so that a handshake is likely to be wasted.
     pub(super) fn is_uneasy(&self, from: usize) -> bool {
         let process = self.nodes[from].process.as_ref();
         let unanswered = process.and_then(|process| process.unanswered);
         P::carrier() == Carrier::Quic && unanswered.is_some_and(|at| self.now.since(at) < UNEASY)
     }
 
-    /// Whom it suspects, or holds as failed, is likely not to answer.
+    /// Counts a suspicion or a failure declaration as an unanswered packet.
     pub(super) fn note_silence(&mut self, number: usize, event: &Event) {
         if matches!(
             event,
@@ -53,8 +53,8 @@ impl<P: Protocol> World<P> {
         self.nodes[from].process_mut().unanswered = Some(self.now);
     }
 
-    /// Before a handshake: whether anybody is there. Of those who do not answer a few are tried all
-    /// the same, for the network may carry nothing but handshakes to strangers.
+    /// Sends the next reset probe, or ends the dial after the last one. A few silent peers are
+    /// still dialed, because a network may drop everything but handshakes on new flows.
     pub(super) fn hail(&mut self, from: usize, to: SocketAddr, hailed: u32) {
         let dial = self
             .dials
@@ -97,7 +97,8 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// Whether somebody was there who did not answer hails: then they tell nothing here.
+    /// Records the result of a handshake with a silent peer. Success means that reset probes do not
+    /// work on this network, so every silent peer is dialed.
     pub(super) fn note_try(&mut self, from: usize, answered: bool) {
         let process = self.nodes[from].process_mut();
         process.tried_every = match answered {
@@ -115,7 +116,7 @@ impl<P: Protocol> World<P> {
         (dial.hailed, dial.begun, dial.last) = (None, self.now, last);
     }
 
-    /// One hail. When it is answered, if it is.
+    /// Sends one reset probe. Returns when its answer arrives, if it does.
     fn try_hail(&mut self, from: usize, to: SocketAddr) -> Option<Instant> {
         self.spend(from, self.machine.packet);
         self.nodes[from].sent.hails += 1;
@@ -136,7 +137,7 @@ impl<P: Protocol> World<P> {
     }
 }
 
-/// How long an answer is waited for, of a time that all hails share.
+/// The wait after probe number `hailed`. The waits double, and add up to `time`.
 fn pause(time: Duration, hailed: u32) -> Duration {
     time / ((1 << HAILS_MAX) - 1) * (1 << hailed)
 }

@@ -21,7 +21,7 @@ pub(super) struct Hint {
     observer: usize,
     life: Life,
     at: Contact,
-    /// Whether the process ended. Otherwise something between the two closed and refused.
+    /// Whether the process ended. Otherwise a middlebox closed the connection and refused the next.
     is_genuine: bool,
 }
 
@@ -32,7 +32,7 @@ impl<P: Protocol> World<P> {
         self.send_hints(number, false);
     }
 
-    /// Call it while the process still exists.
+    /// Sends hints to a node's primary observers. Call it while the process still exists.
     pub(super) fn send_hints(&mut self, number: usize, is_genuine: bool) {
         if self.network.tcp_blocked {
             return;

@@ -1,10 +1,9 @@
-//! Knocks: a process asks whether anything listens at a port, and a host that lives refuses where
-//! nothing does.
+//! Port checks: a UDP packet that makes a running host report a closed port.
 //!
 //! ```text
-//!   knock ──▶ a process is there: nothing       (it does not answer what is no packet)
-//!         ──▶ its host lives:     ──▶ refused   (ICMP port unreachable)
-//!         ──▶ the host is silent: nothing
+//! port check ──▶ a process listens:  no answer (it ignores the invalid packet)
+//!            ──▶ only the host runs: ICMP port unreachable
+//!            ──▶ the host is down:   no answer
 //! ```
 
 use super::node::Life;
@@ -12,22 +11,22 @@ use super::protocol::Protocol;
 use super::world::{Happening, World};
 use crate::message::Contact;
 
-/// Seventeen bytes with the headers of IP and UDP.
+/// A payload of 17 bytes, plus the IP and UDP headers.
 const KNOCK_BYTES: u64 = 45;
-/// An ICMP message that quotes all of it, with the headers of IP and its own.
+/// An ICMP message that quotes the whole packet, plus the IP and ICMP headers.
 const REFUSAL_BYTES: u64 = KNOCK_BYTES + 28;
 
-/// A knock on its way, or its refusal.
+/// A port check or its refusal in transit.
 #[derive(Clone, Debug)]
 pub(super) struct Knock {
     from: usize,
-    /// The process that knocked.
+    /// The process that sent the port check.
     life: Life,
     at: Contact,
 }
 
 impl<P: Protocol> World<P> {
-    /// Puts a knock on its way. Somebody did not answer, and may not be alone in that.
+    /// Sends a port check. It follows an unanswered ping, so other peers may be down too.
     pub(super) fn knock(&mut self, from: usize, at: Contact) {
         self.note_unanswered(from);
         self.spend(from, self.machine.packet);
@@ -46,7 +45,7 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// A knock is at its host.
+    /// Answers a port check that has reached its host, if the port is closed.
     pub(super) fn answer_knock(&mut self, knock: Knock) {
         let host = self.host_at(knock.at.address);
         let refuses = |&host: &usize| {
@@ -64,7 +63,7 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// A refusal is back at the process that knocked.
+    /// Delivers a refusal to the process that sent the port check.
     pub(super) fn end_knock(&mut self, knock: &Knock) {
         let now = self.now;
         let process = self.nodes[knock.from].running(knock.life);
@@ -75,7 +74,7 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// Whether a packet from one host to another one is neither lost nor cut off.
+    /// Whether a packet from one host to another escapes loss and partitions.
     fn passes(&mut self, from: usize, to: usize) -> bool {
         !self.network.drops(from, to, &mut self.knocks)
     }

@@ -1,4 +1,4 @@
-//! The ledger: what all processes told, counted, and who knew of what when.
+//! Counts the events of all processes, and records when each node learned of a change.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
@@ -18,7 +18,7 @@ pub struct Ledger {
     pub suspicions: u64,
     /// Number of those suspicions that were refuted.
     pub refutations: u64,
-    /// Who told a suspicion of whom that has not ended.
+    /// The observer and the subject of each open suspicion.
     open: HashSet<(u32, u32)>,
     /// Number of false failure events: those about a running node that is not
     /// [`unwell`](Ledger::unwell), at a node that is not partitioned from it.
@@ -68,7 +68,7 @@ pub struct Watch {
     pub known: BTreeMap<usize, Instant>,
 }
 
-/// The most wrong verdicts that are kept one by one.
+/// Maximum length of [`Ledger::wrong_failures`].
 const WRONG_FAILURES_MAX: usize = 100_000;
 
 impl Ledger {
@@ -98,7 +98,7 @@ impl Ledger {
             .map(|(&subject, watch)| (subject, watch))
     }
 
-    /// A refutation counts where the suspicion did: also what is refuted twice is so once.
+    /// Counts suspicions and refutations. Each suspicion counts as refuted at most once.
     fn note_suspicion(&mut self, who: (u32, u32), event: &Event) {
         match event {
             Event::MemberSuspected(_) => {
@@ -145,7 +145,7 @@ impl Watch {
 }
 
 impl<P: Protocol> World<P> {
-    /// Counts what a process tells.
+    /// Records an event of `observer` in the ledger.
     pub(super) fn keep_account(&mut self, observer: usize, event: &Event) {
         let Some((health, name)) = health(event) else {
             return;
@@ -192,7 +192,7 @@ impl<P: Protocol> World<P> {
         if !self.nodes[about].is_running() {
             return;
         }
-        // It may be right, about the process that was there before.
+        // A declaration about the node's previous process is correct.
         let process = self.nodes[about].process.as_ref();
         let born = process.and_then(|process| process.born);
         if born.is_some_and(|born| life < born.life) {
@@ -219,7 +219,7 @@ impl<P: Protocol> World<P> {
     }
 }
 
-/// What an event says of whom.
+/// The state that an event reports, and the member that it is about.
 fn health(event: &Event) -> Option<(Health, &NodeName)> {
     Some(match event {
         Event::MemberJoined(profile) => (Health::Alive, &profile.name),

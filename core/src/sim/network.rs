@@ -1,7 +1,7 @@
-//! What becomes of packets between hosts: delay, loss, repetition, bandwidth, cuts.
+//! The network model: delay, loss, duplication, bandwidth and partitions.
 //!
-//! Links have a direction. A datagram needs its own direction only, a stream needs both (a
-//! handshake and acknowledgements come back), and is not lost but late.
+//! Links are directional. A datagram needs only its own direction. A stream needs both, for its
+//! handshake and acknowledgements, and packet loss only delays it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -48,9 +48,9 @@ pub struct Network {
     seed: u64,
     cut: BTreeSet<(usize, usize)>,
     datagrams_cut: BTreeSet<(usize, usize)>,
-    /// For each host its group; links between groups are cut.
+    /// Each host's group. Links between groups are down.
     groups: Vec<u32>,
-    /// Whether only what the first group's others send is cut: what group 1.. sends is lost.
+    /// Whether only packets from the other groups to group 0 are dropped.
     one_way: bool,
 }
 
@@ -72,7 +72,7 @@ const fn us(micros: u64) -> Duration {
     Duration::from_micros(micros)
 }
 
-/// A data centre: median 0.25 ms.
+/// A data center, with a median delay of 0.25 ms.
 const LAN: &[(f64, Duration)] = &[
     (0.0, us(100)),
     (0.5, us(250)),
@@ -81,7 +81,7 @@ const LAN: &[(f64, Duration)] = &[
     (0.999, us(2000)),
     (1.0, us(5000)),
 ];
-/// The same with a heavy tail.
+/// A data center with a heavy tail of delays.
 const TAIL: &[(f64, Duration)] = &[
     (0.0, us(100)),
     (0.5, us(250)),
@@ -91,7 +91,7 @@ const TAIL: &[(f64, Duration)] = &[
     (0.999, us(100_000)),
     (1.0, us(200_000)),
 ];
-/// One way between four regions of the world, in milliseconds.
+/// One-way delays between four regions, in milliseconds.
 const REGIONS: &[&[u64]] = &[
     &[0, 35, 45, 110],
     &[35, 0, 70, 90],
@@ -99,7 +99,7 @@ const REGIONS: &[&[u64]] = &[
     &[110, 90, 120, 0],
 ];
 
-/// How much longer than usual a packet takes that is held up.
+/// The bounds of the extra delay for [`Network::held_up`].
 const HELD_UP: (Duration, Duration) = (us(1000), us(20_000));
 
 impl Network {
@@ -202,19 +202,19 @@ impl Network {
         self.is_open(a, b) && !datagrams_cut((a, b)) && !datagrams_cut((b, a))
     }
 
-    /// Whether a stream can stand between two hosts.
+    /// Whether both directions between two hosts work, as a stream requires.
     pub(super) fn is_open(&self, a: usize, b: usize) -> bool {
         !self.is_cut(a, b) && !self.is_cut(b, a)
     }
 
-    /// Whether a datagram gets lost, by a cut or by chance.
+    /// Whether a datagram is dropped, by a failed link or by random loss.
     pub(super) fn drops(&self, from: usize, to: usize, rng: &mut fastrand::Rng) -> bool {
         let only_streams =
             !self.datagrams_cut.is_empty() && self.datagrams_cut.contains(&(from, to));
         self.is_cut(from, to) || only_streams || self.loses(from, to, rng)
     }
 
-    /// Whether a packet gets lost by chance.
+    /// Whether a packet is dropped by random loss.
     pub(super) fn loses(&self, from: usize, to: usize, rng: &mut fastrand::Rng) -> bool {
         let of_hosts = self.host_loss.iter().map(|&(host, sent, received)| {
             let sent = if host == from { sent } else { 0.0 };
@@ -225,14 +225,14 @@ impl Network {
         kept < 1.0 && rng.f64() >= kept
     }
 
-    /// What a host can send and receive, in bytes a second.
+    /// A host's bandwidth in each direction, in bytes per second.
     pub(super) fn bandwidth_of(&self, host: usize) -> Option<u64> {
         let mut own = self.host_bandwidth.iter();
         let own = own.find(|(narrow, _)| *narrow == host);
         own.map(|(_, bandwidth)| *bandwidth).or(self.bandwidth)
     }
 
-    /// How long a packet takes.
+    /// Draws the one-way delay of a packet.
     pub(super) fn delay(&self, from: usize, to: usize, rng: &mut fastrand::Rng) -> Duration {
         let usual = match &self.delay {
             Delay::Uniform(min, max) => {
@@ -252,7 +252,7 @@ impl Network {
         usual
     }
 
-    /// A number of the link's own, 0 to 1.
+    /// A pseudo-random number from 0 to 1 that is fixed for each link.
     fn share(&self, from: usize, to: usize) -> f64 {
         let mut link = [0; 16];
         link[..8].copy_from_slice(&(from as u64).to_le_bytes());
@@ -261,8 +261,8 @@ impl Network {
     }
 }
 
-/// A value of a distribution that is given by its quantiles, straight between them. No logarithm:
-/// those differ between machines.
+/// Draws from a distribution by linear interpolation between its quantiles. It avoids logarithms,
+/// whose results differ between machines.
 fn drawn(quantiles: &[(f64, Duration)], rng: &mut fastrand::Rng) -> Duration {
     let share = rng.f64();
     let upper = quantiles.iter().position(|&(q, _)| share < q).unwrap_or(1);
@@ -270,15 +270,16 @@ fn drawn(quantiles: &[(f64, Duration)], rng: &mut fastrand::Rng) -> Duration {
     from + (to - from).mul_f64((share - low) / (high - low))
 }
 
-/// One end of a link with a limited bandwidth: what is sent waits for what was sent before.
+/// The first-in, first-out queue at one end of a link with limited bandwidth.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Pipe {
-    /// Microseconds since the origin.
+    /// When the queue is empty, in microseconds since the origin.
     free_at: u64,
 }
 
 impl Pipe {
-    /// When `bytes` that come at a moment (in microseconds) are through. `None`: too many wait.
+    /// Queues `bytes` at time `at` and returns when they have passed, both in microseconds. Returns
+    /// `None` if more than `max` bytes are already queued.
     pub(super) fn pass(&mut self, at: u64, bytes: u64, bandwidth: u64, max: u64) -> Option<u64> {
         let wait = self.free_at.saturating_sub(at);
         if wait.saturating_mul(bandwidth) / 1_000_000 > max {

@@ -1,4 +1,4 @@
-//! A node: a name and an address that last, and processes that come and go.
+//! A simulated node, and the processes that run on it one after another.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -19,9 +19,9 @@ use crate::voting::{Bootstrap, Elections, VoteRecord};
 /// The default size of a socket's receive buffer, in packets. It approximates Linux, which grants
 /// up to twice 212,992 bytes and counts 768 bytes for a small packet.
 pub const SOCKET_PACKETS_MAX: usize = 500;
-/// How much a process holds that can't send.
+/// Maximum number of outgoing packets that a blocked process holds.
 const HELD_PACKETS_MAX: usize = 4096;
-/// A process that wants to be woken so often in one moment is spinning.
+/// This many wake-ups at one instant mean that the engine is in a busy loop.
 const WAKES_AT_ONCE_MAX: u32 = 1000;
 
 /// Distinguishes the successive processes of one node. Unrelated to [`crate::Life`].
@@ -56,7 +56,7 @@ pub struct Node<P: Protocol> {
     pub vote_writes: u64,
     /// The current process, or `None` while the node is stopped.
     pub process: Option<Process<P>>,
-    /// While it is down: whether its host says so.
+    /// Whether the host reports the port as closed while the node is stopped.
     pub(super) refuses: bool,
     /// The events of all its processes, if [`World::keeps_events`](super::World::keeps_events) is
     /// set.
@@ -77,52 +77,52 @@ pub struct Node<P: Protocol> {
 /// A node's process, which may be running, paused or blocked.
 #[derive(Debug)]
 pub struct Process<P: Protocol> {
-    /// The state machine.
+    /// The protocol's state machine.
     pub engine: P,
     /// What it last reported about elections.
     pub elections: Elections,
     pub(super) life: Life,
-    /// At which life its member began, for those protocols that order them.
+    /// Its member's state and version at the start, for protocols that order versions.
     pub(super) born: Option<Standing>,
     pub(super) stopped: Stopped<P>,
-    /// What came and has not been read.
+    /// The socket's receive buffer.
     pub(super) inbox: VecDeque<Received<P>>,
-    /// Whether something is scheduled to read it.
+    /// Whether a read from `inbox` is scheduled.
     pub(super) works: bool,
-    /// Until when the CPU has other work.
+    /// When the CPU finishes its queued work.
     pub(super) busy_until: Instant,
-    /// When the engine wants to be woken, by the world's clock.
+    /// The engine's next timeout, by the world's clock.
     pub(super) wake: Option<Instant>,
     pub(super) preparing: bool,
     /// Whether a write of the vote record is in progress.
     pub(super) writing: bool,
-    /// When a handshake or a hail of its own last went unanswered.
+    /// When a peer last failed to answer it.
     pub(super) unanswered: Option<Instant>,
-    /// How many peers did not answer its hails.
+    /// Number of peers that ignored its reset probes since it last dialed such a peer.
     pub(super) silent: u32,
-    /// One in so many of them is dialed all the same.
+    /// It dials a silent peer when `silent` reaches this number.
     pub(super) tried_every: u32,
     clock: Clock,
     woken: (Instant, u32),
-    /// Steps since its sums were checked.
+    /// Number of steps since its cached counts and hashes were checked.
     pub(super) unsummed: usize,
 }
 
-/// Whether a process runs.
+/// Whether and how a process is paused.
 #[derive(Debug)]
 pub(super) enum Stopped<P: Protocol> {
-    /// It does.
+    /// It runs normally.
     No,
-    /// Nothing of it does.
+    /// It does not run at all.
     Frozen {
-        /// What its clock shows until it runs again, where that stands still too.
+        /// The time at which its clock stopped, if the host is suspended.
         shown: Option<Instant>,
     },
-    /// Its timers do; what it sends is held.
+    /// Its timers run, but its outgoing packets are held here.
     Blocked(Vec<(Target, Class, Payload<P::Packet>)>),
 }
 
-/// A packet that has arrived.
+/// A packet in a receive buffer.
 #[derive(Debug)]
 pub(super) struct Received<P: Protocol> {
     pub(super) from: Contact,
@@ -130,11 +130,11 @@ pub(super) struct Received<P: Protocol> {
     pub(super) packet: Payload<P::Packet>,
 }
 
-/// A host's clock.
+/// A host's clock, with its drift and offset.
 #[derive(Clone, Copy, Debug)]
 struct Clock {
     ppm: i64,
-    /// By how many microseconds it was set forward (or stood still) since the process began.
+    /// The offset in microseconds. Jumps raise it, and suspensions lower it.
     ahead: i64,
 }
 
@@ -160,7 +160,7 @@ pub struct Sent {
     pub wakes: u64,
 }
 
-/// Packets that were dropped because a queue was full.
+/// Counts the packets that were dropped because a queue was full.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Dropped {
     /// Dropped at the host's outgoing link.
@@ -206,7 +206,7 @@ impl<P: Protocol> Node<P> {
         }
     }
 
-    /// Who a process that starts at this moment is.
+    /// The identity of a process that starts at `now`.
     pub(super) fn identity(&self, now: Instant, rng: &mut fastrand::Rng) -> Identity {
         let wall_ms = super::protocol::wall_ms(now).saturating_add_signed(self.wall_offset_ms);
         Identity {
@@ -274,7 +274,7 @@ impl<P: Protocol> Node<P> {
         });
     }
 
-    /// The process is gone; what it had written stays.
+    /// Ends the process, and keeps its stored state.
     pub(super) fn end(&mut self, refuses: bool) {
         let process = self.process.take().expect("the node is up");
         process.engine.persist(&mut self.memory);
@@ -318,7 +318,7 @@ impl<P: Protocol> Node<P> {
         self.process.as_mut().expect("the node is up")
     }
 
-    /// The process of that life, if it is not frozen or gone.
+    /// The process identified by `life`, unless it has ended or is frozen.
     pub(super) fn running(&mut self, life: Life) -> Option<&mut Process<P>> {
         self.process
             .as_mut()
@@ -327,30 +327,29 @@ impl<P: Protocol> Node<P> {
 }
 
 impl<P: Protocol> Process<P> {
-    /// The time by this process's own clock.
+    /// Converts the world's time to this process's clock.
     pub(super) fn clock(&self, now: Instant) -> Instant {
         self.clock.shown(now)
     }
 
-    /// From now on its clock shows so much more.
     pub(super) fn set_clock_forward(&mut self, time: Duration) {
         let micros = i64::try_from(time.as_micros()).expect("less than an age");
         self.clock.ahead += micros;
     }
 
-    /// Its clock shows this now, and goes on from there.
+    /// Sets its clock to read `shown` at the world's time `now`.
     pub(super) fn set_clock(&mut self, now: Instant, shown: Instant) {
         self.clock.set(now, shown);
     }
 
-    /// From now on its clock runs so much faster, in millionths.
+    /// Sets its clock's drift in parts per million, without changing the current reading.
     pub(super) fn set_drift(&mut self, now: Instant, ppm: i64) {
         let shown = self.clock.shown(now);
         self.clock.ppm = ppm;
         self.clock.set(now, shown);
     }
 
-    /// When its clock shows a time.
+    /// Converts a reading of its clock to the world's time.
     pub(super) fn when(&self, shown: Instant) -> Instant {
         self.clock.when(shown)
     }
@@ -359,12 +358,12 @@ impl<P: Protocol> Process<P> {
         matches!(self.stopped, Stopped::Frozen { .. })
     }
 
-    /// Whether it reads what comes.
+    /// Whether it reads its socket, which a frozen or blocked process does not.
     pub(super) fn reads(&self) -> bool {
         matches!(self.stopped, Stopped::No)
     }
 
-    /// Counts wake-ups, to notice an engine that asks for the same moment over and over.
+    /// Counts a wake-up, and panics if the engine keeps asking for the same instant.
     pub(super) fn note_wake(&mut self, now: Instant) {
         let count = if self.woken.0 == now {
             self.woken.1 + 1
@@ -376,7 +375,7 @@ impl<P: Protocol> Process<P> {
     }
 }
 
-/// Keeps what a blocked process wants to send; of too much, the oldest goes.
+/// Holds an outgoing packet of a blocked process. At the limit, the oldest one is dropped.
 pub(super) fn hold<T>(held: &mut Vec<T>, item: T) {
     if held.len() == HELD_PACKETS_MAX {
         held.remove(0);

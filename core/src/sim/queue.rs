@@ -1,15 +1,15 @@
-//! What is to happen, in the order of time.
+//! The simulator's event queue.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use crate::time::Instant;
 
-/// Happenings by time; of two at one time, the one that was scheduled first comes first.
+/// Events in order of time. Those with equal times keep the order in which they were scheduled.
 #[derive(Debug)]
 pub(super) struct Queue<H> {
     order: BinaryHeap<Reverse<(Instant, u64, usize)>>,
-    /// The happenings themselves: the heap moves small keys only.
+    /// The events are stored apart from the heap, so that it moves only small keys.
     slots: Vec<Option<H>>,
     free: Vec<usize>,
     scheduled: u64,
@@ -37,7 +37,7 @@ impl<H> Queue<H> {
         self.order.push(Reverse((at, self.scheduled, slot)));
     }
 
-    /// When the next one happens.
+    /// The time of the next event.
     pub(super) fn next(&self) -> Option<Instant> {
         self.order.peek().map(|Reverse((at, ..))| *at)
     }

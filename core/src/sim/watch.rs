@@ -1,4 +1,4 @@
-//! What is asked of a world.
+//! Queries about a world's member lists and events.
 
 use std::collections::BTreeSet;
 
@@ -136,7 +136,7 @@ impl<P: Protocol> World<P> {
     }
 }
 
-/// An event about a member: its word, and the member.
+/// The kind of a member event, and the member's name.
 pub(super) fn word(event: &Event) -> Option<(&'static str, &NodeName)> {
     Some(match event {
         Event::MemberJoined(profile) => ("joined", &profile.name),

@@ -1,10 +1,9 @@
-//! The world: virtual time, and what happens in it.
+//! The discrete-event simulation: nodes, virtual time and the CPU model.
 //!
-//! Intuition: a process cannot tell whether its caller's clock is the wall's. So a queue of
-//! happenings, ordered by time, plays network and scheduler for all of them: what a process sends
-//! becomes a happening at its receiver a little later, its timeout a happening at itself. Nothing
-//! else makes time pass; two minutes of a hundred nodes take a second, and the same seed gives the
-//! same run to the byte ([`World::trace`]).
+//! A process gets the time only from its caller, so one event queue can act as both network and
+//! scheduler. A sent packet becomes a later event at its receiver, and a timeout becomes an event
+//! at the process itself. Nothing else advances time. Two minutes of 100 nodes take about a second,
+//! and the same seed reproduces a run exactly ([`World::trace`]).
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasherDefault;
@@ -42,7 +41,7 @@ pub struct World<P: Protocol> {
     /// Whether engines that start from now on use voting. Otherwise they count members, like
     /// release 0.1.0. Default `true`.
     pub voting: bool,
-    /// Who has led an election, in the order of the grants.
+    /// The leaders' terms in all elections, in the order of their grants.
     pub terms: Vec<Term>,
     /// The network model.
     pub network: Network,
@@ -67,14 +66,14 @@ pub struct World<P: Protocol> {
     /// The results of the invariant checks.
     pub checked: Checks,
     pub(super) rng: fastrand::Rng,
-    /// For what a frozen process sees first when it wakes.
+    /// Decides whether a resumed process handles its timers or its packets first.
     wakes: fastrand::Rng,
-    /// For what becomes of knocks: what else is drawn does not depend on them.
+    /// A separate generator for port checks, so that they do not affect other random choices.
     pub(super) knocks: fastrand::Rng,
     /// The same for crash hints.
     pub(super) hints: fastrand::Rng,
     pub(super) queue: Queue<Happening<P>>,
-    /// When each of the cores that processes share is free.
+    /// When each shared core becomes free.
     cores: [Instant; CORES_MAX],
     pub(super) connections: Connections,
     pub(super) dials: BTreeMap<(usize, SocketAddr), Dial<P>>,
@@ -83,7 +82,7 @@ pub struct World<P: Protocol> {
     pub(super) trace: u64,
 }
 
-/// The most cores that processes may share.
+/// Maximum number of shared cores.
 const CORES_MAX: usize = 64;
 
 /// The CPU model. With the default of zero costs, processing takes no time.
@@ -136,14 +135,14 @@ pub(super) enum Happening<P: Protocol> {
         node: usize,
         life: Life,
     },
-    /// A process reads the next packet that waits.
+    /// A process reads the next packet in its receive buffer.
     Work {
         node: usize,
         life: Life,
     },
     Datagram(Flight<P>),
     Stream(Flight<P>),
-    /// One try of a handshake.
+    /// A dial's next packet or its deadline is due.
     Dial {
         from: usize,
         to: SocketAddr,
@@ -156,13 +155,13 @@ pub(super) enum Happening<P: Protocol> {
     },
     /// A vote record reached the disk.
     Written(Box<Write>),
-    /// A knock is at its host.
+    /// A port check reaches its host.
     Knock(Knock),
-    /// The host's refusal is back.
+    /// An ICMP port unreachable reaches the sender of a port check.
     Refused(Knock),
-    /// A crash hint is at an observer.
+    /// A crash hint reaches an observer.
     Hint(Hint),
-    /// A process hears that a peer closed its connection.
+    /// A process learns that a peer closed their connection.
     HungUp {
         node: usize,
         life: Life,
@@ -475,7 +474,7 @@ impl<P: Protocol> World<P> {
             .collect()
     }
 
-    /// The numbers of the nodes of a name.
+    /// The indices of the nodes with this id.
     pub(super) fn numbers_of(&self, id: NodeId) -> &[usize] {
         self.numbers.get(&id).map_or(&[], Vec::as_slice)
     }
@@ -548,7 +547,7 @@ impl<P: Protocol> World<P> {
         if process.wake.is_none_or(|wake| wake > now) {
             return;
         }
-        // What waits to be read comes before what is judged.
+        // Queued packets are read before timers run.
         let busy = process.busy_until > now || (process.reads() && !process.inbox.is_empty());
         if busy {
             let at = process.busy_until.max(now + Duration::from_micros(1));
@@ -564,7 +563,8 @@ impl<P: Protocol> World<P> {
         self.settle(node);
     }
 
-    /// Something arrives at a process: it is read at once, or when the CPU is free.
+    /// Passes a packet to a process: at once if processing is free, or else through its receive
+    /// buffer.
     pub(super) fn receive(&mut self, to: usize, received: Received<P>) {
         let free = self.machine.is_free();
         let process = self.nodes[to].process_mut();
@@ -596,7 +596,7 @@ impl<P: Protocol> World<P> {
     fn work(&mut self, node: usize, life: Life) {
         let now = self.now;
         let Some(process) = self.nodes[node].running(life) else {
-            // Frozen meanwhile: begins anew when it is resumed.
+            // The process was frozen meanwhile. Resuming it schedules the work again.
             if let Some(process) = &mut self.nodes[node].process {
                 process.works = false;
             }
@@ -631,7 +631,7 @@ impl<P: Protocol> World<P> {
         self.settle(node);
     }
 
-    /// The CPU of a node has something to do.
+    /// Charges CPU time to a node, which delays its later work.
     pub(super) fn spend(&mut self, node: usize, base: Duration) {
         let (now, cost) = (self.now, self.machine.cost(node, base));
         self.nodes[node].sent.cpu += cost;
@@ -648,7 +648,7 @@ impl<P: Protocol> World<P> {
         process.busy_until = process.busy_until.max(*core);
     }
 
-    /// Does what a process wants done, until it wants nothing more.
+    /// Polls a process and executes its actions until none is left.
     pub(super) fn settle(&mut self, number: usize) {
         loop {
             let process = self.nodes[number].process_mut();
@@ -745,7 +745,7 @@ impl<P: Protocol> World<P> {
     }
 }
 
-/// The host of a node's number.
+/// The IP address for a node index.
 fn host(number: usize) -> Ipv4Addr {
     let number = u32::try_from(number).expect("fewer nodes than addresses");
     Ipv4Addr::from(u32::from(Ipv4Addr::new(10, 0, 0, 1)) + number)

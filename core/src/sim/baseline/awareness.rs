@@ -1,9 +1,9 @@
-//! How much a node trusts itself: a score that its own failed probes raise and that makes it
-//! more patient with others. Source: Lifeguard §IV.A (LHA-Probe).
+//! Local health: a score that the node's own failed probes raise, and that lengthens its probes
+//! (Lifeguard §IV.A, LHA-Probe).
 
 use std::time::Duration;
 
-/// The score: 0 is well.
+/// The local health score, from 0 (healthy) to `levels - 1`.
 #[derive(Debug)]
 pub(super) struct Awareness {
     score: u32,
@@ -11,23 +11,20 @@ pub(super) struct Awareness {
 }
 
 impl Awareness {
-    /// Well, of so many levels.
     pub(super) fn new(levels: u32) -> Self {
         Self { score: 0, levels }
     }
 
-    /// A sign of health.
     pub(super) fn improve(&mut self) {
         self.score = self.score.saturating_sub(1);
     }
 
-    /// So many signs of illness.
     pub(super) fn worsen(&mut self, by: u32) {
         let score_max = self.levels.saturating_sub(1);
         self.score = self.score.saturating_add(by).min(score_max);
     }
 
-    /// A time, stretched by ill health.
+    /// Multiplies `time` by the score plus one.
     pub(super) fn stretch(&self, time: Duration) -> Duration {
         time * (1 + self.score)
     }

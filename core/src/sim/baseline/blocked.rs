@@ -1,10 +1,9 @@
-//! A process whose packets do not leave: Lifeguard's anomaly.
+//! A process whose sends block, which is the anomaly in Lifeguard's experiments.
 //!
-//! Each loop of memberlist's stands at the first packet that it wants to send, and goes on from
-//! there when it has left: so a process that is blocked for half a minute accuses one member, not
-//! thirty.
-//! Suspicions that run have timers of their own and end all the same, in a verdict that is told when
-//! sending works again. Source: Lifeguard §5 ("block immediately before sending or after receiving").
+//! Each of memberlist's loops stops at its next send, and continues once that completes. A process
+//! that is blocked for 30 s therefore suspects one member, not 30. Suspicion timers keep running,
+//! and the resulting declarations are broadcast when sending works again. Source: Lifeguard §5
+//! ("block immediately before sending or after receiving").
 
 use std::time::Duration;
 
@@ -14,17 +13,17 @@ use super::Baseline;
 use super::probing::Probe;
 use super::timers::Timer;
 
-/// Which loops stand.
+/// The loops that are stopped at a send.
 #[derive(Debug, Default)]
 pub(super) struct Blocked {
-    /// The one that probes, and how long it waits for an answer once its packet has left.
+    /// For the probe loop: how long it waits for an ack after the send completes.
     probing: Option<Duration>,
-    /// The one that gossips, and to how many it has yet to send in this round.
+    /// For the gossip loop: the number of recipients left in its round.
     gossiping: Option<usize>,
 }
 
 impl Baseline {
-    /// The loop that probes has something to send. Whether it stands there; if not, it is to go on.
+    /// Stops the probe loop at its send if sending is blocked, and returns whether it did.
     pub(super) fn stands_probing(&mut self, patience: Duration) -> bool {
         let blocked = self.blocked.as_mut();
         blocked.is_some_and(|blocked| {
@@ -33,8 +32,8 @@ impl Baseline {
         })
     }
 
-    /// To how many of so many members a round of gossip is sent now: where sending blocks to the
-    /// first, which holds up the others.
+    /// How many of a gossip round's `nodes` recipients are sent to now. While sending is blocked,
+    /// the first send delays all others.
     pub(super) fn gossip_before_standing(&mut self, nodes: usize) -> usize {
         match &mut self.blocked {
             None => nodes,
@@ -48,13 +47,13 @@ impl Baseline {
         }
     }
 
-    /// What was held has left.
+    /// Resumes the stopped loops after their sends have completed.
     pub(super) fn go_on_sending(&mut self, now: Instant) {
         let Some(blocked) = self.blocked.take() else {
             return;
         };
         if let (Some(patience), Probe::Direct(round)) = (blocked.probing, &self.probe) {
-            // A probe whose time is over goes through its stages without a wait.
+            // A probe that is past its deadline runs its remaining stages at once.
             let stage = (now + patience).min(round.end.max(now));
             self.timers.set(Timer::ProbeStage, stage);
         }

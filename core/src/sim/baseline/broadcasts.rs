@@ -1,11 +1,10 @@
-//! What is to be told to everyone: the broadcasts that ride on pings, answers and gossip.
+//! The queue of broadcasts, which are piggybacked on pings, acks and gossip.
 //!
-//! A broadcast is sent a bounded number of times and then dropped. Those that were sent least often
-//! go first, of these the longest that still fit, of these the newest. A newer one about a member
-//! takes the place of an older one about it, so there is one a member at the most.
+//! A broadcast is dropped after a bounded number of transmissions. The least transmitted go first;
+//! among those the longest that fit, and then the newest. A new broadcast about a member replaces
+//! the older one, so there is at most one per member.
 //!
-//! Source: SWIM §4.1 (piggybacking, preference for what was sent less), memberlist's
-//! transmit-limited queue.
+//! Sources: SWIM §4.1, and memberlist's transmit-limited queue.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -15,10 +14,9 @@ use crate::name::NodeId;
 use super::members::ById;
 use super::message::{COMPOUND_PART_BYTES, Message};
 
-/// Times sent, length, number: the order of sending.
+/// The sending order: by transmission count, then length, then sequence number.
 type Rank = (u32, Reverse<usize>, Reverse<u64>);
 
-/// The queue.
 #[derive(Debug, Default)]
 pub(super) struct Broadcasts {
     queue: BTreeMap<Rank, (NodeId, Message)>,
@@ -27,7 +25,7 @@ pub(super) struct Broadcasts {
 }
 
 impl Broadcasts {
-    /// Queues news about a member, in place of older news about it.
+    /// Queues a broadcast, replacing any earlier one about the same member.
     pub(super) fn push(&mut self, about: NodeId, message: Message) {
         self.last += 1;
         let rank = (0, Reverse(message.bytes()), Reverse(self.last));
@@ -37,8 +35,8 @@ impl Broadcasts {
         self.queue.insert(rank, (about, message));
     }
 
-    /// Takes what fits into `room` bytes, framing included. What has now been sent `transmits_max`
-    /// times is dropped.
+    /// Takes the broadcasts that fit into `room` bytes, including framing. Drops those that reach
+    /// `transmits_max` transmissions.
     pub(super) fn take(&mut self, transmits_max: u32, room: usize) -> Vec<Message> {
         let mut taken = Vec::new();
         let mut used = 0;
@@ -49,7 +47,7 @@ impl Broadcasts {
                 break;
             };
             if rank.0 > tier {
-                // Nothing of this tier fits. Start the next one with the longest that fits.
+                // Nothing with this count fits. Continue with the next higher count.
                 tier = rank.0;
                 continue;
             }
@@ -71,12 +69,11 @@ impl Broadcasts {
         messages
     }
 
-    /// Whether news about a member are still to be sent.
+    /// Whether a broadcast about this member is queued.
     pub(super) fn contains(&self, about: NodeId) -> bool {
         self.ranks.contains_key(&about)
     }
 
-    /// How many there are.
     pub(super) fn len(&self) -> usize {
         self.queue.len()
     }
@@ -108,7 +105,7 @@ mod tests {
         queue.push(about, message);
     }
 
-    /// Which member and incarnation a message is about.
+    /// The member and the incarnation that a message is about.
     fn subject(message: &Message) -> (NodeName, u32) {
         match message {
             Message::Suspect(claim) => (claim.node.clone(), claim.incarnation),
@@ -164,7 +161,7 @@ mod tests {
         let used: usize = messages.iter().map(cost).sum();
         assert!(used <= ROOM && used + 60 > ROOM, "{used}");
         assert_eq!(queue.len(), 100);
-        // Those that did not fit go first the next time.
+        // The broadcasts that did not fit go first in the next packet.
         let again = queue.take(12, ROOM);
         let twice = again.iter().filter(|m| messages.contains(m)).count();
         assert_eq!(twice, 0);

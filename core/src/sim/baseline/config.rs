@@ -1,4 +1,4 @@
-//! The baselines' numbers. Names follow memberlist's documentation where it has one.
+//! The baselines' settings, named after memberlist's where it has an equivalent.
 
 use std::time::Duration;
 
@@ -150,7 +150,7 @@ impl Config {
         }
     }
 
-    /// How often a broadcast is sent among so many members.
+    /// Number of transmissions of a broadcast in a cluster of this size.
     pub(super) fn transmits_max(&self, members: usize) -> u32 {
         let mut digits = 0;
         let mut reach = 1usize;
@@ -161,7 +161,7 @@ impl Config {
         self.retransmit_mult * digits
     }
 
-    /// The time between full exchanges among so many members.
+    /// The interval between full state exchanges in a cluster of this size.
     pub(super) fn push_pull_pause(&self, members: usize) -> Duration {
         let mut factor = 1;
         let mut reach = PUSH_PULL_MEMBERS;
@@ -173,7 +173,7 @@ impl Config {
     }
 }
 
-/// Up to so many members full exchanges are not stretched.
+/// The largest cluster that uses the unscaled push/pull interval.
 const PUSH_PULL_MEMBERS: usize = 32;
 
 #[cfg(test)]

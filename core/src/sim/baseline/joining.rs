@@ -1,9 +1,9 @@
-//! Joining, leaving, and coming together again.
+//! Joining, leaving and reconnecting.
 //!
-//! A join is a full exchange with the seed. A leave is the news of one's own death, told by oneself;
-//! it is over when that has been sent as often as a broadcast is. memberlist never contacts the dead
-//! again, which is why its partitions stay; Serf tries one at random now and then, and after a
-//! restart those whom it knew.
+//! A join is a full state exchange with the seed. A leaving node broadcasts its own death, and is
+//! done when that broadcast reaches its transmission limit. memberlist never reconnects to dead
+//! members, so its partitions do not heal. Serf periodically tries a random one, and after a
+//! restart it tries the members that it knew.
 
 use std::collections::VecDeque;
 
@@ -15,29 +15,27 @@ use super::Baseline;
 use super::timers::Timer;
 use crate::sim::protocol::Action;
 
-/// A join that waits for its answer.
+/// A join that awaits the seed's reply.
 #[derive(Debug)]
 pub(super) struct Joining {
     seed: Target,
-    /// Whom to try next if this one does not answer. Members of the past: nobody waits for the
-    /// outcome.
+    /// For a rejoin after a restart, the previous members to try next. The result of a rejoin is
+    /// not signaled.
     others: Option<VecDeque<Contact>>,
 }
 
-/// Whether this process is on its way out.
+/// The progress of the local node's graceful leave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Departure {
-    /// No.
     Staying,
-    /// Its goodbye is being told.
+    /// Its leave message is being broadcast.
     Leaving,
-    /// It has left, and does nothing any more: its program shuts it down. To join again takes a
-    /// new process.
+    /// It has left, and is idle until it is shut down. Only a new process can join again.
     Gone,
 }
 
 impl Baseline {
-    /// Joins whoever listens there.
+    /// Starts a join through `seed`.
     pub(super) fn begin_join(&mut self, now: Instant, seed: Target) {
         if self.departure != Departure::Staying {
             return self.end_join(Err(JoinError::Busy));
@@ -51,7 +49,7 @@ impl Baseline {
         self.ask_to_join(now, seed, None);
     }
 
-    /// Joins one of these, whoever answers first in random order.
+    /// Tries to join through each contact in random order, until one answers.
     pub(super) fn rejoin(&mut self, now: Instant, mut contacts: Vec<Contact>) {
         self.rng.shuffle(&mut contacts);
         self.try_next(now, contacts.into());
@@ -73,7 +71,7 @@ impl Baseline {
         self.push(seed, false);
     }
 
-    /// Somebody answered with all that it knows.
+    /// Completes the join if `from`, which replied with its state, is the seed.
     pub(super) fn on_joined(&mut self, from: &Contact) {
         let is_seed = |joining: &mut Joining| address_of(&joining.seed) == from.address;
         if let Some(joining) = self.joining.take_if(is_seed) {
@@ -84,7 +82,7 @@ impl Baseline {
         }
     }
 
-    /// A packet could not be carried.
+    /// Fails the join if the undeliverable packet was for the seed.
     pub(super) fn on_seed_unreachable(&mut self, now: Instant, to: &Target, cause: &str) {
         let is_seed = self.joining.as_ref().is_some_and(|j| j.seed == *to);
         if is_seed {
@@ -92,7 +90,6 @@ impl Baseline {
         }
     }
 
-    /// The seed did not answer.
     pub(super) fn on_join_timeout(&mut self, now: Instant) {
         self.join_failed(now, JoinError::Timeout(self.config.stream_timeout));
     }
@@ -111,7 +108,7 @@ impl Baseline {
         self.out.push_back(Action::Signal(signal));
     }
 
-    /// Tells everyone goodbye.
+    /// Starts a graceful leave by broadcasting the leave message.
     pub(super) fn begin_leave(&mut self, now: Instant) {
         if self.departure != Departure::Staying {
             return;
@@ -126,14 +123,14 @@ impl Baseline {
         }
     }
 
-    /// Ends the leave once the goodbye has been sent often enough.
+    /// Ends the leave if its broadcast has reached the transmission limit.
     pub(super) fn finish_leave_when_told(&mut self) {
         if self.departure == Departure::Leaving && !self.broadcasts.contains(self.me) {
             self.finish_leave();
         }
     }
 
-    /// The goodbye was told, or has had enough time.
+    /// Ends the leave, after its broadcast or at its timeout.
     pub(super) fn finish_leave(&mut self) {
         if self.departure == Departure::Leaving {
             self.departure = Departure::Gone;
@@ -142,7 +139,7 @@ impl Baseline {
         }
     }
 
-    /// Time to try one of those who failed: the more likely the more of them there are.
+    /// Tries to reconnect to a random failed member, with probability `failed / live members`.
     pub(super) fn on_reconnect_due(&mut self, now: Instant) {
         let Some(interval) = self.config.reconnect else {
             return;
@@ -161,7 +158,7 @@ impl Baseline {
         }
     }
 
-    /// Whether this member is on the list of those to be reached again.
+    /// Whether this member is a candidate for reconnection.
     #[cfg(test)]
     pub(super) fn is_lost(&self, id: crate::name::NodeId) -> bool {
         self.lost.contains_key(&id)

@@ -1,8 +1,8 @@
-//! Alive, suspect, dead, left: which news are taken, and what follows.
+//! Member state transitions: the handling of alive, suspect and dead messages.
 //!
-//! An incarnation is raised by its owner alone, to refute. Bad news count at the incarnation that
-//! is held or a later one, good news at a later one only. Source: SWIM §4.2; memberlist adds that
-//! who says of itself that it is dead has left.
+//! Only a member raises its own incarnation, to refute. A suspect or dead message applies at the
+//! recorded incarnation or a later one, and an alive message only at a later one (SWIM §4.2). In
+//! memberlist, a member that declares itself dead has left.
 
 use std::sync::Arc;
 
@@ -19,7 +19,6 @@ use super::suspicion::{Suspicion, Window};
 use super::timers::Timer;
 
 impl Baseline {
-    /// A member is said to live.
     pub(super) fn on_alive(
         &mut self,
         now: Instant,
@@ -36,7 +35,7 @@ impl Baseline {
         let entry = self.members.entry(slot);
         let moves = self.members.profile(slot).address != profile.address;
         if moves && !self.may_move(now, entry) {
-            // Two nodes of one name: the one that was known first keeps it.
+            // A name conflict: the node that was known first keeps the name.
             return;
         }
         if id == self.me {
@@ -46,7 +45,7 @@ impl Baseline {
         }
     }
 
-    /// Whether a member's name may be claimed from another address.
+    /// Whether a node at another address may take over a member's name.
     fn may_move(&self, now: Instant, entry: Entry) -> bool {
         let reclaim = self.config.dead_reclaim;
         match entry.state {
@@ -56,7 +55,7 @@ impl Baseline {
         }
     }
 
-    /// A copy of what this node, or a former process of it, said of itself.
+    /// Handles an alive message about the local node, which an earlier process may have sent.
     fn on_alive_of_me(&mut self, now: Instant, profile: &Arc<Profile>, incarnation: u32) {
         if self.departure != Departure::Staying || incarnation < self.incarnation {
             return;
@@ -99,7 +98,6 @@ impl Baseline {
         }
     }
 
-    /// A member is accused.
     pub(super) fn on_suspect(&mut self, now: Instant, claim: &Claim) {
         let id = claim.node.id();
         let Some(slot) = self.members.find(id) else {
@@ -134,7 +132,7 @@ impl Baseline {
         self.tell(Event::MemberSuspected(event));
     }
 
-    /// A suspect did not refute in time.
+    /// Declares a suspect dead, because it did not refute in time.
     pub(super) fn on_suspicion_over(&mut self, now: Instant, id: NodeId) {
         let Some(slot) = self.members.find(id) else {
             return;
@@ -146,7 +144,7 @@ impl Baseline {
         }
     }
 
-    /// A member is said to be dead, or says that it leaves.
+    /// Handles a dead message. One from the member itself is a graceful leave.
     pub(super) fn on_dead(&mut self, now: Instant, claim: &Claim) {
         let id = claim.node.id();
         let Some(slot) = self.members.find(id) else {
@@ -183,7 +181,8 @@ impl Baseline {
         }
     }
 
-    /// Outdoes what was said of this node. That it had to is a sign of its own ill health.
+    /// Refutes a claim about the local node with a higher incarnation. That also worsens local
+    /// health.
     fn refute(&mut self, now: Instant, incarnation: u32) {
         self.incarnation = self.incarnation.max(incarnation).saturating_add(1);
         self.awareness.worsen(1);
@@ -193,7 +192,6 @@ impl Baseline {
         self.broadcast_alive(now, &profile);
     }
 
-    /// Tells everyone that this node lives.
     pub(super) fn broadcast_alive(&mut self, now: Instant, profile: &Arc<Profile>) {
         let incarnation = self.incarnation;
         let profile = profile.clone();
@@ -204,7 +202,7 @@ impl Baseline {
         self.broadcast(now, self.me, message);
     }
 
-    /// A bad word of this node's own about a member.
+    /// A suspect or dead claim by the local node about a member.
     pub(super) fn claim(&self, slot: Slot, incarnation: u32) -> Claim {
         Claim {
             node: self.members.profile(slot).name.clone(),

@@ -1,9 +1,9 @@
-//! Who is known, in the least memory that random picks and a round robin allow.
+//! A compact member table that supports random selection and round-robin probing.
 //!
-//! In a fleet of ten thousand every process knows ten thousand members: a hundred million entries.
-//! So what all processes of a fleet have in common, names and profiles, is a [`Directory`] that they
-//! share; an entry of one process is 12 bytes, and 4 more for its place in the round robin. Members
-//! that are not in the shared directory, and profiles that changed, are kept by the process itself.
+//! A fleet of 10,000 processes has 100 million entries in all. Names and profiles are therefore
+//! kept in a shared [`Directory`], and each process stores only 12 bytes per entry, plus 4 for the
+//! probe order. A process keeps its own copy of profiles that changed or are not in the shared
+//! directory.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasherDefault;
@@ -14,34 +14,32 @@ use crate::member::{Admission, Incarnation, Life, Profile, Standing};
 use crate::name::NodeId;
 use crate::time::Instant;
 
-/// The most members that are known, the dead included. News of more are not taken.
+/// Maximum number of members, including dead ones. Further members are ignored.
 pub(super) const MEMBERS_MAX: usize = 1 << 17;
 
-/// A member's place in the table of one process.
+/// A member's index in one process's table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Slot(u32);
 
-/// What is held of a member.
+/// A member's recorded state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
-    /// Nothing (any more).
+    /// Never known, or reaped.
     Unknown,
-    /// It answers.
     Alive,
-    /// It is accused.
     Suspect,
-    /// It did not refute in time.
+    /// It did not refute a suspicion in time.
     Dead,
-    /// It said goodbye.
+    /// It left gracefully.
     Left,
 }
 
-/// A member.
+/// One process's record of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Entry {
-    /// The incarnation that the state is about.
+    /// The incarnation that the state applies to.
     pub(super) incarnation: u32,
-    /// When the state was taken on, in milliseconds since the origin of time.
+    /// When the state last changed, in milliseconds since the origin.
     since_ms: u32,
     pub(super) state: State,
 }
@@ -53,21 +51,21 @@ pub(super) struct Directory {
     profiles: Vec<Arc<Profile>>,
 }
 
-/// Something for each of some members. Never iterated, so that no order of hashing shows.
+/// A map keyed by member id. It is never iterated, so that hash order cannot affect a run.
 pub(super) type ById<T> = HashMap<NodeId, T, BuildHasherDefault<IdHasher>>;
 
-/// The table of a process.
+/// The member table of one process.
 #[derive(Clone, Debug)]
 pub(super) struct Members {
     shared: Arc<Directory>,
-    /// Those who are not in the shared directory. Their slots come after its slots.
+    /// Members that are not in the shared directory. Their slots follow its slots.
     own: Directory,
-    /// Profiles of members of the shared directory that changed theirs.
+    /// Updated profiles of members in the shared directory.
     changed: BTreeMap<Slot, Arc<Profile>>,
-    /// Slots of the process's own that are free again.
+    /// Reusable slots of `own`.
     free: Vec<Slot>,
     entries: Vec<Entry>,
-    /// The round robin: everyone who is known, shuffled.
+    /// The probe order: all known members, shuffled.
     order: Vec<Slot>,
     turn: usize,
     present: usize,
@@ -85,12 +83,10 @@ impl Slot {
 }
 
 impl State {
-    /// Alive, or suspect.
     pub(super) fn is_present(self) -> bool {
         matches!(self, Self::Alive | Self::Suspect)
     }
 
-    /// Dead, or left.
     pub(super) fn is_gone(self) -> bool {
         matches!(self, Self::Dead | Self::Left)
     }
@@ -103,7 +99,7 @@ impl Entry {
         state: State::Unknown,
     };
 
-    /// Whether the state was taken on before that moment.
+    /// Whether the state last changed before `moment`.
     pub(super) fn is_older_than(&self, moment: Instant) -> bool {
         self.since_ms < millis(moment)
     }
@@ -114,12 +110,11 @@ fn millis(moment: Instant) -> u32 {
 }
 
 impl Members {
-    /// Nobody.
     pub(super) fn empty() -> Self {
         Self::sharing(Arc::default())
     }
 
-    /// All of these, alive at that incarnation since now, in the order given.
+    /// A table with these members in the given order, all alive at `incarnation`.
     pub(super) fn fleet(profiles: &[Arc<Profile>], incarnation: u32, now: Instant) -> Self {
         let slots = profiles.iter().enumerate();
         let mut members = Self::sharing(Arc::new(Directory {
@@ -148,13 +143,13 @@ impl Members {
         }
     }
 
-    /// Puts the round robin into an order of this process's own, somewhere in the middle of a pass.
+    /// Shuffles the probe order, and starts at a random position in it.
     pub(super) fn scatter(&mut self, rng: &mut fastrand::Rng) {
         rng.shuffle(&mut self.order);
         self.turn = rng.usize(..=self.order.len());
     }
 
-    /// Where a known member is.
+    /// The slot of a known member.
     pub(super) fn find(&self, id: NodeId) -> Option<Slot> {
         let slot = self.place(id)?;
         (self.entry(slot).state != State::Unknown).then_some(slot)
@@ -165,12 +160,10 @@ impl Members {
         shared.or_else(|| self.own.slots.get(&id)).copied()
     }
 
-    /// What is held of a member.
     pub(super) fn entry(&self, slot: Slot) -> Entry {
         self.entries[slot.index()]
     }
 
-    /// What a member says of itself.
     pub(super) fn profile(&self, slot: Slot) -> &Arc<Profile> {
         let shared = &self.shared.profiles;
         match slot.index().checked_sub(shared.len()) {
@@ -180,7 +173,6 @@ impl Members {
         }
     }
 
-    /// A member says something else of itself.
     pub(super) fn set_profile(&mut self, slot: Slot, profile: &Arc<Profile>) {
         if Arc::ptr_eq(self.profile(slot), profile) {
             return;
@@ -191,28 +183,28 @@ impl Members {
         }
     }
 
-    /// How many are known, the dead that are not forgotten and this node included.
+    /// Number of known members, including the local node and dead members that are not yet reaped.
     pub(super) fn len(&self) -> usize {
         self.order.len()
     }
 
-    /// How many are present.
+    /// Number of alive or suspect members.
     pub(super) fn present(&self) -> usize {
         self.present
     }
 
-    /// The sum over those who are present.
+    /// A hash of the alive or suspect members and their incarnations.
     pub(super) fn digest(&self) -> u64 {
         self.digest
     }
 
-    /// Everyone who is known.
+    /// All known members, in probe order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (Slot, Entry)> + Clone {
         self.order.iter().map(|&slot| (slot, self.entry(slot)))
     }
 
-    /// Takes up somebody who is not known, as dead until told otherwise, at a random place of the
-    /// round robin (SWIM §4.3). `None`: there are too many.
+    /// Adds an unknown member at a random position of the probe order (SWIM §4.3). It is dead until
+    /// its state is set. Returns `None` if the table is full.
     pub(super) fn insert(
         &mut self,
         profile: &Arc<Profile>,
@@ -232,7 +224,7 @@ impl Members {
         Some(slot)
     }
 
-    /// A slot for somebody who is not in the shared directory.
+    /// Allocates a slot for a member that is not in the shared directory.
     fn add(&mut self, id: NodeId, profile: &Arc<Profile>) -> Slot {
         let slot = self.free.pop().unwrap_or_else(|| {
             self.entries.push(Entry::UNKNOWN);
@@ -243,7 +235,7 @@ impl Members {
         slot
     }
 
-    /// Holds another state of a member from now on.
+    /// Sets a member's state, and updates the live count and the digest.
     pub(super) fn set(&mut self, slot: Slot, incarnation: u32, state: State, now: Instant) {
         let old = self.entry(slot);
         let id = self.profile(slot).id();
@@ -267,15 +259,15 @@ impl Members {
         };
     }
 
-    /// Whose turn it is. `None`: the pass is over, [`Members::begin_pass`] begins the next.
+    /// The next member in probe order. After `None`, call [`Members::begin_pass`].
     pub(super) fn next_turn(&mut self) -> Option<Slot> {
         let slot = self.order.get(self.turn).copied()?;
         self.turn += 1;
         Some(slot)
     }
 
-    /// Forgets those who have been gone since before that moment, and shuffles the others. Takes
-    /// time in proportion to their number, once in as many probes. Returns who was forgotten.
+    /// Starts a pass: reaps the members that have been dead or left since before `gone_before`, and
+    /// shuffles the rest. Returns the reaped members. It takes linear time, once per pass.
     pub(super) fn begin_pass(
         &mut self,
         gone_before: Instant,
@@ -309,8 +301,8 @@ impl Members {
         (profile, incarnation)
     }
 
-    /// Up to `count` different members that suit, picked at random: three times as many picks as
-    /// there are members are tried at the most, which is few unless hardly anybody suits.
+    /// Selects up to `count` distinct random members that satisfy `suits`. It gives up after three
+    /// draws per known member, and needs few unless almost no member qualifies.
     pub(super) fn pick(
         &self,
         count: usize,
@@ -330,7 +322,7 @@ impl Members {
         picked
     }
 
-    /// Whether counts and sums agree with the entries. Looks at all of them.
+    /// Asserts that the cached counts and the digest match the entries.
     #[cfg(test)]
     pub(super) fn audit(&self) {
         let mut places: Vec<_> = self.order.clone();
@@ -348,12 +340,12 @@ impl Members {
     }
 }
 
-/// A member's share of the digest.
+/// A member's contribution to the digest.
 fn share(id: NodeId, incarnation: u32) -> u64 {
     Standing::alive(life(incarnation)).digest(id)
 }
 
-/// An incarnation in the words of events. Admissions are unknown here.
+/// Converts an incarnation to the version that events carry. The baselines have no join epochs.
 pub(super) fn life(incarnation: u32) -> Life {
     Life {
         admission: Admission(0),
@@ -406,7 +398,7 @@ mod tests {
         assert_eq!(members.find(profile(5).id()), None);
         assert_eq!((members.len(), members.present()), (5, 4));
         members.audit();
-        // The place is free for the next newcomer.
+        // The next new member reuses the slot.
         assert_eq!(
             members.insert(&profile(6), &mut rng, at(30)),
             Some(newcomer)

@@ -1,14 +1,13 @@
-//! What the baselines say, and how many bytes it takes.
+//! The baselines' messages and their sizes.
 //!
-//! Nothing is encoded: packets travel as values, and [`Packet::bytes`] is the length that
-//! memberlist's encoding of them has. There a message is one byte for its type and a msgpack map,
-//! in which the names of the fields are spelled out and members are named by their names. Several
-//! messages in one datagram are framed by a type, a count and two bytes of length each. A checksum
-//! of five bytes precedes a datagram.
+//! Packets travel as values, and [`Packet::bytes`] is the length that memberlist's encoding would
+//! have. In that encoding, a message is a type byte and a msgpack map with full field names and
+//! member names. A datagram with several messages adds a type, a count, and two bytes of length per
+//! message. Each datagram starts with a five-byte checksum.
 //!
-//! Compression (LZW) is estimated: lines were fitted to what it does to such packets and lists. It
-//! is used where it gains something, which a datagram with three or more broadcasts and every list
-//! of members does: a list shrinks to about a fifth.
+//! LZW compression is estimated by linear fits to its results on such packets and member lists. It
+//! applies only if it saves bytes, as it does for datagrams with three or more broadcasts and for
+//! member lists, which shrink to about a fifth.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -20,15 +19,15 @@ use crate::output::Class;
 
 use super::members::State;
 
-/// What precedes several messages in one datagram: a type and their count.
+/// The header of a datagram with several messages: a type and a count.
 pub(super) const COMPOUND_BYTES: usize = 2;
-/// What precedes each of them: its length.
+/// The length prefix of each message in such a datagram.
 pub(super) const COMPOUND_PART_BYTES: usize = 2;
-/// A type and a CRC-32 before a datagram.
+/// A type byte and a CRC-32 at the start of each datagram.
 const CHECKSUM_BYTES: usize = 5;
-/// The type of a message, and its map's header.
+/// A message's type byte and its map header.
 const HEAD_BYTES: usize = 2;
-/// Six protocol versions, as bytes, with their length.
+/// Six protocol version bytes, and their length prefix.
 const VERSIONS_BYTES: usize = 7;
 
 /// A baseline packet. It is not encoded, but has the estimated size of memberlist's encoding.
@@ -38,72 +37,66 @@ pub struct Packet {
     bytes: usize,
 }
 
-/// One message.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Message {
-    /// Are you there? Only the node of that name answers.
+    /// A probe. Only the named node answers.
     Ping {
-        /// The number that the answer repeats.
+        /// The sequence number, which the ack repeats.
         seq: u32,
-        /// Who is asked.
+        /// The target.
         node: NodeName,
-        /// Who asks.
+        /// The sender.
         source: Box<Contact>,
     },
-    /// Ask that node for me.
+    /// A request to probe `target` for the sender.
     IndirectPing {
-        /// The number that the answer repeats.
+        /// The sequence number, which the ack or nack repeats.
         seq: u32,
-        /// Who is to be asked.
         target: Box<Contact>,
-        /// Whether to say so if it does not answer.
+        /// Whether to send a nack if the target does not answer.
         nack: bool,
-        /// Who wants to know.
+        /// The sender.
         source: Box<Contact>,
     },
-    /// I am here, or who you asked about is.
+    /// The answer to a ping, from its target or from a relay.
     Ack(u32),
-    /// Who you asked about did not answer me in time.
+    /// A relay's report that the target did not answer in time.
     Nack(u32),
     /// A member is suspected.
     Suspect(Claim),
-    /// A member is dead. Said by itself: it left.
+    /// A member is dead. If the claim is its own, it has left.
     Dead(Claim),
-    /// A member lives.
+    /// A member is alive at this incarnation.
     Alive {
-        /// What it says of itself.
         profile: Arc<Profile>,
-        /// At which incarnation.
         incarnation: u32,
     },
-    /// Everything that the sender knows of members.
+    /// The sender's full member list.
     PushPull {
-        /// All of it.
         list: Arc<List>,
-        /// Whether this answers the receiver's own list. If not, it is to be answered.
+        /// Whether this is a reply. Otherwise the receiver replies with its own list.
         answer: bool,
     },
 }
 
-/// A bad word about a member.
+/// A claim that a member is suspect or dead.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Claim {
-    /// The member.
     pub(super) node: NodeName,
-    /// The incarnation that is meant.
+    /// The incarnation that the claim applies to.
     pub(super) incarnation: u32,
-    /// Who says so.
+    /// The node that makes the claim.
     pub(super) by: NodeName,
 }
 
-/// A list of members as one node holds them.
+/// One node's member list.
 #[derive(Debug, PartialEq)]
 pub(super) struct List {
     pub(super) records: Vec<Record>,
     bytes: usize,
 }
 
-/// One of them.
+/// An entry of a [`List`].
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Record {
     pub(super) id: NodeId,
@@ -113,7 +106,7 @@ pub(super) struct Record {
 }
 
 impl Packet {
-    /// Messages to be carried so, compressed if that is configured and worth it.
+    /// Computes the size of a packet, with compression if that is enabled and saves bytes.
     pub(super) fn new(messages: Vec<Message>, class: Class, compression: bool) -> Self {
         let plain = match &messages[..] {
             [message] => message.bytes(),
@@ -134,13 +127,13 @@ impl Packet {
         Self { messages, bytes }
     }
 
-    /// The length of its encoding.
+    /// The encoded length.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
 }
 
-/// About what LZW and its envelope come to.
+/// The estimated size after LZW compression, including its envelope.
 fn compressed(bytes: usize, class: Class) -> usize {
     match class {
         Class::Datagram => 74 + bytes * 38 / 100,
@@ -168,7 +161,7 @@ impl Record {
 }
 
 impl Message {
-    /// The length of its encoding, its type included.
+    /// The encoded length, including the type byte.
     pub(super) fn bytes(&self) -> usize {
         HEAD_BYTES
             + match self {
@@ -231,7 +224,7 @@ fn address_fields(ip: &str, port: &str, address: SocketAddr) -> usize {
     field(ip, raw(ip_bytes)) + field(port, number(address.port().into()))
 }
 
-/// Tags as Serf keeps them: a byte that marks them and a map. None take no bytes.
+/// The size of the tags in Serf's encoding: a marker byte and a map, or nothing without tags.
 fn meta_bytes(profile: &Profile) -> usize {
     if profile.tags.is_empty() {
         return 0;
@@ -244,12 +237,12 @@ fn text(text: &str) -> usize {
     raw(text.len())
 }
 
-/// Bytes or text in msgpack, with their length before them.
+/// The size of a msgpack string or byte array, including its length prefix.
 fn raw(bytes: usize) -> usize {
     bytes + if bytes < 32 { 1 } else { 3 }
 }
 
-/// An unsigned number in msgpack.
+/// The size of a msgpack unsigned integer.
 fn number(value: u32) -> usize {
     match value {
         0..=0x7f => 1,
@@ -280,7 +273,7 @@ mod tests {
 
     #[test]
     fn field_names_and_member_names_are_spelled_out() {
-        // The lengths of such messages in msgpack, byte by byte.
+        // The exact lengths of these messages in msgpack.
         assert_eq!(suspect(5).bytes(), 49);
         let ping = Message::Ping {
             seq: 300,

@@ -67,7 +67,7 @@ use timers::{Timer, Timers};
 pub use config::Config;
 pub use message::Packet;
 
-/// The incarnation that a process starts at.
+/// The incarnation of every new process.
 const FIRST_INCARNATION: u32 = 1;
 
 /// One process of the memberlist or SWIM model: a deterministic state machine.
@@ -78,27 +78,27 @@ pub struct Baseline {
     me: NodeId,
     contact: Contact,
     members: Members,
-    /// This process's own incarnation.
+    /// The local node's incarnation.
     incarnation: u32,
     awareness: Awareness,
     suspicions: BTreeMap<NodeId, Suspicion>,
     broadcasts: Broadcasts,
     timers: Timers,
 
-    /// The number of the last ping.
+    /// The sequence number of the last ping.
     seq: u32,
     probe: Probe,
-    /// A probe is due that waits for the one under way.
+    /// Whether a probe is due and waits for the current one to end.
     probe_waits: bool,
     relays: BTreeMap<u32, Relay>,
-    /// A moment of a round of gossip: the others are whole intervals away.
+    /// The time of one gossip round. All others are a whole number of intervals from it.
     gossip_phase: Instant,
-    /// While nothing that it sends leaves: which loops wait for that.
+    /// The stopped loops, while sending is blocked.
     blocked: Option<Blocked>,
 
     joining: Option<Joining>,
     departure: Departure,
-    /// Who failed, for attempts to reach them. Empty unless those are configured.
+    /// The failed members to reconnect to. Empty unless [`Config::reconnect`] is set.
     lost: IndexMap<NodeId, Arc<Profile>>,
 
     out: VecDeque<Action<Packet>>,
@@ -203,7 +203,7 @@ impl Protocol for Baseline {
     }
 
     fn handle_timeout(&mut self, now: Instant) {
-        // A timer that is set anew for this very moment waits for the next call.
+        // The bound defers a timer that keeps being set to `now` until the next call.
         for _ in 0..self.timers.len() {
             let Some((due, timer)) = self.timers.expire(now) else {
                 break;
@@ -323,8 +323,8 @@ impl Baseline {
         }
     }
 
-    /// The timers of a process that just started: each begins after a random wait, so that those
-    /// who start together do not act together.
+    /// Sets the timers of a new process. Random initial delays keep nodes that start together from
+    /// acting in step.
     fn start_timers(&mut self, now: Instant) {
         let config = self.config.clone();
         let probe = now + self.part_of(config.probe_interval) + config.probe_interval;
@@ -337,7 +337,7 @@ impl Baseline {
         }
     }
 
-    /// The timers of a process that has been running for long: anywhere in their period.
+    /// Sets the timers of a long-running process, each at a random phase of its period.
     fn settle_timers(&mut self, now: Instant) {
         let config = self.config.clone();
         let probe = now + self.part_of(config.probe_interval);
@@ -352,7 +352,7 @@ impl Baseline {
         }
     }
 
-    /// A random part of an interval.
+    /// A random fraction of an interval.
     fn part_of(&mut self, interval: std::time::Duration) -> std::time::Duration {
         interval.mul_f64(self.rng.f64())
     }
@@ -402,7 +402,7 @@ impl Baseline {
         self.out.push_back(Action::Event(event));
     }
 
-    /// Sends messages as they are.
+    /// Sends messages without piggybacked broadcasts.
     fn send(&mut self, to: Target, class: Class, messages: Vec<Message>) {
         let packet = Packet::new(messages, class, self.config.compression);
         self.out.push_back(Action::Transmit { to, class, packet });

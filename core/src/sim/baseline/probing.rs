@@ -1,8 +1,8 @@
-//! Probes: one member a second, round robin; directly, then through helpers and over a stream.
+//! Round-robin probes, one per interval: a direct ping, then indirect probes and a stream ping.
 //!
-//! A probe ends with the first answer to a datagram, or at the end of its interval. An interval is
-//! stretched by ill health, and a probe that is due meanwhile waits: so an ill node probes less.
-//! Source: SWIM §3.1, §4.3; Lifeguard §IV.A; memberlist's stream ping.
+//! A probe ends with the first datagram ack, or at the end of its interval. Poor local health
+//! lengthens the interval and delays the next probe, so an unhealthy node probes less often.
+//! Sources: SWIM §3.1 and §4.3, Lifeguard §IV.A, and memberlist's TCP ping.
 
 use std::time::Duration;
 
@@ -16,54 +16,52 @@ use super::members::{Slot, State, life};
 use super::message::Message;
 use super::timers::Timer;
 
-/// The most probes for others that are under way. Beyond them requests are not served; with 3
-/// requests a second from each of ten thousand it would take a node that all of them pick.
+/// Maximum number of concurrent relayed probes. Further requests are ignored. Even 10,000 nodes
+/// that each send 3 requests per second reach it only if they all pick the same relay.
 pub(super) const RELAYS_MAX: usize = 16_384;
 
-/// The probe that is under way.
+/// The stage of the current probe.
 #[derive(Debug)]
 pub(super) enum Probe {
-    /// None.
     Idle,
-    /// The target was pinged.
+    /// The direct ping is out.
     Direct(Round),
-    /// It did not answer: helpers were asked, and a stream opened.
+    /// The direct ping timed out. The indirect probes and the stream ping are out.
     Indirect {
-        /// What is being asked.
         round: Round,
-        /// How many helpers will say that it did not answer them either.
+        /// Number of relays that send a nack if the target does not answer.
         nacks_expected: u32,
-        /// How many did.
+        /// Number of nacks received.
         nacks: u32,
-        /// It answered on the stream.
+        /// Whether the target answered the stream ping.
         contacted: bool,
     },
 }
 
-/// A probe.
+/// The state of a probe that is common to its stages.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Round {
-    /// The number that an answer repeats.
+    /// The sequence number, which an ack repeats.
     seq: u32,
     target: NodeId,
-    /// The incarnation that is accused if there is no answer.
+    /// The incarnation to suspect if the probe fails.
     incarnation: u32,
-    /// When it is over.
+    /// The probe's deadline.
     pub(super) end: Instant,
 }
 
-/// A probe for somebody else.
+/// A probe on behalf of another member.
 #[derive(Debug)]
 pub(super) struct Relay {
     requester: Contact,
-    /// The number under which the requester asked.
+    /// The sequence number of the request.
     seq: u32,
-    /// Whether the requester is told of silence too.
+    /// Whether to send a nack on timeout.
     nack: bool,
 }
 
 impl Baseline {
-    /// It is time for a probe.
+    /// Starts the next probe, or defers it until the current one ends.
     pub(super) fn on_probe_due(&mut self, now: Instant, due: Instant) {
         let next = next_tick(due, self.config.probe_interval, now);
         self.timers.set(Timer::Probe, next);
@@ -127,7 +125,7 @@ impl Baseline {
         }
     }
 
-    /// The probe's deadline passed.
+    /// Advances the probe when its current stage times out.
     pub(super) fn on_probe_stage(&mut self, now: Instant) {
         match std::mem::replace(&mut self.probe, Probe::Idle) {
             Probe::Idle => {}
@@ -144,8 +142,8 @@ impl Baseline {
                 nacks,
                 contacted: false,
             } => {
-                // A missing nack says that the fault may be this node's own. Without nacks every
-                // failed probe says so.
+                // Each missing nack suggests a local fault. If none was expected, the failed probe
+                // itself counts as one.
                 self.awareness.worsen(if nacks_expected > 0 {
                     nacks_expected.saturating_sub(nacks)
                 } else {
@@ -215,7 +213,6 @@ impl Baseline {
         }
     }
 
-    /// Somebody asks whether this node is there.
     pub(super) fn on_ping(&mut self, from: &Contact, class: Class, seq: u32, node: &NodeName) {
         if *node != self.contact.name {
             return;
@@ -227,7 +224,6 @@ impl Baseline {
         }
     }
 
-    /// Somebody asks this node to ping another.
     pub(super) fn on_indirect_ping(
         &mut self,
         now: Instant,
@@ -252,7 +248,7 @@ impl Baseline {
         self.send_with_broadcasts(target, ping);
     }
 
-    /// Who was pinged for somebody else did not answer in time.
+    /// Ends a relayed probe that timed out, with a nack if one was requested.
     pub(super) fn on_relay_silent(&mut self, seq: u32) {
         if let Some(relay) = self.relays.remove(&seq)
             && relay.nack
@@ -261,10 +257,10 @@ impl Baseline {
         }
     }
 
-    /// Somebody answered.
+    /// Handles an ack for the local node's probe or for a relayed one.
     pub(super) fn on_ack(&mut self, now: Instant, class: Class, seq: u32) {
         match &mut self.probe {
-            // Nobody waits any more: this node was stopped meanwhile, and will find the probe failed.
+            // The process was paused past the deadline, so the probe will count as failed.
             Probe::Direct(round) | Probe::Indirect { round, .. }
                 if round.seq == seq && now > round.end => {}
             Probe::Direct(round) if round.seq == seq => self.end_probe_well(now),
@@ -272,7 +268,8 @@ impl Baseline {
                 round, contacted, ..
             } if round.seq == seq => match class {
                 Class::Datagram => self.end_probe_well(now),
-                // Looked at when the probe's time is over: a datagram's answer says more.
+                // A stream ack counts only at the deadline, because a datagram ack is better
+                // evidence.
                 Class::Reliable => *contacted = true,
             },
             _ => {
@@ -284,7 +281,6 @@ impl Baseline {
         }
     }
 
-    /// A helper got no answer either, and is there to say so.
     pub(super) fn on_nack(&mut self, seq: u32) {
         if let Probe::Indirect { round, nacks, .. } = &mut self.probe
             && round.seq == seq
@@ -307,7 +303,7 @@ impl Baseline {
     }
 }
 
-/// The first moment after now that is whole intervals after `tick`.
+/// The first time after `now` that is a whole number of intervals after `tick`.
 pub(super) fn next_tick(tick: Instant, interval: Duration, now: Instant) -> Instant {
     let step = u64::try_from(interval.as_micros())
         .unwrap_or(u64::MAX)

@@ -1,7 +1,7 @@
-//! Spreading: broadcasts on every datagram, gossip, and full exchanges.
+//! Dissemination: piggybacked broadcasts, gossip rounds and full state exchanges.
 //!
-//! Source: SWIM §4.1 (piggybacking); memberlist adds gossip apart from probes, which speeds news
-//! up, and full exchanges (push/pull), which bring what gossip missed.
+//! Piggybacking is from SWIM §4.1. memberlist adds dedicated gossip for speed, and full state
+//! exchanges (push/pull) to repair what gossip missed.
 
 use std::sync::Arc;
 
@@ -17,13 +17,13 @@ use super::probing::next_tick;
 use super::timers::Timer;
 
 impl Baseline {
-    /// Queues news for everyone.
+    /// Queues a broadcast about a member.
     pub(super) fn broadcast(&mut self, now: Instant, about: NodeId, message: Message) {
         self.broadcasts.push(about, message);
         self.schedule_gossip(now);
     }
 
-    /// Rounds without anything to tell are left out; those that are held keep their beat.
+    /// Schedules the next gossip round. Idle rounds are skipped, but the others keep their phase.
     fn schedule_gossip(&mut self, now: Instant) {
         if !self.timers.is_set(Timer::Gossip) {
             let next = next_tick(self.gossip_phase, self.config.gossip_interval, now);
@@ -31,7 +31,6 @@ impl Baseline {
         }
     }
 
-    /// A round of gossip.
     pub(super) fn on_gossip_due(&mut self, now: Instant) {
         if self.broadcasts.len() == 0 {
             return;
@@ -41,7 +40,7 @@ impl Baseline {
         self.gossip(now, nodes);
     }
 
-    /// Tells so many members the news.
+    /// Sends queued broadcasts to `nodes` random members.
     pub(super) fn gossip(&mut self, now: Instant, nodes: usize) {
         let me = self.own_slot();
         let dead_before = now.before(self.config.gossip_to_dead);
@@ -64,7 +63,7 @@ impl Baseline {
         }
     }
 
-    /// Sends a message, and as many broadcasts with it as fit.
+    /// Sends a message, and piggybacks as many broadcasts as fit.
     pub(super) fn send_with_broadcasts(&mut self, to: Contact, message: Message) {
         let used = COMPOUND_BYTES + COMPOUND_PART_BYTES + message.bytes();
         let room = self.config.datagram_bytes_max.saturating_sub(used);
@@ -81,13 +80,12 @@ impl Baseline {
         self.broadcasts.take(transmits_max, room)
     }
 
-    /// Sets the time of the next full exchange.
     pub(super) fn schedule_push_pull(&mut self, now: Instant) {
         let pause = self.config.push_pull_pause(self.members.len());
         self.timers.set(Timer::PushPull, now + pause);
     }
 
-    /// A full exchange with somebody who lives.
+    /// Starts a full state exchange with a random alive member.
     pub(super) fn on_push_pull_due(&mut self, now: Instant) {
         self.schedule_push_pull(now);
         let me = self.own_slot();
@@ -98,7 +96,7 @@ impl Baseline {
         }
     }
 
-    /// Sends all that this node knows.
+    /// Sends the full member list.
     pub(super) fn push(&mut self, to: Target, answer: bool) {
         let record = |(slot, entry): (_, super::members::Entry)| {
             let profile = self.members.profile(slot).clone();
@@ -118,7 +116,7 @@ impl Baseline {
         );
     }
 
-    /// Somebody sent all that it knows.
+    /// Merges a peer's member list, and replies unless it is itself a reply.
     pub(super) fn on_push_pull(&mut self, now: Instant, from: &Contact, list: &List, answer: bool) {
         if !answer {
             self.push(Target::Node(from.clone()), true);
@@ -131,8 +129,8 @@ impl Baseline {
         }
     }
 
-    /// Takes a record as if it had been told: what lives lives, what left left; but what is dead
-    /// is only suspected, so that it can refute.
+    /// Applies a record like the equivalent message, except that a dead member is only suspected,
+    /// so that it can refute.
     fn merge(&mut self, now: Instant, record: &Record) {
         let claim = |by| Claim {
             node: record.profile.name.clone(),

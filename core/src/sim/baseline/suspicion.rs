@@ -1,8 +1,8 @@
-//! Suspicion: the time that an accused member has to refute.
+//! The suspicion timeout: how long a suspect has to refute.
 //!
-//! In SWIM a fixed time that grows with the logarithm of the group (§4.2). Lifeguard begins with a
-//! multiple of it and comes down to it as others accuse independently (§IV.B, LHA-Suspicion), so
-//! that a lonely accuser, who may be the ill one, has to wait long.
+//! SWIM's timeout is fixed, and grows with the logarithm of the cluster size (§4.2). Lifeguard
+//! starts at a multiple of it, and independent confirmations reduce it to that minimum (§IV.B,
+//! LHA-Suspicion). A single reporter, which may itself be unhealthy, therefore waits longest.
 
 use std::time::Duration;
 
@@ -11,21 +11,21 @@ use crate::time::Instant;
 
 use super::config::Config;
 
-/// The bounds of a suspicion's timeout, and what moves it from one to the other.
+/// The bounds of a suspicion's timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Window {
     min: Duration,
     max: Duration,
-    /// How many confirmations bring the timeout to its minimum.
+    /// Number of confirmations that reduce the timeout to its minimum.
     expected: u32,
 }
 
 impl Window {
-    /// The window for a suspicion among so many members, the dead that are not forgotten included.
+    /// The bounds for a cluster of `members`, including dead ones that are not yet reaped.
     pub(super) fn new(config: &Config, members: usize) -> Self {
         let min = config.probe_interval * (config.suspicion_mult * per_mille(members)) / 1000;
         let expected = config.suspicion_mult.saturating_sub(2);
-        // The accused and the accuser will not confirm.
+        // The suspect and the first reporter cannot confirm.
         let others = u32::try_from(members.saturating_sub(2)).unwrap_or(u32::MAX);
         Self {
             min,
@@ -38,7 +38,7 @@ impl Window {
         }
     }
 
-    /// The timeout with so many confirmations, in whole milliseconds.
+    /// The timeout after this many confirmations, in whole milliseconds.
     pub(super) fn timeout(&self, confirmations: u32) -> Duration {
         if self.expected == 0 {
             return self.min;
@@ -50,21 +50,22 @@ impl Window {
     }
 }
 
-/// Keeps results that are whole numbers whole, on every machine.
+/// Added before rounding down, so that floating-point error cannot lower an exact result on any
+/// machine.
 const ROUNDING: f64 = 1e-6;
 
-/// The decimal logarithm of the number of members, in thousandths, at least one.
+/// The base-10 logarithm of the member count, but at least 1, in thousandths.
 fn per_mille(members: usize) -> u32 {
     let scale = (members.max(1) as f64).log10().max(1.0);
     (scale * 1000.0 + ROUNDING) as u32
 }
 
-/// A suspicion that stands.
+/// An open suspicion.
 #[derive(Debug)]
 pub(super) struct Suspicion {
     started: Instant,
     window: Window,
-    /// The first accuser, and those who confirmed: [`Window::expected`] more at the most.
+    /// The first reporter, followed by at most [`Window::expected`] confirmers.
     accusers: Vec<NodeId>,
 }
 
@@ -77,8 +78,8 @@ impl Suspicion {
         }
     }
 
-    /// Another accusation came; says whether it confirms: its accuser is another than all before,
-    /// and confirmations are still counted.
+    /// Records a report, and returns whether it counts as a confirmation. It must be from a new
+    /// reporter, while confirmations are still expected.
     pub(super) fn confirm(&mut self, by: NodeId) -> bool {
         let new = self.confirmations() < self.window.expected && !self.accusers.contains(&by);
         if new {
@@ -87,7 +88,7 @@ impl Suspicion {
         new
     }
 
-    /// When the time to refute is over.
+    /// When the suspicion expires.
     pub(super) fn deadline(&self) -> Instant {
         self.started + self.window.timeout(self.confirmations())
     }

@@ -1,4 +1,4 @@
-//! A handful of processes on a table: packets take a millisecond, and the test cuts the lines.
+//! Tests of the baselines, mostly on a minimal network with 1 ms of latency and scripted drops.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,10 +13,10 @@ use crate::sim::world::{Machine, World};
 
 const LATENCY: Duration = Duration::from_millis(1);
 
-/// What is dropped: sender, receiver, class.
+/// Decides from the sender, receiver and class whether a packet is dropped.
 type Fault = fn(usize, usize, Class) -> bool;
 
-/// A few processes, and the packets between them.
+/// A few processes, and the packets in transit between them.
 struct Table {
     now: Instant,
     nodes: Vec<Baseline>,
@@ -88,7 +88,7 @@ impl Table {
         }
     }
 
-    /// Members that have known each other for long.
+    /// A settled cluster.
     fn settled(config: &Config, count: u32) -> Self {
         let profiles: Vec<_> = (0..count).map(profile).collect();
         let fleet = Baseline::fleet(config, &profiles, Instant::ORIGIN);
@@ -99,7 +99,7 @@ impl Table {
         Self::with((0..).zip(&profiles).map(node).collect())
     }
 
-    /// Nodes that know nobody.
+    /// New nodes that have not joined each other.
     fn alone(config: &Config, count: u32) -> Self {
         let node = |number: u32| fresh(config, number, Instant::ORIGIN);
         Self::with((0..count).map(node).collect())
@@ -166,7 +166,7 @@ impl Table {
         self.now = end;
     }
 
-    /// Runs until something holds, and says for how long.
+    /// Runs until `holds` returns `true`, and returns the elapsed time.
     fn run_until(&mut self, limit: Duration, holds: impl Fn(&Self) -> bool) -> Duration {
         let begin = self.now;
         while !holds(self) {
@@ -216,7 +216,7 @@ fn a_crash_is_found_within_a_pass_and_the_time_to_refute() {
         let mut table = Table::settled(&config, 8);
         table.down[3] = true;
         let lasted = table.run_until(secs(40), |t| t.everyone_holds(3, Health::Failed));
-        // Suspected no earlier than a probe's end, dead no earlier than the least timeout later.
+        // The lower bound is one probe plus the minimum suspicion timeout.
         assert!(lasted >= Duration::from_millis(4900), "{lasted:?}");
         assert!(lasted <= secs(12), "{lasted:?}");
         assert_eq!(table.count(|e| matches!(e, Event::MemberFailed { .. })), 7);
@@ -231,7 +231,7 @@ fn the_dead_are_forgotten_when_gossip_to_them_has_ended() {
     table.run_until(secs(40), |t| t.everyone_holds(3, Health::Failed));
     table.run(secs(25));
     assert!(table.everyone_holds(3, Health::Failed));
-    // The time that is left, and a pass.
+    // The rest of `gossip_to_dead`, plus one pass over the probe list.
     table.run(secs(14));
     assert!(table.everyone_holds(3, Health::Unknown));
     let forgotten = table.count(|e| matches!(e, Event::MemberForgotten(_)));
@@ -361,7 +361,7 @@ fn a_ping_tells_a_suspect_so_that_it_can_refute() {
         let mut table = Table::settled(&config, 3);
         table.tell(0, |n, now| {
             n.on_suspect(now, &claim(1, 1, 2));
-            // All that rides on packets has been sent.
+            // Drain the broadcasts, so that only the ping can inform the suspect.
             while n.broadcasts.len() > 0 {
                 n.broadcasts.take(4, 1400);
             }
@@ -373,11 +373,11 @@ fn a_ping_tells_a_suspect_so_that_it_can_refute() {
     }
 }
 
-/// Lets node 0 probe node 1, which is down; the others are helpers.
+/// Makes node 0 probe node 1, which is down. The other nodes are relays.
 fn probe_the_dead(config: &Config, dropped: Fault) -> Table {
     let mut table = Table::settled(config, 5);
     for node in 2..5 {
-        // Helpers help, and do not probe.
+        // The relays do not probe.
         table.nodes[node].timers.clear();
     }
     table.down[1] = true;
@@ -405,7 +405,7 @@ fn missing_nacks_worsen_local_health_and_nacks_that_came_do_not() {
     assert_eq!(score(&in_time, |_, _, _| false), 0);
     assert_eq!(score(&in_time, |from, _, _| from == 2), 1);
     assert_eq!(score(&in_time, |_, to, _| to == 0), 3);
-    // At memberlist's own numbers the first nacks come as the probe ends.
+    // With memberlist's defaults, the nacks arrive just after the probe ends.
     assert_eq!(score(&Config::lifeguard(), |_, _, _| false), 3);
     let without = Config {
         nacks: false,
@@ -437,7 +437,7 @@ fn an_answer_that_is_read_after_the_probe_was_over_does_not_count() {
             let slot = n.members.find(id(1)).unwrap();
             n.begin_probe(now, slot);
         });
-        // The process stands still, reads what came, and only then looks at the time.
+        // The process pauses, and then reads its packets before it runs its timers.
         table.now += Duration::from_millis(late);
         let ack = Packet::new(vec![Message::Ack(1)], Class::Datagram, true);
         table.tell(0, |n, now| {
@@ -558,7 +558,7 @@ fn who_was_missed_by_gossip_is_learned_by_a_full_exchange() {
         .push(fresh(&Config::lifeguard(), 9, Instant::ORIGIN));
     table.down.push(false);
     table.nodes.last_mut().unwrap().timers.clear();
-    // The one who knows may first meet those who are no news to it.
+    // It may take several exchanges to reach a node that knows the new member.
     table.run(secs(91));
     assert!((0..4).all(|n| table.health(n, 9) == Health::Alive));
 }
@@ -575,7 +575,7 @@ fn a_goodbye_is_known_to_all_as_such_and_ends_when_it_was_told_often_enough() {
     let [(ended, 4, Signal::LeaveEnded)] = table.signals[..] else {
         panic!("{:?}", table.signals);
     };
-    // Eight times to three members at a time.
+    // Eight transmissions, three per gossip round.
     let lasted = ended.since(begin);
     assert!(
         lasted >= Duration::from_millis(300) && lasted <= secs(1),
@@ -635,8 +635,8 @@ fn a_name_moves_to_another_address_only_when_its_owner_has_left() {
     assert_eq!((address(&table), table.health(0, 1)), (9999, Health::Alive));
 }
 
-/// Cuts six members into halves for longer than the dead are remembered; says whether they are
-/// one cluster ten minutes after.
+/// Partitions six members into halves until they reap each other. Returns whether they have merged
+/// ten minutes after the network heals.
 fn heals(config: &Config) -> bool {
     let mut table = Table::settled(config, 6);
     table.dropped = |from, to, _| (from < 3) != (to < 3);
@@ -706,12 +706,12 @@ fn no_datagram_is_larger_than_its_limit() {
             .filter(|(_, _, class, _)| *class == Class::Datagram);
         largest = largest.max(datagrams.map(|(_, _, _, p)| p.bytes()).max().unwrap_or(0));
     }
-    // The checksum comes on top.
+    // The checksum adds five bytes to the limit.
     assert!((1200..=1405).contains(&largest), "{largest}");
     assert!(table.nodes.iter().all(|n| n.size() == 60));
 }
 
-/// A cluster in the simulator, on a network of one data centre.
+/// A settled cluster in the simulator, with data center latencies.
 fn lan(count: usize, seed: u64) -> World<Baseline> {
     let mut world = World::empty(seed, Config::lifeguard());
     world.machine = Machine::MEASURED;
@@ -722,7 +722,7 @@ fn lan(count: usize, seed: u64) -> World<Baseline> {
     world
 }
 
-/// Until everyone else holds that of the first node, in seconds: the median of several runs.
+/// The median time in seconds, over nine seeds, until all other nodes see node 0 as `health`.
 fn median_until(health: Health, happening: fn(&mut World<Baseline>)) -> f64 {
     let run = |seed| {
         let mut world = lan(64, seed);
@@ -745,21 +745,21 @@ fn median_until(health: Health, happening: fn(&mut World<Baseline>)) -> f64 {
 
 #[test]
 fn a_crash_among_64_is_known_to_all_in_the_time_that_memberlist_takes() {
-    // Measured of memberlist itself: 9.6 s.
+    // Real memberlist took 9.6 s.
     let time = median_until(Health::Failed, |world| world.crash(0));
     assert!((8.6..10.6).contains(&time), "{time}");
 }
 
 #[test]
 fn a_leave_among_64_is_known_to_all_in_the_time_that_memberlist_takes() {
-    // Measured of memberlist itself: 0.76 s.
+    // Real memberlist took 0.76 s.
     let time = median_until(Health::Left, |world| world.tell(0, Protocol::leave));
     assert!((0.4..1.0).contains(&time), "{time}");
 }
 
 #[test]
 fn sixty_four_that_join_at_once_take_the_time_that_they_take_with_memberlist() {
-    // Measured of memberlist itself: 1.21 s, and once 61 s.
+    // Real memberlist took 1.21 s, and 61 s in one run.
     let run = |seed| {
         let mut world = World::<Baseline>::empty(seed, Config::lifeguard());
         world.machine = Machine::MEASURED;

@@ -1,36 +1,36 @@
-//! A baseline's deadlines, ordered.
+//! A baseline's timers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::name::NodeId;
 use crate::time::Instant;
 
-/// What is to be done when a deadline passes. Each exists at most once at a time.
+/// Identifies a timer. Each has at most one deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Timer {
     /// The next probe is due.
     Probe,
-    /// The probe under way goes to its next stage.
+    /// The current probe's stage times out.
     ProbeStage,
-    /// A probe for somebody else was not answered.
+    /// A relayed probe times out.
     Relay(u32),
-    /// The time to refute is over.
+    /// A suspicion expires.
     Suspicion(NodeId),
-    /// A round of gossip.
+    /// A gossip round is due.
     Gossip,
-    /// The random wait at the start is over: full exchanges begin to be counted.
+    /// The random initial delay ends, and the push/pull interval starts.
     Stagger,
-    /// A full exchange with somebody.
+    /// A full state exchange is due.
     PushPull,
-    /// An attempt to reach somebody who failed.
+    /// An attempt to reconnect to a failed member is due.
     Reconnect,
-    /// Whoever was to let this node join did not answer in time.
+    /// The join times out.
     Join,
-    /// The goodbye has had enough time.
+    /// The graceful leave times out.
     Leave,
 }
 
-/// Deadlines by timer and by time.
+/// Deadlines, indexed by timer and by time.
 #[derive(Debug, Default)]
 pub(super) struct Timers {
     at: BTreeMap<Timer, Instant>,
@@ -38,32 +38,28 @@ pub(super) struct Timers {
 }
 
 impl Timers {
-    /// Sets a timer, in place of its former deadline.
+    /// Sets a timer, replacing its earlier deadline.
     pub(super) fn set(&mut self, timer: Timer, at: Instant) {
         self.stop(timer);
         self.at.insert(timer, at);
         self.order.insert((at, timer));
     }
 
-    /// Forgets a timer.
     pub(super) fn stop(&mut self, timer: Timer) {
         if let Some(at) = self.at.remove(&timer) {
             self.order.remove(&(at, timer));
         }
     }
 
-    /// Forgets all of them.
     pub(super) fn clear(&mut self) {
         self.at.clear();
         self.order.clear();
     }
 
-    /// Whether a timer is set.
     pub(super) fn is_set(&self, timer: Timer) -> bool {
         self.at.contains_key(&timer)
     }
 
-    /// How many are set.
     pub(super) fn len(&self) -> usize {
         self.at.len()
     }
@@ -73,13 +69,12 @@ impl Timers {
         self.order.first().map(|&(at, _)| at)
     }
 
-    /// When a timer expires.
     #[cfg(test)]
     pub(super) fn expiry_of(&self, timer: Timer) -> Option<Instant> {
         self.at.get(&timer).copied()
     }
 
-    /// Takes the earliest timer that has expired, with its deadline.
+    /// Removes and returns the earliest expired timer, with its deadline.
     pub(super) fn expire(&mut self, now: Instant) -> Option<(Instant, Timer)> {
         let &(at, timer) = self.order.first()?;
         if at > now {

@@ -1,4 +1,4 @@
-//! The end of a storm: everything is mended, and those who belong together find together.
+//! The end of a chaos run: repairs all faults, and checks that the cluster converges.
 
 use std::time::Duration;
 
@@ -11,16 +11,17 @@ use super::storm::Storm;
 use crate::output::Signal;
 use crate::time::Instant;
 
-/// Within this time after the mending of everything, those who belong together are together.
+/// The time limit for convergence after all faults are repaired.
 const CONVERGENCE_MAX: Duration = Duration::from_secs(120);
-/// For this long they must stay so.
+/// How long the cluster must stay converged.
 const CALM: Duration = Duration::from_secs(60);
-/// A suspicion that was held when everything was mended may come due before its refutation is
-/// there: so long after, no more.
+/// Failure declarations are tolerated for this long after convergence, because an earlier suspicion
+/// may expire before its refutation arrives.
 const LATE_AFTER: Duration = Duration::from_secs(3);
-/// The forgetting of members is news now and then, to those who removed them once.
+/// The time limit for rumor queues to empty. Reaping can cause new rumors at a node that once
+/// removed the member.
 const REST_MAX: Duration = Duration::from_secs(20);
-/// Where those go whose address was taken meanwhile.
+/// The [`new_address`] number for a node whose address was taken while it was stopped.
 const LAST_RESORT: u8 = 255;
 
 impl Storm {
@@ -148,7 +149,7 @@ impl Storm {
         }
     }
 
-    /// Looks at what the others hold of a node.
+    /// Checks that all members have the profile that `node` announced.
     fn judge_words(&mut self, node: usize) {
         if !self.inside.contains(&node) {
             return;

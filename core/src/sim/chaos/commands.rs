@@ -1,4 +1,4 @@
-//! The steps of a storm: what operators do, and what should come of it.
+//! The operator commands of a chaos run, with their preconditions and expected effects.
 
 use std::time::Duration;
 
@@ -9,11 +9,10 @@ use crate::member::Admission;
 use crate::output::Target;
 use crate::voting::Removal;
 
-/// A member that removed another is heard for this long before anything else happens: one who
-/// falls silent at once has told nobody.
+/// The pause after a removal, so that the rumor spreads before a fault can stop its only holder.
 const REMOVER_HEARD: Duration = Duration::from_millis(500);
-/// A newcomer joins by somebody who holds at least so many others that never move: the only one
-/// that it ever heard of might be lost, and then nobody could find it.
+/// A seed must list this many other healthy members with fixed addresses. A joiner that knew only
+/// its seed could not find the cluster after losing it.
 const OTHERS_MIN: usize = 2;
 
 impl Storm {
@@ -36,8 +35,8 @@ impl Storm {
         self.inside.iter().filter(held).count() >= OTHERS_MIN
     }
 
-    /// Whether a member knows that a node's former stay was ended, where it was. One that does not
-    /// would let it in to that same stay, and the removal would end it again.
+    /// Whether `by` knows of the latest removal of `node`, if there was one. Otherwise it would
+    /// readmit the node in the same join epoch, and that removal would apply again.
     fn knows_end(&self, by: usize, node: usize) -> bool {
         let Some(&ended) = self.removed.get(&node) else {
             return true;
@@ -112,7 +111,7 @@ impl Storm {
         });
         let ended = self.world.nodes[by].engine().tombstone(name.id());
         let ended = ended.unwrap_or_default();
-        // Who knows of an earlier stay only has ended that one.
+        // A remover that knew only an earlier join epoch has removed only that one.
         if ended >= stay {
             self.inside.remove(&node);
             self.removed.insert(node, ended);

@@ -1,7 +1,7 @@
-//! Drawing a schedule from a seed.
+//! Generates a random schedule from a seed.
 //!
-//! Each seed prefers some faults and leaves out others: where everything happens at once, nothing
-//! happens for long enough to do its worst.
+//! Each seed favors some faults and omits others. If all faults occurred in every run, none would
+//! last long enough to have its full effect.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,11 +9,11 @@ use std::time::Duration;
 use super::super::report::Net;
 use super::schedule::{Clock, NODES_MAX, Place, Schedule, Step, may_move};
 
-/// Something that may be drawn.
+/// Appends the steps for one kind of fault or command.
 type Happening = fn(&mut Draft);
 
-/// How often something happens, and whether every seed has it: what ends a fault must not be
-/// missing.
+/// The weight of each kind of step, and whether every seed keeps that weight. Steps that end a
+/// fault must not be omitted.
 const KINDS: [(u32, bool, Happening); 25] = [
     (4, false, Draft::crash),
     (5, true, Draft::start),
@@ -41,12 +41,12 @@ const KINDS: [(u32, bool, Happening); 25] = [
     (1, false, Draft::shrink),
     (1, false, Draft::travel),
 ];
-/// By how much a seed multiplies how often something happens.
+/// Each seed multiplies each of the other weights by one of these factors.
 const PREFERENCES: [u32; 5] = [0, 1, 1, 1, 4];
 const STEPS: std::ops::Range<usize> = 8..60;
 const NODES: std::ops::Range<usize> = 5..17;
 const FORGETS_AFTER: [u64; 4] = [20, 60, 300, 300];
-/// The most processes that are stopped at a time.
+/// Maximum number of processes that are paused at the same time.
 const STOPPED_MAX: usize = 4;
 
 impl Schedule {
@@ -71,7 +71,7 @@ impl Schedule {
     }
 }
 
-/// A schedule that is being drawn, and roughly what its nodes will be at.
+/// A schedule under construction, with an estimate of each node's state.
 struct Draft {
     rng: fastrand::Rng,
     nodes: usize,
@@ -124,7 +124,7 @@ impl Draft {
         self.rng.u32(..count) == 0
     }
 
-    /// A member that runs.
+    /// A random running member.
     fn somebody(&mut self) -> Option<usize> {
         let idle = &self.down | &self.stopped;
         self.of(&(&self.inside - &idle))
@@ -134,7 +134,8 @@ impl Draft {
         self.rng.usize(..self.newcomers.start)
     }
 
-    /// Mostly soon, now and then after long enough for verdicts.
+    /// Appends a step. Its delay is usually short, and sometimes long enough for failure
+    /// declarations.
     fn push(&mut self, step: Step) {
         let (min, max) = match self.rng.u32(..20) {
             0..6 => (0, 200),
@@ -191,7 +192,7 @@ impl Draft {
         self.start_node(node, 4000);
     }
 
-    /// Down and up again, sooner than anybody notices.
+    /// Kills a member and restarts it before its failure is detected.
     fn bounce(&mut self) {
         let Some(node) = self.somebody() else { return };
         self.push(Step::Kill(node));
@@ -290,7 +291,7 @@ impl Draft {
         self.inside.insert(node);
     }
 
-    /// An operator joins a member to another one.
+    /// Makes a member join another member of the same cluster.
     fn join_again(&mut self) {
         if let (Some(node), Some(by)) = (self.somebody(), self.somebody()) {
             self.push(Step::Join { node, by });
@@ -318,7 +319,7 @@ impl Draft {
 
     fn groups(&mut self) -> Vec<Vec<usize>> {
         let mut groups = vec![Vec::new(); self.rng.usize(2..5)];
-        // Now and then one side is small.
+        // Half of the partitions have uneven sides.
         let lopsided = self.rng.bool();
         for node in 0..NODES_MAX {
             let drawn = self.rng.usize(..groups.len());
@@ -391,7 +392,7 @@ impl Draft {
         self.push(Step::HostBandwidth(node, bandwidth));
     }
 
-    /// Queues hold little, or much.
+    /// Resizes the link queues or the socket buffers.
     fn shrink(&mut self) {
         let step = if self.rng.bool() {
             Step::Backlog(self.pick(&[2_000, 16_000, 64_000]))

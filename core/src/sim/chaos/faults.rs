@@ -1,15 +1,15 @@
-//! The steps of a storm: faults of nodes and of the network. Commands are [`super::commands`].
+//! The node and network faults of a chaos run. For commands, see [`super::commands`].
 
 use super::super::network::Network;
 use super::schedule::{Clock, Place, Step, may_move, new_address};
 use super::storm::Storm;
 use crate::message::ClusterId;
 
-/// In what time a link carries all that waits for it, in seconds.
+/// The longest time that a link takes to drain its queue, in seconds.
 const BACKLOG_SECONDS_MAX: u64 = 2;
 
 impl Storm {
-    /// Does a step, where it makes sense.
+    /// Applies a step if its preconditions hold, and returns whether they did.
     pub(super) fn apply(&mut self, step: &Step) -> bool {
         if !self.is_possible(step) {
             return false;
@@ -68,14 +68,14 @@ impl Storm {
         self.world.nodes[node].is_up()
     }
 
-    /// Whether a node may be given a command: one without a CPU to speak of need not carry it out
-    /// in any time.
+    /// Whether a node can be given a command. The slow node cannot, because it may miss any
+    /// deadline.
     pub(super) fn obeys(&self, node: usize) -> bool {
         let slow = self.world.machine.slow;
         self.runs(node) && slow.is_none_or(|(slow, _)| slow != node)
     }
 
-    /// Up, and neither frozen nor blocked.
+    /// Whether the node has a process that is neither frozen nor blocked.
     pub(super) fn runs(&self, node: usize) -> bool {
         let process = self.world.nodes[node].process.as_ref();
         process.is_some_and(|process| process.reads())
@@ -98,7 +98,7 @@ impl Storm {
         down && self.is_free(node, place) && (!loses_a_member || self.may_go(node))
     }
 
-    /// Whether a node may listen there: the addresses of those who never move stay theirs.
+    /// Whether a node may start at `place`. The address of a node that never moves stays reserved.
     fn is_free(&self, node: usize, place: Place) -> bool {
         let address = match place {
             Place::Same => self.world.nodes[node].address,
@@ -179,8 +179,8 @@ impl Storm {
     }
 }
 
-/// What may wait for a link: what the narrowest one carries in two seconds. It would wait on when the
-/// link is widened, where a real one would be empty at once.
+/// The largest link queue: what the slowest link carries in two seconds. The limit is needed
+/// because queued packets keep their delay when the bandwidth rises, unlike on a real link.
 fn backlog_max(network: &Network) -> u64 {
     let own = network.host_bandwidth.iter().map(|&(_, rate)| rate);
     let narrowest = own.chain(network.bandwidth).min();

@@ -1,4 +1,4 @@
-//! The joins of a storm: who is neither in nor out.
+//! Tracks the joins of a chaos run. A joiner's membership is undecided until its join ends.
 
 use super::super::check::Invariant;
 use super::storm::{COMMAND_MAX, Storm};
@@ -6,15 +6,15 @@ use crate::message::ClusterId;
 use crate::output::{JoinError, Signal};
 use crate::time::Instant;
 
-/// A join that goes on.
+/// A join in progress.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Joining {
     pub(super) by: usize,
-    /// Since when its node has been running.
+    /// The start of the join's time limit. It restarts while the joiner is paused.
     waited: Instant,
-    /// How much its node had signalled before.
+    /// Number of signals that the joiner had emitted before the join.
     signals: usize,
-    /// The cluster that it was in before.
+    /// The joiner's previous cluster.
     cluster: ClusterId,
 }
 
@@ -37,7 +37,7 @@ impl Storm {
         self.joining.contains_key(&node) || self.rejoining.contains_key(&node)
     }
 
-    /// How a join ended, if it has.
+    /// The join's result, if it has ended.
     fn join_result(&self, node: usize, joining: &Joining) -> Option<Result<(), JoinError>> {
         let signals = self.world.nodes[node].signals[joining.signals..].iter();
         signals.rev().find_map(|(_, signal)| match signal {
@@ -46,7 +46,7 @@ impl Storm {
         })
     }
 
-    /// Whether a node is in the cluster, as far as it knows: if its stay was ended, by another one.
+    /// Whether the node's stored state makes it a member, in a later join epoch than any removal.
     fn is_in(&self, node: usize) -> bool {
         let membership = &self.world.nodes[node].memory.membership;
         let ended = self.removed.get(&node);
@@ -54,7 +54,7 @@ impl Storm {
             && ended.is_none_or(|&ended| membership.admission > ended)
     }
 
-    /// Those whose join has ended are in or out now, as they are told.
+    /// Checks each finished join's result against its effect, and records the new members.
     pub(super) fn resolve_joins(&mut self) {
         for (node, joining) in self.rejoining.clone() {
             if self.join_result(node, &joining).is_some() {
@@ -68,7 +68,7 @@ impl Storm {
             };
             self.joining.remove(&node);
             self.say(format!("n{node}: joining n{}: {result:?}", joining.by));
-            // "Incomplete" is in; every other failure is out.
+            // After `Incomplete` the node is a member. After any other error it is not.
             let says_in = matches!(result, Ok(()) | Err(JoinError::Incomplete(_)));
             let is_in = self.is_in(node);
             let unmoved = self.world.nodes[node].memory.membership.cluster == joining.cluster;
@@ -80,7 +80,7 @@ impl Storm {
         }
     }
 
-    /// A joiner that runs must come to an end.
+    /// Reports a violation if a running joiner exceeds the time limit.
     fn wait_for_join(&mut self, node: usize) {
         let (now, runs) = (self.world.now, self.runs(node));
         let Some(joining) = self.joining.get_mut(&node) else {
@@ -101,7 +101,7 @@ impl Storm {
         }
     }
 
-    /// A joiner's process ends: what it remembers is what it is.
+    /// Ends the join of a node that has stopped. Its stored state decides whether it is a member.
     pub(super) fn note_down(&mut self, node: usize) {
         self.rejoining.remove(&node);
         if self.joining.remove(&node).is_some() {

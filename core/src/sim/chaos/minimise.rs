@@ -1,14 +1,14 @@
-//! Making a schedule that breaks something as small as can be.
+//! Reduces a failing schedule by delta debugging.
 //!
-//! Delta debugging: leave out halves of the steps, then quarters, down to single ones, as long as
-//! what is left still breaks the same. Source: Zeller and Hildebrandt, "Simplifying and isolating
+//! It removes halves of the steps, then quarters, down to single steps, as long as the rest
+//! violates the same invariant. Source: Zeller and Hildebrandt, "Simplifying and isolating
 //! failure-inducing input" (2002).
 
 use super::super::check::Violation;
 use super::schedule::Schedule;
 use super::{Outcome, run};
 
-/// The most runs that are spent on one schedule.
+/// Maximum number of runs for one reduction.
 const RUNS_MAX: usize = 400;
 
 /// A failing schedule, reduced by [`minimise`].
@@ -58,7 +58,7 @@ pub(super) fn minimise_by(
                 from += size;
             }
         }
-        // Single steps are tried until all of them are needed.
+        // Repeat with single steps until none can be removed.
         size = if size == 1 && shrunk { 1 } else { size / 2 };
     }
     Some(best)

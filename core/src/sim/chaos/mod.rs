@@ -53,8 +53,8 @@ pub fn run(schedule: &Schedule) -> Outcome {
     run_with(schedule, schedule.config(), |_| {})
 }
 
-/// Runs a schedule with other parameters, and with a hand on the storm between mending and
-/// judging.
+/// Runs a schedule with the given settings, and calls `tamper` between the repair of all faults and
+/// the final checks.
 fn run_with(schedule: &Schedule, config: Config, tamper: impl FnOnce(&mut Storm)) -> Outcome {
     let mut storm = Storm::new(schedule, config);
     let played = catch_unwind(AssertUnwindSafe(|| {

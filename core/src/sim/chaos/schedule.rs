@@ -1,4 +1,4 @@
-//! A schedule: a storm as data.
+//! The schedule of a chaos run: its faults and commands as data.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -7,10 +7,10 @@ use std::time::Duration;
 use super::super::report::Net;
 use crate::config::Config;
 
-/// Of so many nodes, one may move to another address. The others stay where they are, so that
-/// whoever comes back finds somebody.
+/// One in this many nodes may change its address. The others keep theirs, so that a restarted node
+/// can always find a peer.
 const ONE_MOVES_OF: usize = 4;
-/// The most nodes that a storm ever has.
+/// Maximum number of nodes in a run.
 pub(super) const NODES_MAX: usize = 24;
 
 /// A timed list of faults and commands for a simulated cluster.
@@ -38,7 +38,7 @@ pub enum Step {
     Shutdown(usize),
     /// A process starts on a stopped node.
     Start {
-        /// The node.
+        /// The node's index.
         node: usize,
         /// Its address from now on.
         place: Place,
@@ -98,7 +98,7 @@ pub enum Step {
     Loss(u8),
     /// One node loses a percentage of its packets.
     HostLoss {
-        /// The node.
+        /// The node's index.
         node: usize,
         /// The percentage of outgoing packets that is lost.
         sent: u8,
@@ -143,7 +143,7 @@ pub struct Clock {
 }
 
 impl Schedule {
-    /// The parameters of its nodes.
+    /// The nodes' settings.
     pub(super) fn config(&self) -> Config {
         Config {
             autoclean: Some(self.forgets_after),
@@ -151,7 +151,7 @@ impl Schedule {
         }
     }
 
-    /// The same without some of its steps; the others happen when they did.
+    /// A copy without the steps whose index satisfies `gone`. The other steps keep their times.
     pub(super) fn without(&self, gone: impl Fn(usize) -> bool) -> Self {
         let mut steps = Vec::new();
         let mut waited = Duration::ZERO;
@@ -168,12 +168,12 @@ impl Schedule {
     }
 }
 
-/// Whether a node may come back at another address.
+/// Whether a node may restart at another address.
 pub(super) fn may_move(node: usize) -> bool {
     node % ONE_MOVES_OF == ONE_MOVES_OF - 1
 }
 
-/// A new address of a node.
+/// The `nth` alternative address of a node.
 pub(super) fn new_address(node: usize, nth: u8) -> SocketAddr {
     let last = u8::try_from(node).unwrap_or(u8::MAX);
     SocketAddr::from(([10, 1, nth, last], 4370))

@@ -1,4 +1,4 @@
-//! A storm: a world in which a schedule happens, and who should be in its cluster.
+//! The state of a chaos run: its world, and the membership that the cluster should have.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,18 +17,20 @@ use crate::name::NodeId;
 use crate::output::{Event, Signal};
 use crate::time::Instant;
 
-/// How often the whole is looked at.
+/// The interval between cluster-wide checks.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// Two members that have been well, on links that are whole, for this long hold each other as
-/// present. Survivors of many look for each other among the dead, one call a heal interval.
+/// Two members that have been healthy and connected for this long must list each other as live. It
+/// is long because the survivors of a mass failure contact only one failed member per heal
+/// interval.
 const STAYS_OUT_MAX: Duration = Duration::from_secs(120);
-/// A command that has not ended after this long never will.
+/// The time limit for a join or a leave.
 pub(super) const COMMAND_MAX: Duration = Duration::from_secs(30);
-/// How many of those who never move everyone knows: who comes back finds one of them.
+/// Number of members with fixed addresses that every node must know, so that it finds one after a
+/// restart.
 const ANCHORS_MIN: usize = 2;
-/// How many doubts and verdicts are told of a run that went wrong.
+/// Number of suspicion and failure events in the log of a failed run.
 const TOLD_MAX: usize = 60;
-/// The loss above which nobody is expected to do well.
+/// The highest packet loss at which nodes count as healthy.
 const LOSS_BEARABLE: f64 = 0.1;
 /// Mean number of steps between false crash hints.
 const STEPS_PER_FALSE_HINT: usize = 3;
@@ -36,27 +38,27 @@ const STEPS_PER_FALSE_HINT: usize = 3;
 pub(super) struct Storm {
     pub(super) world: World<Engine>,
     pub(super) nodes: usize,
-    /// The cluster that all this is about.
+    /// The cluster under test.
     pub(super) cluster: ClusterId,
-    /// Its members, up or down. Those who are joining are neither in nor out until that has ended.
+    /// Its members, running or stopped. A joiner is added when its join ends.
     pub(super) inside: BTreeSet<usize>,
     pub(super) joining: BTreeMap<usize, Joining>,
-    /// Members that were told to join another one again.
+    /// Joins in progress by nodes that are already members.
     pub(super) rejoining: BTreeMap<usize, Joining>,
-    /// Since when members are members, where they are not founders.
+    /// When each member last joined. The initial members have no entry until they rejoin.
     pub(super) joined: BTreeMap<usize, Instant>,
-    /// Members that removed somebody. They stay: what they know nobody else may have heard.
+    /// Members that executed a removal. They may not leave, because no other node may know of it.
     pub(super) removers: BTreeSet<usize>,
-    /// Which stay of whom was ended.
+    /// The last removed join epoch of each node.
     pub(super) removed: BTreeMap<usize, Admission>,
-    /// Nodes that ever ran.
+    /// Nodes that have been started at least once.
     pub(super) ran: BTreeSet<usize>,
     pub(super) said: Vec<String>,
-    /// Who says goodbye at this moment.
+    /// The node whose graceful leave is in progress.
     departing: Option<usize>,
     pub(super) applied: usize,
     pub(super) converged_after: Option<Duration>,
-    /// When each node was last not well, or not well connected.
+    /// When each node was last unhealthy or badly connected.
     disturbed: Vec<Instant>,
     looked: Instant,
 }
@@ -66,7 +68,7 @@ impl Storm {
         let mut world = World::empty(schedule.seed, config);
         world.machine = Machine::MEASURED;
         world.checks = true;
-        // A quarter of the runs each: crashes show by hints alone, or by port checks alone.
+        // In a quarter of the runs only hints reveal crashes, and in a quarter only port checks.
         world.network.icmp_blocked = schedule.seed % 4 == 1;
         world.network.tcp_blocked = schedule.seed % 4 == 2;
         Self {
@@ -89,7 +91,7 @@ impl Storm {
         }
     }
 
-    /// The cluster forms.
+    /// Forms the initial cluster, and adds the other nodes as stopped.
     pub(super) fn begin(&mut self) {
         self.world.grow(self.nodes);
         self.cluster = self.world.nodes[0].engine().membership().cluster;
@@ -127,7 +129,7 @@ impl Storm {
         self.said.push(format!("{at:>12.3?} {what}"));
     }
 
-    /// Whether something did not hold: there is no point in going on.
+    /// Whether an invariant was violated, which ends the run.
     pub(super) fn is_broken(&self) -> bool {
         !self.world.checked.violations.is_empty()
     }
@@ -148,7 +150,7 @@ impl Storm {
         }
     }
 
-    /// The last doubts and verdicts that were told.
+    /// Log lines for the latest suspicions, refutations and failure declarations.
     fn last_told(&self) -> Vec<String> {
         let mut told = Vec::new();
         for (number, node) in self.world.nodes.iter().enumerate() {
@@ -170,7 +172,7 @@ impl Storm {
 
     // ---- time ----
 
-    /// Lets time pass, and looks at the whole now and then. Ends early where something is wrong.
+    /// Advances time with periodic cluster-wide checks. Stops early at a violation.
     pub(super) fn pass(&mut self, time: Duration) {
         let end = self.world.now + time;
         while self.world.now < end && !self.is_broken() {
@@ -182,7 +184,7 @@ impl Storm {
         }
     }
 
-    /// Lets a node say goodbye to its end. False where it can't, or nothing came of it.
+    /// Runs a graceful leave to its end. Returns `false` if it cannot start or does not finish.
     pub(super) fn depart(&mut self, node: usize, departure: Departure) -> bool {
         let before = self.world.nodes[node].signals.len();
         let begun = self.world.now;
@@ -232,7 +234,8 @@ impl Storm {
         }
     }
 
-    /// Whether a node is a member, runs as it should, and reaches all members that run.
+    /// Whether a node is a member that runs at normal speed and has good links to all running
+    /// members.
     fn is_well(&self, node: usize) -> bool {
         let network = &self.world.network;
         let calm = network.loss <= LOSS_BEARABLE && network.bandwidth.is_none();
@@ -257,10 +260,10 @@ impl Storm {
             && others.all(|&other| network.is_whole(node, other))
     }
 
-    // ---- who may go ----
+    // ---- permanent departures ----
 
-    /// Whether a member may go for good: all who stay must know enough others who stay, and who
-    /// do not move.
+    /// Whether a member may depart permanently. It must not be a remover or a joiner's seed, and
+    /// every remaining member must know enough others with fixed addresses.
     pub(super) fn may_go(&self, node: usize) -> bool {
         let mut joining = self.joining.values().chain(self.rejoining.values());
         let needed = joining.any(|joining| joining.by == node);
@@ -279,7 +282,7 @@ impl Storm {
         !needed && !self.removers.contains(&node) && stay.iter().all(knows_enough)
     }
 
-    /// Whom a node can find again by itself.
+    /// The alive or failed peers in a node's address book, which it can contact without help.
     pub(super) fn known_by(&self, node: usize) -> BTreeSet<NodeId> {
         let node = &self.world.nodes[node];
         let known = match &node.process {

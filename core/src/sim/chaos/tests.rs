@@ -1,5 +1,5 @@
-//! The chaos itself is tested: schedules are drawn and made smaller as they should be, and each
-//! thing that must hold at the end is broken on purpose, and noticed.
+//! Tests of the chaos harness: schedule generation, reduction, and that each final check detects a
+//! deliberate violation.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,7 +22,7 @@ fn schedule(steps: impl Into<Vec<(Duration, Step)>>) -> Schedule {
     }
 }
 
-/// A calm cluster, as it is before it is judged.
+/// A converged cluster without faults, before the final checks.
 fn calm() -> Storm {
     let schedule = schedule([]);
     let mut storm = Storm::new(&schedule, schedule.config());
@@ -35,7 +35,7 @@ fn broken(storm: &Storm) -> BTreeSet<Invariant> {
     violations.map(|violation| violation.invariant).collect()
 }
 
-/// The halves of a cluster of six.
+/// The two halves of a six-node cluster.
 fn halves() -> Vec<Vec<usize>> {
     vec![vec![0, 1, 2], vec![3, 4, 5]]
 }
@@ -130,7 +130,7 @@ fn a_step_that_makes_no_sense_is_skipped() {
     assert_eq!((outcome.applied, outcome.violations), (2, Vec::new()));
 }
 
-// ---- making smaller ----
+// ---- reduction ----
 
 #[test]
 fn a_schedule_is_made_as_small_as_what_it_breaks_needs() {
@@ -158,7 +158,7 @@ fn a_schedule_is_made_as_small_as_what_it_breaks_needs() {
     assert!(minimise_by(&schedule([]), breaks).is_none());
 }
 
-// ---- judging ----
+// ---- final checks ----
 
 #[test]
 fn a_calm_cluster_breaks_nothing() {

@@ -1,8 +1,8 @@
-//! Some members stop again and again, for a while each time: slow processes, the false alarms of
-//! the field (Lifeguard §5).
+//! Some members pause repeatedly, like the slow processes that cause false failures in practice
+//! (Lifeguard §5).
 //!
-//! All anomalous members stop at the same moments, for D, and run for I in between, over two
-//! minutes. A member is well if it is not among them; nobody may declare a well one failed.
+//! For two minutes, all anomalous members pause together for D and then run for I. Declaring any
+//! other member failed counts as a false failure.
 
 use std::time::Duration;
 
@@ -11,14 +11,14 @@ use super::super::report::Anomaly;
 use super::super::world::World;
 use super::stage::Stage;
 
-/// For how long they stop and run, at least.
+/// The minimum duration of the pauses and runs together.
 const LENGTH: Duration = Duration::from_secs(120);
-/// How long the cluster may take to be whole again.
+/// The time limit for convergence afterwards.
 const RECOVERY: Duration = Duration::from_secs(60);
-/// A stop that is this long is a failure, and the time until it is found is measured.
+/// A pause of at least this length counts as a failure, and its detection time is measured.
 const LONG_STOP: Duration = Duration::from_secs(16);
 
-/// The coarse grid: how many stop, for how long, and for how long they run in between.
+/// The default grid: the number of members that pause, the pause, and the time between pauses.
 const COUNTS: [usize; 3] = [1, 16, 32];
 const STOPS_MS: [u64; 3] = [128, 8192, 32_768];
 const RUNS_MS: [u64; 3] = [1, 64, 16_384];
@@ -44,7 +44,7 @@ pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
     stage.run.converged = whole;
 }
 
-/// The whole grid, narrowed by what is set.
+/// The grid's cells. A parameter that is set replaces its axis.
 fn cells<P: Protocol>(stage: &Stage<'_, P>) -> Vec<Cell> {
     let params = &stage.params;
     let most = stage.nodes.saturating_sub(1).max(1);
@@ -66,7 +66,7 @@ fn cells<P: Protocol>(stage: &Stage<'_, P>) -> Vec<Cell> {
     cells
 }
 
-/// One cell; whether the cluster is whole after it.
+/// Runs one cell, and returns whether the cluster converged afterwards.
 fn stop_and_go<P: Protocol>(stage: &mut Stage<'_, P>, cell: &Cell, length: Duration) -> bool {
     stage.settle();
     stage.measure();
@@ -104,8 +104,8 @@ fn stop_and_go<P: Protocol>(stage: &mut Stage<'_, P>, cell: &Cell, length: Durat
     whole
 }
 
-/// How soon those who were well found the ones that stood still, and how many of these not all of them
-/// found.
+/// Records how soon the healthy members detected each paused one. It counts as missed unless all of
+/// them did.
 fn note_detection<P: Protocol>(stage: &mut Stage<'_, P>, anomalous: &[usize]) {
     let well = |n: &usize| !anomalous.contains(n);
     let well: Vec<_> = (0..stage.nodes).filter(well).collect();

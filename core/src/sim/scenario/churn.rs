@@ -1,4 +1,4 @@
-//! Members come and go.
+//! Members continually crash, leave and return, and new nodes join.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -10,11 +10,11 @@ use crate::time::Instant;
 
 const LENGTH: Duration = Duration::from_secs(60);
 const RECOVERY: Duration = Duration::from_secs(60);
-/// The share of the members that something happens to, each minute.
+/// The default number of changes per minute, as a fraction of the cluster size.
 const SHARE: f64 = 0.2;
-/// How long one that is gone stays away.
+/// How long a stopped node stays down.
 const AWAY: Duration = Duration::from_secs(8);
-/// How long one that says goodbye takes to end.
+/// The time from the start of a graceful shutdown until the process ends.
 const GOODBYE: Duration = Duration::from_secs(1);
 
 pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
@@ -44,16 +44,16 @@ pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
     stage.conclude(&stage.world.running(), whole.is_some());
 }
 
-/// Who is not there, or not for long, and until when.
+/// The nodes that are stopped or shutting down, with the time at which that phase ends.
 #[derive(Default)]
 struct Gone {
-    /// Who says goodbye, in the order of their ends.
+    /// The nodes that are shutting down, earliest end first.
     leaving: VecDeque<(Instant, usize)>,
     away: Vec<(Instant, usize)>,
 }
 
 impl Gone {
-    /// A member crashes, says goodbye and ends, or a newcomer joins: a third each.
+    /// Causes a crash, a graceful shutdown or a new node's join, with equal probability.
     fn happen<P: Protocol>(&mut self, stage: &mut Stage<'_, P>) {
         let now = stage.world.now;
         let mut running = stage.world.running();
@@ -75,7 +75,7 @@ impl Gone {
         }
     }
 
-    /// Lets time pass, in which processes end that have said goodbye.
+    /// Advances time to `until`, and stops each process whose shutdown ends by then.
     fn pass_until<P: Protocol>(&mut self, stage: &mut Stage<'_, P>, until: Instant) {
         while let Some((end, number)) = self.leaving.pop_front() {
             if end > until {
@@ -89,7 +89,7 @@ impl Gone {
         stage.pass(until.since(stage.world.now));
     }
 
-    /// Those who have been away for long enough (or all) start again.
+    /// Restarts the nodes whose downtime is over, or `all` stopped nodes.
     fn come_back<P: Protocol>(&mut self, stage: &mut Stage<'_, P>, all: bool) {
         let now = stage.world.now;
         let due: Vec<_> = self

@@ -1,4 +1,4 @@
-//! Members die without a word.
+//! Members crash without a leave message.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use super::super::protocol::{Health, Protocol};
 use super::stage::Stage;
 
 const LIMIT: Duration = Duration::from_secs(120);
-/// The last one judges nobody for minutes: it may be itself that hears nobody.
+/// A sole survivor waits for minutes before it declares failures, because it may be isolated.
 const LIMIT_OF_THE_LAST: Duration = Duration::from_secs(300);
 const ONE_IN: f64 = 0.1;
 
@@ -23,7 +23,7 @@ pub(super) fn many<P: Protocol>(stage: &mut Stage<'_, P>) {
 fn die<P: Protocol>(stage: &mut Stage<'_, P>, count: usize) {
     stage.plan(Duration::from_secs(40));
     stage.settle();
-    // At any moment of the probes' round.
+    // Crash at a random phase of the probe interval.
     let phase = Duration::from_micros(stage.rng.u64(..1_000_000));
     stage.pass(phase);
     stage.measure();
@@ -47,7 +47,7 @@ fn die<P: Protocol>(stage: &mut Stage<'_, P>, count: usize) {
         1 => LIMIT_OF_THE_LAST,
         _ => LIMIT,
     };
-    // Loads are compared over the same time, however soon all know.
+    // Load is compared over a fixed period, however soon all nodes detect the crash.
     if let Some(window) = stage.params.duration {
         stage.pass(window);
         stage.stop_measuring();

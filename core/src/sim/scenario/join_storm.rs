@@ -1,4 +1,4 @@
-//! Many join one node at the same moment: a lone one, or a member of a cluster that is there.
+//! Many nodes join one seed at the same time. The seed is alone or in a settled cluster.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use super::super::world::World;
 use super::stage::Stage;
 
 const LIMIT: Duration = Duration::from_secs(120);
-/// Of the load over time: a small cluster takes a few of them.
+/// The bin width of the traffic series. A small cluster converges within a few bins.
 const BIN: Duration = Duration::from_millis(1);
 
 pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {

@@ -1,4 +1,4 @@
-//! One member says goodbye.
+//! One member leaves gracefully.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use super::stage::Stage;
 const QUIET: Duration = Duration::from_secs(10);
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Messages and bytes are those above what the cluster sends at rest.
+/// Reports only the messages and bytes in excess of the cluster's idle traffic.
 pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
     stage.plan(QUIET * 4);
     stage.settle();
@@ -26,7 +26,7 @@ pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
     let took = stage.world.now - now;
     stage.pass(QUIET.saturating_sub(took));
     stage.stop_measuring();
-    // Who left is at rest no more.
+    // The member that left no longer contributes idle traffic.
     let staying = others.len() as f64 / stage.nodes as f64;
     let at_rest = staying * (stage.world.now - now).as_secs_f64() / QUIET.as_secs_f64();
     let above = |total: u64, rest: u64| total.saturating_sub((rest as f64 * at_rest) as u64);

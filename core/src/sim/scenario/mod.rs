@@ -1,8 +1,8 @@
-//! Scenarios: what happens to a fleet, and what is measured of it.
+//! The standard scenarios and their measurements.
 //!
-//! Each begins with a cluster that settled long ago (or with nodes that do not know each other),
-//! whose connections are warm; does one thing to it; and says how long the news took, what they
-//! cost, and who was wronged. One seed is one run; the same for every protocol.
+//! Each starts from a settled cluster with established connections, or from separate nodes. It
+//! applies one disturbance, and measures dissemination time, traffic and false failures. A seed
+//! determines the run, and all protocols get the same disturbance.
 
 mod anomalies;
 mod churn;

@@ -54,7 +54,7 @@ pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>, starved: Resource) {
     stage.conclude(&stage.world.running(), recovered.is_some());
 }
 
-/// The time until the first window that begins and ends in order, and has idle traffic.
+/// The time until the first window that has idle traffic, and is ready at its start and its end.
 fn recover<P: Protocol>(stage: &mut Stage<'_, P>, idle: f64) -> Option<Duration> {
     let restored = stage.world.now;
     loop {

@@ -1,4 +1,4 @@
-//! The network falls apart, and is whole again after a while.
+//! The network is partitioned, and heals after a while.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::stage::Stage;
 
 const LENGTH: Duration = Duration::from_secs(60);
 const LIMIT: Duration = Duration::from_secs(120);
-/// One pair of hosts for so many is cut off from each other, where pairs are cut.
+/// With [`Cut::Pairs`], one link fails for every this many nodes.
 const PAIRS_ONE_IN: usize = 16;
 
 pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
@@ -59,7 +59,7 @@ fn cut<P: Protocol>(stage: &mut Stage<'_, P>) {
     stage.mark(format!("partition: {}", sizes.join(" | ")));
 }
 
-/// Divides the nodes in the proportion of `parts`, everyone in some side and no side empty.
+/// Divides all nodes into sides in the proportions of `parts`. No side is empty.
 fn sides(nodes: &[usize], parts: &[u32]) -> Vec<Vec<usize>> {
     let total = u64::from(parts.iter().sum::<u32>().max(1));
     let (mut sides, mut begin, mut before) = (Vec::new(), 0, 0_u64);

@@ -1,4 +1,4 @@
-//! Nothing happens, or packets get lost.
+//! An idle cluster, with or without packet loss.
 
 use std::time::Duration;
 

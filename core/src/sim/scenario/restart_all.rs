@@ -1,4 +1,4 @@
-//! All nodes restart within a second: a rolling update that did not roll.
+//! All nodes restart within one second.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use super::super::world::World;
 use super::stage::Stage;
 
 const WITHIN: Duration = Duration::from_secs(1);
-/// How long a process is away.
+/// How long each node is down.
 const AWAY: Duration = Duration::from_millis(100);
 const LIMIT: Duration = Duration::from_secs(120);
 
@@ -44,8 +44,8 @@ pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
     stage.conclude(&stage.world.running(), whole.is_some());
 }
 
-/// Starts a node again. Those that remember find back by themselves; the others are told whom to
-/// join, as their operators would do.
+/// Restarts a node. If its protocol does not rejoin from stored state, it joins a random running
+/// node, as an operator would arrange.
 pub(super) fn restart<P: Protocol>(stage: &mut Stage<'_, P>, number: usize) {
     stage.world.start(number);
     if !P::remembers() {

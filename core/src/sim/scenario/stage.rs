@@ -1,4 +1,4 @@
-//! The stage: a world with what is measured of it.
+//! A scenario's world, together with its measurements.
 
 use std::time::Duration;
 
@@ -8,16 +8,16 @@ use super::super::report::{Load, Params, Progress, Run, Setup};
 use super::super::world::{Machine, World};
 use crate::time::Instant;
 
-/// How long a settled cluster runs before anything is measured: every member has been probed by
-/// all of its observers, and their connections are warm.
+/// How long a settled cluster runs before measurement. By then all observers have probed their
+/// members, and their connections are established.
 const WARM_UP: Duration = Duration::from_secs(20);
-/// The width of a bin of the load over time, where no scenario wants finer ones.
+/// The default bin width of the traffic series.
 const BIN: Duration = Duration::from_millis(100);
-/// Above this size, packets do not go through the codec: their bytes are counted all the same.
+/// In larger clusters, packets skip the codec. Their bytes are still counted.
 const CODEC_NODES_MAX: usize = 256;
-/// How long views may take to agree once nothing gets lost any more.
+/// The time limit for member lists to agree after packet loss ends.
 const AGREEMENT: Duration = Duration::from_secs(60);
-/// How often what is waited for is looked at.
+/// The interval at which [`Stage::until`] tests its condition.
 const LOOK_EVERY: Duration = Duration::from_millis(1);
 
 pub(super) struct Stage<'a, P: Protocol> {
@@ -26,15 +26,15 @@ pub(super) struct Stage<'a, P: Protocol> {
     pub(super) rng: fastrand::Rng,
     pub(super) nodes: usize,
     pub(super) params: Params,
-    /// How long the scenario goes on in each world, as far as is known: for the progress.
+    /// The estimated duration of the scenario in each world, for progress reports.
     planned: Duration,
-    /// Which of how many worlds this is.
+    /// The index of the current world, out of `worlds`.
     world_number: usize,
     worlds: usize,
     config: P::Config,
     setup: &'a Setup,
     progress: &'a mut dyn FnMut(Progress),
-    /// The width of a bin of the load over time.
+    /// The bin width of the traffic series.
     pub(super) bin: Duration,
     next_bin: Instant,
     binned: (u64, u64),
@@ -74,12 +74,12 @@ impl<'a, P: Protocol> Stage<'a, P> {
         }
     }
 
-    /// Says in how many worlds it takes place, one after the other.
+    /// Sets the number of worlds that the scenario runs in turn, for progress reports.
     pub(super) fn plan_worlds(&mut self, worlds: usize) {
         self.worlds = worlds;
     }
 
-    /// Puts an empty world in the place of the present one. What is shown over time is that of the last one.
+    /// Replaces the world with an empty one. The run's time series cover only the last world.
     pub(super) fn begin_anew(&mut self) {
         self.world_number += 1;
         self.run.notes.clear();
@@ -89,17 +89,17 @@ impl<'a, P: Protocol> Stage<'a, P> {
         self.world = world(self.setup, self.config.clone(), self.rng.u64(..));
     }
 
-    /// Says how long the scenario takes from now on, the warming up included.
+    /// Sets the estimated duration in each world, including the warm-up.
     pub(super) fn plan(&mut self, time: Duration) {
         self.planned = time;
     }
 
-    /// A cluster that settled long ago, on warm connections.
+    /// Creates a settled cluster of all nodes, and warms it up without packet loss.
     pub(super) fn settle(&mut self) {
         self.settle_first(self.nodes);
     }
 
-    /// The same of some of the nodes; the others are to come.
+    /// Like [`Stage::settle`], for only the first `nodes` nodes.
     pub(super) fn settle_first(&mut self, nodes: usize) {
         let loss = std::mem::take(&mut self.world.network.loss);
         self.world.settle_cluster(nodes);
@@ -107,7 +107,7 @@ impl<'a, P: Protocol> Stage<'a, P> {
         self.world.network.loss = loss;
     }
 
-    /// Begins to measure, and to note who thinks what.
+    /// Resets the counters, and starts recording traffic and member state changes.
     pub(super) fn measure(&mut self) {
         self.world
             .nodes
@@ -125,12 +125,12 @@ impl<'a, P: Protocol> Stage<'a, P> {
         self.measuring = true;
     }
 
-    /// Says for the plots what is done now.
+    /// Labels the current time, for plots.
     pub(super) fn mark(&mut self, what: impl Into<String>) {
         self.run.marks.push((self.world.now, what.into()));
     }
 
-    /// Lets time pass.
+    /// Advances virtual time.
     pub(super) fn pass(&mut self, time: Duration) {
         let end = self.world.now + time;
         while self.world.now < end {
@@ -140,7 +140,8 @@ impl<'a, P: Protocol> Stage<'a, P> {
         }
     }
 
-    /// Lets time pass until something holds, for `limit` at the most. Says how long it took.
+    /// Advances time until `holds` returns `true`. Returns the elapsed time, or `None` after
+    /// `limit`.
     pub(super) fn until(
         &mut self,
         limit: Duration,
@@ -157,7 +158,7 @@ impl<'a, P: Protocol> Stage<'a, P> {
         Some(self.world.now.since(begin))
     }
 
-    /// Fills the bins of the load, and tells the progress.
+    /// Closes the current traffic bin if it is due, and reports progress.
     fn look(&mut self) {
         if self.measuring && self.world.now >= self.next_bin {
             let total = self.sent();
@@ -172,7 +173,7 @@ impl<'a, P: Protocol> Stage<'a, P> {
         (self.progress)(Progress { share });
     }
 
-    /// Messages and bytes of all nodes since measuring began.
+    /// The messages and bytes that all nodes have sent since measurement began.
     pub(super) fn sent(&self) -> (u64, u64) {
         let nodes = self.world.nodes.iter();
         nodes.fold((0, 0), |(messages, bytes), node| {
@@ -180,7 +181,7 @@ impl<'a, P: Protocol> Stage<'a, P> {
         })
     }
 
-    /// So many nodes that run, drawn at random.
+    /// Selects `count` running nodes at random.
     pub(super) fn draw(&mut self, count: usize) -> Vec<usize> {
         let mut drawn = self.world.running();
         self.rng.shuffle(&mut drawn);
@@ -189,7 +190,7 @@ impl<'a, P: Protocol> Stage<'a, P> {
         drawn
     }
 
-    /// Waits until all of `observers` know of all that is watched, and notes how long it took.
+    /// Runs until all `observers` have reported every watched change, and records the times.
     pub(super) fn await_news(&mut self, observers: &[usize], limit: Duration) {
         let subjects: Vec<_> = self.world.ledger.watches().map(|(s, _)| s).collect();
         let enough = |world: &World<P>| {
@@ -221,7 +222,7 @@ impl<'a, P: Protocol> Stage<'a, P> {
         }
     }
 
-    /// Stops measuring: what is sent from now on is not counted.
+    /// Adds the measured traffic to the run. Later traffic is not counted.
     pub(super) fn stop_measuring(&mut self) {
         if !self.measuring {
             return;
@@ -236,7 +237,7 @@ impl<'a, P: Protocol> Stage<'a, P> {
         self.run.measured += self.world.now - self.run.began;
     }
 
-    /// What was sent since the last whole bin is one of its own.
+    /// Records the traffic since the last full bin as a shorter bin.
     fn close_bin(&mut self, total: (u64, u64)) {
         let left = self.next_bin.since(self.world.now).min(self.bin);
         if left < self.bin {
@@ -246,9 +247,9 @@ impl<'a, P: Protocol> Stage<'a, P> {
         }
     }
 
-    /// The verdict at the end: whether these agree, if all came `in_time` until now. A suspicion
-    /// that is on its way at this moment is no disagreement: what gets lost by chance ends then,
-    /// and they are waited for. What is told meanwhile is not counted.
+    /// Records and returns whether `group` converged, which requires that the scenario finished
+    /// `in_time`. A suspicion in transit is not a disagreement, so this turns off random loss and
+    /// waits for the lists to agree. Events during that wait are not counted.
     pub(super) fn conclude(&mut self, group: &[usize], in_time: bool) -> bool {
         if in_time && !self.world.agree(group) {
             self.close_ledger();
@@ -267,7 +268,7 @@ impl<'a, P: Protocol> Stage<'a, P> {
         agreed
     }
 
-    /// Takes what the ledger counted into the run.
+    /// Moves the ledger's counts into the run.
     pub(super) fn close_ledger(&mut self) {
         self.take_notes();
         let ledger = &mut self.world.ledger;

@@ -20,7 +20,7 @@ fn played(setup: &Setup) -> Run {
     run(setup, 1, &mut |_| {})
 }
 
-/// Disturbed for so long.
+/// Parameters for a disturbance of this duration.
 fn lasting(seconds: u64) -> Params {
     Params {
         duration: Some(Duration::from_secs(seconds)),
@@ -81,7 +81,7 @@ fn the_load_of_a_crash_is_that_of_the_living_over_the_time_that_was_asked_for() 
             protocol,
             ..setup(Scenario::MassCrash, 16, params.clone())
         });
-        // One knows of all of them sooner than that, the other later.
+        // Convoke detects all crashes within the period, and Lifeguard after it.
         let all = run.failed_everywhere.iter().max().unwrap();
         let (soon, asked) = (protocol == Contender::Convoke, Duration::from_secs(8));
         assert_eq!(*all < asked, soon, "{all:?}");

@@ -1,4 +1,4 @@
-//! Some nodes whose links are bad (Rapid §7): nobody else may be harmed.
+//! A few nodes have degraded links (Rapid §7). No other node should be declared failed.
 
 use std::time::Duration;
 
@@ -9,17 +9,17 @@ use super::stage::Stage;
 
 const LENGTH: Duration = Duration::from_secs(120);
 const RECOVERY: Duration = Duration::from_secs(60);
-/// The share of the nodes that is hit.
+/// The default fraction of nodes affected.
 const SHARE: f64 = 0.01;
-/// What is lost on their links.
+/// The packet loss on their links.
 const LOST: f64 = 0.8;
-/// For how long a node does not hear, and then hears.
+/// The length of the alternating periods with and without inbound loss.
 const FLIP_FLOP: Duration = Duration::from_secs(20);
-/// For how long a flapping node is cut off, and then is not.
+/// The length of the alternating periods in which a flapping node is disconnected and connected.
 const FLAP: Duration = Duration::from_secs(5);
 
-/// One node in a hundred loses four packets of five (`lossy`, the default), or does not hear by
-/// turns of 20 s (`one-way`).
+/// The affected nodes lose 80% of their packets or, with [`Cut::OneWay`], receive nothing in
+/// alternate periods of 20 s.
 pub(super) fn asymmetric<P: Protocol>(stage: &mut Stage<'_, P>) {
     let hit = begin(stage);
     if stage.params.cut == Some(Cut::OneWay) {
@@ -33,7 +33,7 @@ pub(super) fn asymmetric<P: Protocol>(stage: &mut Stage<'_, P>) {
     end(stage);
 }
 
-/// One node, or a share of them, is cut off by turns of 5 s.
+/// One node, or a fraction of them, is disconnected in alternate periods of 5 s.
 pub(super) fn flapping<P: Protocol>(stage: &mut Stage<'_, P>) {
     stage.params.share.get_or_insert(0.0);
     let hit = begin(stage);
@@ -64,7 +64,7 @@ fn by_turns<P: Protocol>(stage: &mut Stage<'_, P>, hit: &[usize], turn: Duration
     let others: Vec<_> = (0..stage.nodes).filter(|n| !hit.contains(n)).collect();
     let groups = [hit.to_vec(), others];
     loop {
-        // What is sent to them is lost; else all that passes between them and others.
+        // Drop the packets to the affected nodes, or those in both directions.
         let network = &mut stage.world.network;
         if one_way {
             network.cut_into_one_way(&groups);
@@ -73,7 +73,7 @@ fn by_turns<P: Protocol>(stage: &mut Stage<'_, P>, hit: &[usize], turn: Duration
         }
         stage.pass(turn);
         stage.world.network.mend();
-        // What follows the last bad turn is the time that it takes to heal.
+        // End right after a faulty period, because the healing time is measured from here.
         if stage.world.now + turn >= end {
             break;
         }
