@@ -203,7 +203,7 @@ impl DecisionLog {
         self.findings.iter().any(|held| held.about == *name)
     }
 
-    /// How many were ever recorded: it has changed exactly when the findings have.
+    /// Number of findings ever recorded. It changes exactly when the findings do.
     pub(crate) fn recorded(&self) -> u64 {
         self.recorded
     }

@@ -198,7 +198,7 @@ pub fn message_bytes(message: &Message) -> usize {
     1 + varint(body).1 + body
 }
 
-/// The numbers of the kinds. Never reused: a number that is given up stays unknown.
+/// The wire numbers of the message kinds. A retired number is never reused.
 mod kind {
     pub(super) const PING: u8 = 1;
     pub(super) const ACK: u8 = 2;
@@ -240,8 +240,8 @@ fn encode_message(message: &Message, out: &mut Vec<u8>) {
     }
 }
 
-/// Appends a message. The length is put in front once the body is there. Nearly always it has one
-/// digit, for which there is room; moving a longer body costs less than measuring all of them first.
+/// Appends a message, and fills in its length afterwards. One byte is reserved for the length,
+/// which nearly always suffices. Moving a longer body costs less than measuring every body first.
 fn put(kind: u8, body: &impl Serialize, out: &mut Vec<u8>) {
     out.extend_from_slice(&[kind, 0]);
     let start = out.len();
@@ -253,7 +253,7 @@ fn put(kind: u8, body: &impl Serialize, out: &mut Vec<u8>) {
     }
 }
 
-/// The end of a buffer, where bodies go.
+/// A postcard output that appends to a buffer.
 struct Tail<'a>(&'a mut Vec<u8>);
 
 impl Flavor for Tail<'_> {
@@ -278,7 +278,7 @@ fn size(body: &impl Serialize) -> usize {
     postcard::experimental::serialized_size(body).expect("counting bytes does not fail")
 }
 
-/// A length as a varint: the digits, and how many of them count.
+/// Encodes a length as a varint. Returns the bytes, and how many of them are used.
 fn varint(length: usize) -> ([u8; 5], usize) {
     let length = u32::try_from(length).expect("a message is shorter than 4 GiB");
     let mut digits = [0; 5];
@@ -309,7 +309,7 @@ fn decode_messages(mut rest: &[u8]) -> Result<Messages, DecodeError> {
     Ok(messages)
 }
 
-/// The message of a body; `None` for a kind that this version does not know.
+/// Decodes a message body. Returns `None` for a kind that this version does not know.
 fn decode_body(kind: u8, body: &mut Reader<'_>) -> Result<Option<Message>, Fault> {
     Ok(Some(match kind {
         kind::PING => Message::Ping(body.take()?),
@@ -336,7 +336,7 @@ fn decode_body(kind: u8, body: &mut Reader<'_>) -> Result<Option<Message>, Fault
     }))
 }
 
-/// What is wrong with a body.
+/// A [`DecodeError`] for a body, before the message kind is added.
 enum Fault {
     Malformed,
     Rule(&'static str),
@@ -359,8 +359,8 @@ fn rule(holds: bool, rule: &'static str) -> Result<(), Fault> {
     }
 }
 
-/// Takes values off the front of a body, in the order in which their struct has them. Structs
-/// without lists decode by their derived implementation; lists, and what holds lists, here.
+/// Reads a body's fields in declaration order. Structs without lists use their derived
+/// implementation. Lists, and the structs that contain them, are decoded here to enforce limits.
 struct Reader<'a> {
     rest: &'a [u8],
 }
@@ -372,7 +372,7 @@ impl<'a> Reader<'a> {
         Ok(value)
     }
 
-    /// A list as postcard has it: a count, then the elements by `element`.
+    /// Reads a list in postcard's format: a count, followed by the elements.
     fn list<T>(
         &mut self,
         count_max: usize,
@@ -380,7 +380,7 @@ impl<'a> Reader<'a> {
     ) -> Result<Vec<T>, Fault> {
         let count: u64 = self.take()?;
         rule(count <= count_max as u64, "a list has too many elements")?;
-        // Collecting results allocates as elements come, not by the count that was claimed.
+        // Collecting results allocates as elements are read, so a false count reserves no memory.
         (0..count).map(|_| element(self)).collect()
     }
 

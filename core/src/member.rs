@@ -156,8 +156,8 @@ impl Life {
 
 impl Instance {
     const RANDOM_BITS: u32 = 22;
-    /// Of a member that is only remembered: which process it was is not known. Any other one says
-    /// the later word.
+    /// The placeholder for a member whose process is unknown, because only its stored record
+    /// exists. Any real instance takes precedence.
     pub(crate) const UNKNOWN: Self = Self(u64::MAX);
 
     /// Creates the instance of a process that started at `started_ms`, in Unix milliseconds. The
@@ -227,7 +227,7 @@ impl Standing {
         matches!(self.state, State::Alive)
     }
 
-    /// The share of this fact in a sum over members.
+    /// This state's contribution to a hash over members, such as the fingerprint.
     pub(crate) fn digest(self, id: NodeId) -> u64 {
         let mut bytes = [0; 21];
         bytes[..8].copy_from_slice(&id.0.to_le_bytes());
@@ -285,7 +285,7 @@ impl Profile {
         self.name.id()
     }
 
-    /// That of a member of which only this is remembered.
+    /// A minimal profile for a member of which only the name, address and version are stored.
     pub(crate) fn remembered(name: NodeName, address: SocketAddr, life: Life) -> Self {
         Self {
             name,
@@ -305,7 +305,7 @@ impl Profile {
         (self.life, other.instance) > (other.life, self.instance)
     }
 
-    /// Whether it says what `before` said, at a life soon after: as who refutes does.
+    /// Whether this is `before` at a slightly later incarnation, as after a refutation.
     pub(crate) fn restates(&self, before: &Self) -> bool {
         let age = |profile: &Self| profile.life.incarnation.0;
         let ahead = age(self).checked_sub(age(before));
@@ -350,13 +350,13 @@ impl Member {
 }
 
 impl Fingerprint {
-    /// Adds or takes away (the operation is its own pair under wrapping arithmetic) one member.
+    /// Adds one member's digest. [`Self::without`] undoes it.
     #[must_use]
     pub(crate) fn with(self, digest: u64) -> Self {
         Self(self.0.wrapping_add(digest))
     }
 
-    /// Takes one member away.
+    /// Removes one member's digest.
     #[must_use]
     pub(crate) fn without(self, digest: u64) -> Self {
         Self(self.0.wrapping_sub(digest))
@@ -388,7 +388,7 @@ mod tests {
         }
     }
 
-    /// Every fact over three admissions and three incarnations.
+    /// Every state, over three admissions and three incarnations.
     fn facts() -> Vec<Standing> {
         let mut all = Vec::new();
         for admission in 1..=3 {

@@ -324,7 +324,7 @@ pub enum Refusal {
         "the cluster is full: it has reached its limit of {members_max} members (detector.members_max)"
     )]
     Full {
-        /// The limit.
+        /// The cluster's member limit.
         members_max: u32,
     },
     /// The target left its cluster, or was removed from it.
@@ -350,7 +350,7 @@ pub struct Range {
     pub bits: u8,
 }
 
-/// A range as it is sent: the number of its bits, and they alone.
+/// The wire form of a range: the prefix length in bits, and only those bits.
 #[derive(Serialize, Deserialize)]
 struct FixedBits(u8, u64);
 
@@ -451,7 +451,7 @@ impl Refusal {
     }
 }
 
-/// Reads a profile into its place: as it is, serde would box it first.
+/// Deserializes a profile directly into an `Arc`. Serde's own implementation would box it first.
 fn shared<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Arc<Profile>, D::Error> {
     Profile::deserialize(deserializer).map(Arc::new)
 }

@@ -156,12 +156,13 @@ impl FromStr for NodeName {
     }
 }
 
-/// Error messages quote bad input, but not a megabyte of it.
+/// Truncates invalid input for an error message.
 fn shorten(text: &str) -> String {
     text.chars().take(NAME_BYTES_MAX).collect()
 }
 
-/// The one spelling of a host: of names that others have spelt already, without a copy.
+/// The canonical spelling of a host, or `None` if it is invalid. It borrows one that is already
+/// canonical.
 fn normalise(host: &str) -> Option<Cow<'_, str>> {
     let bare = host.strip_prefix('[').and_then(|h| h.strip_suffix(']'));
     if bare.is_some() || host.contains(':') {
@@ -179,7 +180,7 @@ fn normalise(host: &str) -> Option<Cow<'_, str>> {
             && !l.starts_with('-')
             && !l.ends_with('-')
     };
-    // A last label of digits only is a mistyped IPv4 address, never a domain.
+    // A numeric last label means a mistyped IPv4 address, not a domain.
     let numeric_end = domain
         .rsplit('.')
         .next()
@@ -247,7 +248,7 @@ impl<'de> Deserialize<'de> for NodeName {
     }
 }
 
-/// Reads a name where it lies: a string of its own would be thrown away at once.
+/// Parses a name from a borrowed string, which avoids a temporary allocation.
 struct Spelling;
 
 impl Visitor<'_> for Spelling {

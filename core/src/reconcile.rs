@@ -112,7 +112,7 @@ pub fn answer_summaries(facts: &(impl Facts + ?Sized), summaries: &Summaries) ->
 }
 
 impl CompareAnswer {
-    /// Answers for one range that differs; `false` when the answer is full.
+    /// Adds the answer for one range that differs. Returns `false` once the answer is full.
     fn take(&mut self, facts: &(impl Facts + ?Sized), mine: RangeHash, theirs: u32) -> bool {
         if mine.count as usize <= LISTED_MAX || mine.range.bits == 64 {
             self.ranges.push(mine.range);
@@ -126,7 +126,7 @@ impl CompareAnswer {
         self.has_room()
     }
 
-    /// Whether one more range fits, however it is answered.
+    /// Whether any answer for one more range would fit.
     fn has_room(&self) -> bool {
         self.compare.len() + (1 << CUT_BITS) <= RANGES_MAX
             && self.ranges.len() < RANGES_MAX
@@ -138,18 +138,18 @@ impl Range {
     /// The range of all ids.
     pub const ALL: Self = Self { prefix: 0, bits: 0 };
 
-    /// The smallest id in it.
+    /// The smallest id in the range.
     pub(crate) fn first(self) -> NodeId {
         NodeId(self.prefix)
     }
 
-    /// The largest id in it.
+    /// The largest id in the range.
     pub(crate) fn last(self) -> NodeId {
         NodeId(self.prefix | u64::MAX.checked_shr(self.bits.into()).unwrap_or(0))
     }
 }
 
-/// The parts of a range, in order: 16, fewer where fewer than four bits are left.
+/// Splits a range into 16 ordered parts, or fewer if fewer than four bits remain.
 fn cut(range: Range) -> impl Iterator<Item = Range> {
     let bits = (range.bits + CUT_BITS).min(64);
     let parts = 1u64 << (bits - range.bits);
@@ -159,14 +159,14 @@ fn cut(range: Range) -> impl Iterator<Item = Range> {
     })
 }
 
-/// The facts of a range.
+/// The sorted `items` that lie in `range`.
 fn within(items: &[(NodeId, Standing)], range: Range) -> &[(NodeId, Standing)] {
     let start = items.partition_point(|(id, _)| *id < range.first());
     let end = items.partition_point(|(id, _)| *id <= range.last());
     &items[start..end]
 }
 
-/// The share in a range of one who holds these facts in it.
+/// The hash of a range that contains these member states.
 pub(crate) fn hash(held: &[(NodeId, Standing)], range: Range) -> RangeHash {
     let sum = held
         .iter()
@@ -175,7 +175,7 @@ pub(crate) fn hash(held: &[(NodeId, Standing)], range: Range) -> RangeHash {
     RangeHash { range, count, sum }
 }
 
-/// The ids of which `ours` has a later fact than `others`, or the only one.
+/// The ids whose state in `ours` is newer than in `others`, or is missing there.
 fn later(
     ours: &[(NodeId, Standing)],
     others: &[(NodeId, Standing)],
@@ -188,7 +188,7 @@ fn later(
     ours.iter().filter(news).map(|(id, _)| *id)
 }
 
-/// The ranges that begin after the end of the one before.
+/// Skips each range that overlaps or precedes an earlier one.
 fn disjoint<T>(ranges: &[T], range: impl Fn(&T) -> Range) -> impl Iterator<Item = &T> {
     let mut end = None;
     ranges.iter().filter(move |candidate| {

@@ -20,17 +20,18 @@ use std::time::Duration;
 
 use super::{Config, PROBE_DURATION_MIN};
 
-/// How many probe intervals a crash waits to be met by a probe, in tenths, in 49 of 50 cases: half of one
-/// in the middle, and more where two neighbours found no moment that was even for both.
+/// The 98th percentile of the time from a crash to the next probe, in tenths of a probe interval.
+/// The median is half an interval. It is longer where two neighbors could not agree on an evenly
+/// spaced probe slot.
 const TURN_TENTHS: u32 = 14;
-/// Who wants to know sooner than a profile promises wants to rely on it: towards no time at all, the interval
-/// becomes shorter by this share than would do as a rule.
+/// A safety margin for targets that are faster than the preset. It shortens the probe interval by a
+/// further fraction, which approaches this value as the target approaches zero.
 const HASTE: f64 = 0.35;
-/// The time between suspicion and verdict with one accuser, in times that of many.
+/// The suspicion timeout with a single reporter, as a multiple of the minimum.
 const SUSPICION_MAX: u32 = 4;
-/// A cut's silences come within so many times the tolerated pause.
+/// The partition window, as a multiple of the tolerated pause.
 const CUT_WINDOW: u32 = 2;
-/// Derived times are whole multiples of this: nobody wants to read microseconds.
+/// Derived times are rounded to multiples of this, for readability.
 const STEP: Duration = Duration::from_millis(10);
 
 /// Targets for the failure detector. A target left as `None` follows from the other settings.
@@ -127,8 +128,9 @@ impl Config {
         self.suspicion_min
     }
 
-    /// Faster than the preset: the interval and the tolerance shrink alike, and the interval by [`HASTE`]
-    /// more. Slower: all the time goes to tolerance.
+    /// Derives the settings from `within` alone. A target faster than the preset shrinks the probe
+    /// interval and the tolerated pause in proportion, and the interval further by [`HASTE`]. A
+    /// slower target adds all the extra time to the tolerated pause.
     fn detecting_within(self, within: Duration) -> Result<Self, TuningError> {
         self.check_possible(within)?;
         let budget = within - self.fixed_time();
@@ -171,7 +173,7 @@ impl Config {
             suspicion_min,
             suspicion_max: suspicion_min.saturating_mul(SUSPICION_MAX),
             cut_window: suspicion_min.saturating_mul(CUT_WINDOW),
-            // Long enough that a healthy node at rest hears somebody.
+            // Long enough for a healthy, idle node to receive a packet.
             silence_min: (suspicion_min / 2)
                 .max(tenths(probe_interval, 15))
                 .min(self.silence_max),
@@ -179,7 +181,7 @@ impl Config {
         }
     }
 
-    /// The longest interval that detects within this time, the preset's at the most.
+    /// The longest probe interval that meets `within` with this pause, but at most the preset's.
     fn interval_for(&self, within: Duration, pause: Duration) -> Duration {
         let turn = within.saturating_sub(pause.saturating_add(self.fixed_time()));
         let longest = floor(turn.saturating_mul(10) / TURN_TENTHS);
@@ -192,12 +194,14 @@ impl Config {
             .saturating_add(pause)
     }
 
-    /// Probes that come faster than they are answered say nothing more.
+    /// The shortest useful probe interval. Probes that are sent faster than they time out add
+    /// nothing.
     fn interval_min(&self) -> Duration {
         self.probe_timeout_min.min(self.probe_interval)
     }
 
-    /// What neither knob changes: a whole probe, and the spreading of the verdict.
+    /// The part of the detection time that tuning cannot change: one failed probe, and the
+    /// dissemination of the declaration.
     fn fixed_time(&self) -> Duration {
         let probe = self.probe_timeout_min.saturating_mul(2);
         probe
@@ -205,13 +209,13 @@ impl Config {
             .saturating_add(self.gossip_interval)
     }
 
-    /// How long a juror takes before it accuses: a datagram's T, and two for a stream.
+    /// The duration of a confirmation probe: T for the datagram, and 2T for the stream.
     fn jury_time(&self) -> Duration {
         self.probe_timeout_min.saturating_mul(3)
     }
 }
 
-/// So many tenths of a time, rounded up to a millisecond.
+/// Multiplies `time` by `tenths / 10`, rounding up to a millisecond.
 fn tenths(time: Duration, tenths: u32) -> Duration {
     let millis = (time.saturating_mul(tenths) / 10)
         .as_micros()

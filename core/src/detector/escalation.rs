@@ -1,4 +1,4 @@
-//! Who is told of a local suspicion: primary observers first, then others until enough confirm it.
+//! The recipients of a local suspicion: primary observers first, then others until enough confirm.
 
 use std::time::Duration;
 

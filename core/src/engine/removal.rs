@@ -25,7 +25,7 @@ impl Engine {
     /// [`Engine::removal`] gives the final one within [`crate::Config::suspicion_max`].
     ///
     /// # Errors
-    /// When it is this node, or unknown.
+    /// If `name` is this node or is unknown.
     pub fn remove(&mut self, now: Instant, name: &NodeName) -> Result<Removal, ForceLeaveError> {
         self.remove_known(now, name, None)
     }
@@ -34,7 +34,7 @@ impl Engine {
     /// the admission at which it was `reaped`.
     ///
     /// # Errors
-    /// When it is this node, or unknown.
+    /// If `name` is this node or is unknown.
     pub fn remove_known(
         &mut self,
         now: Instant,

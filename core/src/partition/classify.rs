@@ -477,8 +477,8 @@ impl Classifier {
         is_lost.then(|| self.kind_while_healing(config, now).unwrap_or(looks))
     }
 
-    /// Keeps the kind while members are returning: the last of a one-way partition need not be
-    /// heard.
+    /// Keeps the kind while members are returning, because the last members to return from a
+    /// one-way partition may be ones that were never heard.
     fn kind_while_healing(&self, config: &Config, now: Instant) -> Option<PartitionKind> {
         let open = self.open.as_ref()?;
         let healing = open

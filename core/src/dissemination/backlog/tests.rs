@@ -317,7 +317,7 @@ impl Naive {
     }
 }
 
-/// What can happen to the queue.
+/// An operation on the queue.
 #[derive(Clone, Debug)]
 enum Step {
     Push(Rumor, bool),

@@ -49,7 +49,7 @@ fn after(rumors: &[Rumor]) -> Roster {
     roster
 }
 
-/// What a roster says, without the order in which it learned it.
+/// A roster's contents, independent of the order in which it learned them.
 fn said(roster: &mut Roster) -> (Vec<(NodeId, Standing)>, Fingerprint, usize) {
     (
         roster.compared(NOW).within(Range::ALL),
@@ -75,7 +75,7 @@ fn merge_order_does_not_matter() {
             for c in &facts {
                 let mut one = after(&[first.clone(), a.clone(), b.clone(), c.clone()]);
                 let mut other = after(&[first.clone(), c.clone(), a.clone(), b.clone(), a.clone()]);
-                // A bare verdict about somebody unknown is no fact; reconciliation brings it.
+                // A failure or leave rumor about an unknown member is ignored until anti-entropy.
                 let bare = |r: &Rumor| matches!(r, Rumor::Failed(_) | Rumor::Left { .. });
                 let unknown = [a, b, c].iter().any(|r| **r == removed(1))
                     && [a, b, c].iter().any(|r| bare(r));
