@@ -1,5 +1,4 @@
-//! What a probe costs in memory: every member gets about one a second and answers it, and none of
-//! them allocates anything.
+//! Answering a ping allocates no memory. Every member does that about once per second.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,7 +46,7 @@ fn packet(engine: &Engine, message: Message) -> Packet {
     }
 }
 
-/// Member 0, to whom member 1 has named the others.
+/// The engine of member 0, which has learned all other members from member 1.
 fn engine() -> Engine {
     let own = member(0);
     let start = Start {
@@ -70,7 +69,7 @@ fn engine() -> Engine {
     engine
 }
 
-/// Writes what the engine sends into `out`, one packet over the other.
+/// Encodes the engine's outgoing packets into `out`. Each overwrites the previous one.
 fn write_output(engine: &mut Engine, out: &mut Vec<u8>) {
     loop {
         match engine.poll_output() {
@@ -106,7 +105,7 @@ fn a_ping_is_read_answered_and_written_without_an_allocation() {
         engine.handle_packet(now, &prober, Class::Datagram, packet);
         write_output(&mut engine, &mut out);
     };
-    // Queues find their size.
+    // The first ping lets the queues reach their capacity.
     answer();
     let allocated = measure(|| (0..PROBES).for_each(|_| answer()));
     assert_eq!(allocated.count_total, 0, "{allocated:?}");

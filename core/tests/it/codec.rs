@@ -1,4 +1,4 @@
-//! The wire format: what goes in comes out, and nothing that a peer sends does harm.
+//! The wire format: messages survive a round trip, and malformed input is rejected safely.
 
 use convoke_core::codec::{
     DecodeError, HEADER_BYTES, MESSAGES_MAX, PACKET_BYTES_MAX, decode, encode, encode_into,
@@ -21,7 +21,7 @@ fn packet(messages: Vec<Message>) -> Packet {
     }
 }
 
-/// A packet of one message of this kind with this body.
+/// The bytes of a packet with one message of this kind and body.
 fn raw(kind: u8, body: &[u8]) -> Vec<u8> {
     let mut bytes = encode(&packet(Vec::new()));
     bytes.push(kind);
@@ -30,7 +30,7 @@ fn raw(kind: u8, body: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Where each message of a packet begins, and where the last one ends.
+/// The offset of each message in a packet, and the offset of the packet's end.
 fn boundaries(packet: &Packet) -> Vec<usize> {
     let mut at = HEADER_BYTES;
     let mut all = vec![at];
@@ -133,8 +133,8 @@ proptest! {
     }
 }
 
-/// Not a limit, but a scale: every member sends and gets about one of each a second, and a byte
-/// more is a byte more for every member.
+/// These sizes are a reference, not a limit. Every member sends and receives about one ping and one
+/// ack per second, so each extra byte adds to the idle traffic of all.
 #[test]
 fn a_probe_and_its_answer_have_these_sizes() {
     let ping = Message::Ping(Ping {
@@ -204,7 +204,8 @@ fn messages_are_counted_the_unknown_ones_too() {
 
 #[test]
 fn a_claimed_length_without_content_is_refused() {
-    // Records and Want are bare lists: a count of 4,294,967,295, and of 8,000, with nothing behind.
+    // `Records` and `Want` are plain lists. These claim 4,294,967,295 and 8,000 items, but have
+    // none.
     for kind in [12, 13] {
         let huge = decode(&raw(kind, &[0xff, 0xff, 0xff, 0xff, 0x0f]));
         assert!(matches!(huge, Err(DecodeError::Rule { .. })), "{huge:?}");
@@ -215,7 +216,7 @@ fn a_claimed_length_without_content_is_refused() {
     let mut bytes = encode(&packet(Vec::new()));
     bytes.extend_from_slice(&[1, 0xff, 0xff, 0xff, 0xff, 0x0f, 0]);
     assert_eq!(decode(&bytes), Err(DecodeError::Truncated { kind: 1 }));
-    // A length that is no length.
+    // A length that is not a valid varint.
     let mut bytes = encode(&packet(Vec::new()));
     bytes.extend_from_slice(&[1, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff]);
     assert_eq!(decode(&bytes), Err(DecodeError::Malformed { kind: 1 }));

@@ -1,5 +1,5 @@
-//! The precedence of facts holds for every fact there can be, heard in any order, any number of
-//! times. (Small worlds are enumerated exhaustively beside the rule itself.)
+//! Merging member states gives the same result in any order, and with any repetition. The rule's
+//! unit tests enumerate small cases exhaustively.
 
 use convoke_core::member::Standing;
 use convoke_core::{Admission, Incarnation, Life, State};

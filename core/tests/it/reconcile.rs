@@ -1,4 +1,4 @@
-//! Two nodes that compare come to hold the same, at the price of the difference.
+//! Anti-entropy makes two member lists equal, at a cost proportional to their difference.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -10,7 +10,7 @@ use convoke_core::{Admission, ClusterId, Incarnation, Life, NodeId};
 use proptest::prelude::*;
 
 const CLUSTER: ClusterId = ClusterId(1);
-/// What one fact costs in a `Records`, as most are: the name, address and version of a member.
+/// The typical size of an entry in `Records`: a member's name, address and version.
 const RECORD_BYTES: usize = 60;
 
 type Held = BTreeMap<NodeId, Standing>;
@@ -27,21 +27,21 @@ fn alive(incarnation: u64) -> Standing {
     })
 }
 
-/// Ids as hashes are: spread over the whole line.
+/// The `n`th id, spread over the whole id space like a hash.
 fn spread(n: u64) -> NodeId {
     NodeId((n + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15))
 }
 
-/// What one comparison cost.
+/// The cost of one comparison.
 #[derive(Debug, Default)]
 struct Cost {
-    /// The longest chain of messages, each an answer to the one before.
+    /// The longest chain of messages in which each answers the previous one.
     messages_deep: usize,
     bytes: usize,
     records: usize,
 }
 
-/// One comparison, begun by the first side, message by message until nobody answers.
+/// Runs a comparison that the first side starts, until no message is left.
 fn compare(sides: &mut [Held; 2]) -> Cost {
     let mut cost = Cost::default();
     let question = Compare {
@@ -80,7 +80,7 @@ fn compare(sides: &mut [Held; 2]) -> Cost {
             }
             Message::Summaries(summaries) => {
                 let answer = answer_summaries(items(mine).as_slice(), &summaries);
-                // The records themselves: the sender's facts, taken over by the receiver.
+                // Apply the records directly, without a message.
                 cost.records += answer.send.len();
                 answer
                     .send
@@ -122,8 +122,8 @@ fn differences(sides: &[Held; 2]) -> usize {
         .count()
 }
 
-/// What a comparison may cost: for each difference the hashes on the way down to it and the list
-/// at the end, and a constant.
+/// The byte limit for a comparison: a constant, plus for each difference the range hashes that lead
+/// to it, the final list and the record.
 fn bytes_max(difference: usize, held: usize) -> usize {
     let levels = (held as f64).max(16.0).log(16.0).ceil() as usize;
     let hashes = 16 * 21;
@@ -150,7 +150,7 @@ fn hashed_id() -> impl Strategy<Value = NodeId> + Clone {
     (0..3000u64).prop_map(spread)
 }
 
-/// Ids as hashes are, and ids that somebody chose to lie side by side.
+/// Uniformly spread ids, mixed with ids that are deliberately adjacent.
 fn any_id() -> impl Strategy<Value = NodeId> + Clone {
     prop_oneof![
         4 => hashed_id(),
@@ -167,7 +167,7 @@ fn hashed(facts_max: usize) -> impl Strategy<Value = Held> + Clone {
     prop::collection::btree_map(hashed_id(), fact(), 0..facts_max)
 }
 
-/// Two sides that share a part, and differ in the rest.
+/// Two member lists with a common part and a separate part each.
 fn sides(
     shared: impl Strategy<Value = Held>,
     own: impl Strategy<Value = Held> + Clone,

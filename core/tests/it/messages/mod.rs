@@ -1,4 +1,4 @@
-//! Every message that can be said, for property tests.
+//! Generators of arbitrary messages, for property tests.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use convoke_core::message::{
 use convoke_core::{Admission, ClusterId, Incarnation, Instance, Life, NodeId, NodeName, Profile};
 use proptest::prelude::*;
 
-/// A plain profile.
+/// A profile without tags.
 pub(crate) fn profile(name: &str, incarnation: u64) -> Arc<Profile> {
     Arc::new(Profile {
         name: name.parse().expect("a valid name"),

@@ -1,4 +1,4 @@
-//! Healing by hand: without `autoheal`, sides wait for an operator's join.
+//! Manual healing: without `autoheal`, the sides of a partition wait for an operator's join.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use convoke_core::{ClusterId, Config, Departure, Event};
 use super::World;
 use super::{group, s, settled};
 
-/// Sides of a cluster that were cut, and found each other dead.
+/// A cluster whose sides declared each other failed, on a network that has just been repaired.
 fn parted(seed: u64, sides: &[Vec<usize>]) -> World {
     let config = Config {
         autoheal: false,
@@ -28,7 +28,7 @@ fn halves(seed: u64, size: usize) -> (World, [Vec<usize>; 2]) {
     (parted(seed, &sides), sides)
 }
 
-/// Has one node join a node of the other side: all are one by that.
+/// Joins a node to the other side, and asserts that this merges the whole cluster.
 fn heal(world: &mut World, joiner: usize, target: usize) {
     let since = world.now;
     assert_eq!(world.join(joiner, target), Ok(()));
@@ -57,7 +57,7 @@ fn sides_wait_for_a_join_and_one_join_makes_all_one() {
     }
 }
 
-/// A node that was alone is a side like any other, and brings no others together.
+/// A single node is a side like any other. Its join does not merge the remaining sides.
 #[test]
 fn single_nodes_wait_for_a_join_as_well() {
     for seed in 50..54 {
@@ -103,7 +103,7 @@ fn a_side_that_leaves_is_no_side_any_more() {
         world
             .tell(number, |engine, now| engine.leave(now, Departure::Leave))
             .expect("it is a member");
-        // The last of the side is alone, and would return to the other one if it were given time.
+        // The side's last node is alone, and would rejoin the other side if it had time.
         let healed = world.run_until(s(3), |world| {
             world.nodes[number].events.iter().any(|(at, event)| {
                 *at >= since && matches!(event, Event::PartitionHealed { sides: 1, .. })
@@ -124,8 +124,8 @@ fn a_side_that_leaves_is_no_side_any_more() {
     }
 }
 
-/// Has discovery on all of them propose a node of each side again and again, one `apart` from the
-/// other, and checks all the while that no two sides meet. In the end the newcomer is on one of them.
+/// Repeatedly proposes one seed of each side to all nodes, with the delay `apart` between them.
+/// Asserts that the sides stay separate, and that the new node joins one of them.
 fn discover(world: &mut World, sides: &[Vec<usize>; 2], newcomer: usize, apart: Duration) {
     let seeds = [0, 4].map(|seed| Target::Address(world.nodes[seed].address));
     for number in 0..=newcomer {
@@ -149,8 +149,8 @@ fn discover(world: &mut World, sides: &[Vec<usize>; 2], newcomer: usize, apart: 
     }
 }
 
-/// Pauses between what discovery says of one side and of the other: at once, during the first
-/// grant, while the list is read, and long after.
+/// Delays between the proposals of the two seeds: none, during the first join response, during the
+/// member list transfer, and long after it.
 fn pauses() -> impl Iterator<Item = Duration> {
     [0, 1, 2, 5, 20, 100, 400, 1500]
         .into_iter()
@@ -179,7 +179,7 @@ fn discovery_does_not_undo_it_where_a_host_comes_back_without_its_data() {
         // Both sides know its name and its address.
         let lost = 7;
         world.kill(lost);
-        // Whoever held it as present still would take the newcomer at its address for it.
+        // A node that still listed it as live would mistake the new process at its address for it.
         world.run_for(s(6));
         let cluster = ClusterId(u128::from(seed));
         world.forget(lost, cluster);
@@ -254,7 +254,7 @@ fn a_side_that_is_started_anew_as_a_whole_stays_apart() {
         for side in &sides {
             assert!(world.agree(side), "{seed}: {}", world.describe());
         }
-        // They lost nobody since they were started, and so tell of nothing that was healed.
+        // They have lost no member since the restart, so they report no healed partition.
         assert_eq!(world.join(0, 4), Ok(()));
         let one = world.run_until(s(3), World::is_converged);
         assert!(one.is_some(), "{}", world.describe());
@@ -275,7 +275,7 @@ fn one_that_stood_still_is_back_by_itself() {
     }
 }
 
-/// Who came shortly before a cut has companions on the other side, and passes on news of joins.
+/// A recent joiner has bootstrap peers on the other side, and forwards join rumors to them.
 #[test]
 fn those_who_came_shortly_before_the_cut_do_not_lead_a_newcomer_to_the_other_side() {
     let config = Config {
@@ -292,7 +292,7 @@ fn those_who_came_shortly_before_the_cut_do_not_lead_a_newcomer_to_the_other_sid
         world.network.cut_into(&sides);
         let apart = world.run_until(s(8), |w| sides.iter().all(|side| w.agree(side)));
         assert!(apart.is_some(), "{seed}: {}", world.describe());
-        // What is under way still ends.
+        // Let the packets in transit expire.
         world.run_for(s(2));
         world.network.mend();
         let newcomer = world.add();

@@ -1,4 +1,4 @@
-//! Everything at once, at random; and what was found that way, one bug a test.
+//! Random fault schedules, and a regression test for each bug that they found.
 
 use std::num::NonZeroUsize;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,13 +13,13 @@ use convoke_core::sim::{Health, Machine};
 use super::World;
 use super::{ms, s};
 
-/// How many storms: `CHAOS_SEEDS` in the environment, 24 where it says nothing.
+/// Number of seeds to run: the environment variable `CHAOS_SEEDS`, or 24 by default.
 pub(super) fn seeds() -> u64 {
     let set = std::env::var("CHAOS_SEEDS").ok();
     set.map_or(24, |set| set.parse().expect("CHAOS_SEEDS is a number"))
 }
 
-/// Runs the storm of a seed. Says what it broke, and how to see it again.
+/// Runs the schedule of a seed. If it fails, returns the violations and the command to replay it.
 fn storm(seed: u64) -> Option<String> {
     let smallest = minimise(&Schedule::draw(seed))?;
     let (schedule, outcome) = (smallest.schedule, smallest.outcome);
@@ -72,7 +72,7 @@ fn admission(world: &World, node: usize) -> u32 {
     world.nodes[node].engine().membership().admission.0
 }
 
-/// A schedule of a cluster that remembers the lost for long.
+/// Asserts that a schedule violates no invariant, with failed members reaped after 5 min.
 fn breaks_nothing(seed: u64, nodes: usize, steps: Vec<(Duration, Step)>) {
     let forgets_after = s(300);
     let outcome = run(&Schedule {
@@ -92,9 +92,9 @@ fn is_mute(node: usize) -> Step {
     }
 }
 
-/// Who was removed and let in again by one member, which then forgot, could tell nobody: a failed
-/// member that speaks was told so first, and then the answer to its "you were removed" was held
-/// back, as two answers in a second.
+/// One member readmits a removed node, and then loses its record of that. The node must still get
+/// to answer the others' "you were removed". A notice that it is failed must not use up the limit
+/// of one reply per second.
 #[test]
 fn one_that_was_let_in_again_and_of_whom_nobody_knows_finds_back() {
     let mut world = World::cluster(441, 5);
@@ -118,8 +118,8 @@ fn one_that_was_let_in_again_and_of_whom_nobody_knows_finds_back() {
     assert!(back.is_some(), "{}", world.describe());
 }
 
-/// A member that remembered the removal of an earlier stay let its return count as a new stay, so
-/// that a removal of the present one, known elsewhere, did not hold.
+/// A member that knows only of an earlier removal must not treat a restart as a new join epoch.
+/// That would cancel a later removal that other members know of.
 #[test]
 fn a_return_is_no_new_stay_where_an_earlier_one_was_removed() {
     let mut world = World::cluster(4854, 6);
@@ -146,8 +146,8 @@ fn a_return_is_no_new_stay_where_an_earlier_one_was_removed() {
     assert!(out.is_some(), "{}", world.describe());
 }
 
-/// One that came back elsewhere, and was waited for while its former life did not answer, was let
-/// in though it was removed meanwhile.
+/// A node restarts at another address, and is removed while the name conflict check waits for its
+/// old address. It must not be admitted when that check ends.
 #[test]
 fn one_that_is_removed_while_its_name_is_in_doubt_is_not_let_in() {
     let mut world = World::cluster(18_956, 7);
@@ -164,8 +164,8 @@ fn one_that_is_removed_while_its_name_is_in_doubt_is_not_let_in() {
     assert!(world.nodes[3].signals.iter().any(told));
 }
 
-/// A request that an operator had been told was lost went on its way, and its answer let a removed
-/// member in again.
+/// A join request is delivered after the join was reported as failed. The response must not readmit
+/// a removed member.
 #[test]
 fn a_join_that_failed_does_not_take_effect_later() {
     let (one, two) = (vec![0, 2, 4, 6, 7, 8, 10], vec![5, 9, 11, 12, 13]);
@@ -190,8 +190,8 @@ fn a_join_that_failed_does_not_take_effect_later() {
     breaks_nothing(13_397, 11, steps);
 }
 
-/// A probe that was begun at the end of a silence was put off by all of it: when it ended at last,
-/// its question was forgotten, and no answer counted.
+/// A probe that starts near the end of a silence must not be extended by the whole silence. Its
+/// pending request would expire first, and no ack would count.
 #[test]
 fn a_probe_is_put_off_by_no_more_than_its_own_time() {
     let mut world = World::cluster(4679, 13);
@@ -205,7 +205,7 @@ fn a_probe_is_put_off_by_no_more_than_its_own_time() {
     world
         .run_until(s(10), World::is_converged)
         .unwrap_or_else(|| panic!("{}", world.describe()));
-    // All its neighbours have met it again by then, and found out which connections are closed.
+    // By then all neighbors have contacted it, and noticed which connections are closed.
     world.run_for(s(12));
     let since = world.now;
     world.run_for(s(120));
@@ -213,8 +213,8 @@ fn a_probe_is_put_off_by_no_more_than_its_own_time() {
     assert!(world.all_hold(12, Health::Alive));
 }
 
-/// Long after a mute member was heard again, it found others dead whom it had doubted meanwhile,
-/// and never asked since.
+/// After its outbound loss ends, a node must not declare members failed on the basis of old
+/// suspicions that it has not checked since.
 #[test]
 fn one_that_was_mute_does_not_act_on_doubts_of_that_time() {
     let wait = (s(75), Step::Mend);
@@ -222,16 +222,16 @@ fn one_that_was_mute_does_not_act_on_doubts_of_that_time() {
     breaks_nothing(454, 12, steps);
 }
 
-/// The accusation by a mute member arrived after all at one that does not observe the accused. It
-/// asked nobody, and found the accused dead when the time to refute was over.
+/// A report from a node with outbound loss reaches a node that does not observe the suspect. That
+/// node must not declare the suspect failed at the timeout without asking anyone.
 #[test]
 fn nobody_is_found_dead_on_the_word_of_one_other() {
     let steps = vec![(ms(11_342), is_mute(3)), (ms(4612), Step::Shutdown(3))];
     breaks_nothing(2248, 10, steps);
 }
 
-/// A suspicion that could not be judged in a long silence was put off by all of it, beyond its own
-/// time, and stood for a minute after the network was whole.
+/// A long silence must not extend a suspicion by more than its own timeout. Otherwise the suspicion
+/// lasts for a minute after the network is repaired.
 #[test]
 fn a_suspicion_is_put_off_by_no_more_than_its_own_time() {
     let restart = Step::Start {
@@ -251,9 +251,9 @@ fn a_suspicion_is_put_off_by_no_more_than_its_own_time() {
     breaks_nothing(32_300, 15, steps);
 }
 
-/// When the network got wide, one host's link stayed narrow, and its queue had no end: what it sent
-/// minutes ago arrived long after its link was wide as well, and connections to it opened as late. So
-/// it was found dead again and again.
+/// The shared bandwidth limit is lifted while one host keeps its own, and its queue must stay
+/// bounded. Otherwise its packets and handshakes arrive minutes late, even after its limit is
+/// lifted, and it is declared failed repeatedly.
 #[test]
 fn what_waits_for_a_narrow_link_does_not_outlive_it() {
     let restart = |node| Step::Start {
@@ -284,8 +284,8 @@ fn what_waits_for_a_narrow_link_does_not_outlive_it() {
     assert_eq!(outcome.violations, [], "{}", outcome.story);
 }
 
-/// Who was three thousand times slower for minutes had hours of handshakes to do afterwards, at the
-/// old pace, and so heard nobody who had forgotten it meanwhile.
+/// A node that ran 3,000 times slower for minutes has hours of handshakes queued. That work must
+/// speed up with the node, or it cannot answer the members that have reaped it.
 #[test]
 fn what_a_slow_node_has_yet_to_do_does_not_outlive_its_slowness() {
     let steps = vec![

@@ -1,18 +1,18 @@
-//! What connections cost: handshakes, their number over time, and those that fall idle.
+//! The cost of connections: how many handshakes occur, and when connections time out.
 
 use convoke_core::{Config, Departure};
 
 use super::World;
 use super::{count_anew, group, ms, s, settled, sum};
 
-/// Handshakes since counting began; both ends count each.
+/// Number of handshakes since the counters were reset. Both ends count each one.
 fn handshakes(world: &World) -> u64 {
     sum(world, |(sent, _)| sent.handshakes) / 2
 }
 
 #[test]
 fn at_rest_a_member_makes_one_handshake_in_four_minutes() {
-    // For its random probe: one in 160. Ring neighbours stay warm.
+    // Only the random probe, one in 160, needs one. Connections to ring neighbors stay open.
     let mut world = settled(1, 64, Config::lan());
     world.run_for(s(100));
     count_anew(&mut world);
@@ -47,14 +47,14 @@ fn a_restart_opens_the_connections_of_one_member_again_and_no_others() {
     let back = world.run_until(s(10), World::is_converged);
     assert!(back.is_some_and(|t| t < ms(100)), "{back:?}");
     world.run_for(s(5));
-    // Its ten neighbours get new ones while it is gone, and have it back.
+    // Its ten neighbors connect to replacements while it is down, and to it when it returns.
     assert!(handshakes(&world) < 100, "{}", handshakes(&world));
 }
 
 #[test]
 fn connections_fall_idle_only_where_probes_are_a_minute_apart() {
-    // QUIC gives a connection up after 30 s of silence; neighbours meet again every eight intervals,
-    // about, and after 25 s at the latest.
+    // QUIC's idle timeout is 30 s. Neighbors exchange a probe about every eight intervals, and at
+    // least every 25 s.
     let per_minute = |interval: u64| {
         let mut config = Config::lan();
         config.probe_interval = s(interval);
@@ -65,7 +65,7 @@ fn connections_fall_idle_only_where_probes_are_a_minute_apart() {
         world.run_for(s(240));
         handshakes(&world) as f64 / 32.0 / 4.0
     };
-    // But for a few that a node makes which by chance heard nobody for three intervals.
+    // A few remain, from nodes that happen to receive nothing for three intervals.
     let warm = [per_minute(1), per_minute(5)];
     assert!(warm.iter().all(|&made| made < 0.1), "{warm:?} a minute");
     let cold = per_minute(60);
@@ -80,7 +80,7 @@ fn the_dead_are_hailed_and_few_of_them_dialed() {
     (0..8).for_each(|n| world.crash(n));
     world.run_for(s(30));
     count_anew(&mut world);
-    // Twenty-four members call one of the dead every five seconds each, and dial fewer and fewer.
+    // Each of 24 members contacts a failed one every 5 s, and ever fewer of those attempts dial.
     world.run_for(s(120));
     let calls = sum(&world, |(sent, _)| sent.hails) / 3;
     let dials = sum(&world, |(sent, _)| sent.dials);
@@ -106,7 +106,7 @@ fn one_that_returns_to_a_large_fleet_is_not_dialed_by_all_of_it() {
     let took = world.run_until(s(10), World::is_converged);
     assert!(took.is_some(), "{}", world.describe());
     count_anew(&mut world);
-    // Now everybody has news, and those who bridge send it to the returned as well.
+    // Every node now has a rumor, and some have the returned node as a temporary gossip peer.
     world.leave(0, Departure::Leave);
     world.run_for(s(2));
     let dialed = world.nodes[SIZE - 1].sent.handshakes;

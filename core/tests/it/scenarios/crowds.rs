@@ -1,4 +1,4 @@
-//! Many nodes on few cores: what one of them spends, all wait for.
+//! Many nodes share two cores, so that each node's work delays all others.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use convoke_core::{Config, Stats};
 use super::World;
 use super::{count_anew, ms, s, settled, sum};
 
-/// So many nodes, all on two cores, join one at once. Also: how long it takes until all know all.
+/// All of `size` nodes on two cores join node 0 at once. Also returns the time to converge.
 fn storm(seed: u64, size: usize) -> (World, Option<Duration>) {
     let mut world = World::new(seed);
     world.machine = Machine::CROWDED;
@@ -25,7 +25,7 @@ fn all(world: &World, of: impl Fn(&Stats) -> u64) -> u64 {
     nodes.map(|node| of(node.engine().stats())).sum()
 }
 
-/// How many handshakes there were.
+/// Number of handshakes. Both ends count each one.
 fn handshakes(world: &World) -> u64 {
     sum(world, |(sent, _)| sent.handshakes) / 2
 }
@@ -52,7 +52,7 @@ fn the_handshakes_of_a_crowd_are_taken_for_nobodys_silence() {
             all(&world, |stats| stats.verdicts),
         );
         assert_eq!(found, (0, 0), "seed {seed}");
-        // By then all have their ring neighbours.
+        // By then all nodes have connected to their ring neighbors.
         let each = handshakes(&world) / 256;
         assert!((5..=10).contains(&each), "{each} handshakes a node");
     }
@@ -81,7 +81,7 @@ fn a_crowd_whose_processes_stand_still_while_they_join_gets_whole() {
 fn a_host_that_stood_still_with_all_its_members_is_at_rest_at_once() {
     let size = 1000;
     let mut world = settled(1, size, Config::lan());
-    // So slow that whoever sends more than it must is late again for it, and suspected.
+    // At this cost, any excess traffic delays acks enough to cause suspicions.
     world.machine = Machine {
         packet: Duration::from_micros(160),
         ..Machine::CROWDED
@@ -95,7 +95,7 @@ fn a_host_that_stood_still_with_all_its_members_is_at_rest_at_once() {
     count_anew(&mut world);
     world.run_for(s(10));
     let sent = sum(&world, |(sent, _)| sent.datagrams + sent.reliable);
-    // Of each member a probe a second, and an answer.
+    // Each member sends one ping and one ack per second.
     assert!(sent < 25_000, "{sent}");
     assert_eq!(world.count("suspected", since), 0);
 }

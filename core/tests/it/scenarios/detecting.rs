@@ -1,4 +1,4 @@
-//! Nodes fall silent, or only seem to.
+//! Failure detection: real crashes, and faults that only look like them.
 
 use convoke_core::Life;
 use convoke_core::member::Standing;
@@ -380,8 +380,8 @@ fn a_host_that_is_deaf_and_hears_by_turns_of_20_s_harms_nobody_else() {
     assert!(world.is_converged(), "{}", world.describe());
 }
 
-/// Three that hear each other alone are as many as make a verdict. What they had found was taken
-/// from their lists, passed on as whole facts, and believed unexamined.
+/// Three nodes that hear only each other are enough to declare a failure. The others must verify
+/// those declarations, even if they arrive as records of a member list.
 #[test]
 fn three_that_hear_nobody_else_fell_no_healthy_one() {
     for seed in 0..6 {
@@ -403,9 +403,8 @@ fn three_that_hear_nobody_else_fell_no_healthy_one() {
     }
 }
 
-/// While three hear each other alone they are a side of their own, and may find others failed. That
-/// is theirs: nobody who hears them believes it, and no more of it is carried out in the moment in
-/// which they hear again.
+/// Three nodes that hear only each other form a side, and may declare others failed. No other node
+/// may accept that, and the three must stop declaring failures as soon as they hear again.
 #[test]
 fn three_that_are_deaf_by_turns_of_20_s_fell_nobody_when_they_hear_again() {
     let deaf = [3, 10, 17];
@@ -434,7 +433,7 @@ fn three_that_are_deaf_by_turns_of_20_s_fell_nobody_when_they_hear_again() {
 
 #[test]
 fn nodes_that_block_now_and_then_fell_no_healthy_one() {
-    // Lifeguard's anomaly: some nodes stop for a while, run for a moment, stop again.
+    // Lifeguard's anomaly: some nodes alternate between long pauses and short runs.
     for (blocked, stopped, runs) in [
         (4, ms(2048), ms(1024)),
         (16, ms(8192), ms(64)),

@@ -1,4 +1,4 @@
-//! Why a member is held as it is: what nodes find is what happened.
+//! The decision log matches what happened to each member.
 
 use convoke_core::case::{FINDINGS_A_MEMBER_MAX, FINDINGS_MAX, Way, What};
 use convoke_core::{Instant, NodeName};
@@ -6,7 +6,7 @@ use convoke_core::{Instant, NodeName};
 use super::{World, ms, s};
 use convoke_core::sim::Health;
 
-/// What a node found about another one, with the times.
+/// The entries about node `about` in the decision log of node `by`, with their times.
 fn found(world: &World, by: usize, about: usize) -> Vec<(Instant, What)> {
     let name = &world.nodes[about].name;
     let findings = world.nodes[by].engine().findings();
@@ -21,7 +21,7 @@ fn whats(world: &World, by: usize, about: usize) -> Vec<What> {
     found.into_iter().map(|(_, what)| what).collect()
 }
 
-/// The nodes that found something of this kind about another one, and when first.
+/// The nodes that logged this kind of entry about a member, each with the time of its first.
 fn finders(
     world: &World,
     about: usize,
@@ -192,7 +192,7 @@ fn goodbyes_removals_and_returns_are_told() {
         [What::Removed { via: Some(_) }]
     ));
     for by in [0, 1, 3, 5, 7] {
-        // Who is told that it was removed says goodbye, which some hear first.
+        // A node that learns of its removal sends a leave message, which some receive first.
         let told = whats(&world, by, 2);
         let told = told.strip_prefix(&[What::Left]).unwrap_or(&told);
         assert!(

@@ -1,4 +1,4 @@
-//! Nodes in four regions of the world, up to 120 ms apart one way.
+//! Nodes in four regions, with one-way delays of up to 120 ms.
 
 use std::time::Duration;
 

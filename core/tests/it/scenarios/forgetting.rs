@@ -1,4 +1,4 @@
-//! The dead are forgotten by all, late learners and late sleepers included.
+//! All nodes reap failed members, including nodes that joined later or were paused.
 
 use super::World;
 use super::s;
@@ -85,7 +85,7 @@ fn the_time_can_be_changed_while_they_run() {
     set(&mut world, Some(s(30)));
     let forgotten = world.run_until(s(5), |w| w.all_hold(5, Health::Unknown));
     assert!(forgotten.is_some(), "{}", world.describe());
-    // Each held the other way by some: nothing comes back, nobody asks for ever.
+    // The reaped member must not come back from another node's list.
     let since = world.now;
     world.run_for(s(60));
     assert_eq!(world.count("joined", since), 0);

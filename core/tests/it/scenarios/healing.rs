@@ -1,4 +1,4 @@
-//! The network falls apart and comes together again.
+//! Partitions, and how the cluster merges after them.
 
 use convoke_core::message::{Failed, Message, Rumor};
 use convoke_core::output::PartitionKind;
@@ -8,7 +8,7 @@ use super::World;
 use super::{group, ms, s, settled};
 use convoke_core::sim::Health;
 
-/// Cuts a world into groups until each side holds itself alone.
+/// Partitions the network, and runs until each side lists only its own members as live.
 fn cut(world: &mut World, groups: &[Vec<usize>]) {
     world.network.cut_into(groups);
     let apart = world.run_until(s(60), |w| groups.iter().all(|group| w.agree(group)));
@@ -169,8 +169,8 @@ fn a_node_that_hears_nobody_is_isolated_and_has_no_quorum() {
         .expect("it has quorum again");
 }
 
-/// The verdicts of the other side fell as the network came back. Their judges were suspects here,
-/// and not failed yet, so that they were believed, of members who had been heard all the time.
+/// The other side declares its failures just as the network heals, while its nodes are only
+/// suspects here. Those declarations must not be accepted for members that stayed reachable.
 #[test]
 fn a_verdict_that_falls_as_the_network_returns_is_not_believed_of_ones_own_side() {
     let sides = [group(0, 6), group(6, 12)];
@@ -280,8 +280,8 @@ fn one_that_was_cut_off_until_it_was_forgotten_is_back_in_a_moment() {
     }
 }
 
-/// What a node alone comes to is in no news that go round: nobody refuted it for some 0.3 s, until
-/// fingerprints were compared.
+/// An isolated node's declarations are not gossiped, so no member refutes them. The node must
+/// withdraw them itself, because anti-entropy would take about 0.3 s.
 #[test]
 fn who_found_everybody_dead_takes_it_back_as_soon_as_it_meets_one() {
     for seed in 1..=4 {
@@ -346,7 +346,7 @@ fn the_failed_are_forgotten_in_time_and_not_resurrected() {
 
 #[test]
 fn a_member_that_one_side_forgot_is_not_resurrected_by_the_other() {
-    // n9 dies on the one side while the other cannot learn it, and holds it alive or failed.
+    // n9 crashes at the start of the partition. One side reaps it, and the other still lists it.
     let mut world = World::new(23);
     world.config.autoclean = Some(s(30));
     world.grow(10);
@@ -386,7 +386,7 @@ fn members_that_join_and_leave_on_each_side_are_known_on_both_after_the_heal() {
     let one: Vec<usize> = (0..18).filter(|&n| n != 3).collect();
     let took = world.run_until(s(10), |w| w.agree(&one));
     assert!(took.is_some(), "{}", world.describe());
-    // That it left and did not fail is no difference between fingerprints: found a little later.
+    // Fingerprints do not distinguish left from failed, so this takes a little longer.
     let left = world.run_until(s(20), |w| {
         one.iter().all(|&n| w.health(n, 3) == Health::Left)
     });

@@ -1,4 +1,4 @@
-//! Members that say what no honest member says.
+//! Members that send false or arbitrary messages.
 
 use convoke_core::message::{Failed, Message, Rumor, Suspect};
 use convoke_core::sim::Health;
@@ -39,7 +39,7 @@ fn a_flood_of_invented_members_is_bounded() {
     assert!(held <= 64, "{held} members are held");
 }
 
-/// Says something in a member's name to all others.
+/// Sends a message from `liar` to all other nodes.
 fn tell_all(world: &mut World, liar: usize, message: &Message) {
     for to in (0..world.nodes.len()).filter(|&to| to != liar) {
         world.forge(liar, to, vec![message.clone()]);
@@ -71,7 +71,7 @@ fn false_accusations_fell_nobody_however_many_members_make_them() {
     }
 }
 
-/// Somebody's verdict about n9 in its present life.
+/// A failure declaration about the current version of n9.
 fn verdict(world: &World, accusers: u8) -> Message {
     Message::Rumor(Rumor::Failed(Failed {
         id: world.nodes[9].id(),
@@ -96,7 +96,7 @@ fn a_made_up_verdict_is_refuted_before_anybody_believes_it() {
     tell_all(&mut world, 0, &claimed);
     world.run_for(s(10));
     assert_eq!(world.count("failed", since), 0, "of however many it claims");
-    // It was heard: whoever does not object is failed by it.
+    // The declaration is not ignored: a member that does not refute it is marked failed.
     let claimed = verdict(&world, 200);
     world.crash(9);
     tell_all(&mut world, 0, &claimed);

@@ -1,4 +1,4 @@
-//! What a host must be able to do: its CPU, and the buffers of its sockets.
+//! A node's requirements for CPU time and socket buffers.
 
 use convoke_core::Config;
 use convoke_core::config::ProbeTargets;
@@ -28,7 +28,7 @@ fn a_member_at_rest_is_woken_for_little_else_than_its_probe_a_second() {
 
 #[test]
 fn a_cpu_that_takes_ten_milliseconds_a_packet_is_still_a_member() {
-    // A thousand times slower than the one that was measured.
+    // 1,000 times slower than the measured CPU.
     let mut world = settled(2, 64, Config::lan());
     world.machine = Machine {
         slow: Some((7, 1000)),

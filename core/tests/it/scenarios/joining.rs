@@ -1,4 +1,4 @@
-//! Nodes come together.
+//! Joins, and merges of clusters.
 
 use convoke_core::message::Refusal;
 use convoke_core::output::{Change, JoinError};
@@ -12,7 +12,7 @@ use convoke_core::sim::report::Net;
 #[test]
 fn a_joiner_knows_everyone_when_its_join_ends_and_everyone_soon_knows_it() {
     let mut world = World::cluster(1, 40);
-    // Until then they are newcomers themselves.
+    // Wait until the members no longer count as recent joiners.
     world.run_for(s(10));
     let joiner = world.add();
     let begun = world.now;
@@ -359,7 +359,7 @@ fn of_two_clusters_that_discovery_brings_together_the_smaller_one_joins_the_larg
     for number in world.running() {
         world.tell(number, |engine, _| engine.set_discovery(true));
     }
-    // Discovery repeats its proposals; a round each 5 s.
+    // Discovery repeats its proposals every 5 s.
     for _ in 0..6 {
         for number in world.running() {
             for seed in [0, first] {

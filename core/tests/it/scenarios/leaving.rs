@@ -1,4 +1,4 @@
-//! Nodes say goodbye.
+//! Graceful leaves.
 
 use convoke_core::output::LeaveError;
 use convoke_core::{Departure, Target};
@@ -29,7 +29,7 @@ fn a_leave_is_known_by_all_of_128_within_10_ms_at_a_few_messages_a_node() {
     assert!(told < 3.5, "{told} messages a node");
     world.run_for(s(1));
     let a_node = (sent(&world) - before) as f64 / 128.0;
-    // One second of probing (a ping and an answer, two of each at most) and the news.
+    // The leave message, plus one second of probing: at most two pings and two acks.
     assert!(a_node < 16.0, "{a_node} messages a node");
     world.run_for(s(20));
     assert_eq!(world.count("failed", since), 0);

@@ -1,4 +1,4 @@
-//! What a link must carry: its bandwidth, its queue, and its directions.
+//! Links with low bandwidth, short queues or only one direction.
 
 use convoke_core::Config;
 use convoke_core::sim::{Health, Machine};
@@ -29,7 +29,7 @@ fn twenty_kilobytes_a_second_are_enough_for_every_member() {
 
 #[test]
 fn one_whose_link_is_too_narrow_harms_itself_alone_and_is_back_when_it_is_wider() {
-    // Two kilobytes a second: eight times what a member at rest sends, but no handshake's worth.
+    // 2 KB/s is eight times a member's idle traffic, but less than one handshake per second.
     let mut world = settled(3, 48, Config::lan());
     world.network.host_bandwidth = vec![(7, 2000)];
     world.network.backlog_bytes_max = 64 << 10;
@@ -48,7 +48,7 @@ fn one_whose_link_is_too_narrow_harms_itself_alone_and_is_back_when_it_is_wider(
 
 #[test]
 fn a_storm_of_joins_goes_through_narrow_links_and_short_queues() {
-    // A megabit a second, of which an eighth of a second may wait.
+    // 1 Mbit/s, with a queue that drains in an eighth of a second.
     let mut world = World::new(4);
     world.machine = Machine::MEASURED;
     world.network.bandwidth = Some(125_000);
@@ -79,7 +79,7 @@ fn links_of_one_direction_between_single_pairs_raise_not_even_a_suspicion() {
 
 #[test]
 fn of_two_the_one_that_is_not_heard_is_failed_by_the_other() {
-    // A stream needs both directions, and there is nobody else to ask.
+    // A stream needs both directions, and there is no relay.
     let mut world = settled(9, 2, Config::lan());
     world.network.cut_one_way(1, 0);
     let failed = world.run_until(s(20), |w| w.health(0, 1) == Health::Failed);

@@ -1,4 +1,4 @@
-//! Whole clusters in virtual time: the protocol's promises, one sentence a test.
+//! Tests of whole clusters in virtual time. Each name states a guarantee of the protocol.
 
 mod by_hand;
 mod chaos;
@@ -51,12 +51,12 @@ const fn s(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-/// The nodes of these numbers.
+/// The node indices `from..to`.
 fn group(from: usize, to: usize) -> Vec<usize> {
     (from..to).collect()
 }
 
-/// A cluster that settled long ago, on warm connections.
+/// A settled cluster with established connections.
 fn settled(seed: u64, size: usize, config: Config) -> World {
     let mut world = World::empty(seed, config);
     world.settle_cluster(size);
@@ -64,7 +64,7 @@ fn settled(seed: u64, size: usize, config: Config) -> World {
     world
 }
 
-/// Counts from now on what is sent and dropped.
+/// Resets the counters of sent and dropped packets.
 fn count_anew(world: &mut World) {
     for node in &mut world.nodes {
         (node.sent, node.dropped) = (Sent::default(), Dropped::default());
@@ -80,13 +80,14 @@ fn partitions_detected(world: &World, since: Instant) -> usize {
         .count()
 }
 
-/// What all nodes sent, or dropped, together.
+/// Sums a traffic counter over all nodes.
 fn sum(world: &World, of: impl Fn(&(Sent, Dropped)) -> u64) -> u64 {
     let nodes = world.nodes.iter();
     nodes.map(|node| of(&(node.sent, node.dropped))).sum()
 }
 
-/// Verdicts since a moment about `subject`, and about others, whoever ran.
+/// Counts the failure events about running nodes after `since`: those about `subject`, and those
+/// about others.
 fn wronged(world: &World, subject: usize, since: Instant) -> (usize, usize) {
     let wrong = world.wrong_failures(since);
     let about = wrong.iter().filter(|failure| failure.about == subject);

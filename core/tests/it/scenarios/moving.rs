@@ -1,4 +1,4 @@
-//! Names and addresses that are used again.
+//! Reuse of node names and addresses.
 
 use std::net::SocketAddr;
 
@@ -8,7 +8,7 @@ use convoke_core::{ClusterId, Signal};
 use super::World;
 use super::s;
 
-/// How long the dead are dead before somebody takes their place.
+/// Seconds between a crash and the reuse of its name or address.
 const GAPS: [u64; 3] = [0, 2, 10];
 
 fn checked(seed: u64, size: usize) -> World {
@@ -58,7 +58,7 @@ fn two_that_swap_their_addresses_are_found_at_the_new_ones() {
 
 #[test]
 fn a_fleet_that_restarts_with_each_others_addresses_finds_together() {
-    // Some come together in small groups first: whoever is alone asks at once, a group now and then.
+    // Small groups may form first. A lone node looks for peers at once, a group only periodically.
     for (seed, gap) in (3..13).flat_map(|seed| GAPS.map(|gap| (seed, gap))) {
         let mut world = checked(seed, 8);
         restart_moved(&mut world, gap);
@@ -66,7 +66,7 @@ fn a_fleet_that_restarts_with_each_others_addresses_finds_together() {
     }
 }
 
-/// Each of eight that are dead for so many seconds is started at the address of the next.
+/// Crashes all eight nodes, and after `gap` seconds restarts each at the next one's address.
 fn restart_moved(world: &mut World, gap: u64) {
     let addresses: Vec<SocketAddr> = world.nodes.iter().map(|node| node.address).collect();
     for number in 0..8 {
@@ -77,7 +77,8 @@ fn restart_moved(world: &mut World, gap: u64) {
     (0..8).for_each(|number| world.start(number));
 }
 
-/// Each half finds only its own members at the addresses of the other: they stayed alone for ever.
+/// Each half finds only its own members at the stored addresses of the other half. That must not
+/// keep the halves apart.
 #[test]
 fn halves_that_stand_at_each_others_addresses_find_together() {
     for seed in 1..5 {

@@ -1,4 +1,4 @@
-//! Several cuts at once.
+//! Partitions with many sides, partial connectivity or one direction.
 
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ fn eight_sides_of_four_are_one_again_within_seconds() {
 
 #[test]
 fn two_cuts_that_cross_heal_one_after_the_other() {
-    // Nine cells: rows do not reach rows, columns do not reach columns.
+    // Nine cells: nodes are connected only within the same row and column.
     let mut world = checked(2, 36);
     let (row, column) = (|n: usize| n / 12, |n: usize| n % 3);
     let pairs = || (0..36).flat_map(|a| (a + 1..36).map(move |b| (a, b)));
@@ -94,7 +94,7 @@ fn a_short_stall_while_halves_merge_fails_nobody_on_its_own_side() {
     }
 }
 
-/// Of `size` members the first `part` and the next `part` do not meet, and the rest meets both.
+/// The first `part` members cannot reach the next `part`. All others reach both groups.
 fn estranged(seed: u64, size: usize, part: usize) -> World {
     let mut world = settled(seed, size, Config::lan());
     for a in 0..part {
@@ -116,8 +116,8 @@ fn parts_that_do_not_meet_are_kept_in_by_a_rest_that_meets_both() {
 
 #[test]
 fn two_thirds_that_do_not_meet_come_to_rest_with_everybody_in() {
-    // Three observers that don't reach a member are a quorum, and of 64 some have only such. They
-    // may be failed once, until it is known by whom they are reached.
+    // Three observers that cannot reach a member suffice to declare it failed, and among 64 members
+    // some have only such observers. Each may be failed once, until a relay for it is known.
     for seed in 8..12 {
         let mut world = estranged(seed, 64, 21);
         world.checks = true;
@@ -132,8 +132,8 @@ fn two_thirds_that_do_not_meet_come_to_rest_with_everybody_in() {
     }
 }
 
-/// Every pair of halves that follow each other within the seconds in which a node still names the
-/// side that it was on.
+/// The second partition has different halves. It occurs during the seconds in which nodes still
+/// announce their side of the first.
 #[test]
 fn a_cut_soon_after_another_one_has_its_own_sides() {
     let halves = [group(0, 4), group(4, 8)];
@@ -168,8 +168,8 @@ fn a_cut_soon_after_another_one_has_its_own_sides() {
     }
 }
 
-/// The deaf half finds all others dead, and tells them so as well: whom of them it calls last are
-/// strangers, who do not suspect it yet. Each of these seeds made some of them believe it.
+/// The half with inbound loss declares all others failed and tells them so. The last to be told are
+/// not its neighbors, and do not suspect it yet. Each of these seeds reaches that case.
 #[test]
 fn verdicts_of_a_deaf_half_are_not_believed_by_those_it_does_not_hear() {
     for seed in [4, 18, 33] {
@@ -183,8 +183,8 @@ fn verdicts_of_a_deaf_half_are_not_believed_by_those_it_does_not_hear() {
     }
 }
 
-/// The half that was heard all the time has refuted its failures long before the other half hears
-/// of it: no news are under way that would tell.
+/// The half that could receive has refuted its failures long before the heal. No rumor is left to
+/// tell the other half.
 #[test]
 fn halves_of_which_one_was_deaf_are_one_as_soon_as_they_hear_each_other() {
     for seed in 1..=3 {

@@ -1,4 +1,4 @@
-//! Hosts that live on refuse what is sent to a process that was killed.
+//! Port checks: a running host reports the port of a killed process as closed.
 
 use convoke_core::sim::Health;
 use convoke_core::{Config, Event};
@@ -6,7 +6,7 @@ use convoke_core::{Config, Event};
 use super::World;
 use super::{ms, s, settled};
 
-/// How long it takes until all hold these as failed, who are killed now. Only port checks can tell.
+/// Kills these nodes with crash hints blocked, and returns the time until all others know.
 fn kill(world: &mut World, killed: &[usize]) -> std::time::Duration {
     world.network.tcp_blocked = true;
     killed.iter().for_each(|&number| world.kill(number));
@@ -19,7 +19,7 @@ fn kill(world: &mut World, killed: &[usize]) -> std::time::Duration {
     took.unwrap_or_else(|| panic!("{}", world.describe()))
 }
 
-/// Whether each verdict since then was by refusal, and what partitions were told.
+/// Counts events after `since`: failures with a closed port, other failures, and partitions.
 fn verdicts(world: &World, since: convoke_core::Instant) -> (usize, usize, usize) {
     let told = world.nodes.iter().flat_map(|node| &node.events);
     let mut counts = (0, 0, 0);
@@ -109,11 +109,11 @@ fn without_hints_a_process_that_is_back_at_its_port_at_once_stays_a_member() {
     }
 }
 
-/// Not even one who reads the packets.
+/// This holds even for an on-path attacker.
 #[test]
 fn who_forges_refusals_fails_nobody_who_runs() {
-    // The last two were once failed: their probes by three observers ended within a millisecond, or the
-    // one accusation that they were sent got lost.
+    // The last two seeds are regression cases: three observers' probes end within a millisecond, or
+    // the only notification to the suspect is lost.
     for (seed, size, loss) in [
         (1, 24, 0.0),
         (2, 24, 0.1),
@@ -147,8 +147,8 @@ fn a_process_that_stands_still_for_a_moment_is_not_failed_by_forged_refusals() {
     assert_eq!(world.count("failed", since), 0, "{}", world.describe());
 }
 
-/// To who forges what it has read on its way, nothing tells it from one that was killed. (Others can't
-/// forge a refusal: see the transport.) It refutes that as soon as it runs.
+/// With refusals forged on the path, a paused process looks like a killed one. It refutes as soon
+/// as it resumes. The transport rejects refusals from off-path attackers.
 #[test]
 fn one_that_stands_still_for_longer_where_refusals_are_forged_on_its_way_is_back_at_once() {
     let mut world = settled(10, 24, Config::lan());

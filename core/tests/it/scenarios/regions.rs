@@ -1,4 +1,4 @@
-//! Across regions, where round trips take up to a quarter of a second.
+//! Clusters across regions, with round trips of up to 250 ms.
 
 use convoke_core::Config;
 use convoke_core::sim::report::Net;
@@ -6,7 +6,7 @@ use convoke_core::sim::report::Net;
 use super::World;
 use super::s;
 
-/// A cluster in four regions that settled long ago.
+/// A settled cluster in four regions.
 fn across_regions(seed: u64, size: usize) -> World {
     let mut world = World::new(seed);
     world.config = Config::wan();

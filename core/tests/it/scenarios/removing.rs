@@ -1,4 +1,4 @@
-//! Operators remove members; two processes claim one name.
+//! Removal of members by an operator, and name conflicts.
 
 use convoke_core::message::{Message, Rumor};
 use convoke_core::output::{Change, ForceLeaveError};
@@ -137,9 +137,9 @@ fn one_that_was_removed_while_it_was_down_is_not_let_in_by_discovery_either() {
         .run_until(s(20), |w| w.all_hold(5, Health::Failed))
         .expect("it is found dead");
     force_leave(&mut world, 2, 5).expect("it is removed");
-    // Until whoever removed it no longer tries to tell it so.
+    // Wait until the remover stops trying to notify it.
     world.run_for(s(30));
-    // Nothing but discovery leads it back.
+    // Without an address book, only discovery can lead it back.
     world.nodes[5].memory.contacts.clear();
     world.start(5);
     world.run_for(s(5));
@@ -264,7 +264,7 @@ fn one_that_was_removed_joins_by_a_member_that_has_not_heard_of_that() {
 
 #[test]
 fn a_removed_name_that_joined_anew_elsewhere_is_not_given_back() {
-    // To the dead one that comes back, nor to the one that was only asleep.
+    // The old owner of the name either restarts after a crash, or resumes after a pause.
     for asleep in [false, true] {
         let mut world = World::cluster(20, 6);
         let (old, name) = (3, world.nodes[3].name.clone());
@@ -344,7 +344,7 @@ fn a_removal_that_nobody_could_hear_is_told_to_the_first_that_comes_at_once() {
 
 #[test]
 fn of_two_processes_of_one_name_the_one_that_started_later_goes_on_alone() {
-    // A data directory was copied: both return to the cluster as the same member.
+    // A data directory was copied, so both processes claim to be the same member.
     for seed in 0..4 {
         let mut world = World::cluster(10 + seed, 6);
         let name = world.nodes[2].name.clone();
@@ -398,7 +398,7 @@ fn of_two_processes_of_one_name_the_one_that_started_later_goes_on_alone() {
 
 #[test]
 fn who_hears_of_its_end_takes_nobody_along() {
-    // In one message, and in one packet, with news of others.
+    // The removal arrives with rumors about other members, in one message or in one packet.
     for together in [true, false] {
         let mut world = World::cluster(14, 6);
         let profile = |n: usize| Rumor::Alive(world.nodes[n].engine().profile().clone());

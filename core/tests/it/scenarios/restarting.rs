@@ -1,4 +1,4 @@
-//! Processes end and start again, with and without what they remembered.
+//! Restarts, with and without stored state.
 
 use convoke_core::{ClusterId, Departure};
 
@@ -43,7 +43,7 @@ fn one_of_a_fleet_that_is_restarted_alone_has_no_quorum_until_enough_are_back() 
         .run_until(s(15), |w| w.agree(&[0, 1, 2]))
         .expect("they find each other");
     assert!(!world.nodes[0].engine().has_quorum(), "three of six");
-    // One that is gone for good is removed, though nobody met it since.
+    // A previous member can be removed even if no node has seen it since the restart.
     let gone = world.nodes[5].name.clone();
     world
         .tell(0, |engine, now| engine.force_leave(now, &gone))
@@ -52,7 +52,7 @@ fn one_of_a_fleet_that_is_restarted_alone_has_no_quorum_until_enough_are_back() 
     world
         .run_until(s(15), |w| w.agree(&[0, 1, 2, 3]))
         .expect("they find each other");
-    // It was alone for long: that it hears one is not enough.
+    // After a long isolation, contact with one member does not restore quorum at once.
     let quorum = |world: &World| world.nodes[0].engine().has_quorum();
     assert!(world.run_until(s(3), quorum).is_some(), "four of five");
     world.start(5);
@@ -63,7 +63,8 @@ fn one_of_a_fleet_that_is_restarted_alone_has_no_quorum_until_enough_are_back() 
 
 #[test]
 fn a_restart_that_is_faster_than_the_detector_is_never_failed() {
-    // A host that refuses tells sooner than one that says nothing. No restart is faster than a hint.
+    // A closed port is detected sooner than a silent host. Hints are blocked, because they are
+    // faster than any restart.
     for (seed, refuses, down) in [
         (2, true, ms(0)),
         (3, true, ms(200)),
@@ -248,7 +249,7 @@ fn who_was_forgotten_is_not_waited_for_by_a_fleet_that_is_restarted_whole() {
     let mut world = World::new(32);
     world.config.autoclean = Some(s(30));
     world.grow(8);
-    // One after the other, so that the rest has quorum, and forgets it.
+    // One at a time, so that the others keep quorum and reap it.
     for dead in 3..8 {
         world.crash(dead);
         let forgotten = world.run_until(s(60), |w| w.all_hold(dead, Health::Unknown));
@@ -262,7 +263,7 @@ fn who_was_forgotten_is_not_waited_for_by_a_fleet_that_is_restarted_whole() {
     for number in 0..3 {
         assert!(world.nodes[number].engine().has_quorum(), "n{number}");
     }
-    // What was forgotten is a member again when it comes back.
+    // A reaped member is a member again when it restarts.
     world.start(5);
     let back = world.run_until(s(15), |w| w.agree(&[0, 1, 2, 5]));
     assert!(back.is_some(), "{}", world.describe());

@@ -1,4 +1,4 @@
-//! Split brain: the losing side of a partition gives up, all of it alike.
+//! Split-brain policies: all nodes on the losing side of a partition go down.
 
 use convoke_core::config::{QuorumTie, SplitBrain};
 use convoke_core::message::Refusal;
@@ -19,7 +19,7 @@ fn is_down(world: &World, number: usize) -> bool {
     world.nodes[number].engine().downed().is_some()
 }
 
-/// When a node told that it is down, and when that it is up again.
+/// The times of a node's `Downed` events, and those of its `Restored` events.
 fn told(world: &World, number: usize) -> (Vec<Instant>, Vec<Instant>) {
     let when = |wanted: fn(&Event) -> bool| {
         let events = world.nodes[number].events.iter();
@@ -32,8 +32,8 @@ fn told(world: &World, number: usize) -> (Vec<Instant>, Vec<Instant>) {
     )
 }
 
-/// Which sides are down once a cut into them has stood: every node of a side alike, and within two
-/// seconds.
+/// Partitions the network for a minute, and returns which sides are down. Asserts that the nodes of
+/// a side decide alike, within two seconds of each other.
 fn downed(world: &mut World, sides: &[Vec<usize>]) -> Vec<bool> {
     let since = world.now;
     world.network.cut_into(sides);
@@ -63,7 +63,7 @@ fn oldest(world: &World) -> usize {
         .expect("there are nodes")
 }
 
-/// The network is whole: everybody is up, and says so.
+/// Heals the network, and asserts that every node is up and has reported each change.
 fn comes_up(world: &mut World) {
     world.network.mend();
     let took = world.run_until(s(10), World::is_converged);
@@ -158,7 +158,7 @@ fn down_all_downs_all_and_a_single_failure_downs_nobody() {
         downed(&mut world, &[group(0, 6), group(6, 9)]),
         [true, true]
     );
-    // Downed nodes forget nobody, and so do not end the partition by themselves.
+    // Downed nodes reap no members, so the partition does not end by itself.
     world.run_for(s(600));
     assert!((0..9).all(|n| is_down(&world, n)));
     comes_up_at_last(&mut world);
@@ -170,7 +170,7 @@ fn comes_up_at_last(world: &mut World) {
     assert!(up.is_some(), "{}", world.describe());
 }
 
-/// Whoever died shortly before a cut may be beyond it for all that either side knows.
+/// Neither side can tell whether a member that crashed just before the partition is on the other.
 #[test]
 fn one_that_died_before_the_cut_keeps_nobody_down_when_the_rest_is_whole() {
     for (seed, policy) in [(20, SplitBrain::KeepOldest), (21, SplitBrain::DownAll)] {
@@ -246,7 +246,7 @@ fn a_partition_that_is_over_sooner_downs_nobody() {
 
 #[test]
 fn nodes_of_a_side_that_do_not_meet_each_other_decide_alike() {
-    // A side of five, in which two pairs are connected by the others only.
+    // Within the side of five, two pairs are connected only through the other members.
     let mut world = settled(12, 12, config(SplitBrain::KeepMajority));
     world.network.cut_pair(7, 8);
     world.network.cut_pair(9, 10);
@@ -360,7 +360,7 @@ fn a_failure_that_passes_downs_nobody_however_long_a_partition_stands() {
     for number in [3, 4] {
         assert_eq!(told(&world, number).0, [], "n{number}");
     }
-    // One that lasts does.
+    // A lasting failure does take them down.
     world.kill(2);
     world.run_for(s(40));
     assert!(is_down(&world, 3) && is_down(&world, 4));
@@ -378,7 +378,7 @@ fn one_that_changes_sides_does_not_make_the_others_forget_whom_they_lack() {
     world.network.cut_into(&[group(0, 3), group(3, 5)]);
     world.run_for(s(12));
     world.network.cut_into(&[group(0, 2), group(2, 5)]);
-    // The third one has to be missed first.
+    // Wait until the first side detects the loss of node 2.
     world.run_for(s(10));
     for _ in 0..100 {
         world.run_for(ms(500));

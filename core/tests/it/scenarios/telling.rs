@@ -1,4 +1,4 @@
-//! What nodes say of themselves arrives; what happened can be told again.
+//! Dissemination of tags, and reproducibility of runs.
 
 use std::collections::BTreeMap;
 

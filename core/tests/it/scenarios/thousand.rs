@@ -1,5 +1,5 @@
-//! What real processes go through on twelve hosts, in a large cluster and with the checkers on: of a
-//! thousand nodes where `TESTS_LONG` is 1 in the environment, else of as many as take seconds.
+//! The faults of the 12-host network tests, in a large cluster with invariant checks. It has 1,000
+//! nodes if `TESTS_LONG` is 1, and otherwise 128 so that the tests take seconds.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ fn large(seed: u64) -> World {
     world
 }
 
-/// The network is mended: all are one cluster again, in this time at the most.
+/// Heals the network, and asserts that the cluster converges `within` this time.
 fn comes_together(world: &mut World, within: Duration) {
     world.network.mend();
     let took = world.run_until(s(30), World::is_converged);
@@ -99,7 +99,7 @@ fn a_half_that_hears_the_other_and_is_not_heard() {
     none_failed_by_its_own(&world, &sides, since);
 }
 
-/// One is cut off in one direction: it alone is lost, and knows what it has.
+/// One node is cut off in one direction. Only it reports a partition, of this `kind`.
 fn one_is_lost_one_way(seed: u64, sides: &[Vec<usize>; 2], kind: PartitionKind) {
     let mut world = large(seed);
     let (since, one) = (world.now, size() - 1);
@@ -176,7 +176,7 @@ fn a_third_that_is_killed_at_once_is_a_crash_and_comes_back() {
     assert_eq!(world.wrong_failures(since).len(), 0);
 }
 
-/// For a minute this part of all packets is lost.
+/// Applies this packet loss for a minute, and asserts that no member is declared failed.
 fn nobody_is_failed_at_a_loss_of(loss: f64, seed: u64) {
     let mut world = large(seed);
     let since = world.now;

@@ -1,4 +1,4 @@
-//! The two knobs of the detector keep their word.
+//! The detector meets its `detect_within` and `tolerate_pause` settings.
 
 use std::time::Duration;
 
@@ -9,11 +9,11 @@ use convoke_core::sim::Health;
 use super::World;
 use super::{ms, s};
 
-/// Sizes, and of how many seeds each.
+/// Cluster sizes, each with its number of seeds.
 const SIZES: [(usize, u64); 4] = [(3, 12), (8, 12), (32, 8), (128, 3)];
 
-/// A data centre's numbers under these knobs: the preset's own, faster ones, the fastest that
-/// there are, and slower ones.
+/// The LAN preset with several tunings: its own, faster ones, the fastest possible, and slower
+/// ones.
 fn settings() -> Vec<Config> {
     let knobs: [(Option<u64>, Option<u64>); 6] = [
         (Some(5000), Some(3000)),
@@ -56,7 +56,7 @@ fn each_world(mut look: impl FnMut(&Config, World, usize, &str)) {
     }
 }
 
-/// In all worlds but one of fifty.
+/// Asserts that `holds` is true in at least 98% of the worlds.
 fn as_a_rule(mut holds: impl FnMut(&Config, World, usize, &str) -> bool) {
     let (mut worlds, mut exceptions) = (0, Vec::new());
     each_world(|config, world, subject, case| {

@@ -1,4 +1,4 @@
-//! Members of the past who do not come: what a side sees that is restarted while it is cut off.
+//! Previous members that stay unreachable, as when a side restarts during a partition.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use convoke_core::{Config, Event, NodeName, State};
 use super::World;
 use super::{group, s, settled};
 
-/// Ends these without a word and starts them anew, all at once.
+/// Kills these nodes, and restarts them together a second later.
 fn restart(world: &mut World, side: &[usize]) {
     side.iter().for_each(|&number| world.kill(number));
     world.run_for(s(1));
@@ -19,7 +19,7 @@ fn restart(world: &mut World, side: &[usize]) {
     }
 }
 
-/// A cluster, cut, and one side of it restarted after a while.
+/// A partitioned cluster whose first side restarts after 40 s.
 fn restarted(seed: u64, sides: &[Vec<usize>; 2], config: Config) -> World {
     let mut world = settled(seed, sides[0].len() + sides[1].len(), config);
     world.network.cut_into(sides);
@@ -39,7 +39,7 @@ fn failed(world: &World, number: usize) -> BTreeSet<NodeName> {
     failed.map(|(_, held)| held.profile.name.clone()).collect()
 }
 
-/// Every node of this side holds the others for failed, and says that they are cut off.
+/// Asserts that every node of `side` lists `others` as failed, and reports the partition.
 fn sees_the_cut(world: &World, side: &[usize], others: &[usize], all: usize, quorum: bool) {
     for &number in side {
         let engine = world.nodes[number].engine();
@@ -51,14 +51,14 @@ fn sees_the_cut(world: &World, side: &[usize], others: &[usize], all: usize, quo
         assert_eq!(partition.kind, PartitionKind::Cut, "n{number}");
         assert_eq!(partition.share, others.len() as f64 / all as f64);
         assert_eq!((partition.quorum, engine.has_quorum()), (quorum, quorum));
-        // It may have been isolated before it met the others of its side.
+        // It may also have reported isolation, before it found the rest of its side.
         let told = world.nodes[number].events.iter();
         let told = told.filter(|(_, event)| matches!(event, Event::PartitionDetected(told) if told.kind == PartitionKind::Cut));
         assert_eq!(told.count(), 1, "n{number}");
     }
 }
 
-/// The network is whole: one cluster, and all of `side` say so.
+/// Heals the network. Asserts that the cluster merges, and that all of `side` report it.
 fn heals(world: &mut World, side: &[usize]) {
     let since = world.now;
     world.network.mend();
@@ -84,7 +84,7 @@ fn a_side_that_is_restarted_sees_the_cut_and_counts_as_it_did() {
         let mut world = restarted(seed, &sides, Config::lan());
         for _ in 0..40 {
             world.run_for(s(1));
-            // Before it sees the cut it counts those who are missing.
+            // The missing members count against quorum even before the partition is detected.
             let quorum = |n: &usize| world.nodes[*n].engine().has_quorum();
             assert!(side * 2 > size || !sides[0].iter().any(quorum));
         }
@@ -127,7 +127,7 @@ fn a_restarted_side_stays_down_for_as_long_as_the_cut_lasts() {
             let profile = world.nodes[*n].engine().profile();
             (profile.life.incarnation, profile.id())
         };
-        // The larger side has not the oldest.
+        // The oldest member is on the smaller side.
         let oldest = (0..6).min_by_key(age).expect("there are six");
         let other = (oldest + 1) % 6;
         let large: Vec<_> = (0..6).filter(|n| ![oldest, other].contains(n)).collect();
@@ -181,7 +181,7 @@ fn who_was_down_and_is_started_in_a_whole_network_comes_up() {
             .all(|&n| world.nodes[n].engine().downed().is_none())
     };
     assert!(world.run_until(s(15), up).is_some(), "{}", world.describe());
-    // The disk knows that as well.
+    // The stored state also records that they are up.
     restart(&mut world, &[3, 4]);
     world.run_for(s(1));
     assert!(up(&world));
@@ -189,7 +189,7 @@ fn who_was_down_and_is_started_in_a_whole_network_comes_up() {
 
 #[test]
 fn of_a_fleet_that_is_restarted_the_dead_are_failed_and_called_what_they_are() {
-    // Two hosts are not switched on; or their processes do not start, and the ports refuse.
+    // Either two hosts stay off, or only their processes do and their ports are closed.
     for (seed, hosts) in [(30, true), (31, false)] {
         let mut world = settled(seed, 12, Config::lan());
         (0..12).for_each(|number| match (hosts, number) {
@@ -209,7 +209,7 @@ fn of_a_fleet_that_is_restarted_the_dead_are_failed_and_called_what_they_are() {
             assert_eq!(engine.partition().is_some(), hosts, "n{number}");
             assert!(engine.has_quorum(), "n{number}");
         }
-        // They count until they are forgotten.
+        // They count as members until they are reaped.
         world.run_for(Config::lan().autoclean.expect("there is one"));
         [10, 11].iter().for_each(|&number| world.start(number));
         let all = world.run_until(s(10), World::is_converged);
@@ -258,7 +258,7 @@ fn without_autoheal_a_restarted_side_waits_for_a_join_and_shows_what_for() {
 
 #[test]
 fn who_is_restarted_long_after_a_cut_began_sees_it_as_the_others_do() {
-    // Those who are about to be forgotten are compared no more: not so whom a partition holds.
+    // Anti-entropy skips members that are about to be reaped, unless a partition retains them.
     let policies = [SplitBrain::Off, SplitBrain::KeepOldest];
     for (seed, split_brain) in (60..).zip(policies) {
         let config = Config {

@@ -1,4 +1,4 @@
-//! What a partition is called: by everybody on a side alike, and at the same time.
+//! Partition classification: all nodes of a side report the same kind at about the same time.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use convoke_core::{Config, Event, Instant};
 use super::World;
 use super::{group, s, settled};
 
-/// The last verdict that a node told since a moment, and when.
+/// The last partition that a node reported at or after `since`, with the time of the report.
 fn last_verdict(world: &World, number: usize, since: Instant) -> Option<(Instant, &Partition)> {
     let events = world.nodes[number].events.iter().rev();
     let mut events = events.take_while(|(at, _)| *at >= since);
@@ -19,11 +19,11 @@ fn last_verdict(world: &World, number: usize, since: Instant) -> Option<(Instant
     })
 }
 
-/// Within this time of each other all nodes of a side come to their verdict.
+/// The longest time between the first and the last report on one side.
 const SPREAD_MAX: Duration = s(2);
 
-/// All of a side came to the verdict that `lost` are gone, in this way, about at the same time, and
-/// hold it still.
+/// Asserts that all of `side` reported a partition of this `kind` from `lost` within
+/// [`SPREAD_MAX`], and still see it.
 pub(crate) fn agrees(
     world: &World,
     side: &[usize],
@@ -56,7 +56,7 @@ pub(crate) fn agrees(
     assert!(last - first <= SPREAD_MAX, "{first:?} to {last:?}");
 }
 
-/// How many sides each node told of when its partition was healed.
+/// The number of sides in each `PartitionHealed` event of a node, at or after `since`.
 fn sides_told(world: &World, number: usize, since: Instant) -> Vec<usize> {
     let events = world.nodes[number].events.iter();
     let events = events.filter(|(at, _)| *at >= since);
@@ -67,7 +67,7 @@ fn sides_told(world: &World, number: usize, since: Instant) -> Vec<usize> {
     sides.collect()
 }
 
-/// Nobody was found failed by its own side since.
+/// Asserts that no node was declared failed by its own side at or after `since`.
 pub(crate) fn none_failed_by_its_own(world: &World, groups: &[Vec<usize>], since: Instant) {
     for wrong in world.wrong_failures(since) {
         let own = groups.iter().find(|group| group.contains(&wrong.about));
@@ -76,12 +76,12 @@ pub(crate) fn none_failed_by_its_own(world: &World, groups: &[Vec<usize>], since
     }
 }
 
-/// Splits a settled cluster, waits, looks at the verdicts, and heals it.
+/// Partitions a settled cluster for a minute and heals it, checking the reports of both.
 pub(crate) fn splits_and_heals(seed: u64, groups: &[Vec<usize>]) {
     splits_for(s(60), seed, groups);
 }
 
-/// The same with a cut that lasts this long.
+/// Like [`splits_and_heals`], with a partition of this `length`.
 pub(crate) fn splits_for(length: Duration, seed: u64, groups: &[Vec<usize>]) {
     let size = groups.concat().len();
     // A side with quorum would reap the others, and stop reporting the partition.
@@ -129,7 +129,7 @@ pub(crate) fn splits_for(length: Duration, seed: u64, groups: &[Vec<usize>]) {
             assert_eq!(last_verdict(&world, number, mended), None, "n{number}");
             let told = sides_told(&world, number, mended);
             match (group.len(), size - group.len()) {
-                // Who was alone can't tell where the others were.
+                // An isolated node cannot know how the others were divided.
                 (1, _) => assert_eq!(told, [2], "n{number}"),
                 _ => assert_eq!(told, [groups.len()], "n{number}"),
             }
@@ -217,7 +217,7 @@ fn a_side_that_hears_the_other_and_is_not_heard_says_so() {
             .cut_into_one_way(&[deaf.clone(), heard.clone()]);
         world.run_for(s(60));
         agrees(&world, &heard, &deaf, PartitionKind::OneWay, since);
-        // Nothing comes from there: to those who hear nothing it is a cut.
+        // The side that receives nothing cannot tell this from a two-way partition.
         agrees(&world, &deaf, &heard, PartitionKind::Cut, since);
         let mended = world.now;
         world.network.mend();
@@ -344,8 +344,8 @@ fn a_cut_that_ends_is_not_called_one_way_in_passing() {
     }
 }
 
-/// Those who are heard all the same may be the first to come back, and loss draws it out: who is left
-/// then is not cut off.
+/// Members return one by one, more slowly under loss, and those that were audible throughout may be
+/// first. The remainder must not be reported as a two-way partition.
 #[test]
 fn nor_is_a_one_way_link_that_ends_called_a_cut() {
     for seed in 0..40 {
@@ -402,7 +402,7 @@ fn a_pause_is_no_partition() {
     assert!(told.is_empty(), "{told:?}");
 }
 
-/// The sides' quorum in an even split of `size`, and whether the oldest is on the first.
+/// Whether each half of an even split has quorum, and whether the oldest member is in the first.
 fn even_split(seed: u64, size: usize, tie: QuorumTie) -> (bool, bool, bool) {
     let config = Config {
         quorum_tie: tie,
@@ -478,8 +478,8 @@ fn a_restart_makes_a_member_the_youngest() {
     }
 }
 
-/// Who was accused in vain of late has longer to answer: of one side the first may be found dead twelve seconds
-/// before the last.
+/// A member that refuted recently gets a longer suspicion timeout, so the declarations about one
+/// side can be 12 s apart.
 #[test]
 fn a_cut_after_some_that_passed_is_seen_whole_however_late_the_last_are_found() {
     for seed in 1..=130 {
