@@ -1,10 +1,10 @@
-//! A block of loopback addresses that no other test uses at the same time.
+//! Reserves a block of loopback addresses for one test.
 
 use std::fs::{File, TryLockError};
 use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// 127.a.b.0/24, reserved by a lock on a file for as long as this value lives.
+/// The block 127.a.b.0/24, reserved by a file lock until this value is dropped.
 #[derive(Debug)]
 pub(crate) struct Block {
     prefix: [u8; 3],
@@ -12,13 +12,13 @@ pub(crate) struct Block {
 }
 
 impl Block {
-    /// The first block that is free.
+    /// Reserves a free block.
     pub(crate) fn reserve() -> Self {
         let user = rustix::process::geteuid().as_raw();
         let folder = std::env::temp_dir().join(format!("convoke-test-addresses-{user}"));
         std::fs::create_dir_all(&folder).expect("the temporary folder is writable");
-        // Beginning at another place every time keeps a block that was just freed out of use for a
-        // while: its sockets may still be closing, and late packets meet nobody.
+        // Vary the starting point, so that a block is not reused right away. Its sockets may still
+        // be closing, and late packets must not reach another test.
         static TAKEN: AtomicU32 = AtomicU32::new(0);
         let start = std::process::id().wrapping_add(TAKEN.fetch_add(1, Ordering::Relaxed)) % 8192;
         for n in (0..8192).map(|n| (start + n) % 8192) {
@@ -40,7 +40,7 @@ impl Block {
         panic!("all 8192 blocks of addresses are in use: {folder:?}");
     }
 
-    /// The `n`-th address.
+    /// The block's `n`th address.
     pub(crate) fn address(&self, n: u8) -> Ipv4Addr {
         let [a, b, c] = self.prefix;
         Ipv4Addr::new(a, b, c, n)

@@ -7,10 +7,10 @@ use convoke_core::Config;
 
 use crate::{Event, Hosts, Launch, Network, Node, Status, eventually, long, throughout};
 
-/// So many hosts there are.
+/// Number of hosts.
 pub const HOSTS: u8 = 12;
 
-/// How often a scenario is played.
+/// Number of times that a scenario is repeated.
 pub fn rounds() -> usize {
     crate::rounds(1, 5)
 }
@@ -22,7 +22,7 @@ pub fn names(hosts: impl IntoIterator<Item = u8>) -> Vec<String> {
     names
 }
 
-/// Twelve nodes, one cluster, and the network between them.
+/// A cluster of twelve nodes, with its network.
 #[derive(Debug)]
 pub struct Ground {
     /// The nodes, in the order of their hosts. They are dropped before the network.
@@ -38,7 +38,7 @@ impl Ground {
         Self::start_as(|launch| launch)
     }
 
-    /// With every node started as `change` says.
+    /// Starts the cluster, with `change` applied to each node's launch.
     pub fn start_as(change: impl Fn(Launch) -> Launch) -> Self {
         let network = Network::new(HOSTS);
         let nodes = network.start_cluster_as(change);
@@ -93,8 +93,8 @@ impl Ground {
         });
     }
 
-    /// Waits until `check` finds nothing wrong with what each node of each side shows. Says when the
-    /// last one had it right, and how far from each other the nodes of one side were.
+    /// Waits until `check` has passed for every node of each side. Returns the time from `since` to
+    /// the last node, and the largest spread between the nodes of one side.
     #[track_caller]
     pub fn wait_for_verdicts(
         &self,
@@ -145,7 +145,7 @@ impl Ground {
         });
     }
 
-    /// What has happened so far, on every node.
+    /// Marks the current end of every node's event stream.
     pub fn mark(&self) -> Marks {
         let all = self.each_since(&Marks(vec![0; self.nodes.len()]), &(1..=HOSTS));
         let last = all
@@ -166,14 +166,14 @@ impl Ground {
         })
     }
 
-    /// What happened on node `n` since.
+    /// The events of the node on host `n` since `marks`.
     pub fn since(&self, marks: &Marks, n: u8) -> Vec<Event> {
         let place = usize::from(n) - 1;
         self.nodes[place].events_since(marks.0[place])
     }
 
-    /// Asserts that each of these nodes saw a partition since, last of this kind, in which so many of
-    /// all were lost, and once that it was healed: that the network had fallen into so many sides.
+    /// Asserts that each node of one side reported a partition from all other hosts, finally as
+    /// this `kind`, and exactly one heal with this number of `sides`.
     #[track_caller]
     pub fn expect_healed(&self, hosts: &Hosts, marks: &Marks, kind: &str, sides: usize) {
         let lost = usize::from(HOSTS) - hosts.len();
@@ -212,8 +212,8 @@ impl Ground {
         }
     }
 
-    /// Waits until no node holds that a partition stands. Whatever the nodes of a side have told of since
-    /// took nobody of their own side away, and was healed before the next one began.
+    /// Waits until no node reports a partition. Asserts that each partition since `marks` healed
+    /// before the next began, and listed no member of the node's own side as unreachable.
     #[track_caller]
     pub fn expect_each_healed(&self, sides: &[Hosts], marks: &Marks) {
         for side in sides {
@@ -235,7 +235,7 @@ impl Ground {
         }
     }
 
-    /// Asserts that none of these nodes saw a partition since.
+    /// Asserts that none of these nodes reported a partition since `marks`.
     #[track_caller]
     pub fn expect_no_partition(&self, hosts: &Hosts, marks: &Marks) {
         for (n, mut events) in self.each_since(marks, hosts) {
@@ -244,8 +244,8 @@ impl Ground {
         }
     }
 
-    /// Waits until each of these nodes has told, once, that a partition was healed, and of none that
-    /// came: that a single one was cut off shows when it is back.
+    /// Waits until each of these nodes has reported one heal and no other partition event. The
+    /// isolation of a single member is recognized only when it returns.
     #[track_caller]
     pub fn expect_castaway(&self, hosts: &Hosts, marks: &Marks) {
         for n in hosts.clone() {
@@ -260,7 +260,7 @@ impl Ground {
         }
     }
 
-    /// Asserts that none of these nodes has found one of them failed, or has taken it for gone.
+    /// Asserts that none of these nodes saw one of them as failed, left, removed or reaped.
     #[track_caller]
     pub fn expect_none_failed_among(&self, hosts: &Hosts, marks: &Marks) {
         const ENDS: [&str; 4] = [
@@ -278,11 +278,11 @@ impl Ground {
     }
 }
 
-/// A moment in the events of every node.
+/// A position in each node's event stream.
 #[derive(Debug)]
 pub struct Marks(Vec<u64>);
 
-/// One cluster of these nodes, in which the last one is the oldest.
+/// Starts a cluster of these nodes, in which the last is the oldest member.
 pub fn start_last_first(mut launches: Vec<Launch>) -> Vec<Node> {
     let oldest = launches.pop().expect("there are some").start();
     let mut nodes = Node::start_all(launches.into_iter());
@@ -296,8 +296,8 @@ pub fn start_last_first(mut launches: Vec<Launch>) -> Vec<Node> {
     nodes
 }
 
-/// Whether each partition that these events tell of was healed before the next one began: one that is told
-/// of again, as more are lost, began when it did.
+/// Whether each partition in these events healed before the next began. An update of a partition,
+/// after more members are lost, has the same start time.
 fn are_healed_in_turn(events: &[Event]) -> bool {
     let began = |event: &Event| event.since.as_deref().map(|since| moment(Some(since)));
     events.windows(2).all(|pair| {
@@ -312,7 +312,7 @@ fn take_nobody_of(side: &Hosts, events: &[Event]) -> bool {
     lost.all(|lost| lost.iter().all(|name| !own.contains(name)))
 }
 
-/// A time of day in milliseconds.
+/// Converts an RFC 3339 time to Unix milliseconds.
 fn moment(at: Option<&str>) -> i64 {
     let at: jiff::Timestamp = at.expect("a time").parse().expect("RFC 3339");
     at.as_millisecond()

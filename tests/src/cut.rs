@@ -1,20 +1,20 @@
-//! What a network does not carry.
+//! Sets of failed links between hosts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::RangeInclusive;
 
-/// Hosts of a network, by number.
+/// A range of host numbers.
 pub type Hosts = RangeInclusive<u8>;
 
-/// The directions in which nothing goes: from a host, to a host.
+/// The directed links that drop all packets, as pairs of sender and receiver.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cut {
     pairs: BTreeSet<(u8, u8)>,
 }
 
 impl Cut {
-    /// Sides that do not reach each other.
+    /// A partition into these sides.
     pub fn sides(sides: &[Hosts]) -> Self {
         let mut cut = Self::default();
         for (n, one) in sides.iter().enumerate() {
@@ -25,7 +25,7 @@ impl Cut {
         cut
     }
 
-    /// Nothing goes from the first to the second; the other way all does.
+    /// Drops the packets from `from` to `to`, but not those in the other direction.
     pub fn one_way(from: &Hosts, to: &Hosts) -> Self {
         let pairs = from.clone().flat_map(|a| to.clone().map(move |b| (a, b)));
         Self {
@@ -33,12 +33,12 @@ impl Cut {
         }
     }
 
-    /// Nothing goes between the first and the second.
+    /// Drops the packets between two groups in both directions.
     pub fn between(one: &Hosts, other: &Hosts) -> Self {
         Self::one_way(one, other).and(&Self::one_way(other, one))
     }
 
-    /// Both.
+    /// The union of two sets of links.
     pub fn and(mut self, other: &Self) -> Self {
         self.pairs.extend(&other.pairs);
         self

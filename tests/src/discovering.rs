@@ -1,5 +1,4 @@
-//! What every strategy of discovery is put through: nodes that start and find each other with no
-//! command.
+//! Test steps that all discovery strategies share. The nodes form clusters without a join command.
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +14,7 @@ pub fn start_at_once(launches: Vec<Launch>) -> Vec<Node> {
     nodes
 }
 
-/// As [`start_at_once`], and tells how long that took.
+/// Like [`start_at_once`], and reports the time taken.
 pub fn start_and_tell(what: &str, launches: Vec<Launch>) -> Vec<Node> {
     let began = Instant::now();
     let nodes = start_at_once(launches);
@@ -24,14 +23,13 @@ pub fn start_and_tell(what: &str, launches: Vec<Launch>) -> Vec<Node> {
     nodes
 }
 
-/// Starts one more and waits until all are one cluster.
+/// Starts one more node, and waits until all are one cluster.
 pub fn start_another(nodes: &mut Vec<Node>, launch: Launch) {
     nodes.push(launch.start());
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
 }
 
-/// Starts as many nodes as there are launches at once, round after round, each from nothing: one
-/// cluster every time.
+/// Starts a new cluster `rounds` times, with all of its nodes at once, and reports the times.
 pub fn start_in_rounds(what: &str, rounds: usize, mut launches: impl FnMut() -> Vec<Launch>) {
     let mut times = Vec::new();
     for _ in 0..rounds {
@@ -44,7 +42,7 @@ pub fn start_in_rounds(what: &str, rounds: usize, mut launches: impl FnMut() -> 
     tell(&format!("{what}: from the start until one cluster"), &times);
 }
 
-/// Every node sees all of them alive, for `span`.
+/// Asserts for `span` that every node lists all of them as running, and none as failed.
 pub fn stay_whole(nodes: &[Node], span: Duration) {
     throughout("the cluster is whole", span, || {
         for node in nodes {
@@ -57,7 +55,8 @@ pub fn stay_whole(nodes: &[Node], span: Duration) {
     });
 }
 
-/// All die at once, and half of them lose what they remember: started again, they are one cluster.
+/// Kills all nodes, deletes the data of every other one, and restarts them. Waits until they are
+/// one cluster again.
 pub fn die_and_find_each_other_again(nodes: &mut [Node]) {
     for node in nodes.iter_mut() {
         node.kill();
@@ -71,8 +70,8 @@ pub fn die_and_find_each_other_again(nodes: &mut [Node]) {
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
 }
 
-/// The last one leaves, and stays alone for `span` though the others are still to be found; until
-/// it is told to discover again.
+/// Makes the last node leave. Asserts that it stays alone for `span` although its peers are
+/// discoverable, and that it rejoins once its discovery is enabled again.
 pub fn leave_and_stay_left(nodes: &[Node], strategy: &str, span: Duration) {
     let (left, rest) = nodes.split_last().expect("there are nodes");
     let run = left.convoke(&["cluster", "leave"]);
@@ -95,7 +94,7 @@ pub fn leave_and_stay_left(nodes: &[Node], strategy: &str, span: Duration) {
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
 }
 
-/// Each of these clusters is whole by itself, and stays so for `span`.
+/// Waits until each cluster has formed, and asserts for `span` that they stay separate.
 pub fn never_meet(clusters: &[Vec<Node>], span: Duration) {
     for cluster in clusters {
         Node::wait_until_one(&cluster.iter().collect::<Vec<_>>());
@@ -117,7 +116,7 @@ pub fn never_meet(clusters: &[Vec<Node>], span: Duration) {
     });
 }
 
-/// Waits until the discovery of a node fails, and returns in which words.
+/// Waits until a node logs a discovery failure, and returns that line.
 pub fn wait_for_trouble(node: &Node) -> String {
     eventually("discovery fails", || {
         let log = node.log();

@@ -1,4 +1,4 @@
-//! A fleet: one user's machine, with folders and addresses of its own.
+//! An isolated environment for a test's nodes, and the options for starting them.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -14,8 +14,8 @@ use crate::program::{Run, binary, run};
 use crate::server::Issued;
 use crate::wait::TIMEOUT;
 
-/// A machine of its own for nodes to run on. Its folder and addresses are free again when the
-/// fleet and all its nodes are dropped.
+/// A home directory and a block of loopback addresses, which act as one user's machine. Both are
+/// released when the fleet and all its nodes are dropped.
 #[derive(Clone, Debug)]
 pub struct Fleet {
     resources: Arc<Resources>,
@@ -28,7 +28,7 @@ struct Resources {
 }
 
 impl Fleet {
-    /// A fresh fleet without nodes. Its secret is made by the first node that starts.
+    /// Creates a fleet without nodes. The first node to start generates its secret.
     #[expect(
         clippy::new_without_default,
         reason = "a fleet takes addresses and makes folders"
@@ -45,12 +45,12 @@ impl Fleet {
         }
     }
 
-    /// Where everything of this fleet lies.
+    /// The fleet's home directory.
     pub fn folder(&self) -> &Path {
         self.resources.folder.path()
     }
 
-    /// Makes the secret, which otherwise the first node does that starts.
+    /// Generates the secret before any node starts.
     pub(crate) fn make_secret(&self) {
         let file = self.folder().join("config/convoke/secret");
         std::fs::create_dir_all(file.parent().expect("it has folders"))
@@ -60,22 +60,22 @@ impl Fleet {
             .expect_code(0);
     }
 
-    /// The name of node `n`, `convoke<n>@<its address>`: 1 to 250.
+    /// The name of node `n`, from 1 to 250: `convoke<n>@<its address>`.
     pub fn name(&self, n: u8) -> String {
         format!("convoke{n}@{}", self.resources.block.address(n))
     }
 
-    /// The `n`-th address of the fleet.
+    /// The fleet's `n`th address.
     pub fn address(&self, n: u8) -> std::net::Ipv4Addr {
         self.resources.block.address(n)
     }
 
-    /// Node `n`, to be started.
+    /// Prepares the launch of node `n`.
     pub fn launch(&self, n: u8) -> Launch {
         self.launch_named(&self.name(n))
     }
 
-    /// A node of any name, to be started.
+    /// Prepares the launch of a node with this name.
     pub fn launch_named(&self, name: &str) -> Launch {
         Launch {
             fleet: self.clone(),
@@ -103,18 +103,18 @@ impl Fleet {
         nodes
     }
 
-    /// The `convoke` command of this fleet's user.
+    /// A `convoke` command with the fleet's environment.
     pub fn command(&self, args: &[&str]) -> Command {
         command(binary(), self.folder(), args)
     }
 
-    /// Runs `convoke` to its end.
+    /// Runs `convoke` until it exits.
     pub fn convoke(&self, args: &[&str]) -> Run {
         run(&mut self.command(args))
     }
 }
 
-/// The environment has nothing but what a user's shell has.
+/// A command with a minimal environment, rooted in `home`.
 fn command(binary: &Path, home: &Path, args: &[&str]) -> Command {
     let mut command = Command::new(binary);
     command
@@ -130,13 +130,14 @@ fn command(binary: &Path, home: &Path, args: &[&str]) -> Command {
     command
 }
 
-/// The same command with another `/etc/resolv.conf`.
+/// Wraps a command so that it sees `file` as `/etc/resolv.conf`.
 fn with_resolver(command: &Command, file: &Path) -> Command {
     let mount = format!("mount --bind '{}' /etc/resolv.conf", file.display());
     after_mount(&mount, command)
 }
 
-/// The same command with another `/etc/hosts`, and the `/etc/nsswitch.conf` beside that file.
+/// Wraps a command so that it sees `file` as `/etc/hosts`, and its sibling with the extension `nss`
+/// as `/etc/nsswitch.conf`.
 fn with_hosts(command: &Command, file: &Path) -> Command {
     let mount = format!(
         "mount --bind '{}' /etc/hosts && mount --bind '{}' /etc/nsswitch.conf",
@@ -146,7 +147,7 @@ fn with_hosts(command: &Command, file: &Path) -> Command {
     after_mount(&mount, command)
 }
 
-/// The same command, where the files of `folder` are at `path` under `/run`.
+/// Wraps a command so that it sees the files of `folder` at `path`, which is under `/run`.
 fn with_files_at(command: &Command, path: &str, folder: &Path) -> Command {
     let folder = folder.display();
     let mount =
@@ -154,7 +155,7 @@ fn with_files_at(command: &Command, path: &str, folder: &Path) -> Command {
     after_mount(&mount, command)
 }
 
-/// The same command in a mount namespace of its own, after `mount` (shell) ran there.
+/// Wraps a command in a new mount namespace, in which the shell line `mount` runs first.
 fn after_mount(mount: &str, command: &Command) -> Command {
     let script = format!("{mount} && exec \"$@\"");
     let mut wrapped = Command::new("unshare");
@@ -170,7 +171,7 @@ fn after_mount(mount: &str, command: &Command) -> Command {
     wrapped
 }
 
-/// How a node is started.
+/// The options for starting a node.
 #[derive(Clone, Debug)]
 pub struct Launch {
     fleet: Fleet,
@@ -192,7 +193,7 @@ impl Launch {
         self
     }
 
-    /// With a variable in its environment.
+    /// Sets an environment variable.
     pub fn env(mut self, key: &str, value: impl Into<String>) -> Self {
         self.env.insert(key.to_owned(), value.into());
         self
@@ -217,11 +218,11 @@ impl Launch {
             .env("CONVOKE_DETECTOR_SUSPICION_MAX", timeouts(8))
     }
 
-    /// With its wall clock off by this much; its monotonic one is right, as on a host with a wrong
-    /// clock.
+    /// Offsets the node's wall clock. Its monotonic clock is unchanged, as on a host with the wrong
+    /// time.
     ///
     /// # Panics
-    /// Where libfaketime is missing.
+    /// If libfaketime is not installed.
     pub fn with_clock(self, offset_secs: i64) -> Self {
         let library = format!(
             "/usr/lib/{}-linux-gnu/faketime/libfaketime.so.1",
@@ -249,13 +250,13 @@ impl Launch {
         self
     }
 
-    /// On a host of its own, where every address and port is free.
+    /// Runs the node in the network namespace of `host`.
     pub fn on(mut self, host: &Host) -> Self {
         self.host = Some(host.clone());
         self
     }
 
-    /// With another file for the system's resolver, in a mount namespace of the process. As root.
+    /// Replaces the node's `/etc/resolv.conf`, in its own mount namespace. Requires root.
     pub fn resolver(mut self, text: &str) -> Self {
         let file = self.fleet.folder().join("resolv.conf");
         std::fs::write(&file, text).expect("the fleet's folder is writable");
@@ -277,35 +278,35 @@ impl Launch {
         self.env("RESOLV_MULTI", "on")
     }
 
-    /// With these arguments to `start`.
+    /// Adds arguments to `convoke start`.
     pub fn args(mut self, args: &[&str]) -> Self {
         self.args.extend(args.iter().map(ToString::to_string));
         self
     }
 
-    /// With the files of `folder` at `path` under `/run`, in a mount namespace of its own: as a pod
-    /// has them. Nothing else is under `/run` then.
+    /// Shows the node the files of `folder` at `path` under `/run`, as in a pod. In its mount
+    /// namespace, `/run` contains nothing else.
     pub fn with_files_at(mut self, path: &str, folder: &Path) -> Self {
         assert!(path.starts_with("/run/"), "{path}");
         self.files = Some((path.to_owned(), folder.to_owned()));
         self
     }
 
-    /// On a machine of its own: other state, other configuration, other secret.
+    /// Gives the node a separate home directory, with its own state, configuration and secret.
     pub fn at_home(mut self, name: &str) -> Self {
         self.home = self.fleet.folder().join(name);
         std::fs::create_dir_all(self.home.join("run")).expect("the fleet's folder is writable");
         self
     }
 
-    /// On a machine of its own as with [`Launch::at_home`], but with the fleet's secret.
+    /// Like [`Launch::at_home`], but with a copy of the fleet's secret.
     pub fn at_home_with_secret(self, name: &str) -> Self {
         let launch = self.at_home(name);
         let secret = |home: &Path| home.join("config/convoke/secret");
         let target = secret(&launch.home);
         std::fs::create_dir_all(target.parent().expect("it has folders"))
             .expect("the folder is writable");
-        // Copies the mode too.
+        // This also copies the file's mode.
         std::fs::copy(secret(launch.fleet.folder()), target)
             .expect("a node of the fleet made the secret");
         launch
@@ -316,7 +317,7 @@ impl Launch {
         &self.name
     }
 
-    /// The data directory, by default.
+    /// The data directory: the value of `CONVOKE_NODE_DATA_DIR`, or the default.
     pub fn data_dir(&self) -> PathBuf {
         let default = || self.home.join("state/convoke").join(&self.name);
         self.env
@@ -324,12 +325,12 @@ impl Launch {
             .map_or_else(default, PathBuf::from)
     }
 
-    /// Where what it prints and logs is collected.
+    /// The file that receives the node's stdout and stderr.
     pub(crate) fn log_file(&self) -> PathBuf {
         self.home.join("logs").join(format!("{}.log", self.name))
     }
 
-    /// The `convoke` command on this node's machine, with this node's environment.
+    /// A `convoke` command with the node's home directory and environment.
     pub fn command(&self, args: &[&str]) -> Command {
         let binary = self.binary.as_deref().unwrap_or_else(|| binary());
         let mut command = command(binary, &self.home, args);
@@ -337,7 +338,7 @@ impl Launch {
         command
     }
 
-    /// The command that starts it.
+    /// The command that starts the node.
     pub fn start_command(&self) -> Command {
         let mut command = self.command(&["start", "--node-name", &self.name]);
         command.args(&self.args);
@@ -356,14 +357,13 @@ impl Launch {
         }
     }
 
-    /// Runs `convoke start` to its end: for starts that must fail.
+    /// Runs `convoke start` until it exits, for a start that must fail.
     pub fn run_to_end(&self) -> Run {
         run(&mut self.start_command())
     }
 
-    /// As [`Launch::run_to_end`], with the data directory on a small disk of its own: a tmpfs with
-    /// these mount options in a mount namespace of the process, on which `prepare` (shell) runs
-    /// first, with the disk as its working directory.
+    /// Like [`Launch::run_to_end`], with the data directory on a private tmpfs with these mount
+    /// `options`. The shell line `prepare` runs first, in the root of that file system.
     pub fn run_to_end_on_disk(&self, options: &str, prepare: &str) -> Run {
         let disk = self.home.join("disk");
         std::fs::create_dir_all(&disk).expect("the fleet's folder is writable");
@@ -394,7 +394,7 @@ impl Launch {
         run(&mut command)
     }
 
-    /// Starts it and waits until it serves.
+    /// Starts the node, and waits until it serves.
     pub fn start(self) -> Node {
         Node::start(self)
     }

@@ -1,21 +1,21 @@
-//! A host of its own: a network namespace, where 127.0.0.1 is nobody else's.
+//! A separate host, implemented as a network namespace with its own loopback addresses.
 
 use std::process::Command;
 use std::sync::Arc;
 
 use crate::namespace::Namespace;
 
-/// A host with a loopback interface. It goes with the last copy of this value.
+/// A host with a loopback interface. It is deleted when the last clone is dropped.
 #[derive(Clone, Debug)]
 pub struct Host {
     namespace: Arc<Namespace>,
 }
 
 impl Host {
-    /// A fresh one, without a network.
+    /// Creates a host that is not connected to a network.
     ///
     /// # Panics
-    /// Where it can't be made: for want of root, or of `ip` (package iproute2).
+    /// Without root privileges or `ip` (package iproute2).
     #[expect(
         clippy::new_without_default,
         reason = "a host takes a name on the machine"
@@ -26,15 +26,15 @@ impl Host {
         }
     }
 
-    /// The command that does the same on this host.
+    /// Wraps a command so that it runs on this host.
     pub fn wrap(&self, command: &Command) -> Command {
         self.namespace.wrap(command)
     }
 
-    /// Runs these lines of `nft` on it: its firewall. Returns what that prints.
+    /// Runs these `nft` commands on the host, and returns their output.
     ///
     /// # Panics
-    /// When `nft` does not take them.
+    /// If `nft` rejects them.
     pub fn firewall(&self, lines: &str) -> String {
         self.namespace.nft(lines)
     }

@@ -1,18 +1,18 @@
-//! The harness of whole-cluster tests.
+//! The harness for tests of real clusters.
 //!
-//! A [`Fleet`] is one user's machine: a folder of its own for state, configuration and secret, and
-//! a block of loopback addresses of its own, so that every node has its conventional ports and
-//! any number of tests run side by side. Its [`Node`]s are real `convoke start` processes, asked
-//! over their control socket and through the `convoke` command, as an operator would.
+//! A [`Fleet`] acts as one user's machine. It has its own directory for state, configuration and
+//! the secret, and its own block of loopback addresses. Every node can therefore use its default
+//! ports, and tests can run in parallel. Its [`Node`]s are real `convoke start` processes, which
+//! tests drive through the control socket and the `convoke` command.
 //!
-//! A [`Network`] is many machines: hosts of their own, joined by a bridge that cuts and loses what
-//! a test tells it to, and [`cluster`] has twelve nodes on one. A [`Disk`] makes the flushes of a node slow, hang or fail.
+//! A [`Network`] connects separate hosts by a bridge that can drop packets, and [`cluster`] runs
+//! twelve nodes on one. A [`Disk`] makes a node's flushes slow, hang or fail.
 //!
-//! What discovery asks is started by [`server`]; what every strategy is put through is
-//! [`discovering`].
+//! [`server`] starts the external servers, and [`discovering`] has the steps that the tests of all
+//! discovery strategies share.
 //!
-//! Nothing here sleeps for luck: [`eventually`] waits for a condition until [`TIMEOUT`], and
-//! [`throughout`] watches that a condition holds for a while.
+//! Tests wait for conditions, not for fixed times. [`eventually`] waits up to [`TIMEOUT`] for one,
+//! and [`throughout`] asserts that one keeps holding.
 
 mod api;
 mod block;

@@ -1,5 +1,5 @@
-//! Whether everything is to last as long, and be repeated as often, as figures that mean something
-//! take: `tests/run --long`.
+//! Long mode (`tests/run --long`), in which tests last longer and repeat more often to give
+//! meaningful figures.
 
 use std::time::Duration;
 
@@ -8,12 +8,12 @@ pub fn long() -> bool {
     std::env::var_os("TESTS_LONG").is_some_and(|value| value == "1")
 }
 
-/// The first, or, where everything lasts long, the second.
+/// `short` seconds, or `long_one` seconds in long mode.
 pub fn lasting(short: u64, long_one: u64) -> Duration {
     Duration::from_secs(if long() { long_one } else { short })
 }
 
-/// The first number of rounds, or, where everything lasts long, the second.
+/// `short` rounds, or `long_one` rounds in long mode.
 pub fn rounds(short: usize, long_one: usize) -> usize {
     if long() { long_one } else { short }
 }

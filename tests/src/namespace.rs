@@ -1,4 +1,4 @@
-//! Network namespaces, which go away with the test that made them, or with the next one.
+//! Network namespaces. Each is deleted by its test, or by a later test if that one was killed.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
-/// All are named `convoke-<process that made it>-<number>`.
+/// A namespace is named `convoke-<creator's pid>-<number>`.
 const PREFIX: &str = "convoke-";
 
 /// A network namespace with its loopback interface up. Dropping it deletes it.
@@ -21,10 +21,10 @@ pub(crate) struct Namespace {
 }
 
 impl Namespace {
-    /// A fresh one.
+    /// Creates a namespace. The first call also deletes those that killed tests left behind.
     ///
     /// # Panics
-    /// Where it can't be made: for want of root, or of `ip` (package iproute2).
+    /// Without root privileges or `ip` (package iproute2).
     pub(crate) fn new() -> Self {
         static SWEPT: Once = Once::new();
         SWEPT.call_once(sweep);
@@ -42,17 +42,17 @@ impl Namespace {
         &self.name
     }
 
-    /// Runs these lines of `ip` in it.
+    /// Runs these `ip` commands in it.
     pub(crate) fn ip(&self, lines: &str) {
         expect(&["ip", "-n", &self.name, "-batch", "-"], lines);
     }
 
-    /// Runs these lines of `tc` in it.
+    /// Runs these `tc` commands in it.
     pub(crate) fn tc(&self, lines: &str) {
         expect(&["tc", "-n", &self.name, "-batch", "-"], lines);
     }
 
-    /// Runs these lines of `nft` in it, all or none.
+    /// Runs these `nft` commands in it atomically, and returns their output.
     pub(crate) fn nft(&self, lines: &str) -> String {
         expect(
             &["ip", "netns", "exec", &self.name, "nft", "-f", "-"],
@@ -71,7 +71,7 @@ impl Namespace {
         binder.join().expect("binding does not panic")
     }
 
-    /// The command that does the same in it.
+    /// Wraps a command so that it runs in this namespace.
     pub(crate) fn wrap(&self, command: &Command) -> Command {
         let mut wrapped = Command::new("ip");
         wrapped.args(["netns", "exec", &self.name]);
@@ -92,7 +92,7 @@ impl Drop for Namespace {
     }
 }
 
-/// Deletes what tests left behind that were killed, with the processes in it.
+/// Deletes the namespaces of killed tests, and kills the processes in them.
 fn sweep() {
     let listed = expect(&["ip", "netns", "list"], "");
     let names = listed
@@ -102,15 +102,15 @@ fn sweep() {
         let pids = output(&["ip", "netns", "pids", name], "");
         let pids = String::from_utf8_lossy(&pids.stdout).into_owned();
         for pid in pids.lines().filter_map(parse_pid) {
-            // It may end by itself just now.
+            // The process may have just exited.
             let _ = kill_process(pid, Signal::KILL);
         }
         delete(name);
     }
 }
 
-/// Whether it is a test's whose process is gone. One of this process's own number is, too: this
-/// one has made none yet.
+/// Whether the namespace's creator has exited. A name with this process's id counts too, because
+/// this process has not created any yet.
 fn is_left_behind(name: &str) -> bool {
     let maker = name.strip_prefix(PREFIX).and_then(|rest| {
         let (pid, _) = rest.split_once('-')?;
@@ -127,11 +127,11 @@ fn parse_pid(text: &str) -> Option<Pid> {
 }
 
 fn delete(name: &str) {
-    // Another test may have swept it up.
+    // Another test may have deleted it already.
     output(&["ip", "netns", "del", name], "");
 }
 
-/// What it prints.
+/// Runs a command that must succeed, and returns its stdout.
 #[track_caller]
 fn expect(command: &[&str], input: &str) -> String {
     let output = output(command, input);
@@ -156,7 +156,7 @@ fn output(command: &[&str], input: &str) -> Output {
         .spawn()
         .unwrap_or_else(|error| missing(error));
     let mut stdin = child.stdin.take().expect("it is piped");
-    // One that ends early says why itself.
+    // A command that exits early reports its own error.
     let _ = stdin.write_all(input.as_bytes());
     drop(stdin);
     child

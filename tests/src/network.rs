@@ -1,10 +1,9 @@
-//! A network: hosts on one bridge, which can be told what not to carry.
+//! Hosts on one bridge, which can partition them and drop packets.
 //!
-//! The bridge stands in a namespace of its own, so that nothing of it shows on the machine. What
-//! is cut or lost is dropped there, on its way, by nftables in the bridge's forward hook: neither
-//! host is told, as it is with a switch that fails. Only IP is dropped: neighbours go on knowing
-//! each other's hardware addresses. Else a cut of one direction would soon be one of both, and a
-//! return would wait for the next ARP request, a second at times.
+//! The bridge has its own namespace, so the machine's network is unaffected. nftables drops packets
+//! silently in its forward hook, like a failed switch. Only IPv4 is dropped, so hosts keep each
+//! other's hardware addresses. If ARP were dropped too, a one-way partition would soon become
+//! two-way, and healing would wait up to a second for the next ARP request.
 
 use std::fmt::Write;
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -21,8 +20,8 @@ use crate::node::Node;
 /// Time between two kilobytes of the traffic that congests the links.
 const FLOOD_INTERVAL: Duration = Duration::from_millis(30);
 
-/// Hosts of their own, numbered from 1, each with one address of each family on one network, and a folder for
-/// state, configuration and the secret that all share.
+/// Hosts numbered from 1, each with one IPv4 and one IPv6 address on the same network. Their nodes
+/// have separate home directories and share a secret.
 #[derive(Debug)]
 pub struct Network {
     fleet: Fleet,
@@ -31,10 +30,10 @@ pub struct Network {
 }
 
 impl Network {
-    /// A network of so many hosts, 250 at most.
+    /// Creates a network of up to 250 hosts.
     ///
     /// # Panics
-    /// Where it can't be made: for want of root, of `ip` (package iproute2) or of `nft` (nftables).
+    /// Without root privileges, `ip` (package iproute2) or `nft` (package nftables).
     pub fn new(hosts: u8) -> Self {
         let fleet = Fleet::new();
         fleet.make_secret();
@@ -95,7 +94,7 @@ impl Network {
         format!("02:77:00:00:00:{n:02x}")
     }
 
-    /// Takes the interface of host `n` away and gives it another one of the same addresses.
+    /// Replaces the interface of host `n` by a new one with the same addresses.
     pub fn replug(&self, n: u8) {
         self.bridge.ip(&format!("link del h{n}\n"));
         self.plug(n);
@@ -105,12 +104,12 @@ impl Network {
         (1..).zip(&self.hosts)
     }
 
-    /// The address of host `n`.
+    /// The IPv4 address of host `n`.
     pub fn address(n: u8) -> Ipv4Addr {
         Ipv4Addr::new(10, 77, 0, n)
     }
 
-    /// The IPv6 address of host `n`. What is cut and lost is IPv4 alone.
+    /// The IPv6 address of host `n`. Partitions and packet loss affect only IPv4.
     pub fn address_v6(n: u8) -> Ipv6Addr {
         Ipv6Addr::new(0xfd77, 0, 0, 0, 0, 0, 0, n.into())
     }
@@ -125,19 +124,19 @@ impl Network {
         &self.hosts[usize::from(n) - 1]
     }
 
-    /// The node of host `n`, to be started.
+    /// Prepares the launch of the node on host `n`.
     pub fn launch(&self, n: u8) -> Launch {
         self.launch_named(n, &Self::name(n))
     }
 
-    /// A node of this name on host `n`, to be started.
+    /// Prepares the launch of a node with this name on host `n`.
     pub fn launch_named(&self, n: u8, name: &str) -> Launch {
         let launch = self.fleet.launch_named(name);
         let launch = launch.on(self.host(n));
         launch.at_home_with_secret(&format!("host{n}"))
     }
 
-    /// A node on every host, all of them one cluster; started as `change` says.
+    /// Like [`Network::start_cluster`], with `change` applied to each launch.
     pub fn start_cluster_as(&self, change: impl Fn(Launch) -> Launch) -> Vec<Node> {
         let launches = self.numbered().map(|(n, _)| change(self.launch(n)));
         let nodes = Node::start_all(launches);
@@ -145,12 +144,12 @@ impl Network {
         nodes
     }
 
-    /// A node on every host, all of them one cluster.
+    /// Starts a node on every host, and joins them into one cluster.
     pub fn start_cluster(&self) -> Vec<Node> {
         self.start_cluster_as(|launch| launch)
     }
 
-    /// Carries nothing of this any more, and all that was cut before.
+    /// Drops all packets on these links, and restores the links of any earlier call.
     pub fn cut(&self, cut: &Cut) {
         let mut lines = String::from("flush set bridge convoke cut\n");
         let pairs: Vec<String> = cut
@@ -164,12 +163,12 @@ impl Network {
         self.bridge.nft(&lines);
     }
 
-    /// Carries everything again, but for what it loses.
+    /// Restores all links. Random packet loss continues.
     pub fn mend(&self) {
         self.cut(&Cut::default());
     }
 
-    /// Loses so many of a hundred packets from now on, at random.
+    /// Drops this percentage of packets at random from now on.
     pub fn lose(&self, percent: u8) {
         let mut lines = String::from("flush chain bridge convoke loss\n");
         if percent > 0 {
@@ -237,7 +236,7 @@ impl Network {
         on_each_link("del", "");
     }
 
-    /// How many packets it did not carry so far, cut or lost.
+    /// Number of packets dropped so far, by partitions and by loss.
     pub fn dropped(&self) -> u64 {
         let listed = self.bridge.nft("list counters table bridge convoke\n");
         let words: Vec<&str> = listed.split_whitespace().collect();

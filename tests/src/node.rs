@@ -1,4 +1,4 @@
-//! A running node.
+//! Controls and inspects a node's process.
 
 use std::fs::File;
 use std::io::Write;
@@ -14,11 +14,11 @@ use crate::program::{Run, run};
 use crate::status::{Event, Status};
 use crate::wait::eventually;
 
-/// A real `convoke start` process. Dropping it kills it; when a test has failed, its output is
-/// printed then.
+/// A real `convoke start` process. Dropping it kills it, and prints the end of its log if the test
+/// has failed.
 #[derive(Debug)]
 pub struct Node {
-    /// Its name.
+    /// The node name.
     pub name: String,
     launch: Launch,
     child: Child,
@@ -32,7 +32,7 @@ impl Node {
         node
     }
 
-    /// Starts them side by side, and waits until all serve.
+    /// Starts the nodes in parallel, and waits until all serve.
     pub fn start_all(launches: impl Iterator<Item = Launch>) -> Vec<Self> {
         let mut nodes: Vec<Self> = launches.map(Self::spawn).collect();
         for node in &mut nodes {
@@ -66,14 +66,14 @@ impl Node {
         }
     }
 
-    /// Starts it again after its process has ended, in the same way.
+    /// Restarts the node with the same options. Its process must have exited.
     pub fn restart(&mut self) {
         assert!(self.has_ended(), "{} still runs", self.name);
         self.child = spawn(&self.launch, &self.log);
         self.wait_until_serving();
     }
 
-    /// Starts it again in another way.
+    /// Restarts the node with changed options.
     pub fn restart_as(&mut self, change: impl FnOnce(Launch) -> Launch) {
         self.launch = change(self.launch.clone());
         self.restart();
@@ -97,7 +97,7 @@ impl Node {
         self.child.try_wait().expect("the child is ours").is_some()
     }
 
-    /// What it printed and logged so far.
+    /// Its stdout and stderr so far.
     pub fn log(&self) -> String {
         String::from_utf8_lossy(&std::fs::read(&self.log).unwrap_or_default()).into_owned()
     }
@@ -116,7 +116,7 @@ impl Node {
         })
     }
 
-    /// How much memory it holds, in bytes.
+    /// Its resident memory, in bytes.
     pub fn resident(&self) -> u64 {
         self.memory("VmRSS:")
             .expect("a process that runs holds memory")
@@ -157,13 +157,13 @@ impl Node {
         self.launch.data_dir()
     }
 
-    /// The cluster as it sees it, over its control socket.
+    /// The cluster status, from its control socket.
     pub fn status(&self) -> Result<Status, String> {
         let body = self.api().get("/v1/status")?;
         serde_json::from_str(&body).map_err(|error| format!("{error} in {body}"))
     }
 
-    /// Whether it is ready to serve, as a load balancer asks; else why not.
+    /// The result of its readiness check (`/readyz`). The error has the reason.
     pub fn ready(&self) -> Result<(), String> {
         self.api().get("/readyz").map(drop)
     }
@@ -177,20 +177,20 @@ impl Node {
             .ok_or_else(|| format!("no {name} in {body}"))
     }
 
-    /// As [`Node::status`], of a node that must answer.
+    /// Like [`Node::status`], but panics if the node does not answer.
     #[track_caller]
     pub fn view(&self) -> Status {
         self.status()
             .unwrap_or_else(|error| panic!("{} does not answer: {error}", self.name))
     }
 
-    /// Every event since it started.
+    /// All events since its process started.
     #[track_caller]
     pub fn events(&self) -> Vec<Event> {
         self.events_since(0)
     }
 
-    /// Every event after the one of this number.
+    /// The events after sequence number `seq`.
     #[track_caller]
     pub fn events_since(&self, seq: u64) -> Vec<Event> {
         let stream = self.api().backlog(seq);
@@ -215,7 +215,7 @@ impl Node {
             .command(&[&["--node", &self.name], args].concat())
     }
 
-    /// Runs `convoke --node <this> <args>` to its end.
+    /// Runs `convoke --node <this> <args>` until it exits.
     pub fn convoke(&self, args: &[&str]) -> Run {
         run(&mut self.command(args))
     }
@@ -230,7 +230,7 @@ impl Node {
         command.spawn().expect("the program starts")
     }
 
-    /// Joins the cluster of `target` by the command, which must succeed.
+    /// Runs `convoke cluster join <target>`, which must succeed.
     #[track_caller]
     pub fn join(&self, target: &str) -> Run {
         let joined = self.convoke(&["cluster", "join", target]);
@@ -238,23 +238,23 @@ impl Node {
         joined
     }
 
-    /// Ends it without a goodbye.
+    /// Kills the process with SIGKILL, so that it sends no leave message.
     pub fn kill(&mut self) {
         self.signal(Signal::KILL);
         self.child.wait().expect("the child is ours");
     }
 
-    /// Freezes it.
+    /// Pauses the process with SIGSTOP.
     pub fn freeze(&self) {
         self.signal(Signal::STOP);
     }
 
-    /// Lets it go on.
+    /// Resumes the process with SIGCONT.
     pub fn thaw(&self) {
         self.signal(Signal::CONT);
     }
 
-    /// Asks it to end, and returns its exit code and how long it took.
+    /// Sends SIGTERM, and returns the exit code and the time until the exit.
     pub fn terminate(&mut self) -> (Option<i32>, Duration) {
         let began = Instant::now();
         self.signal(Signal::TERM);
@@ -268,7 +268,7 @@ impl Node {
         (status.code(), began.elapsed())
     }
 
-    /// Has it read its configuration again.
+    /// Sends SIGHUP, which reloads the configuration.
     pub fn reload(&self) {
         self.signal(Signal::HUP);
     }
@@ -303,7 +303,7 @@ impl Node {
         });
     }
 
-    /// Waits until these nodes, and no others, are one cluster in the eyes of each of them.
+    /// Waits until each of these nodes lists exactly all of them as alive in one cluster.
     #[track_caller]
     pub fn wait_until_one(nodes: &[&Self]) {
         eventually("the nodes are one cluster", || Self::check_one(nodes));
@@ -396,7 +396,7 @@ impl Drop for Node {
             let log = self.log();
             let lines: Vec<&str> = log.lines().collect();
             let tail = lines[lines.len().saturating_sub(60)..].join("\n");
-            // Not through the macros: the output of a failed test belongs to it, wherever it goes.
+            // Write directly, because the print macros' output may be captured.
             let _ = writeln!(std::io::stderr(), "---- {} ----\n{tail}\n", self.name);
         }
     }

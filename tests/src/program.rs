@@ -1,4 +1,4 @@
-//! The `convoke` program, and runs of it that end.
+//! Locates the `convoke` binary, and runs commands to completion.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
@@ -8,28 +8,28 @@ use std::time::{Duration, Instant};
 /// Resolves the same features as `cargo test --workspace`, so the two share their build.
 const BUILD: &str = "build --locked --workspace --bins --examples";
 
-/// How a command ended.
+/// The result of a command.
 #[derive(Clone, Debug)]
 pub struct Run {
-    /// Its exit code; `None` where a signal ended it.
+    /// The exit code, or `None` if a signal ended the process.
     pub code: Option<i32>,
-    /// What it printed.
+    /// Its standard output.
     pub stdout: String,
-    /// What it logged or complained of.
+    /// Its standard error.
     pub stderr: String,
     /// How long it took.
     pub took: Duration,
 }
 
 impl Run {
-    /// Asserts the exit code; the message has everything that the command said.
+    /// Asserts the exit code. The failure message includes all output.
     #[track_caller]
     pub fn expect_code(&self, code: i32) -> &Self {
         assert_eq!(self.code, Some(code), "exit code, after {self:#?}");
         self
     }
 
-    /// Asserts that stderr has all of these words, in any case of letters.
+    /// Asserts that stderr contains all of these words, ignoring case, and no panic.
     #[track_caller]
     pub fn expect_complaint(&self, words: &[&str]) -> &Self {
         let stderr = self.stderr.to_lowercase();
@@ -106,18 +106,18 @@ pub fn without_package_variables(command: &mut Command) -> &mut Command {
     command
 }
 
-/// Runs a command to its end, 60 s at most.
+/// Runs a command until it exits, for at most 60 s.
 pub fn run(command: &mut Command) -> Run {
     run_within(command, Duration::from_secs(60))
 }
 
-/// Runs a command to its end.
+/// Runs a command until it exits.
 ///
 /// # Panics
-/// When it takes longer than `limit`; it is killed first.
+/// If it takes longer than `limit`. It is killed first.
 pub fn run_within(command: &mut Command, limit: Duration) -> Run {
     let folder = tempfile::tempdir().expect("the temporary folder is writable");
-    // Files, not pipes: a full pipe would stop a command that talks much.
+    // Files, because a full pipe would block a command with much output.
     let create =
         |name| std::fs::File::create(folder.path().join(name)).expect("a fresh folder is writable");
     let read = |name| std::fs::read(folder.path().join(name)).expect("written by the command");

@@ -1,4 +1,4 @@
-//! `cluster status --json`, as the operator's contract has it.
+//! The documented JSON of `cluster status --json` and `monitor --json`.
 
 use std::collections::BTreeMap;
 
@@ -7,34 +7,34 @@ use serde::Deserialize;
 /// The cluster as one node sees it.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Status {
-    /// The cluster as a whole.
+    /// The cluster-wide state.
     pub cluster: Cluster,
-    /// The node that says so.
+    /// The name of the reporting node.
     pub local: String,
-    /// Names of the alive and the suspected, sorted.
+    /// The names of the alive and suspect members, sorted.
     pub running_nodes: Vec<String>,
-    /// Names of the failed, sorted.
+    /// The names of the failed members, sorted.
     pub stopped_nodes: Vec<String>,
     /// Every member.
     pub members: Vec<Member>,
 }
 
-/// The cluster as a whole.
+/// The cluster-wide part of a [`Status`].
 #[derive(Clone, Debug, Deserialize)]
 pub struct Cluster {
     /// Its name.
     pub name: String,
     /// Its id.
     pub id: String,
-    /// How many run.
+    /// Number of running members.
     pub size: usize,
-    /// Equal on two nodes exactly when they hold the same running members.
+    /// A hash that is equal on two nodes exactly when they list the same running members.
     pub fingerprint: String,
     /// Whether this side has quorum.
     pub quorum: bool,
-    /// The partition that stands, if any.
+    /// The active partition, if any.
     pub partition: Option<Partition>,
-    /// Why it is down, where it is.
+    /// Why the node is down, if it is.
     pub down: Option<Down>,
     /// The voter set; empty on version 0.1.0.
     #[serde(default)]
@@ -62,20 +62,20 @@ pub struct Voting {
 /// Why a node is down.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Down {
-    /// The policy by which it gave up.
+    /// The split-brain policy that took it down.
     pub policy: String,
 }
 
-/// A partition that stands.
+/// An active partition.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Partition {
     /// `cut`, `one-way` or `isolated`.
     pub kind: String,
-    /// Who can't be reached, sorted.
+    /// The unreachable members, sorted.
     pub unreachable: Vec<String>,
-    /// How many of all members that is.
+    /// Their fraction of all members.
     pub share: f64,
-    /// Since when.
+    /// When the partition began.
     pub since: String,
 }
 
@@ -90,9 +90,9 @@ pub struct Member {
     pub state: String,
     /// Its incarnation.
     pub incarnation: u64,
-    /// Since when it is in this state.
+    /// When it entered this state.
     pub since: String,
-    /// The round trip to it, where a connection is warm.
+    /// Its round-trip time in milliseconds, if there is a connection to it.
     pub rtt_ms: Option<f64>,
     /// Its software version.
     pub version: String,
@@ -103,41 +103,41 @@ pub struct Member {
 /// One line of `monitor --json`.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Event {
-    /// When, RFC 3339.
+    /// The time of the event, in RFC 3339 format.
     pub at: String,
-    /// Its number.
+    /// Its sequence number.
     pub seq: u64,
-    /// What happened: `member_joined`, …
+    /// Its kind, such as `member_joined`.
     pub event: String,
-    /// To whom.
+    /// The member that it is about.
     pub node: Option<String>,
-    /// At which incarnation.
+    /// That member's incarnation.
     pub incarnation: Option<u64>,
-    /// Of a failure: whether the port refused, else the member was silent.
+    /// For a failure: whether the port was closed. Otherwise the member was silent.
     pub refused: Option<bool>,
-    /// Of a partition: its kind.
+    /// For a partition: its kind.
     pub kind: Option<String>,
-    /// Of a partition: who can't be reached.
+    /// For a partition: the unreachable members.
     pub unreachable: Option<Vec<String>>,
-    /// Of a partition: the part of all members that they are.
+    /// For a partition: their fraction of all members.
     pub share: Option<f64>,
-    /// Of a partition: whether this side has quorum.
+    /// For a partition: whether this side has quorum.
     pub quorum: Option<bool>,
-    /// Of a partition: since when it stands.
+    /// For a partition: when it began.
     pub since: Option<String>,
-    /// Of a partition that is healed: how long it stood.
+    /// For a healed partition: its duration in milliseconds.
     pub lasted_ms: Option<i64>,
-    /// Of a partition that is healed: into how many groups the network had fallen.
+    /// For a healed partition: its number of sides.
     pub sides: Option<usize>,
 }
 
 impl Status {
-    /// The member of this name.
+    /// The member with this name.
     pub fn member(&self, name: &str) -> Option<&Member> {
         self.members.iter().find(|member| member.name == name)
     }
 
-    /// The state of the member of this name; "unknown" where there is none.
+    /// The state of the member with this name, or `unknown` if it is not listed.
     pub fn state_of(&self, name: &str) -> &str {
         self.member(name).map_or("unknown", |member| &member.state)
     }

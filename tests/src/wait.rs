@@ -15,7 +15,7 @@ const POLL_MAX: Duration = Duration::from_millis(400);
 /// `cluster.autoclean` of five minutes is one such timer.
 pub const TIMEOUT: Duration = Duration::from_secs(180);
 
-/// Waits until `probe` succeeds, and returns what it found.
+/// Polls `probe` until it succeeds, and returns its value.
 ///
 /// # Panics
 /// After [`TIMEOUT`], with `what` and the last error of `probe`.
@@ -33,7 +33,7 @@ pub fn eventually<T>(what: &str, mut probe: impl FnMut() -> Result<T, String>) -
     }
 }
 
-/// Looks at `probe` again and again for `span`.
+/// Polls `probe` for `span`.
 ///
 /// # Panics
 /// As soon as it fails.

@@ -1,4 +1,4 @@
-//! The chaos campaign: random storms over whole fleets in virtual time, by the thousand.
+//! The chaos campaign: runs thousands of random fault schedules in the simulator.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -14,29 +14,27 @@ use clap::{CommandFactory, Parser};
 use convoke_core::sim::chaos::quorum::{self, Report, Rule};
 use convoke_core::sim::chaos::{Outcome, Schedule, minimise, run};
 
-/// Of so many seeds that break something the schedule is made smaller.
+/// Maximum number of failing seeds whose schedules are reduced.
 const MINIMISED_MAX: usize = 3;
-/// How often the progress is told.
+/// The interval between progress reports.
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
-/// Runs random storms over fleets of the engine in virtual time: crashes, restarts, pauses, cuts,
-/// loss, joins, leaves, removals. Checks after every step what must always hold, and at the end
-/// that those who belong together find together. Each seed also runs the quorum and election trials.
-/// Exits with status 1 on a violation.
+/// Runs random fault schedules on simulated clusters: crashes, restarts, pauses, partitions, packet
+/// loss, joins, leaves and removals. Checks invariants after every step, and convergence at the
+/// end. Each seed also runs the quorum and election trials. Exits with status 1 on a violation.
 #[derive(Parser)]
 #[command(name = "tests/chaos", allow_negative_numbers = true)]
 struct Arguments {
-    /// How many seeds to run
+    /// Number of seeds to run
     #[arg(long, value_name = "N", default_value_t = 300, value_parser = count)]
     seeds: u64,
-    /// The first of them
+    /// The first seed
     #[arg(long, value_name = "S", default_value_t = 0, value_parser = seed)]
     first_seed: u64,
-    /// How many to run at a time [default: one for each core]
+    /// Number of seeds to run in parallel [default: one for each core]
     #[arg(long, value_name = "J", value_parser = jobs)]
     jobs: Option<usize>,
-    /// Run one seed, and tell all that was done; where it breaks something, with the smallest
-    /// schedule that does
+    /// Run one seed and print its steps; on a violation, also print a reduced schedule
     #[arg(long, value_name = "SEED", value_parser = seed, conflicts_with_all = ["seeds", "first_seed", "jobs"])]
     replay: Option<u64>,
 }
@@ -61,7 +59,7 @@ fn jobs(text: &str) -> Result<usize, String> {
 }
 
 impl Arguments {
-    /// The arguments of this process; where seeds go beyond the last number, it ends here.
+    /// Parses the command line, and exits if the range of seeds overflows.
     fn read() -> Self {
         let arguments = Self::parse();
         let last = arguments.first_seed.checked_add(arguments.seeds - 1);
@@ -82,7 +80,7 @@ impl Arguments {
 fn main() -> ExitCode {
     let arguments = Arguments::read();
     let mut out = std::io::stdout().lock();
-    // Whoever reads may have gone: that is no reason to panic.
+    // A closed stdout must not cause a panic.
     let passed = match arguments.replay {
         Some(seed) => replay(seed, &mut out),
         None => Campaign::run(&arguments).report(&arguments, &mut out),
@@ -158,12 +156,12 @@ fn tell_smallest(schedule: &Schedule, out: &mut impl Write) -> std::io::Result<(
     writeln!(out, "replay it: tests/chaos --replay {seed}")
 }
 
-/// What all seeds came to.
+/// The combined results of all seeds.
 #[derive(Default)]
 struct Campaign {
     seeds: u64,
     virtual_time: Duration,
-    /// Of all seeds together, in whichever order they ended.
+    /// A hash of all traces that does not depend on the order in which the seeds finish.
     trace: u64,
     converged_after: Vec<Duration>,
     broken: BTreeMap<u64, Outcome>,
@@ -180,7 +178,7 @@ impl Campaign {
         let cores = thread::available_parallelism().map_or(1, NonZeroUsize::get);
         let jobs = arguments.jobs.unwrap_or(cores);
         let (first, count) = (arguments.first_seed, arguments.seeds);
-        // A panic is caught and told with its seed.
+        // Panics are caught and reported with their seed, so the default message is silenced.
         std::panic::set_hook(Box::new(|_| {}));
         let mut campaign = Self::default();
         let next = AtomicU64::new(0);
@@ -255,7 +253,7 @@ impl Campaign {
         );
     }
 
-    /// Says what there is to say. True where nothing was violated.
+    /// Prints the results, and returns whether all seeds passed.
     fn report(mut self, arguments: &Arguments, out: &mut impl Write) -> std::io::Result<bool> {
         for seed in self.broken.keys().take(MINIMISED_MAX) {
             tell_smallest(&Schedule::draw(*seed), out)?;

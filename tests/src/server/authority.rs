@@ -1,4 +1,4 @@
-//! Certificates for the servers of a test.
+//! A certificate authority for a test's servers and clients.
 
 use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt as _;
@@ -10,24 +10,24 @@ use rcgen::{
 };
 use tempfile::TempDir;
 
-/// An authority of a test's own, with its files. They are gone when it is dropped.
+/// A temporary certificate authority. Dropping it deletes its files.
 #[derive(Debug)]
 pub struct Authority {
     folder: TempDir,
     issuer: Issuer<'static, KeyPair>,
 }
 
-/// A certificate and its key, PEM files.
+/// The PEM files of a certificate and its key.
 #[derive(Clone, Debug)]
 pub struct Issued {
     /// The certificate.
     pub certificate: PathBuf,
-    /// Its key.
+    /// The private key.
     pub key: PathBuf,
 }
 
 impl Authority {
-    /// A fresh one.
+    /// Creates an authority with a new key.
     #[expect(
         clippy::new_without_default,
         reason = "an authority makes keys and files"
@@ -48,12 +48,12 @@ impl Authority {
         }
     }
 
-    /// Its own certificate.
+    /// The path of the CA certificate.
     pub fn certificate(&self) -> PathBuf {
         self.folder.path().join("ca.pem")
     }
 
-    /// Issues a certificate for a server at this address, or for a client of this name.
+    /// Issues a certificate with this common name. A server also needs its `address`.
     pub fn issue(&self, name: &str, address: Option<IpAddr>) -> Issued {
         self.issue_with(name, address, |_| {})
     }

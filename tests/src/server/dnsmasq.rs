@@ -1,4 +1,4 @@
-//! Debian's dnsmasq.
+//! A DNS server (Debian's package dnsmasq-base).
 
 use std::fs::File;
 use std::io::ErrorKind;
@@ -11,36 +11,35 @@ use tempfile::TempDir;
 use crate::host::Host;
 use crate::wait::eventually;
 
-/// A query for the name `up.`, type A: any answer says that somebody serves.
+/// A query for the A record of `up.`. Any response shows that the server is running.
 const QUERY: [u8; 20] =
     *b"\x42\x17\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x02up\x00\x00\x01\x00\x01";
 
-/// A DNS server that answers from the lines that it is given, and knows nobody else to ask.
-/// Dropping it kills it.
+/// A real dnsmasq that answers only from its configuration, without upstream servers. Dropping it
+/// kills it.
 #[derive(Debug)]
 pub struct Dnsmasq {
     address: SocketAddr,
-    /// Where it runs, if not beside the tests.
+    /// The host that it runs on, if that is not the test's own.
     host: Option<Host>,
     folder: TempDir,
     child: Option<Child>,
 }
 
 impl Dnsmasq {
-    /// Starts one at this address and waits until it serves. The lines are of its configuration:
-    /// `host-record=nodes.fleet.test,10.0.0.7`.
+    /// Starts a server at this address, and waits until it serves. `lines` are added to its
+    /// configuration, for example `host-record=nodes.fleet.test,10.0.0.7`.
     ///
     /// # Panics
-    /// Where it can't be started: for want of `dnsmasq` (package dnsmasq-base), or because the
-    /// address is taken.
+    /// If `dnsmasq` is not installed (package dnsmasq-base), or the address is in use.
     pub fn start(ip: Ipv4Addr, port: u16, lines: &[String]) -> Self {
         Self::start_at((ip, port).into(), None, lines)
     }
 
-    /// Starts one on a host, at an address of it.
+    /// Starts a server at an address of `host`.
     ///
     /// # Panics
-    /// As [`start`](Self::start).
+    /// In the same cases as [`start`](Self::start).
     pub fn start_on(host: &Host, ip: IpAddr, port: u16, lines: &[String]) -> Self {
         Self::start_at((ip, port).into(), Some(host.clone()), lines)
     }
@@ -57,12 +56,12 @@ impl Dnsmasq {
         server
     }
 
-    /// Where it serves.
+    /// The address that it listens on.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Ends it without a goodbye.
+    /// Kills the server.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             child.kill().expect("the child is ours");
@@ -70,7 +69,8 @@ impl Dnsmasq {
         }
     }
 
-    /// Starts it again with these lines, at the same address; kills it first where it runs.
+    /// Restarts the server at the same address with these `lines`, killing it first if it is
+    /// running.
     pub fn restart(&mut self, lines: &[String]) {
         self.kill();
         let (ip, port) = (self.address.ip(), self.address.port());
@@ -105,7 +105,7 @@ impl Dnsmasq {
         }
     }
 
-    /// From here it can't be asked: it says itself when it has its sockets.
+    /// Waits for its startup log line, because the test cannot query a server on another host.
     fn wait_until_started(&mut self) {
         eventually("dnsmasq starts", || {
             let log = std::fs::read_to_string(self.folder.path().join("log"));

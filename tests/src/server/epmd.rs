@@ -9,7 +9,7 @@ use crate::host::Host;
 use crate::program::run;
 use crate::wait::eventually;
 
-/// Where it is by default.
+/// The default port of `epmd`.
 pub const DEFAULT_PORT: u16 = 4369;
 
 /// A real `epmd`. Dropping it kills it.
@@ -20,7 +20,7 @@ pub struct Epmd {
     child: Child,
 }
 
-/// A port for an `epmd` that no other test uses: below those that connections take.
+/// A free port for an `epmd`, below the range of ephemeral ports.
 pub fn free_port() -> u16 {
     static TAKEN: AtomicU32 = AtomicU32::new(0);
     loop {
@@ -33,12 +33,12 @@ pub fn free_port() -> u16 {
 }
 
 impl Epmd {
-    /// Starts one at a free port of this machine, and waits until it serves.
+    /// Starts one on a free local port, and waits until it serves.
     pub fn start() -> Self {
         Self::start_at(free_port(), None)
     }
 
-    /// Starts one on a host of its own, at its port, and waits until it serves.
+    /// Starts one on the default port of `host`, and waits until it serves.
     pub fn start_on(host: &Host) -> Self {
         Self::start_at(DEFAULT_PORT, Some(host.clone()))
     }
@@ -55,22 +55,22 @@ impl Epmd {
         self.port
     }
 
-    /// Ends it without a word.
+    /// Kills it.
     pub fn kill(&mut self) {
         self.child.kill().expect("the child is ours");
         self.child.wait().expect("the child is ours");
     }
 
-    /// Starts it again at the same port.
+    /// Restarts it on the same port.
     pub fn restart(&mut self) {
         self.child = spawn(self.port, self.host.as_ref());
         eventually("epmd serves again", || self.names().map(drop));
     }
 
-    /// Whom it lists.
+    /// The registered names and their ports.
     ///
     /// # Errors
-    /// What its program says where it does not answer.
+    /// The output of `epmd -names`, if the server does not answer.
     pub fn names(&self) -> Result<BTreeMap<String, u16>, String> {
         names(self.port, self.host.as_ref())
     }
@@ -84,10 +84,11 @@ impl Drop for Epmd {
     }
 }
 
-/// Whom the `epmd` at a port lists, ours or Erlang's, in the eyes of Erlang's `epmd -names`.
+/// The names and ports that Erlang's `epmd -names` reports for the server on this port, which may
+/// be Erlang's or an embedded one.
 ///
 /// # Errors
-/// What that says where there is no answer.
+/// The command's output, if the server does not answer.
 pub fn names(port: u16, host: Option<&Host>) -> Result<BTreeMap<String, u16>, String> {
     let mut command = program(host, &["-port", &port.to_string(), "-names"]);
     let listed = run(&mut command);

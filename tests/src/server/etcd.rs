@@ -1,4 +1,4 @@
-//! A real etcd (Debian's `etcd-server`), of one member or of several.
+//! A real etcd cluster (Debian's package etcd-server) of one or more members.
 
 use std::fs::File;
 use std::net::Ipv4Addr;
@@ -13,18 +13,18 @@ use crate::fleet::Fleet;
 use crate::program::{Run, run};
 use crate::wait::eventually;
 
-/// The fleet's last addresses are etcd's.
+/// The members use the fleet's last addresses, starting with this one.
 const FIRST_ADDRESS: u8 = 251;
 const CLIENT_PORT: u16 = 2379;
 const PEER_PORT: u16 = 2380;
 
-/// An etcd at addresses of a fleet. It is killed when this is dropped.
+/// An etcd cluster on a fleet's addresses. Dropping it kills it.
 #[derive(Debug)]
 pub struct Etcd {
     members: Vec<Member>,
     tls: Option<EtcdTls>,
     user: Option<String>,
-    // Its files go last.
+    // Declared last, so that its files are deleted last.
     folder: TempDir,
 }
 
@@ -34,28 +34,28 @@ struct Member {
     child: Option<Child>,
 }
 
-/// The certificates of an etcd that wants its clients to show theirs.
+/// The certificates of an etcd that requires client certificates.
 #[derive(Debug)]
 pub struct EtcdTls {
-    /// Who signs them.
+    /// The authority that issued them.
     pub authority: Authority,
-    /// That of clients.
+    /// A valid client certificate.
     pub client: Issued,
     server: Issued,
 }
 
 impl Etcd {
-    /// One of a single member, without TLS.
+    /// Starts a single member without TLS.
     pub fn start(fleet: &Fleet) -> Self {
         Self::start_members(fleet, 1, None)
     }
 
-    /// One of three members.
+    /// Starts three members without TLS.
     pub fn start_three(fleet: &Fleet) -> Self {
         Self::start_members(fleet, 3, None)
     }
 
-    /// One of a single member that takes only clients with a certificate of its authority.
+    /// Starts a single member that accepts only clients with a certificate from its authority.
     pub fn start_tls(fleet: &Fleet) -> Self {
         let authority = Authority::new();
         let address = fleet.address(FIRST_ADDRESS).into();
@@ -87,7 +87,7 @@ impl Etcd {
         etcd
     }
 
-    /// Where its members answer.
+    /// The members' client URLs.
     pub fn urls(&self) -> Vec<String> {
         (0..self.members.len()).map(|n| self.url(n)).collect()
     }
@@ -95,31 +95,31 @@ impl Etcd {
     /// Its certificates.
     ///
     /// # Panics
-    /// Where it has none.
+    /// If it was started without TLS.
     pub fn tls(&self) -> &EtcdTls {
         self.tls.as_ref().expect("it was started with TLS")
     }
 
-    /// Kills the `n`-th member.
+    /// Kills member `n`.
     pub fn kill(&mut self, n: usize) {
         let mut child = self.members[n].child.take().expect("it runs");
         child.kill().expect("the child is ours");
         child.wait().expect("the child is ours");
     }
 
-    /// Starts the `n`-th member again, with what it knew.
+    /// Restarts member `n` with its data.
     pub fn start_again(&mut self, n: usize) {
         self.spawn(n);
         self.wait_until_serving(n);
     }
 
-    /// Starts the `n`-th member again, with nothing.
+    /// Restarts member `n` with an empty data directory.
     pub fn start_afresh(&mut self, n: usize) {
         std::fs::remove_dir_all(self.data(n)).expect("it was started before");
         self.start_again(n);
     }
 
-    /// Runs `etcdctl` to its end, which must be a good one. Returns what it printed.
+    /// Runs `etcdctl`, which must succeed, and returns its output.
     #[track_caller]
     pub fn ctl(&self, args: &[&str]) -> String {
         let run = self.try_ctl(&self.urls(), args);
@@ -127,7 +127,7 @@ impl Etcd {
         run.stdout
     }
 
-    /// The keys that begin with this.
+    /// The keys with this prefix.
     pub fn keys(&self, prefix: &str) -> Vec<String> {
         let listed = self.ctl(&["get", "--prefix", "--keys-only", prefix]);
         listed
@@ -150,7 +150,7 @@ impl Etcd {
         }
     }
 
-    /// Does these operations at once: 128 at most, a line each, as `etcdctl txn` reads them.
+    /// Runs up to 128 operations in one transaction. Each is a line in the syntax of `etcdctl txn`.
     #[track_caller]
     pub fn transaction(&self, operations: &str) {
         self.ctl_with_input(&["txn"], &format!("\n{operations}\n\n"));
@@ -185,8 +185,8 @@ impl Etcd {
         run(&mut command).expect_code(0);
     }
 
-    /// Asks everybody for a user from now on, and makes one with this password, who may read and
-    /// write what begins with `prefix`. `root` keeps the password `root`.
+    /// Enables authentication, and creates a user who may read and write the keys under `prefix`.
+    /// The password of `root` is `root`.
     pub fn enable_users(&mut self, user: &str, password: &str, prefix: &str) {
         let named = |name: &str, password: &str| format!("{name}:{password}");
         self.ctl(&["user", "add", &named("root", "root")]);

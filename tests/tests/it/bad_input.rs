@@ -1,10 +1,10 @@
-//! What an operator can get wrong at the start: each ends in a clear sentence and exit code 78.
+//! Operator mistakes at startup. Each gives a clear error and exit code 78.
 
 use std::path::{Path, PathBuf};
 
 use convoke_tests::{Fleet, Run};
 
-/// A configuration error: one line with all of these words, and nothing of the program's insides.
+/// Asserts a configuration error: one line with all of these words, and no internal details.
 #[track_caller]
 fn expect_refusal(run: &Run, words: &[&str]) {
     run.expect_code(78).expect_complaint(words);
@@ -187,7 +187,7 @@ fn a_taken_port_is_refused() {
     );
     first.expect_alone();
 
-    // A configured port for calls that is taken is an error; the default one gives way.
+    // A configured RPC port that is in use is an error. The default port falls back to another.
     let taken =
         std::net::UdpSocket::bind((fleet.address(2), 5372)).expect("the fleet's own address");
     let configured = fleet.launch(2).env(
@@ -245,7 +245,7 @@ fn an_unwritable_data_directory_is_refused() {
 #[test]
 fn a_full_disk_is_refused() {
     let fleet = Fleet::new();
-    // dd ends with an error when the disk is full, which is what it is for.
+    // dd fails when the disk is full, which is the goal.
     let fill = "dd if=/dev/zero of=fill bs=4k 2>/dev/null || true";
     let full = fleet.launch(1).run_to_end_on_disk("size=64k", fill);
     expect_refusal(&full, &["/disk/data", "space"]);
@@ -322,7 +322,7 @@ fn another_name_on_an_existing_data_directory_is_refused() {
 fn a_data_directory_in_use_is_refused() {
     let fleet = Fleet::new();
     let first = fleet.start(1);
-    // Other ports, so that the directory alone is what both want.
+    // Use other ports, so that the data directory is the only conflict.
     let second = fleet
         .launch(1)
         .env("CONVOKE_NODE_LISTEN", format!("{}:4999", fleet.address(2)))
@@ -338,7 +338,7 @@ fn a_data_directory_in_use_is_refused() {
     first.expect_alone();
 }
 
-/// Commands find a node by its name.
+/// Names must be unique on a machine, because commands find a node by its name.
 #[test]
 fn a_second_node_of_a_name_is_refused_whatever_it_remembers() {
     let fleet = Fleet::new();

@@ -17,21 +17,21 @@ use convoke_tests::{Fleet, Launch, Network, eventually, lasting, rounds};
 const PORT: u16 = 15_353;
 const NAME: &str = "nodes.fleet.test";
 
-/// The server of a fleet, at an address that no node has.
+/// Starts the fleet's DNS server, at an address that no node uses.
 fn server(fleet: &Fleet, lines: &[String]) -> Dnsmasq {
     let mut all = vec!["local=/fleet.test/".to_owned()];
     all.extend_from_slice(lines);
     Dnsmasq::start(fleet.address(251), PORT, &all)
 }
 
-/// The addresses of these nodes as A records of the name.
+/// The A records of [`NAME`] for these nodes.
 fn addresses(fleet: &Fleet, nodes: impl Iterator<Item = u8>) -> Vec<String> {
     nodes
         .map(|n| format!("host-record={NAME},{}", fleet.address(n)))
         .collect()
 }
 
-/// All nodes have one name before the @.
+/// All nodes have the same name before the `@`.
 fn launch(fleet: &Fleet, n: u8, server: SocketAddr) -> Launch {
     fleet
         .launch_named(&format!("convoke@{}", fleet.address(n)))
@@ -110,7 +110,7 @@ fn after_a_total_outage_all_find_each_other_again() {
     die_and_find_each_other_again(&mut nodes);
 }
 
-/// Hosts that have nothing in common but IPv6, and a DNS server that is asked by it.
+/// The hosts and the DNS server communicate only over IPv6.
 #[test]
 fn hosts_of_an_ipv6_network_find_each_other_by_their_addresses() {
     let network = Network::new(4);
@@ -173,7 +173,7 @@ fn clusters_of_other_names_and_secrets_under_one_name_never_meet() {
 #[test]
 fn the_system_s_resolver_is_asked_in_its_search_domains() {
     let fleet = Fleet::new();
-    // The file that names servers names no port.
+    // `resolv.conf` cannot specify a port, so the server uses 53.
     let mut lines = addresses(&fleet, 1..=2);
     lines.push("local=/fleet.test/".to_owned());
     lines.push("local=/empty.test/".to_owned());
@@ -217,7 +217,7 @@ fn a_run_tells_what_was_found_and_a_server_that_is_not_there_who_was_asked() {
 }
 
 mod answers {
-    //! What single answers give.
+    //! The seeds or the error that each kind of DNS response produces.
 
     use super::*;
 
@@ -341,7 +341,7 @@ mod answers {
     #[tokio::test]
     async fn a_server_that_refuses_and_one_that_is_silent_are_named() {
         let fleet = Fleet::new();
-        // It knows nobody to ask about what it does not know itself.
+        // It has no upstream server, so it refuses names outside its zone.
         let server = Dnsmasq::start(fleet.address(251), PORT, &zone());
         let at = server.address();
         let asked = dns("nodes.elsewhere.test", DnsRecord::A, at);

@@ -1,5 +1,4 @@
-//! The mcast strategy: nodes that find each other by multicast, on one machine and across a
-//! network, among strangers and under fire.
+//! The mcast strategy on one machine and across a network, including foreign clusters and floods.
 
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -11,7 +10,7 @@ use convoke_tests::discovering::{
 };
 use convoke_tests::{Fleet, Launch, Network, Node, eventually, lasting, rounds, throughout};
 
-/// On the loopback interface, whatever addresses of it the nodes have.
+/// Configures multicast on the loopback interface, which serves all loopback addresses.
 fn launch(fleet: &Fleet, n: u8) -> Launch {
     on_loopback(fleet.launch(n))
 }
@@ -102,7 +101,7 @@ fn hosts_of_a_network_find_each_other_by_ipv4() {
 
 #[test]
 fn hosts_of_a_network_find_each_other_by_ipv6() {
-    // Of a site, and of a link: the latter is nothing without its interface.
+    // A site-local group, and a link-local one, which is valid only with an interface.
     for group in ["ff15::4370", "ff02::4370"] {
         let network = Network::new(3);
         let of = |n: u8| {
@@ -212,14 +211,14 @@ impl Drop for SetOnDrop<'_> {
     }
 }
 
-/// Memory that a node may hold more than before: what the system's allocator keeps.
+/// The memory growth allowed after a flood, for what the allocator retains.
 const MORE_BYTES_MAX: u64 = 8 << 20;
 /// Minimum number of packets to send.
 const PACKETS_MIN: u64 = 10_000;
 
 #[test]
 fn noise_and_floods_on_the_port_harm_nobody() {
-    // A port that no other test's nodes listen on, and no other run of this one's.
+    // A port that neither other tests nor concurrent runs of this one use.
     let port = 19_000 + u16::try_from(std::process::id() % 1000).expect("below 1000");
     let fleet = Fleet::new();
     let of = |n: u8| launch(&fleet, n).env("CONVOKE_CLUSTER_MCAST_PORTS", port.to_string());
@@ -260,9 +259,9 @@ fn noise_and_floods_on_the_port_harm_nobody() {
     start_another(&mut nodes, of(4));
 }
 
-/// Sends noise, some of which begins like a message, until it is over. Returns how many packets.
+/// Sends random packets, some with a valid header, until `over` is set. Returns their number.
 fn flood(to: SocketAddr, over: &AtomicBool) -> u64 {
-    // The loopback interface, by the address that packets to a group without a route come from.
+    // Select the loopback interface explicitly, because the group has no route.
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port is free");
     let socket = socket2::Socket::from(socket);
     let loopback = socket.set_multicast_if_v4(&Ipv4Addr::LOCALHOST);
@@ -279,7 +278,7 @@ fn flood(to: SocketAddr, over: &AtomicBool) -> u64 {
             _ => buffer[..4].copy_from_slice(b"CVB\x01"),
         }
         let length = rng.usize(..buffer.len());
-        // What does not go out is lost, as it may be.
+        // A failed send counts as a lost packet.
         sent += u64::from(socket.send_to(&buffer[..length], &to.into()).is_ok());
     }
     sent

@@ -1,5 +1,4 @@
-//! The static strategy: nodes that have each other's names in their configuration, and no command
-//! typed.
+//! The static strategy: nodes form a cluster from configured seeds, without a join command.
 
 use convoke_tests::discovering::{
     die_and_find_each_other_again, leave_and_stay_left, never_meet, start_and_tell, start_another,
@@ -7,7 +6,7 @@ use convoke_tests::discovering::{
 };
 use convoke_tests::{Fleet, Launch, lasting, rounds};
 
-/// Node `n`, with the names of nodes `1..=seeds` for seeds.
+/// Node `n`, with the names of nodes `1..=seeds` as its seeds.
 fn launch(fleet: &Fleet, n: u8, seeds: u8) -> Launch {
     let names: Vec<String> = (1..=seeds).map(|seed| fleet.name(seed)).collect();
     listed(fleet.launch(n), &names)

@@ -1,5 +1,5 @@
-//! epmd mode, with Erlang's own `epmd` and with the one that a node embedded in this node: the same tests
-//! for both, and Erlang's `epmd -names` looks on.
+//! epmd mode. The same tests run against Erlang's `epmd` and the embedded server, and Erlang's
+//! `epmd -names` verifies the registrations.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -10,15 +10,15 @@ use std::time::Duration;
 use convoke_tests::server::epmd::{self, DEFAULT_PORT, Epmd};
 use convoke_tests::{Fleet, Host, Launch, Network, Node, eventually, run, throughout};
 
-/// What the operators are promised.
+/// The read timeout of the connections in a flood.
 const SECONDS_5: Duration = Duration::from_secs(5);
 
-/// Who serves.
+/// The `epmd` implementation under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Server {
     /// Debian's `epmd`.
     Erlangs,
-    /// Each node is ready to, and one does.
+    /// The embedded server. Every node enables it, and one gets the port.
     Ours,
 }
 
@@ -53,7 +53,7 @@ impl Ground {
         }
     }
 
-    /// With seeds by name: those of the first two nodes.
+    /// Node `n`, with the names of the first two nodes as its seeds.
     fn launch_seeded(&self, n: u8) -> Launch {
         let seeds = [self.fleet.name(1), self.fleet.name(2)];
         let launch = self.launch(&self.fleet.name(n));
@@ -64,7 +64,7 @@ impl Ground {
         epmd::names(self.port, None)
     }
 
-    /// Waits until exactly these are listed.
+    /// Waits until exactly these names and ports are registered.
     #[track_caller]
     fn wait_for_names(&self, expected: &[(&str, u16)]) {
         let expected = expected.iter();
@@ -92,7 +92,7 @@ fn five_nodes_find_each_other(server: Server) {
     let mut nodes = Node::start_all((1..=5).map(|n| ground.launch_seeded(n)));
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
     let all = ["convoke1", "convoke2", "convoke3", "convoke4", "convoke5"];
-    // Each has an address of its own, and so the first port of the range.
+    // Each node has its own address, so each gets the first port of the range.
     let listed = all.map(|name| (name, 6369));
     ground.wait_for_names(&listed);
 
@@ -110,7 +110,7 @@ fn five_nodes_find_each_other(server: Server) {
             listed.to_vec()
         }
         None => {
-            // The one that serves goes without a word.
+            // Kill the node that runs the embedded server.
             let serving = nodes.iter().position(|node| {
                 node.convoke(&["cluster", "status"])
                     .stdout
@@ -143,7 +143,7 @@ fn five_nodes_find_each_other_by_one_that_they_serve_themselves() {
     five_nodes_find_each_other(Server::Ours);
 }
 
-/// Two nodes of one host, with a range of ports; one comes back at the other's port.
+/// Two nodes on one host share a range of ports, and swap their ports in a restart.
 fn two_nodes_of_a_host(server: Server) {
     let ground = Ground::new(server);
     let address = ground.fleet.address(1);
@@ -154,7 +154,7 @@ fn two_nodes_of_a_host(server: Server) {
             .env("CONVOKE_NODE_DIST_LISTEN_MAX", "6370")
     };
     let mut first = launch("first").start();
-    // Beyond the port rule, which has no say here.
+    // This number would be an invalid port offset, but offsets do not apply in epmd mode.
     let mut second = launch("second65535").start();
     assert_eq!((port_of(&first), port_of(&second)), (6369, 6370));
     ground.wait_for_names(&[("first", 6369), ("second65535", 6370)]);
@@ -166,7 +166,7 @@ fn two_nodes_of_a_host(server: Server) {
         .expect_code(78)
         .expect_complaint(&["6369", "6370", "node.dist_listen_max"]);
 
-    // Both go, and come back in the other order: each at the other's port.
+    // Restart them in reverse order, so that each gets the other's port.
     first.terminate();
     second.terminate();
     second.restart();
@@ -263,7 +263,7 @@ fn an_epmd_whose_port_is_no_port_is_a_configuration_error() {
         .expect_complaint(&["ERL_EPMD_PORT", "epmd"]);
 }
 
-/// Hosts of their own, each with an `epmd` at its port: nodes are looked up at the host of each.
+/// With one `epmd` per host, a node is looked up on its own host.
 #[test]
 fn nodes_of_several_hosts_ask_the_epmd_of_each() {
     let network = Network::new(3);
@@ -281,12 +281,12 @@ fn nodes_of_several_hosts_ask_the_epmd_of_each() {
         let expected = BTreeMap::from([(format!("convoke{n}"), 6369)]);
         assert_eq!(listed, Ok(expected), "{}", node.name);
     }
-    // By name, at the one that a node serves, from another host.
+    // Join by name from another host, through the embedded server.
     nodes[0].convoke(&["cluster", "leave"]).expect_code(0);
     nodes[0].join(&nodes[2].name);
 }
 
-/// What strangers do to a node that serves as `epmd`: nothing.
+/// Hostile clients do not affect a node that runs the embedded server.
 #[test]
 fn floods_and_garbage_leave_a_node_that_serves_as_it_was() {
     let ground = Ground::new(Server::Ours);
@@ -307,7 +307,8 @@ fn floods_and_garbage_leave_a_node_that_serves_as_it_was() {
     Node::wait_until_one(&[&serving, &other, &late]);
 }
 
-/// Connections that say nothing, too little, too much or nonsense; of some thirty a time.
+/// Opens connections that send nothing, a truncated request, too much or garbage. Up to 300 are
+/// open at a time.
 fn flood(at: (&str, u16), connections: u32) {
     let mut rng = fastrand::Rng::with_seed(u64::from(connections));
     let mut held = Vec::new();
@@ -322,7 +323,7 @@ fn flood(at: (&str, u16), connections: u32) {
             3 => b"\x00\x11x\x18\xe1M\x00\x00\x06\x00\x05\x00\x04self\x00\x00".to_vec(),
             _ => b"\x00\x01n".to_vec(),
         };
-        // It may be closed before all of it is said.
+        // The server may close the connection first.
         let _ = stream.write_all(&bytes);
         if n % 5 == 4 {
             let _ = stream.set_read_timeout(Some(SECONDS_5));
@@ -335,7 +336,7 @@ fn flood(at: (&str, u16), connections: u32) {
     }
 }
 
-/// Erlang's own nodes are content with our server, and look up ours.
+/// Erlang nodes can register with the embedded server, and look up Convoke nodes in it.
 #[test]
 fn a_node_of_erlang_registers_at_ours_and_finds_our_node() {
     let ground = Ground::new(Server::Ours);
@@ -371,7 +372,7 @@ fn a_node_of_erlang_registers_at_ours_and_finds_our_node() {
     drop(node);
 }
 
-/// A node whose `epmd` is something else starts, says what it found, and is served by the rest.
+/// If another service has the `epmd` port, the node still starts, and reports the invalid response.
 #[test]
 fn a_port_where_something_else_answers_is_told() {
     let ground = Ground::new(Server::Ours);
@@ -390,7 +391,7 @@ fn a_port_where_something_else_answers_is_told() {
         .expect_complaint(&["invalid epmd response"]);
 }
 
-/// Nodes that are named for an IPv6 address, by either server at the port of every host.
+/// Nodes with an IPv6 address in their name, with either server on the default port.
 #[test]
 fn nodes_of_an_ipv6_host_find_each_other_alike() {
     for server in [Server::Erlangs, Server::Ours] {
@@ -412,7 +413,7 @@ fn nodes_of_an_ipv6_host_find_each_other_alike() {
     }
 }
 
-/// On a host of its own with the port of every host.
+/// On a separate host, the default `epmd` port needs no environment variable.
 #[test]
 fn a_host_of_its_own_needs_no_variable() {
     let host = Host::new();

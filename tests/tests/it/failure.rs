@@ -1,4 +1,4 @@
-//! Death, sleep and return, in clusters of eight processes.
+//! Crashes, pauses and restarts in clusters of real processes.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -9,7 +9,7 @@ fn all_but_last(members: &[Node]) -> &[Node] {
     &members[..members.len() - 1]
 }
 
-/// Asserts it on the observers' whole history.
+/// Asserts that no observer has ever reported one of `members` as failed.
 #[track_caller]
 fn expect_nobody_failed(observers: &[Node], members: &[Node]) {
     for observer in observers {
@@ -64,7 +64,7 @@ fn a_pause_of_two_seconds_is_no_failure() {
     // The length of the pause is the input; polling meanwhile would extend it.
     std::thread::sleep(Duration::from_secs(2));
     members[7].thaw();
-    // A suspicion that the pause raised would end, at the latest, within its maximum.
+    // Longer than the maximum timeout of any suspicion that the pause caused.
     throughout("nobody is failed", Duration::from_secs(13), || {
         for other in all_but_last(&members) {
             let seen = other.status()?;
@@ -105,7 +105,7 @@ fn a_pause_of_twenty_seconds_is_a_failure_that_mends_itself() {
         other.wait_for_state(&sleeper.name, "alive");
     }
     Node::wait_until_one(&members.iter().collect::<Vec<_>>());
-    // The one that slept must not have taken its own sleep for the death of all others.
+    // The paused node must not have mistaken its pause for the failure of all others.
     expect_nobody_failed(&members, all_but_last(&members));
 }
 

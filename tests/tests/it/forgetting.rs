@@ -1,5 +1,4 @@
-//! Autoclean: the failed are forgotten after the configured time, which can be changed while the
-//! nodes run; and what is forgotten stays so.
+//! Autoclean: failed members are reaped after a time that can be reloaded, and stay reaped.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -15,14 +14,14 @@ fn configure(fleet: &Fleet, n: u8, autoclean: &str) {
     std::fs::write(file(fleet, n), text).expect("the fleet's folder is writable");
 }
 
-/// Node `n`, which has its configuration from a file.
+/// Node `n`, with `autoclean` set in a configuration file.
 fn launch(fleet: &Fleet, n: u8, autoclean: &str) -> Launch {
     configure(fleet, n, autoclean);
     let file = file(fleet, n).display().to_string();
     fleet.launch(n).args(&["--config", &file])
 }
 
-/// Changes the time of a node that runs.
+/// Changes `autoclean` on a running node, and waits for the reload.
 fn reconfigure(fleet: &Fleet, n: u8, node: &Node, autoclean: &str) {
     configure(fleet, n, autoclean);
     let taken = |node: &Node| node.log().matches("configuration reloaded").count();
@@ -46,7 +45,7 @@ fn one_cluster(nodes: &[Node]) {
 #[test]
 fn never_keeps_the_failed_until_a_running_node_is_told_otherwise() {
     let fleet = Fleet::new();
-    // The others learn it while they run.
+    // Only the first starts with `never`. The others get it by a reload.
     let mut nodes: Vec<Node> = (1..=4)
         .map(|n| launch(&fleet, n, if n == 1 { "never" } else { "1s" }).start())
         .collect();
@@ -84,7 +83,7 @@ fn what_was_forgotten_does_not_come_back_by_a_sleeper_though_all_who_knew_were_r
     let (mut victim, sleeper) = (nodes.pop(), nodes.pop());
     let victim = victim.as_mut().expect("five were started");
     let sleeper = sleeper.expect("five were started");
-    // It never hears of the death.
+    // Paused, it never learns of the failure.
     sleeper.freeze();
     victim.kill();
     for node in &nodes {
@@ -117,7 +116,7 @@ fn a_fleet_that_is_restarted_whole_does_not_wait_for_those_whom_it_forgot() {
     let fleet = Fleet::new();
     let mut nodes: Vec<Node> = (1..=5).map(|n| launch(&fleet, n, "1s").start()).collect();
     one_cluster(&nodes);
-    // One after the other: the rest has quorum each time, and forgets it.
+    // One at a time, so that the others keep quorum and reap it.
     while nodes.len() > 2 {
         let mut victim = nodes.pop().expect("more than two are left");
         victim.kill();

@@ -1,4 +1,4 @@
-//! The shape of the workspace: who may use whom, and what the engine must not touch.
+//! The structure of the workspace: dependencies between crates, and the engine's freedom from I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-/// Who may use whom. What is not here may not be.
+/// Each package's directory, its name, and the only workspace packages that it may depend on.
 const MAY_USE: [(&str, &str, &[&str]); 6] = [
     ("core", "convoke-core", &[]),
     (
@@ -42,7 +42,7 @@ const MAY_USE: [(&str, &str, &[&str]); 6] = [
     ),
 ];
 
-/// What the top level holds, dotfiles aside.
+/// The entries of the top-level directory, apart from dotfiles.
 const TOP_LEVEL: [&str; 10] = [
     "Cargo.lock",
     "Cargo.toml",
@@ -56,8 +56,8 @@ const TOP_LEVEL: [&str; 10] = [
     "transport",
 ];
 
-/// Crates that bring a runtime, a socket, a clock or randomness of their own. None may be anywhere
-/// under the engine.
+/// Crates that provide a runtime, sockets, a clock or randomness. The engine must not depend on any
+/// of them, even indirectly.
 const IMPURE: [&str; 22] = [
     "async-io",
     "async-std",
@@ -83,8 +83,8 @@ const IMPURE: [&str; 22] = [
     "tracing",
 ];
 
-/// What the engine's sources must not name: input, output, clocks, threads, the environment,
-/// randomness without a seed, maps whose order differs from run to run.
+/// Names that the engine's sources must not contain: I/O, clocks, threads, the environment,
+/// unseeded randomness, and maps whose order differs between runs.
 const UNSPEAKABLE: [&str; 29] = [
     "std::fs",
     "std::env",
@@ -197,7 +197,7 @@ fn packages_use_only_what_the_architecture_allows() {
         let used = list(package, "dependencies")
             .iter()
             .map(|dependency| text(dependency, "name"));
-        // A package's tests may turn its own features on.
+        // A package may depend on itself, to enable features for its tests.
         let ours = used.filter(|used| *used == "convoke" || used.starts_with("convoke-"));
         for used in ours.filter(|used| *used != name) {
             assert!(allowed.contains(&used), "{name} must not use {used}");

@@ -1,10 +1,11 @@
-//! A process that is killed on a host that lives: its port refuses, and nobody waits for an answer.
+//! A process that is killed on a running host is detected by its closed port, without a timeout.
 
 use std::process::Command;
 
 use convoke_tests::{Fleet, Host, Node, run};
 
-/// Nodes `1..=n`, all on a host if one is named, in one cluster; silence is given long to refute.
+/// A cluster of nodes `1..=n`, optionally on `host`, in which only a port check can fail a member.
+/// Crash hints are off, and the suspicion timeout is long.
 fn patient_cluster(fleet: &Fleet, n: u8, host: Option<&Host>) -> Vec<Node> {
     let nodes: Vec<Node> = (1..=n)
         .map(|n| {
@@ -25,7 +26,7 @@ fn patient_cluster(fleet: &Fleet, n: u8, host: Option<&Host>) -> Vec<Node> {
     nodes
 }
 
-/// Kills the last one; all others find it dead by the refusal of its port, and see no partition.
+/// Kills the last node. Asserts that all others detect its closed port, and see no partition.
 #[track_caller]
 fn expect_refused(mut nodes: Vec<Node>) {
     let mut victim = nodes.pop().expect("a cluster");

@@ -1,4 +1,4 @@
-//! What join, leave and force-leave mean: every row of the operator's table, on real processes.
+//! The documented effects of join, leave and force-leave, on real processes.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ fn expect_lines(run: &Run, first: &str, running: &[&str], stopped: &[&str]) {
         running.join(", "),
         stopped.join(", ")
     );
-    // Only a node with discovery has more to say.
+    // A node with discovery prints an extra line.
     let lines = run
         .stdout
         .lines()
@@ -25,7 +25,7 @@ fn expect_refusal(run: &Run, reason: &str) {
     assert_eq!(run.expect_code(1).stderr, format!("convoke: {reason}\n"));
 }
 
-/// Waits until none of these knows `name` any more, neither as running nor as stopped.
+/// Waits until none of these nodes lists `name` as running or stopped.
 #[track_caller]
 fn wait_until_forgotten(nodes: &[&Node], name: &str) {
     eventually(&format!("{name} is removed everywhere"), || {
@@ -57,7 +57,7 @@ fn a_joiner_takes_over_the_cluster_of_its_target() {
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     expect_lines(&joined, "Join the cluster successfully.", &names, &[]);
 
-    // The joiner holds every member when the command ends, not some time later.
+    // The joiner already lists every member when the command returns.
     let after = joiner.view();
     assert_eq!(after.running_nodes, names);
     assert_eq!(after.cluster.id, members[0].view().cluster.id);
@@ -213,7 +213,7 @@ fn a_leaver_is_seen_as_left_and_goes_on_alone() {
         "a new cluster id"
     );
 
-    // Eight intervals of discovery, on both sides.
+    // Eight discovery intervals, on both sides.
     throughout("the leaver stays out", Duration::from_secs(4), || {
         let (inside, outside) = (nodes[0].status()?, nodes[2].status()?);
         let apart = inside.running_nodes.len() == 2 && outside.running_nodes.len() == 1;
@@ -225,7 +225,7 @@ fn a_leaver_is_seen_as_left_and_goes_on_alone() {
     });
     assert_eq!(nodes[0].events_of("member_failed", &nodes[2].name).len(), 0);
 
-    // What was left can be joined again.
+    // A node that left can join again.
     nodes[2].join(&nodes[0].name);
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
 }
@@ -276,7 +276,7 @@ fn a_running_node_that_is_removed_is_told_and_stays_out() {
     });
     Node::wait_until_one(&others);
 
-    // Only a new join lets it in.
+    // Only an explicit join readmits it.
     members[3].join(&members[1].name);
     Node::wait_until_one(&members.iter().collect::<Vec<_>>());
 }

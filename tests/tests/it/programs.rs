@@ -1,4 +1,4 @@
-//! The programs that come with the project run to their end.
+//! The demo, the chaos campaign and the examples run to completion.
 
 use std::process::Command;
 use std::time::Duration;

@@ -1,12 +1,12 @@
-//! Who is not let in: another secret, another cluster name, another protocol version. Both sides
-//! say so in plain words, and neither shows anything of the other.
+//! Peers with another secret, cluster name or protocol version are refused. Both sides report the
+//! reason, and neither lists the other.
 
 use std::net::SocketAddr;
 
 use convoke::{Identity, NodeName, Secret};
 use convoke_tests::{Fleet, Node};
 
-/// Neither is in the other's view, in any state, and no event ever spoke of it.
+/// Asserts that `nodes` and `stranger` do not list each other, and have no event about each other.
 #[track_caller]
 fn expect_strangers(nodes: &[&Node], stranger: &Node) {
     for (one, other) in nodes
@@ -78,7 +78,7 @@ fn another_cluster_name_is_refused_on_both_sides() {
     assert_eq!(stranger.view().cluster.id, outside.cluster.id);
 }
 
-/// What a node of a version that is yet to come has: the secret, a certificate, another protocol.
+/// Valid credentials for a test peer that speaks a future protocol version.
 fn identity_of_the_future(fleet: &Fleet, n: u8) -> Identity {
     let secret =
         Secret::load(&fleet.folder().join("config/convoke/secret")).expect("a node made it");
@@ -122,7 +122,7 @@ async fn a_target_of_another_version_is_told_in_plain_words() {
     let endpoint = endpoint.expect("the fleet's own address");
     let accepting = tokio::spawn(async move {
         while let Some(incoming) = endpoint.accept().await {
-            // Refused in the handshake: that is what the other side is asked about.
+            // The handshake fails. The test checks how the dialing node reports that.
             let _ = incoming.await;
         }
     });

@@ -1,11 +1,11 @@
-//! Removal by force-leave, in the cases that are more than one command on a healthy cluster: the
-//! dead that come back, those who know of the removal restarted meanwhile, nobody there to hear it.
+//! Force-leave in difficult cases: the removed node returns, the nodes that know of the removal
+//! restart, or no other member is reachable.
 
 use std::time::Duration;
 
 use convoke_tests::{Fleet, Node, eventually, throughout};
 
-/// Kills the last of the members, and waits until the others have found it dead.
+/// Kills the last member, and waits until the others have marked it failed.
 #[track_caller]
 fn lose_the_last(members: &mut Vec<Node>) -> Node {
     let mut dead = members.pop().expect("a cluster has members");
@@ -21,7 +21,7 @@ fn remove(by: &Node, name: &str) {
     by.convoke(&["cluster", "force-leave", name]).expect_code(0);
 }
 
-/// Waits until none of these shows a member of this name, and fails when one shows it later.
+/// Waits until none of these nodes lists `name`, and asserts that it stays so for 4 s.
 #[track_caller]
 fn expect_gone(nodes: &[Node], name: &str) {
     let gone = || {
@@ -37,7 +37,7 @@ fn expect_gone(nodes: &[Node], name: &str) {
     throughout("it stays out", Duration::from_secs(4), gone);
 }
 
-/// Waits until a node goes on alone, in another cluster than this one.
+/// Waits until a removed node is alone in a cluster other than `cluster`.
 #[track_caller]
 fn wait_until_apart(node: &Node, cluster: &str) {
     let what = format!(
@@ -70,8 +70,8 @@ fn one_that_comes_back_after_weeks_when_only_tombstones_are_left_of_it_learns_th
     let mut dead = lose_the_last(&mut members);
     remove(&members[1], &dead.name);
 
-    // What the weeks bring: the time of autoclean passes, and every holder of the removal restarts,
-    // one after the other, the one that was told to remove it first.
+    // Simulate weeks of operation: autoclean passes, and every node that knows of the removal
+    // restarts in turn, starting with the one that executed it.
     expect_gone(&members, &dead.name);
     for n in [1, 0, 2] {
         members[n].kill();
@@ -84,7 +84,7 @@ fn one_that_comes_back_after_weeks_when_only_tombstones_are_left_of_it_learns_th
     expect_gone(&members, &dead.name);
     Node::wait_until_one(&members.iter().collect::<Vec<_>>());
 
-    // Nor does its next start bring it back; a new join does.
+    // Another restart does not readmit it, but an explicit join does.
     assert_eq!(dead.terminate().0, Some(0));
     dead.restart();
     expect_gone(&members, &dead.name);
@@ -101,7 +101,7 @@ fn a_removal_outlives_a_power_cut_that_follows_the_command_at_once() {
     let mut dead = lose_the_last(&mut members);
     remove(&members[0], &dead.name);
     members.iter_mut().for_each(Node::kill);
-    // The one that was told alone: what it was told is on its disk when the command ends.
+    // Restart only the remover. The removal was on its disk when the command returned.
     members[0].restart();
     dead.restart();
     wait_until_apart(&dead, &cluster);
@@ -117,7 +117,7 @@ fn one_that_was_removed_while_it_was_asleep_learns_it_when_it_wakes() {
     let cluster = members[0].view().cluster.id;
     let sleeper = members.pop().expect("four members");
     sleeper.freeze();
-    // It is held as alive still.
+    // The others still list it as alive.
     remove(&members[2], &sleeper.name);
     let gone = || {
         members
@@ -132,7 +132,7 @@ fn one_that_was_removed_while_it_was_asleep_learns_it_when_it_wakes() {
     expect_gone(&members, &sleeper.name);
 }
 
-/// A process of node 4's name at another address, on another machine, joins the cluster.
+/// Joins a new process with the name of node 4, on another machine. Returns its address.
 fn add_heir(fleet: &Fleet, members: &mut Vec<Node>) -> String {
     let elsewhere = fleet.address(30);
     let place = format!("{elsewhere}:4999");
@@ -196,7 +196,7 @@ fn a_removal_that_nobody_could_hear_says_so_and_is_told_to_whoever_comes() {
     let fleet = Fleet::new();
     let mut members = fleet.start_cluster(3);
     let cluster = members[0].view().cluster.id;
-    // A goodbye has a node write down whom it knew.
+    // A graceful shutdown stores the address book.
     for member in &mut members[..2] {
         assert_eq!(member.terminate().0, Some(0));
     }
@@ -221,7 +221,7 @@ fn a_removal_that_nobody_could_hear_says_so_and_is_told_to_whoever_comes() {
         let heard = told.stdout.contains("learned of its removal");
         heard.then_some(()).ok_or_else(|| format!("{told:#?}"))
     });
-    // The one that was told is gone; the other one knows.
+    // Without the remover, the other node must pass on the removal.
     members[0].kill();
     members[2].restart();
     wait_until_apart(&members[2], &cluster);

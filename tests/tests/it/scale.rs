@@ -10,10 +10,10 @@ use convoke_tests::{Fleet, TIMEOUT};
 use tokio::task::JoinSet;
 
 const NODES: u8 = 64;
-/// One swarm at a time: two would take each other's processor time.
+/// Runs one swarm at a time, because two would compete for the CPU.
 static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
-/// Nodes in this process that share a network with faults, each on an address of its own.
+/// In-process nodes with separate addresses, on a network that can inject faults.
 struct Swarm {
     nodes: Vec<Node>,
     faults: FaultHandle,
@@ -44,7 +44,7 @@ impl Swarm {
         }
     }
 
-    /// All others join the first at once.
+    /// Joins all other nodes to the first at once.
     async fn storm(&self) {
         let seed = Peer::Name(self.nodes[0].name().clone());
         let mut joins = JoinSet::new();
@@ -95,7 +95,7 @@ async fn eventually(what: &str, mut probe: impl FnMut() -> Result<(), String>) {
     }
 }
 
-/// Every `failed` that a subscription has been told of so far.
+/// The members in the failure events that a subscription has queued.
 async fn failures(subscription: &mut Subscription) -> Vec<String> {
     let mut failures = Vec::new();
     while let Ok(received) = tokio::time::timeout(Duration::ZERO, subscription.next()).await {
@@ -161,7 +161,7 @@ async fn ten_percent_loss_for_thirty_seconds_fails_nobody() {
         swarm.faults.dropped()
     );
 
-    // A suspicion that the loss raised ends within its maximum, 12 s.
+    // Longer than the maximum suspicion timeout of 12 s.
     tokio::time::sleep(Duration::from_secs(13)).await;
     for (node, subscription) in swarm.nodes.iter().zip(&mut subscriptions) {
         let failed = failures(subscription).await;

@@ -24,7 +24,7 @@ fn json(run: &Run) -> Value {
 fn a_node_starts_with_no_configuration_at_all() {
     let fleet = Fleet::new();
     let host = Host::new();
-    // The name is the default one: nothing is said but `start`.
+    // No argument but `start`, so the node has the default name.
     let log =
         std::fs::File::create(fleet.folder().join("log")).expect("a fresh folder is writable");
     let mut command = host.wrap(&fleet.command(&["start"]));
@@ -99,7 +99,7 @@ fn commands_find_the_node_or_say_why_not() {
     let fleet = Fleet::new();
     fleet.convoke(&["cluster", "status"]).expect_code(3);
     let first = fleet.start(1);
-    // The only one that runs here needs no name.
+    // With only one node on the machine, commands need no name.
     assert_eq!(
         json(&fleet.convoke(&["cluster", "status", "--json"]))["local"],
         first.name
@@ -141,7 +141,7 @@ fn monitor_prints_events_as_they_happen() {
         let what = format!("{event} of {node} is printed");
         eventually(&what, || look_for(event, node))
     };
-    // It shows what happens after it has asked: the newcomer comes and goes until it is seen.
+    // The monitor shows only events after it subscribes, so repeat the join until it shows one.
     let joined = eventually("a newcomer is printed", || {
         newcomer.join(&nodes[1].name);
         let seen = look_for("member_joined", &newcomer.name);

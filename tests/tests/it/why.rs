@@ -1,4 +1,4 @@
-//! `convoke why`: the account of a member's end, asked of a node that need not have seen it itself.
+//! `convoke why` explains a member's state, even on a node that did not observe the cause.
 
 use convoke_tests::{Fleet, Node, eventually};
 use serde_json::Value;
@@ -17,7 +17,7 @@ fn texts<'a>(values: &'a Value, key: &str) -> Vec<&'a str> {
         .collect()
 }
 
-/// The findings of a kind.
+/// The findings of one kind.
 fn of_kind<'a>(account: &'a Value, kind: &str) -> Vec<&'a Value> {
     let findings = account["findings"].as_array().expect("a list");
     findings
@@ -59,7 +59,7 @@ fn a_killed_node_is_accounted_for_from_the_accusation_to_the_verdict() {
         assert_eq!(witnesses, names, "all are asked, the dead one is not");
         assert!(texts(&told["findings"], "at").is_sorted(), "{told:#}");
 
-        // Somebody probed it, and every accuser whom a verdict names has said how it found out.
+        // A probe failed, and every reporter that a declaration names has its own finding.
         let accusers = of_kind(&told, "silent");
         assert!(accusers.iter().any(|one| one["way"] == "probe"), "{told:#}");
         let accusers: Vec<&str> = accusers
@@ -89,7 +89,7 @@ fn a_killed_node_is_accounted_for_from_the_accusation_to_the_verdict() {
         is_complete.then_some(()).ok_or(words.stdout)
     });
 
-    // What is no member any more is accounted for as well, as long as somebody remembers.
+    // A former member can still be explained while some node has findings about it.
     members[1]
         .convoke(&["cluster", "force-leave", &dead.name])
         .expect_code(0);

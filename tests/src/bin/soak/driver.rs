@@ -8,21 +8,21 @@ use convoke_tests::cluster::{Ground, HOSTS};
 
 use crate::schedule::Step;
 
-/// All must be one cluster so long after everything was mended.
+/// The time limit for convergence after all faults are repaired.
 const TOGETHER_WITHIN: Duration = Duration::from_secs(60);
-/// A suspicion that was raised before ends within its maximum, 12 s.
+/// Longer than the maximum suspicion timeout of 12 s, so that earlier suspicions have ended.
 const AFTERMATH: Duration = Duration::from_secs(13);
-/// So long nobody may come or go then.
+/// How long the membership must then stay unchanged.
 const QUIET: Duration = Duration::from_secs(10);
-/// How often convergence is looked at.
+/// The polling interval for convergence.
 const GLANCE: Duration = Duration::from_millis(50);
 
 /// The cluster, and what the schedule has done to its nodes.
 pub(crate) struct Driver {
     pub(crate) ground: Ground,
-    /// Who is dead on purpose.
+    /// The hosts whose node the schedule has killed.
     dead: Vec<u8>,
-    /// Who left, and has not come back by a join.
+    /// The hosts whose node has left and not yet rejoined.
     gone: BTreeSet<u8>,
 }
 
@@ -35,7 +35,7 @@ impl Driver {
         }
     }
 
-    /// Does it. What an operator's command says is no matter: a join across a cut fails.
+    /// Applies a step. A command may fail, as a join across a partition does.
     pub(crate) fn apply(&mut self, step: &Step) {
         match step {
             Step::Cut(cut) => self.ground.network.cut(cut),
@@ -66,7 +66,7 @@ impl Driver {
         }
     }
 
-    /// Makes everything good again. Returns how long it took until all were one cluster.
+    /// Repairs all faults, and returns the time until the cluster has converged.
     pub(crate) fn mend(&mut self) -> Result<Duration, String> {
         self.ground.network.mend();
         self.ground.network.lose(0);
@@ -89,7 +89,7 @@ impl Driver {
         }
     }
 
-    /// Those who left are asked back in. Whoever else is out has to come back by itself.
+    /// Rejoins the nodes that left. All others must return without help.
     fn join_the_gone(&mut self) -> Result<(), String> {
         let home = self.ground.nodes[0].status()?.cluster.id;
         for n in self.gone.clone() {
@@ -100,8 +100,8 @@ impl Driver {
         Ok(())
     }
 
-    /// Nobody may come or go any more. A suspicion that is refuted is no harm: a machine that does
-    /// much else makes a process slow.
+    /// Checks that the membership stays unchanged. Refuted suspicions are allowed, because a busy
+    /// machine causes them.
     pub(crate) fn watch_quiet(&self) -> Result<(), String> {
         std::thread::sleep(AFTERMATH);
         let marks = self.ground.mark();
@@ -122,7 +122,7 @@ impl Driver {
         }
     }
 
-    /// Nobody has ended but those who were killed.
+    /// Checks that only the nodes that the schedule killed have exited.
     pub(crate) fn check_processes(&mut self) -> Result<(), String> {
         for (n, node) in (1..).zip(&mut self.ground.nodes) {
             if !self.dead.contains(&n) && node.has_ended() {

@@ -1,39 +1,40 @@
-//! Whether a process that lives long holds ever more.
+//! Checks long-running processes for memory growth.
 //!
-//! Kills keep most processes young, and what a young one leaked is little. So some hosts are never
-//! killed, and what they hold at the end is compared with what they held once they were warm.
+//! Most processes are killed too soon for a leak to show. A few are never killed, and their final
+//! memory is compared with that after the warm-up.
 
 use std::fmt;
 use std::time::Duration;
 
 use convoke_tests::Node;
 
-/// Pools, tables and code are in memory after this much of a run, and after so long at the latest.
+/// The warm-up loads pools, tables and code. It lasts for the run's length divided by this, but at
+/// most [`WARM_UP_MAX`].
 const WARM_UP_SHARE: u32 = 3;
 const WARM_UP_MAX: Duration = Duration::from_secs(5 * 60);
-/// So much more a warm process may hold, however long it runs: its journal of 4,096 events, which
-/// takes hours to fill, is up to 3 MiB, and the rest is the allocator's.
+/// The growth allowed after the warm-up, in a run of any length. The journal of 4,096 events takes
+/// up to 3 MiB and hours to fill. The rest is for the allocator.
 const GROWTH_MAX: u64 = 4 << 20;
-/// Memory is flat where a node holds no more than it held, half of that, and this.
+/// Memory counts as flat up to 1.5 times its initial size plus this many bytes.
 const ALLOWANCE: u64 = 4 << 20;
 
-/// When the first look is taken in a run of this length.
+/// The time of the first measurement in a run of this length.
 pub(crate) fn warm_up(length: Duration) -> Duration {
     (length / WARM_UP_SHARE).min(WARM_UP_MAX)
 }
 
-/// What one process held at two times, in bytes.
+/// The resident memory of one process at two times, in bytes.
 #[derive(Clone, Copy)]
 pub(crate) struct Growth {
     pub(crate) host: u8,
     pub(crate) from: u64,
     pub(crate) to: u64,
-    /// Between the two.
+    /// The time between the two measurements.
     pub(crate) over: Duration,
 }
 
 impl Growth {
-    /// Whether it is no more than a process without a leak may show.
+    /// Checks that the growth is within [`GROWTH_MAX`].
     pub(crate) fn check(&self) -> Result<(), String> {
         if self.to > self.from + GROWTH_MAX {
             return Err(format!("memory grows on host {self}"));
@@ -55,7 +56,7 @@ impl fmt::Display for Growth {
     }
 }
 
-/// What the nodes hold, in bytes.
+/// The median and the maximum of the nodes' resident memory, in bytes.
 #[derive(Clone, Copy)]
 pub(crate) struct Memory {
     median: u64,
@@ -72,7 +73,7 @@ impl Memory {
         }
     }
 
-    /// Whether it has not grown.
+    /// Checks that neither figure has grown beyond the limit: see [`ALLOWANCE`].
     pub(crate) fn check_flat(&self, before: &Self) -> Result<(), String> {
         let limit = |before: u64| before + before / 2 + ALLOWANCE;
         if self.median > limit(before.median) || self.most > limit(before.most) {

@@ -1,5 +1,5 @@
-//! The soak: random cuts, losses, kills, restarts, pauses, leaves and joins on twelve hosts, and
-//! then a quiet time in which all must be well again.
+//! The soak test: random faults and commands on twelve hosts, followed by a quiet period in which
+//! the cluster must recover.
 
 mod driver;
 mod growth;
@@ -16,19 +16,19 @@ use driver::Driver;
 use growth::{Growth, Memory};
 use schedule::{STEADY, Schedule, Step};
 
-/// Runs twelve nodes on hosts of their own through random cuts, losses, kills, restarts, pauses,
-/// leaves and joins, and demands at the end that they are one cluster, that nobody crashed, and
-/// that they hold no more memory than before. Exit status 1 where that is not so.
+/// Runs twelve nodes on separate hosts through random partitions, packet loss, kills, restarts,
+/// pauses, leaves and joins. At the end they must form one cluster, with no unexpected exit and no
+/// memory growth. Exits with status 1 otherwise.
 #[derive(Parser)]
 #[command(name = "tests/soak", allow_negative_numbers = true)]
 struct Arguments {
-    /// What the schedule is drawn from
+    /// The seed of the schedule
     #[arg(long, value_name = "S", default_value_t = 0)]
     seed: u64,
-    /// How long to go on
+    /// The length of the run
     #[arg(long, value_name = "M", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     minutes: u64,
-    /// Print the schedule, and do nothing of it
+    /// Print the schedule without running it
     #[arg(long)]
     show: bool,
 }
@@ -37,7 +37,7 @@ fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let length = Duration::from_secs(arguments.minutes * 60);
     let schedule = Schedule::draw(arguments.seed, length);
-    // Whoever reads may have gone: that is no reason to stop.
+    // Write errors are ignored, so that a closed stdout does not end the run.
     let mut out = std::io::stdout();
     if arguments.show {
         for (at, step) in &schedule.0 {
@@ -58,7 +58,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Errors: what is not as it must be.
+/// Runs the soak test. The error describes the first failed check.
 fn soak(schedule: &Schedule, length: Duration, out: &mut impl Write) -> Result<(), String> {
     let mut driver = Driver::new();
     let before = Memory::of(&driver.ground.nodes);
@@ -95,7 +95,7 @@ fn soak(schedule: &Schedule, length: Duration, out: &mut impl Write) -> Result<(
     Ok(())
 }
 
-/// Does these steps, and waits until so long after the beginning.
+/// Applies each step at its time, and returns at `until` after `began`.
 fn play(
     driver: &mut Driver,
     steps: &[(Duration, Step)],

@@ -1,4 +1,4 @@
-//! What is done to the hosts, and when: a function of the seed and the length alone.
+//! The soak test's schedule, which depends only on the seed and the length.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,41 +8,41 @@ use convoke_tests::Cut;
 use convoke_tests::cluster::HOSTS;
 use fastrand::Rng;
 
-/// The first goes its own way at no time: who left joins it again.
+/// The host whose node never leaves. Nodes that left rejoin through it.
 const ANCHOR: u8 = 1;
-/// Their processes live from the beginning to the end, so that a leak has time to show: where
-/// another host's would be killed or leave, theirs stand still. A cut in two leaves the one mostly
-/// in the greater part, the other mostly in the lesser.
+/// The hosts whose processes last the whole run, so that a leak has time to show. They are paused
+/// in place of a kill or a leave. In a two-way partition, the first is usually on the larger side
+/// and the second on the smaller.
 pub(crate) const STEADY: [u8; 2] = [6, 12];
 /// Time between two steps, in milliseconds.
 const PAUSE: std::ops::Range<u64> = 300..5_000;
-/// So many hosts at the most are dead, frozen or gone at a time.
+/// Maximum number of nodes that are killed, paused or outside the cluster at the same time.
 const AWAY_MAX: usize = 5;
 
-/// One thing that happens.
+/// A fault, a repair or a command. Nodes are identified by their host's number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
-    /// The network carries all but this.
+    /// Replaces the current partition with this one.
     Cut(Cut),
-    /// The network carries everything.
+    /// Heals the partition.
     Mend,
-    /// The network loses so many of a hundred packets.
+    /// Sets the packet loss, in percent.
     Lose(u8),
-    /// The process on this host dies without a word.
+    /// Kills the node.
     Kill(u8),
-    /// It is started again.
+    /// Restarts the node.
     Start(u8),
-    /// It stands still.
+    /// Pauses the node.
     Freeze(u8),
-    /// It goes on.
+    /// Resumes the node.
     Thaw(u8),
-    /// It leaves its cluster, and goes on alone.
+    /// Makes the node leave its cluster and continue alone.
     Leave(u8),
-    /// It joins the first host's.
+    /// Joins the node to [`ANCHOR`].
     Join(u8),
 }
 
-/// Where a host is not.
+/// Why a node is unavailable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Away {
     Dead,
@@ -50,12 +50,12 @@ enum Away {
     Gone,
 }
 
-/// All that happens, each so long after the beginning.
+/// The steps, each with its time from the start of the run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Schedule(pub(crate) Vec<(Duration, Step)>);
 
 impl Schedule {
-    /// The schedule of this seed.
+    /// Generates the schedule of a seed.
     pub(crate) fn draw(seed: u64, length: Duration) -> Self {
         let mut rng = Rng::with_seed(seed);
         let mut away = BTreeMap::new();

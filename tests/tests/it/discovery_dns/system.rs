@@ -45,7 +45,7 @@ fn start(fleet: &Fleet, record: &str) -> Node {
         .start()
 }
 
-/// Of the fleet's only node, from its entry in the run directory.
+/// The process id of the fleet's only node, from its entry in the run directory.
 fn process_id(fleet: &Fleet) -> u64 {
     let pid = |entry: std::fs::DirEntry| {
         let text = std::fs::read(entry.path()).ok()?;

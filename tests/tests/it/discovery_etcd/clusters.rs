@@ -1,4 +1,4 @@
-//! Fleets of real nodes that find each other by etcd.
+//! Clusters of real nodes that discover each other through etcd.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use convoke_tests::{Fleet, Launch, Node, eventually, lasting, rounds};
 
 const TTL: Duration = Duration::from_secs(3);
 
-/// Finds others by etcd, and asks it every second beside what it is told.
+/// Configures etcd discovery, with a pass every second in addition to the watch.
 fn by(etcd: &Etcd, launch: Launch) -> Launch {
     launch
         .env("CONVOKE_CLUSTER_DISCOVERY", "etcd")
@@ -53,7 +53,7 @@ fn five_that_start_at_once_are_one_and_need_etcd_only_to_find_a_sixth() {
 
     etcd.kill(0);
     stay_whole(&nodes, lasting(5, 30));
-    // Comes up without etcd too, and waits for it.
+    // A node also starts while etcd is down, and waits for it.
     nodes.push(by(&etcd, fleet.launch(6)).start());
     nodes[5].expect_alone();
     eventually("the status tells why", || {
@@ -100,7 +100,7 @@ fn after_a_total_outage_all_find_each_other_again() {
 fn ten_that_start_at_once_are_one_every_time() {
     let mut ground = Vec::new();
     start_in_rounds("ten with etcd", rounds(3, 20), || {
-        // One server at a time.
+        // Stop the previous round's server.
         ground.clear();
         let fleet = Fleet::new();
         let etcd = Etcd::start(&fleet);
@@ -130,7 +130,7 @@ fn clusters_of_other_names_or_secrets_in_one_etcd_never_meet() {
 fn who_leaves_stays_left_and_is_written_down_no_more_until_discovery_is_enabled() {
     let fleet = Fleet::new();
     let etcd = Etcd::start(&fleet);
-    // Longer than the test is patient: only a revocation makes the key go.
+    // The TTL exceeds the test's timeout, so only a revocation can delete the key.
     let patient = |n| by(&etcd, fleet.launch(n)).env("CONVOKE_CLUSTER_ETCD_NODE_TTL", "5m");
     let nodes = start_at_once((1..=3).map(patient).collect());
     let all_written = || {

@@ -1,5 +1,4 @@
-//! The etcd strategy against Debian's etcd: the strategy alone, and fleets of real nodes that find
-//! each other by it.
+//! The etcd strategy against Debian's etcd, both alone and in clusters of real nodes.
 
 mod clusters;
 mod strategy;

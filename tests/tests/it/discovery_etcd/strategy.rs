@@ -1,4 +1,4 @@
-//! The strategy alone: what it writes, reads, hears and complains of.
+//! The strategy without a node: registration, listing, watching and errors.
 
 mod certificates;
 mod watched;
@@ -55,7 +55,7 @@ async fn register(strategy: &Found) {
     strategy.register().await.expect("etcd takes it");
 }
 
-/// Both sides of the strategy, which ask for themselves, must complain in these words.
+/// Asserts that both discovery and registration fail with these words, and show no password.
 async fn expect_complaint(options: EtcdOptions, words: &[&str]) {
     let password = options
         .credentials
@@ -80,7 +80,7 @@ fn expect_words(text: &str, words: &[&str]) {
     }
 }
 
-/// Waits until etcd has exactly these keys; returns how long that took.
+/// Waits until etcd has exactly these keys, and returns the time taken.
 async fn until_keys(etcd: &Etcd, expected: &[String]) -> Duration {
     let began = Instant::now();
     loop {
@@ -132,10 +132,10 @@ async fn a_registration_outlives_its_time_to_live_while_its_process_lives_and_no
     sleep(TTL * 3).await;
     assert_eq!(etcd.keys(""), [key(1), key(2)]);
     etcd.expect_leases_of(TTL);
-    // As if its process were killed: nobody keeps the lease alive, nobody revokes it.
+    // Like a killed process, it neither renews nor revokes its lease.
     drop(two);
     let took = until_keys(&etcd, &[key(1)]).await;
-    // It was kept alive up to a third of its time before; etcd looks twice a second.
+    // The last renewal was up to a third of the TTL ago, and etcd checks leases twice a second.
     assert!(took > TTL / 6, "{took:?}");
 }
 
@@ -201,7 +201,7 @@ async fn a_newcomer_is_news_and_the_own_registration_is_none() {
     register(&one).await;
     let quiet = timeout(Duration::from_millis(500), one.changed()).await;
     quiet.expect_err("the own registration is no news");
-    // What happens while nobody listens is told to who listens next.
+    // A change between two calls of `changed` is reported by the second.
     register(&two).await;
     timeout(TIMEOUT, one.changed())
         .await
@@ -248,7 +248,7 @@ async fn who_is_deleted_by_hand_is_written_down_again() {
     assert_eq!(found(&one).await, []);
     register(&one).await;
     assert_eq!(found(&one).await, [seed(1)]);
-    // And still on the lease.
+    // The rewritten key is still attached to the lease.
     one.withdraw().await.expect("etcd takes it back");
     assert_eq!(etcd.keys(""), [""; 0]);
 }
@@ -319,7 +319,7 @@ async fn the_loss_of_any_one_of_three_servers_goes_unnoticed() {
     assert_eq!(etcd.keys(""), [key(1), key(2)]);
 }
 
-/// Listens, and must hear nothing.
+/// Asserts that the watch reports no change for `span`.
 async fn listening_for(strategy: &Found, span: Duration) {
     timeout(span, strategy.changed())
         .await
@@ -482,7 +482,7 @@ fn with_user(etcd: &Etcd, user: &str, password: &str) -> EtcdOptions {
 async fn users_are_known_by_their_password_and_may_do_what_their_role_may() {
     let fleet = Fleet::new();
     let mut etcd = Etcd::start(&fleet);
-    // Without users whoever has one is served like anybody.
+    // While authentication is off, a client with credentials is served like any other.
     let right = Found::new(&me(1), with_user(&etcd, "convoke", "secret"));
     found(&right).await;
     // Its connection, which has no token, stays open.
@@ -536,7 +536,7 @@ async fn a_token_that_has_run_out_is_renewed() {
     let one = Found::new(&me(1), with_user(&etcd, "convoke", "secret"));
     register(&one).await;
     found(&one).await;
-    // etcd throws away the tokens of a user whose password is set.
+    // Setting a password invalidates the user's tokens.
     etcd.set_password("convoke", "secret");
     assert_eq!(found(&one).await, [seed(1)]);
     sleep(TTL * 2).await;
@@ -556,7 +556,7 @@ async fn who_is_no_etcd_is_told_by_what_it_does() {
         for stream in web.incoming() {
             let answer =
                 b"HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
-            // Whoever asked may be gone.
+            // The client may have disconnected.
             let _ = stream.and_then(|mut stream| stream.write_all(answer));
         }
     });

@@ -1,4 +1,4 @@
-//! Sides that stay apart, and what an operator does meanwhile.
+//! Partitions whose sides stay separate, and operator commands during them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -6,13 +6,13 @@ use std::time::Duration;
 use convoke_tests::cluster::names;
 use convoke_tests::{Cut, Hosts, Launch, Network, Node, Status, eventually, throughout};
 
-/// Four times the mean time between two attempts at a lost member.
+/// Four times the mean interval between attempts to reconnect to a failed member.
 const HEALS: Duration = Duration::from_secs(20);
 
-/// Longer than anything that was sent is repeated.
+/// Longer than any packet is retransmitted.
 const UNDER_WAY: Duration = Duration::from_secs(10);
 
-/// What a node of `side` must show where it has lost these.
+/// Checks the status of a node on `side` that is partitioned from `lost`.
 fn check(seen: &Status, side: &Hosts, lost: &Hosts, quorum: bool) -> Result<(), String> {
     let (own, lost) = (names(side.clone()), names(lost.clone()));
     let partition = seen.cluster.partition.as_ref();
@@ -37,11 +37,11 @@ fn without_autoheal_sides_wait_for_a_join_and_one_makes_all_one() {
         })
     };
     eventually("both sides see the cut", || apart(&nodes));
-    // What was sent to the lost before they were found dead would arrive after all.
+    // Otherwise packets that were sent before the failure declarations would still arrive.
     throughout("nothing is under way any more", UNDER_WAY, || apart(&nodes));
     network.mend();
     throughout("they stay apart", HEALS, || apart(&nodes));
-    // One that is started anew is back on its own side, and sees what it lacks as the others do.
+    // A restarted node rejoins its own side, and reports the same partition.
     nodes[5].kill();
     nodes[5].restart();
     eventually("the restarted node has rejoined", || apart(&nodes));
@@ -84,7 +84,7 @@ fn without_autoheal_a_single_node_waits_as_well() {
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
 }
 
-/// Discovery brings a newcomer to one of the sides, and makes them one as little as they do themselves.
+/// Discovery joins a new node to one of the sides, and does not merge them.
 #[test]
 fn without_autoheal_a_newcomer_whom_discovery_leads_to_both_sides_is_on_one() {
     let by_hand = |launch: Launch| launch.env("CONVOKE_CLUSTER_AUTOHEAL", "false");
@@ -122,8 +122,8 @@ fn without_autoheal_a_newcomer_whom_discovery_leads_to_both_sides_is_on_one() {
     throughout("they stay apart", HEALS, || two_sides(&nodes));
 }
 
-/// The operator's contract has no quorum among the reasons to refuse a join: a fleet that has lost
-/// most of its hosts for good takes in new ones. They count as everybody does, who lacks them.
+/// A lack of quorum is no reason to refuse a join, so that a cluster can replace most of its hosts.
+/// A joiner counts the unreachable members as the rest of its side does.
 #[test]
 fn a_side_without_quorum_lets_newcomers_in_who_see_what_it_lacks() {
     let network = Network::new(6);
@@ -141,14 +141,15 @@ fn a_side_without_quorum_lets_newcomers_in_who_see_what_it_lacks() {
     let newcomer = network.launch(6).start();
     newcomer.join(&nodes[4].name);
     nodes.push(newcomer);
-    // Three of six are no majority.
+    // Three of six are not a majority.
     eventually("all of them see the same", || {
         let mut small = nodes[3..].iter();
         small.try_for_each(|node| check(&node.status()?, &(4..=6), &most, false))
     });
     network.mend();
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
-    // Who reached nobody, or only heard of the others, counts those who answer it.
+    // Quorum may lag behind the merge, because a node counts only the members that have answered
+    // it.
     eventually("all have quorum again", || {
         nodes.iter().try_for_each(|node| {
             let seen = node.status()?;
@@ -159,7 +160,7 @@ fn a_side_without_quorum_lets_newcomers_in_who_see_what_it_lacks() {
     });
 }
 
-/// Each side takes the other one for dead hosts, and takes them out. Both have their cluster's old id.
+/// Each side assumes that the other's hosts are dead, and removes them. Both keep the cluster id.
 #[test]
 fn sides_that_removed_each_other_stay_apart_and_a_join_leads_from_one_to_the_other() {
     let network = Network::new(5);

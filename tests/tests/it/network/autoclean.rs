@@ -1,12 +1,12 @@
-//! Who is failed for long is forgotten, and comes back as a member.
+//! A member that stays failed is reaped, and can still rejoin.
 
 use std::time::{Duration, Instant};
 
 use convoke_tests::cluster::{Ground, HOSTS, rounds};
 use convoke_tests::{Cut, Launch, eventually, figures, lasting, throughout};
 
-/// Kills the last node, waits until all others have forgotten it, and for a while longer. Says how
-/// long they took.
+/// Kills the last node, and asserts that all others reap it for good. Returns the time until they
+/// have reaped it.
 fn kill_until_forgotten(ground: &mut Ground) -> Duration {
     let (victim, others) = ground.nodes.split_last_mut().expect("twelve nodes");
     victim.kill();
@@ -25,7 +25,7 @@ fn kill_until_forgotten(ground: &mut Ground) -> Duration {
     took
 }
 
-/// Starts the last node again in this way: it must be a member by itself.
+/// Restarts the last node with `change` applied, and waits until it has rejoined without help.
 fn return_as(ground: &mut Ground, what: &str, change: impl FnOnce(Launch) -> Launch) {
     let victim = ground.nodes.last_mut().expect("twelve nodes");
     let began = Instant::now();
@@ -60,7 +60,7 @@ fn the_forgotten_come_back_with_any_clock() {
     ground.expect_none_failed_among(&(1..=HOSTS), &marks);
 }
 
-/// Nobody calls it any more, but it calls them.
+/// The others no longer contact it, so it must contact them.
 #[test]
 fn one_that_was_cut_off_until_it_was_forgotten_comes_back() {
     let ground = Ground::start_as(|launch| launch.env("CONVOKE_CLUSTER_AUTOCLEAN", "2s"));
@@ -79,10 +79,10 @@ fn one_that_was_cut_off_until_it_was_forgotten_comes_back() {
     figures::tell("cut off until forgotten: one cluster again", &healed);
 }
 
-/// The last node's clock is off indeed: by the times of its own events.
+/// Asserts from its event times that the last node's clock really has this offset.
 fn expect_offset(ground: &Ground, offset_secs: i64) {
     let victim = ground.nodes.last().expect("twelve nodes");
-    // It may be a member before whoever follows its events has heard of any.
+    // The node may be a member before its event stream has any event.
     let event = eventually("others joined since its start", || {
         victim.events().pop().ok_or_else(|| victim.log())
     });

@@ -1,12 +1,12 @@
-//! Processes that die on hosts that live.
+//! Processes that crash while their hosts keep running.
 
 use std::time::Instant;
 
 use convoke_tests::cluster::{Ground, Marks, names, rounds};
 use convoke_tests::{Network, Status, eventually, figures, lasting, throughout};
 
-/// Asserts that the first eight have failed these since, each once, and by the refusal of its port:
-/// that is what tells a crash from a cut.
+/// Asserts that the first eight nodes declared each of `dead` failed exactly once, with a closed
+/// port. That distinguishes a crash from a partition.
 fn expect_refused(ground: &Ground, marks: &Marks, dead: &[String]) {
     for (n, mut verdicts) in ground.each_since(marks, &(1..=8)) {
         verdicts.retain(|event| event.event == "member_failed");

@@ -1,4 +1,4 @@
-//! Hosts that refuse on behalf of members that live.
+//! Forged ICMP port unreachable messages about running members.
 
 use std::time::{Duration, Instant};
 
@@ -7,14 +7,14 @@ use convoke_tests::{Launch, rounds, throughout};
 
 use super::loss::fails_nobody;
 
-/// Shorter than the pauses that are tolerated, 3 s, and longer than it takes to be failed by refusals.
+/// Shorter than the tolerated pause of 3 s, but long enough for real refusals to fail a member.
 const PAUSE: Duration = Duration::from_secs(2);
 
-/// What a forger does to a knock before it refuses it: it knows the addresses, and not what was sent.
+/// Zeroes the payload that the refusal quotes, as from an attacker who knows only the addresses.
 const UNREAD: &str = "@th,72,128 set 0";
 
-/// Has every host refuse each knock at a member, whatever the member does. What comes from a node's own
-/// port is no knock.
+/// Makes every host refuse all port checks, after the `nft` statement `first`. Packets from a
+/// gossip port are not port checks, and pass.
 fn forge(ground: &Ground, first: &str) {
     for n in 1..=HOSTS {
         ground.network.host(n).firewall(&format!(
@@ -38,8 +38,7 @@ fn expect_forged(ground: &Ground) {
     assert!(refused, "somebody knocked");
 }
 
-/// Whoever misses an answer knocks at the port, and hears that nobody listens there: a forger says so
-/// of everybody. The loss makes them knock.
+/// Packet loss causes port checks, and every one of them gets a forged refusal.
 #[test]
 fn forged_refusals_fail_nobody() {
     // With these refusals, a process that stalls for 0.4 s cannot be told from a crashed one.
@@ -49,7 +48,7 @@ fn forged_refusals_fail_nobody() {
     expect_forged(&ground);
 }
 
-/// It answers nobody, and so only what is wrong with the refusals speaks for it.
+/// A paused member cannot refute, so only the invalid payload of the refusals protects it.
 #[test]
 fn forged_refusals_do_not_fail_one_that_stands_still() {
     let ground = Ground::new();

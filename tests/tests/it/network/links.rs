@@ -1,4 +1,4 @@
-//! Single links that carry nothing, and links that come and go.
+//! Single failed links, and flapping partitions.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +7,7 @@ use convoke_tests::{Cut, Launch, Network, figures, lasting, throughout};
 
 use super::splits;
 
-/// Asserts that nobody was suspected of anything anywhere since.
+/// Asserts that no node has emitted any event since `marks`, not even a suspicion.
 fn expect_no_suspicion(ground: &Ground, marks: &Marks) {
     for (n, events) in ground.each_since(marks, &(1..=HOSTS)) {
         assert!(events.is_empty(), "{} saw {events:?}", Network::name(n));
@@ -36,21 +36,21 @@ fn suspects_nobody(ground: &Ground, cut: &Cut) {
 fn a_single_pair_that_does_not_meet_makes_nobody_suspect() {
     let ground = Ground::start_as(Launch::unhurried);
     suspects_nobody(&ground, &Cut::between(&(1..=1), &(2..=2)));
-    // Some observe each other, whatever their places on the rings.
+    // With six pairs, some are observers of each other in any ring order.
     let pairs = (1..HOSTS).step_by(2);
     let pairs = pairs.map(|n| Cut::between(&(n..=n), &(n + 1..=n + 1)));
     let pairs = pairs.fold(Cut::default(), |all, pair| all.and(&pair));
     suspects_nobody(&ground, &pairs);
 }
 
-/// Who falls silent is failed after four seconds or so, and for half a second more a node collects who else
-/// is lost before it tells of a partition. So a cut of five seconds may be over before it is told of, on
-/// some nodes or on all. What is told must be right, and the first cut that lasts is told of by all, though
-/// those who came and went are given up later than others.
+/// A silent member is declared failed after about 4 s, and a node collects failures for another 0.5
+/// s before it reports a partition. A partition of 5 s may therefore go unreported on some or all
+/// nodes, but every report must be correct. All nodes must report the final, lasting partition,
+/// although members that flapped have longer suspicion timeouts.
 #[test]
 fn halves_that_come_and_go_every_five_seconds_end_as_one() {
     const PERIOD: Duration = Duration::from_secs(5);
-    /// More than the half second, on a machine that is busy.
+    /// Covers the 0.5 s of collection, even on a busy machine.
     const TOLD_OF: Duration = Duration::from_secs(5);
     let ground = Ground::new();
     let sides = [1..=6, 7..=12];
@@ -64,7 +64,7 @@ fn halves_that_come_and_go_every_five_seconds_end_as_one() {
             } else {
                 ground.network.mend();
             }
-            // The schedule itself, not luck: a turn lasts five seconds.
+            // This sleep is the schedule itself: each phase lasts 5 s.
             std::thread::sleep((PERIOD * turn).saturating_sub(began.elapsed()));
             if turn % 2 == 1 && began.elapsed() >= lasting(25, 115) {
                 break;

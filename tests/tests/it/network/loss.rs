@@ -1,11 +1,11 @@
-//! A network that loses packets, for a while.
+//! Temporary packet loss on all links.
 
 use std::time::{Duration, Instant};
 
 use convoke_tests::cluster::{Ground, HOSTS};
 use convoke_tests::{lasting, throughout};
 
-/// A suspicion that the loss raised ends within its maximum, 12 s.
+/// Longer than the maximum suspicion timeout of 12 s.
 const AFTERMATH: Duration = Duration::from_secs(13);
 
 pub(crate) fn fails_nobody(ground: &Ground, percent: u8) {

@@ -1,5 +1,4 @@
-//! Twelve hosts on a network that is cut, loses packets and comes back: real processes, real
-//! sockets, real packets that are dropped.
+//! Real processes on twelve hosts, whose network is partitioned, loses packets and heals.
 //!
 //! These tests assert outcomes and only report times. `TESTS_LONG=1` makes the faults longer and
 //! repeats them. The simulator's `thousand` scenarios assert the latency of the same faults.

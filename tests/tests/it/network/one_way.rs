@@ -1,4 +1,4 @@
-//! Links that carry one direction only.
+//! Links that fail in only one direction.
 
 use std::time::Instant;
 
@@ -9,7 +9,7 @@ use super::splits::is_majority;
 
 const LAST: u8 = HOSTS;
 
-/// What the others must show of the last host, which they don't hear or which doesn't hear them.
+/// Checks that a node lists the last host as failed and all others as running, and has quorum.
 fn check_others(seen: &Status) -> Result<(), String> {
     let lost = seen.stopped_nodes == names([LAST]) && seen.running_nodes == names(1..LAST);
     (lost && seen.cluster.quorum)
@@ -17,7 +17,7 @@ fn check_others(seen: &Status) -> Result<(), String> {
         .ok_or_else(|| format!("{} shows {seen:#?}", seen.local))
 }
 
-/// What the last host must show of itself.
+/// Checks that the last host reports a partition of this `kind` from all others, and has no quorum.
 fn check_lost(seen: &Status, kind: &str) -> Result<(), String> {
     let partition = seen.cluster.partition.as_ref();
     let partition = partition.filter(|partition| partition.kind == kind);
@@ -27,8 +27,8 @@ fn check_lost(seen: &Status, kind: &str) -> Result<(), String> {
         .ok_or_else(|| format!("the lost one shows {seen:#?}"))
 }
 
-/// One that is cut off in one direction: it alone is lost, and it knows what it has, and that it
-/// has no quorum.
+/// The last host is cut off in one direction. Only it is declared failed, and it reports a
+/// partition of this `kind` and loses quorum.
 fn play_single(what: &str, cut: &Cut, kind: &str) {
     let ground = Ground::new();
     let others: Hosts = 1..=LAST - 1;
@@ -77,11 +77,11 @@ fn one_that_nobody_hears() {
     );
 }
 
-/// The second side does not hear the first, which hears it and knows so; it has quorum where it is
-/// the larger one.
+/// Drops the packets from the first side to the second. The first side recognizes a one-way
+/// partition, and the larger side has quorum.
 fn play_sides(what: &str, sides: &[Hosts; 2]) {
     let ground = Ground::new();
-    // Whoever hears nothing can't tell it from a cut.
+    // The side that receives nothing cannot tell this from a two-way partition.
     let kinds = ["one-way", "cut"];
     let right = |seen: &Status, side: &Hosts| {
         let kind = kinds[usize::from(*side == sides[1])];

@@ -1,9 +1,9 @@
-//! Which side may go on, by each of the rules. They are each node's own, so that one cut shows them all.
+//! Which side has quorum under each rule. Rules are set per node, so one partition tests them all.
 
 use convoke_tests::cluster::start_last_first;
 use convoke_tests::{Cut, Hosts, Launch, Network, Node, eventually};
 
-/// What the hosts of a half count by, each in its turn: `cluster.quorum` and `cluster.quorum_tie`.
+/// The values of `cluster.quorum` and `cluster.quorum_tie`, assigned to the hosts in rotation.
 const RULES: [(&str, &str); 4] = [
     ("majority", "none"),
     ("majority", "oldest"),
@@ -15,7 +15,7 @@ fn rule(host: u8) -> (&'static str, &'static str) {
     RULES[usize::from(host - 1) % RULES.len()]
 }
 
-/// Whether a node of a side of so many of eight has quorum.
+/// Whether a node should have quorum on a side with `present` of the eight members.
 fn has_quorum(rule: (&str, &str), present: usize, oldest: bool) -> bool {
     match rule {
         ("none", _) => true,

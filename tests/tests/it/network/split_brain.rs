@@ -1,4 +1,4 @@
-//! The side of a partition that gives up, where a policy says so.
+//! Split-brain policies, which take the losing side of a partition down.
 
 use std::time::Duration;
 
@@ -6,12 +6,12 @@ use convoke_tests::cluster::start_last_first;
 use convoke_tests::{Cut, Hosts, Launch, Network, Node, eventually, throughout};
 
 const SIDES: [Hosts; 2] = [1..=3, 4..=5];
-/// For so long a side that is restarted while it is cut off can't see the cut; and longer.
+/// Longer than a side that restarts during a partition takes to detect it.
 const UNSEEN: Duration = Duration::from_secs(20);
-/// The exit code of a node that is down, where `on_down` is `exit`.
+/// The exit code of a downed node if `on_down` is `exit`.
 const DOWNED: i32 = 79;
 
-/// Five nodes of one cluster, whose smaller side gives up when a partition has stood for twelve seconds, the least.
+/// Starts five nodes with `keep-majority`, and the minimum `stable_after` of 12 s.
 fn start(change: impl Fn(Launch) -> Launch) -> (Vec<Node>, Network) {
     let network = Network::new(5);
     let nodes = network.start_cluster_as(|launch| {
@@ -26,7 +26,7 @@ fn count(node: &Node, event: &str) -> usize {
     events.iter().filter(|found| found.event == event).count()
 }
 
-/// Waits until all are one cluster, with quorum, and nobody is down.
+/// Waits until all are one cluster with quorum, and no node is down.
 fn wait_until_up(nodes: &[Node]) {
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
     eventually("all are up", || {
@@ -75,7 +75,7 @@ fn a_side_that_gives_up_can_end_with_a_code_of_its_own_and_comes_back_when_it_is
         let log = node.log();
         assert!(log.contains("downed by cluster.split_brain"), "{log}");
     }
-    // As a service manager does: it runs, and has no quorum as long as it reaches nobody.
+    // Restart it as a service manager would. It runs, but has no quorum while it is isolated.
     nodes[3].restart();
     assert!(!nodes[3].view().cluster.quorum, "{:#?}", nodes[3].view());
     for node in &nodes[..3] {
@@ -88,7 +88,7 @@ fn a_side_that_gives_up_can_end_with_a_code_of_its_own_and_comes_back_when_it_is
     wait_until_up(&nodes);
 }
 
-/// The policies are each node's own, so that one cut shows them all.
+/// Policies are set per node, so one partition tests them all.
 #[test]
 fn each_policy_downs_the_side_that_it_says() {
     const POLICIES: [&str; 5] = [
@@ -103,7 +103,7 @@ fn each_policy_downs_the_side_that_it_says() {
     let network = Network::new(9);
     let launches = (1..=9).map(|n| {
         let launch = network.launch(n);
-        // Both sides have four.
+        // Both sides have at least four members.
         let quorum = match policy(n) {
             "static-quorum" => "static:4",
             _ => "majority",
@@ -112,7 +112,7 @@ fn each_policy_downs_the_side_that_it_says() {
         let launch = launch.env("CONVOKE_CLUSTER_SPLIT_BRAIN", policy(n));
         launch.env("CONVOKE_CLUSTER_STABLE_AFTER", "12s")
     });
-    // The oldest is on the smaller side.
+    // The oldest member is on the smaller side.
     let nodes = start_last_first(launches.collect());
     network.cut(&Cut::sides(&sides));
     let right = || {
@@ -135,8 +135,8 @@ fn each_policy_downs_the_side_that_it_says() {
     wait_until_up(&nodes);
 }
 
-/// The larger side, which has not the oldest, is restarted while it is down: with more than half of all
-/// it would have gone on.
+/// The larger side lacks the oldest member, and restarts while it is down. Its majority must not
+/// bring it back up.
 #[test]
 fn a_side_that_gave_up_is_down_after_a_restart_too() {
     let network = Network::new(5);
@@ -157,7 +157,7 @@ fn a_side_that_gave_up_is_down_after_a_restart_too() {
         })
     };
     eventually("the larger side is down", || all_down(&nodes));
-    // They say so at once, and remember it as soon as their disks allow.
+    // They report it at once, but may store it a little later.
     eventually("their disks know", || {
         lost.into_iter().try_for_each(|host| {
             let file = nodes[host].data_dir().join("state.json");

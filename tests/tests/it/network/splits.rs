@@ -1,11 +1,11 @@
-//! The network falls into sides, and is whole again.
+//! Two-way partitions into several sides, and their healing.
 
 use std::time::{Duration, Instant};
 
 use convoke_tests::cluster::{Ground, HOSTS, Marks, names};
 use convoke_tests::{Cut, Hosts, Status, figures, long};
 
-/// What a node of a side of `side` must say once it has noticed.
+/// Checks the status of a node on `side` once it has detected the partition.
 pub(crate) fn check(seen: &Status, side: &Hosts) -> Result<(), String> {
     let lost = names((1..=HOSTS).filter(|n| !side.contains(n)));
     let own = names(side.clone());
@@ -15,7 +15,7 @@ pub(crate) fn check(seen: &Status, side: &Hosts) -> Result<(), String> {
     let partition = match &seen.cluster.partition {
         Some(partition) if alone => partition.kind == "isolated",
         Some(partition) => partition.kind == "cut" && partition.unreachable == lost,
-        // A single silent member is a failure.
+        // A single silent member is a failure, not a partition.
         None => lost.len() == 1,
     };
     if members && quorum && partition {
@@ -29,19 +29,19 @@ pub(crate) fn is_majority(side: &Hosts) -> bool {
     side.len() * 2 > usize::from(HOSTS)
 }
 
-/// Whether this side speaks of a partition: a single silent member is a failure.
+/// Whether this side reports a partition, which takes more than one lost member.
 fn sees_partition(side: &Hosts) -> bool {
     side.len() < usize::from(HOSTS) - 1
 }
 
-/// Every node that saw a partition saw it heal, and no side lost anybody of its own.
+/// Asserts that every reported partition healed, and that no side lost one of its own members.
 pub(crate) fn check_events(ground: &Ground, sides: &[Hosts], marks: &Marks) {
     for side in sides {
         ground.expect_none_failed_among(side, marks);
         if !sees_partition(side) {
             ground.expect_castaway(side, marks);
         } else if side.len() == 1 {
-            // Who was alone can't tell how the others were parted.
+            // An isolated node cannot know how the others were divided.
             ground.expect_healed(side, marks, "isolated", 2);
         } else {
             ground.expect_healed(side, marks, "cut", sides.len());
@@ -74,7 +74,7 @@ fn play(what: &str, sides: &[Hosts], spans: &[u64]) {
     figures::tell(&format!("{what}: one cluster again"), &healed);
 }
 
-/// How many seconds each of the cuts lasts, the last of many so long.
+/// The length of each partition in seconds. In long mode, the final one lasts for `last`.
 fn spans(last: u64) -> Vec<u64> {
     if long() {
         vec![60, 60, 60, 60, last]
