@@ -6,7 +6,7 @@ use super::protocol::{Health, Protocol};
 use super::world::World;
 
 /// Maximum number of members that are described individually.
-const TOLD_MAX: usize = 6;
+const DESCRIBED_MAX: usize = 6;
 /// Maximum number of nodes whose member lists are examined.
 const OBSERVERS_MAX: usize = 1000;
 
@@ -21,7 +21,7 @@ impl<P: Protocol> World<P> {
         let observers: Vec<usize> = group.iter().copied().step_by(every).collect();
         let mut wrong = BTreeMap::new();
         for subject in 0..self.nodes.len() {
-            let held = self.held_wrongly(subject, group, &observers);
+            let held = self.wrong_states(subject, group, &observers);
             if !held.is_empty() {
                 wrong.insert(subject, held);
             }
@@ -31,16 +31,16 @@ impl<P: Protocol> World<P> {
         }
         let tell = |(&subject, held): (&usize, &BTreeMap<Health, usize>)| {
             let others = observers.iter().filter(|&&n| n != subject).count();
-            self.tell_held(subject, held, others)
+            self.describe_member(subject, held, others)
         };
-        let mut told: Vec<String> = wrong.iter().take(TOLD_MAX).map(tell).collect();
+        let mut told: Vec<String> = wrong.iter().take(DESCRIBED_MAX).map(tell).collect();
         let more = wrong.len() - told.len();
         told.extend((more > 0).then(|| format!("and {more} more members")));
         told
     }
 
     /// Number of observers that see `subject` in each unexpected state.
-    fn held_wrongly(
+    fn wrong_states(
         &self,
         subject: usize,
         group: &[usize],
@@ -57,7 +57,12 @@ impl<P: Protocol> World<P> {
         held
     }
 
-    fn tell_held(&self, subject: usize, held: &BTreeMap<Health, usize>, others: usize) -> String {
+    fn describe_member(
+        &self,
+        subject: usize,
+        held: &BTreeMap<Health, usize>,
+        others: usize,
+    ) -> String {
         let runs = match self.nodes[subject].is_running() {
             true => "is running",
             false => "is not running",
@@ -108,8 +113,8 @@ mod tests {
         };
         let told = world.differences(&many);
         assert_eq!(
-            (told.len(), told[TOLD_MAX].as_str()),
-            (TOLD_MAX + 1, "and 4 more members")
+            (told.len(), told[DESCRIBED_MAX].as_str()),
+            (DESCRIBED_MAX + 1, "and 4 more members")
         );
         assert_eq!(
             told[0],

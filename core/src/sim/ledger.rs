@@ -146,7 +146,7 @@ impl Watch {
 
 impl<P: Protocol> World<P> {
     /// Records an event of `observer` in the ledger.
-    pub(super) fn keep_account(&mut self, observer: usize, event: &Event) {
+    pub(super) fn record_event(&mut self, observer: usize, event: &Event) {
         let Some((health, name)) = health(event) else {
             return;
         };
@@ -160,7 +160,7 @@ impl<P: Protocol> World<P> {
             }
         };
         if let Event::MemberFailed { member, .. } = event {
-            self.note_verdict(observer, subject, member.life);
+            self.note_failure(observer, subject, member.life);
         }
         let number = |n: usize| u32::try_from(n).expect("fewer nodes than addresses");
         let who = (number(observer), number(subject));
@@ -188,7 +188,7 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    fn note_verdict(&mut self, by: usize, about: usize, life: Life) {
+    fn note_failure(&mut self, by: usize, about: usize, life: Life) {
         if !self.nodes[about].is_running() {
             return;
         }

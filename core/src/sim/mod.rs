@@ -23,22 +23,22 @@
 //! random fault schedules and checks invariants.
 
 pub mod baseline;
-mod carriage;
 pub mod chaos;
 mod check;
 mod connection;
 mod convoke;
+mod delivery;
 mod differences;
 mod elections;
-mod hail;
 mod hint;
-mod knock;
 mod ledger;
 mod network;
 mod node;
+mod port_check;
 pub mod protocol;
 mod queue;
 pub mod report;
+mod reset_probe;
 mod scenario;
 mod trace;
 mod voting;

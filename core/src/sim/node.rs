@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::hail::TRIED_EVERY;
 use super::network::Pipe;
 use super::protocol::{Identity, Protocol};
+use super::reset_probe::TRIED_EVERY;
 use super::voting::{Disk, Payload};
 use crate::member::{Instance, Standing};
 use crate::message::Contact;

@@ -10,15 +10,15 @@ use std::hash::BuildHasherDefault;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use super::carriage::{Dial, Flight};
 use super::check::Checks;
 use super::connection::Connections;
+use super::delivery::{Dial, Flight};
 use super::elections::Term;
 use super::hint::Hint;
-use super::knock::Knock;
 use super::ledger::Ledger;
 use super::network::Network;
 use super::node::{Life, Node, Process, Received, SOCKET_PACKETS_MAX, Stopped, hold};
+use super::port_check::PortCheck;
 use super::protocol::{Action, Protocol};
 use super::queue::Queue;
 use super::voting::{Payload, Write};
@@ -69,7 +69,7 @@ pub struct World<P: Protocol> {
     /// Decides whether a resumed process handles its timers or its packets first.
     wakes: fastrand::Rng,
     /// A separate generator for port checks, so that they do not affect other random choices.
-    pub(super) knocks: fastrand::Rng,
+    pub(super) port_checks: fastrand::Rng,
     /// The same for crash hints.
     pub(super) hints: fastrand::Rng,
     pub(super) queue: Queue<Happening<P>>,
@@ -156,13 +156,13 @@ pub(super) enum Happening<P: Protocol> {
     /// A vote record reached the disk.
     Written(Box<Write>),
     /// A port check reaches its host.
-    Knock(Knock),
+    PortCheck(PortCheck),
     /// An ICMP port unreachable reaches the sender of a port check.
-    Refused(Knock),
+    Refused(PortCheck),
     /// A crash hint reaches an observer.
     Hint(Hint),
     /// A process learns that a peer closed their connection.
-    HungUp {
+    PeerClosed {
         node: usize,
         life: Life,
         by: usize,
@@ -196,7 +196,7 @@ impl<P: Protocol> World<P> {
             numbers: HashMap::default(),
             rng,
             wakes: fastrand::Rng::with_seed(!seed),
-            knocks: fastrand::Rng::with_seed(seed.rotate_left(32)),
+            port_checks: fastrand::Rng::with_seed(seed.rotate_left(32)),
             hints: fastrand::Rng::with_seed(!seed.rotate_left(16)),
             trace: seed,
         }
@@ -530,10 +530,10 @@ impl<P: Protocol> World<P> {
                 }
             }
             Happening::Written(write) => self.end_write(*write),
-            Happening::Knock(knock) => self.answer_knock(knock),
-            Happening::Refused(knock) => self.end_knock(&knock),
+            Happening::PortCheck(check) => self.answer_port_check(check),
+            Happening::Refused(check) => self.end_port_check(&check),
             Happening::Hint(hint) => self.end_hint(&hint),
-            Happening::HungUp { node, life, by } => self.hear_hang_up(node, life, by),
+            Happening::PeerClosed { node, life, by } => self.on_peer_closed(node, life, by),
         }
     }
 
@@ -660,11 +660,11 @@ impl<P: Protocol> World<P> {
                 Action::Transmit { to, class, packet } => {
                     self.emit(number, to, class, Payload::Gossip(packet));
                 }
-                Action::Knock(at) if process.reads() => self.knock(number, at),
+                Action::Knock(at) if process.reads() => self.send_port_check(number, at),
                 Action::Knock(_) => {}
                 Action::Event(event) => {
                     self.note_silence(number, &event);
-                    self.hang_up(number, &event);
+                    self.close_to_failed(number, &event);
                     self.note_event(number, event);
                 }
                 Action::Signal(signal) => self.note_signal(number, signal),
@@ -725,7 +725,7 @@ impl<P: Protocol> World<P> {
         let (word, about) = word(&event).map_or(("", 0), |(word, name)| (word, name.id().0));
         let word = word.bytes().fold(0, |sum, byte| sum << 7 ^ u64::from(byte));
         self.fold(&[number as u64, 1, word, about]);
-        self.keep_account(number, &event);
+        self.record_event(number, &event);
         if self.keeps_events {
             self.nodes[number].events.push((self.now, event));
         }

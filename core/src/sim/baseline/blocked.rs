@@ -24,17 +24,17 @@ pub(super) struct Blocked {
 
 impl Baseline {
     /// Stops the probe loop at its send if sending is blocked, and returns whether it did.
-    pub(super) fn stands_probing(&mut self, patience: Duration) -> bool {
+    pub(super) fn block_probe_loop(&mut self, ack_timeout: Duration) -> bool {
         let blocked = self.blocked.as_mut();
         blocked.is_some_and(|blocked| {
-            blocked.probing = Some(patience);
+            blocked.probing = Some(ack_timeout);
             true
         })
     }
 
     /// How many of a gossip round's `nodes` recipients are sent to now. While sending is blocked,
     /// the first send delays all others.
-    pub(super) fn gossip_before_standing(&mut self, nodes: usize) -> usize {
+    pub(super) fn block_gossip_loop(&mut self, nodes: usize) -> usize {
         match &mut self.blocked {
             None => nodes,
             Some(Blocked {
@@ -48,13 +48,13 @@ impl Baseline {
     }
 
     /// Resumes the stopped loops after their sends have completed.
-    pub(super) fn go_on_sending(&mut self, now: Instant) {
+    pub(super) fn resume_sending(&mut self, now: Instant) {
         let Some(blocked) = self.blocked.take() else {
             return;
         };
-        if let (Some(patience), Probe::Direct(round)) = (blocked.probing, &self.probe) {
+        if let (Some(ack_timeout), Probe::Direct(round)) = (blocked.probing, &self.probe) {
             // A probe that is past its deadline runs its remaining stages at once.
-            let stage = (now + patience).min(round.end.max(now));
+            let stage = (now + ack_timeout).min(round.end.max(now));
             self.timers.set(Timer::ProbeStage, stage);
         }
         if let Some(nodes) = blocked.gossiping {

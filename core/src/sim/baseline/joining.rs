@@ -116,15 +116,15 @@ impl Baseline {
         self.departure = Departure::Leaving;
         self.timers
             .set(Timer::Leave, now + self.config.leave_timeout);
-        let goodbye = self.claim(self.own_slot(), self.incarnation);
-        self.on_dead(now, &goodbye);
+        let leave_claim = self.claim(self.own_slot(), self.incarnation);
+        self.on_dead(now, &leave_claim);
         if self.members.present() == 0 {
             self.finish_leave();
         }
     }
 
     /// Ends the leave if its broadcast has reached the transmission limit.
-    pub(super) fn finish_leave_when_told(&mut self) {
+    pub(super) fn finish_leave_when_sent(&mut self) {
         if self.departure == Departure::Leaving && !self.broadcasts.contains(self.me) {
             self.finish_leave();
         }

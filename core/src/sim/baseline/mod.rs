@@ -33,14 +33,14 @@ mod awareness;
 mod blocked;
 mod broadcasts;
 mod config;
+mod dissemination;
 mod joining;
-mod judging;
 mod members;
 mod message;
 mod probing;
-mod spreading;
 mod suspicion;
 mod timers;
+mod transitions;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -220,7 +220,7 @@ impl Protocol for Baseline {
         if blocked {
             self.blocked.get_or_insert_default();
         } else {
-            self.go_on_sending(now);
+            self.resume_sending(now);
         }
     }
 
@@ -234,7 +234,7 @@ impl Protocol for Baseline {
 
     fn poll(&mut self, _now: Instant) -> Action<Packet> {
         if self.out.is_empty() {
-            self.finish_leave_when_told();
+            self.finish_leave_when_sent();
         }
         if let Some(action) = self.out.pop_front() {
             return action;

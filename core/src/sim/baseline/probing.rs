@@ -110,9 +110,9 @@ impl Baseline {
             self.send_with_broadcasts(contact, ping);
         }
         self.probe = Probe::Direct(round);
-        let patience = self.direct_timeout();
-        if !self.stands_probing(patience) {
-            let timeout = now + patience;
+        let ack_timeout = self.direct_timeout();
+        if !self.block_probe_loop(ack_timeout) {
+            let timeout = now + ack_timeout;
             self.timers.set(Timer::ProbeStage, timeout.min(round.end));
         }
     }
@@ -129,13 +129,13 @@ impl Baseline {
     pub(super) fn on_probe_stage(&mut self, now: Instant) {
         match std::mem::replace(&mut self.probe, Probe::Idle) {
             Probe::Idle => {}
-            Probe::Direct(round) if self.stands_probing(Duration::ZERO) => {
+            Probe::Direct(round) if self.block_probe_loop(Duration::ZERO) => {
                 self.probe = Probe::Direct(round);
             }
-            Probe::Direct(round) => self.ask_helpers(round),
+            Probe::Direct(round) => self.start_indirect(round),
             Probe::Indirect {
                 contacted: true, ..
-            } => self.end_probe_well(now),
+            } => self.end_acked_probe(now),
             Probe::Indirect {
                 round,
                 nacks_expected,
@@ -149,20 +149,20 @@ impl Baseline {
                 } else {
                     1
                 });
-                self.accuse(now, &round);
-                self.go_on_probing(now);
+                self.suspect_target(now, &round);
+                self.start_deferred_probe(now);
             }
         }
     }
 
-    fn accuse(&mut self, now: Instant, round: &Round) {
+    fn suspect_target(&mut self, now: Instant, round: &Round) {
         if let Some(slot) = self.members.find(round.target) {
             let claim = self.claim(slot, round.incarnation);
             self.on_suspect(now, &claim);
         }
     }
 
-    fn ask_helpers(&mut self, round: Round) {
+    fn start_indirect(&mut self, round: Round) {
         self.timers.set(Timer::ProbeStage, round.end);
         self.probe = Probe::Indirect {
             round,
@@ -200,14 +200,14 @@ impl Baseline {
         }
     }
 
-    fn end_probe_well(&mut self, now: Instant) {
+    fn end_acked_probe(&mut self, now: Instant) {
         self.timers.stop(Timer::ProbeStage);
         self.probe = Probe::Idle;
         self.awareness.improve();
-        self.go_on_probing(now);
+        self.start_deferred_probe(now);
     }
 
-    fn go_on_probing(&mut self, now: Instant) {
+    fn start_deferred_probe(&mut self, now: Instant) {
         if std::mem::take(&mut self.probe_waits) {
             self.probe_next(now);
         }
@@ -263,11 +263,11 @@ impl Baseline {
             // The process was paused past the deadline, so the probe will count as failed.
             Probe::Direct(round) | Probe::Indirect { round, .. }
                 if round.seq == seq && now > round.end => {}
-            Probe::Direct(round) if round.seq == seq => self.end_probe_well(now),
+            Probe::Direct(round) if round.seq == seq => self.end_acked_probe(now),
             Probe::Indirect {
                 round, contacted, ..
             } if round.seq == seq => match class {
-                Class::Datagram => self.end_probe_well(now),
+                Class::Datagram => self.end_acked_probe(now),
                 // A stream ack counts only at the deadline, because a datagram ack is better
                 // evidence.
                 Class::Reliable => *contacted = true,

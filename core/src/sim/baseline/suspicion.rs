@@ -66,7 +66,7 @@ pub(super) struct Suspicion {
     started: Instant,
     window: Window,
     /// The first reporter, followed by at most [`Window::expected`] confirmers.
-    accusers: Vec<NodeId>,
+    reporters: Vec<NodeId>,
 }
 
 impl Suspicion {
@@ -74,16 +74,16 @@ impl Suspicion {
         Self {
             started: now,
             window,
-            accusers: vec![by],
+            reporters: vec![by],
         }
     }
 
     /// Records a report, and returns whether it counts as a confirmation. It must be from a new
     /// reporter, while confirmations are still expected.
     pub(super) fn confirm(&mut self, by: NodeId) -> bool {
-        let new = self.confirmations() < self.window.expected && !self.accusers.contains(&by);
+        let new = self.confirmations() < self.window.expected && !self.reporters.contains(&by);
         if new {
-            self.accusers.push(by);
+            self.reporters.push(by);
         }
         new
     }
@@ -94,7 +94,7 @@ impl Suspicion {
     }
 
     fn confirmations(&self) -> u32 {
-        u32::try_from(self.accusers.len() - 1).unwrap_or(u32::MAX)
+        u32::try_from(self.reporters.len() - 1).unwrap_or(u32::MAX)
     }
 }
 

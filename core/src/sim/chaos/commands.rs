@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use super::runner::Runner;
 use super::schedule::may_move;
-use super::storm::Storm;
 use crate::engine::Departure;
 use crate::member::Admission;
 use crate::output::Target;
@@ -15,15 +15,15 @@ const REMOVER_HEARD: Duration = Duration::from_millis(500);
 /// its seed could not find the cluster after losing it.
 const OTHERS_MIN: usize = 2;
 
-impl Storm {
+impl Runner {
     // ---- joining ----
 
     pub(super) fn may_join(&self, node: usize, by: usize) -> bool {
-        let able = self.obeys(node) || !self.ran.contains(&node);
+        let able = self.takes_commands(node) || !self.ran.contains(&node);
         let idle = !self.is_joining(node) && !self.is_joining(by);
         let apart = node != by && self.inside.contains(&by) && self.runs(by);
         let member = self.inside.contains(&node);
-        able && idle && apart && (member || (self.holds_others(by) && self.knows_end(by, node)))
+        able && idle && apart && (member || (self.holds_others(by) && self.knows_removal(by, node)))
     }
 
     fn holds_others(&self, by: usize) -> bool {
@@ -37,7 +37,7 @@ impl Storm {
 
     /// Whether `by` knows of the latest removal of `node`, if there was one. Otherwise it would
     /// readmit the node in the same join epoch, and that removal would apply again.
-    fn knows_end(&self, by: usize, node: usize) -> bool {
+    fn knows_removal(&self, by: usize, node: usize) -> bool {
         let Some(&ended) = self.removed.get(&node) else {
             return true;
         };
@@ -58,7 +58,7 @@ impl Storm {
             .world
             .tell(node, |engine, now| engine.join(now, target));
         if let Err(error) = begun {
-            self.say(format!("not started: {error}"));
+            self.log(format!("not started: {error}"));
             self.joining.remove(&node);
             self.rejoining.remove(&node);
         }
@@ -67,7 +67,7 @@ impl Storm {
     // ---- leaving ----
 
     pub(super) fn may_leave(&self, node: usize) -> bool {
-        self.inside.contains(&node) && self.obeys(node) && self.may_go(node)
+        self.inside.contains(&node) && self.takes_commands(node) && self.may_go(node)
     }
 
     pub(super) fn leave(&mut self, node: usize) {
@@ -77,7 +77,7 @@ impl Storm {
     }
 
     pub(super) fn may_shut_down(&self, node: usize) -> bool {
-        self.obeys(node) && !self.joining.contains_key(&node)
+        self.takes_commands(node) && !self.joining.contains_key(&node)
     }
 
     pub(super) fn shut_down(&mut self, node: usize) {
@@ -95,12 +95,12 @@ impl Storm {
     }
 
     pub(super) fn force_leave(&mut self, node: usize, by: usize) {
-        let (name, stay) = (self.world.nodes[node].name.clone(), self.stay_of(node));
+        let (name, stay) = (self.world.nodes[node].name.clone(), self.admission_of(node));
         let done = self
             .world
             .tell(by, |engine, now| engine.force_leave(now, &name));
         if let Err(error) = done {
-            self.say(format!("failed: {error}"));
+            self.log(format!("failed: {error}"));
             return;
         }
         self.removers.insert(by);
@@ -116,12 +116,12 @@ impl Storm {
             self.inside.remove(&node);
             self.removed.insert(node, ended);
         } else {
-            self.say(format!("the removal of n{node} applies only to {ended:?}"));
+            self.log(format!("the removal of n{node} applies only to {ended:?}"));
         }
         self.pass(REMOVER_HEARD);
     }
 
-    fn stay_of(&self, node: usize) -> Admission {
+    fn admission_of(&self, node: usize) -> Admission {
         let node = &self.world.nodes[node];
         match &node.process {
             Some(process) => process.engine.membership().admission,

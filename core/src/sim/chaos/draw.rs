@@ -10,11 +10,11 @@ use super::super::report::Net;
 use super::schedule::{Clock, NODES_MAX, Place, Schedule, Step, may_move};
 
 /// Appends the steps for one kind of fault or command.
-type Happening = fn(&mut Draft);
+type StepKind = fn(&mut Draft);
 
 /// The weight of each kind of step, and whether every seed keeps that weight. Steps that end a
 /// fault must not be omitted.
-const KINDS: [(u32, bool, Happening); 25] = [
+const KINDS: [(u32, bool, StepKind); 25] = [
     (4, false, Draft::crash),
     (5, true, Draft::start),
     (3, false, Draft::bounce),
@@ -60,7 +60,7 @@ impl Schedule {
         });
         let count = draft.rng.usize(STEPS);
         while draft.steps.len() < count {
-            draft.something(&weights);
+            draft.draw_step(&weights);
         }
         Self {
             seed,
@@ -79,7 +79,7 @@ struct Draft {
     outside: BTreeSet<usize>,
     down: BTreeSet<usize>,
     stopped: BTreeSet<usize>,
-    newcomers: std::ops::Range<usize>,
+    unused_nodes: std::ops::Range<usize>,
     addresses: u8,
     steps: Vec<(Duration, Step)>,
 }
@@ -95,13 +95,13 @@ impl Draft {
             outside: BTreeSet::new(),
             down: BTreeSet::new(),
             stopped: BTreeSet::new(),
-            newcomers: nodes..NODES_MAX,
+            unused_nodes: nodes..NODES_MAX,
             addresses: 0,
             steps: Vec::new(),
         }
     }
 
-    fn something(&mut self, weights: &[(u32, Happening)]) {
+    fn draw_step(&mut self, weights: &[(u32, StepKind)]) {
         let sum: u32 = weights.iter().map(|(weight, _)| weight).sum();
         let mut drawn = self.rng.u32(..sum);
         for (weight, happen) in weights {
@@ -125,13 +125,13 @@ impl Draft {
     }
 
     /// A random running member.
-    fn somebody(&mut self) -> Option<usize> {
+    fn running_member(&mut self) -> Option<usize> {
         let idle = &self.down | &self.stopped;
         self.of(&(&self.inside - &idle))
     }
 
-    fn anybody(&mut self) -> usize {
-        self.rng.usize(..self.newcomers.start)
+    fn any_node(&mut self) -> usize {
+        self.rng.usize(..self.unused_nodes.start)
     }
 
     /// Appends a step. Its delay is usually short, and sometimes long enough for failure
@@ -181,7 +181,9 @@ impl Draft {
     }
 
     fn shut_down(&mut self) {
-        let Some(node) = self.somebody() else { return };
+        let Some(node) = self.running_member() else {
+            return;
+        };
         self.push(Step::Shutdown(node));
         self.note_down(node);
     }
@@ -194,7 +196,9 @@ impl Draft {
 
     /// Kills a member and restarts it before its failure is detected.
     fn bounce(&mut self) {
-        let Some(node) = self.somebody() else { return };
+        let Some(node) = self.running_member() else {
+            return;
+        };
         self.push(Step::Kill(node));
         self.note_down(node);
         self.start_node(node, 300);
@@ -236,7 +240,9 @@ impl Draft {
         if self.stopped.len() >= STOPPED_MAX {
             return;
         }
-        let Some(node) = self.somebody() else { return };
+        let Some(node) = self.running_member() else {
+            return;
+        };
         let step = match self.rng.u32(..3) {
             0 => Step::Freeze(node),
             1 => Step::Block(node),
@@ -256,20 +262,22 @@ impl Draft {
 
     fn slow(&mut self) {
         let factor = self.pick(&[1, 30, 300, 1000, 3000]);
-        match self.somebody().filter(|_| factor > 1) {
+        match self.running_member().filter(|_| factor > 1) {
             Some(node) => self.push(Step::Slow(node, factor)),
             None => self.push(Step::Quicken),
         }
     }
 
     fn jump(&mut self) {
-        let Some(node) = self.somebody() else { return };
+        let Some(node) = self.running_member() else {
+            return;
+        };
         let time = self.pick(&[500, 2_000, 10_000, 60_000, 3_600_000, 86_400_000]);
         self.push(Step::Jump(node, Duration::from_millis(time)));
     }
 
     fn drift(&mut self) {
-        let node = self.anybody();
+        let node = self.any_node();
         let ppm = self.pick(&[0, -300_000, -5000, 5000, 300_000]);
         self.push(Step::Drift(node, ppm));
     }
@@ -279,13 +287,15 @@ impl Draft {
     fn join(&mut self) {
         let outside = &self.outside - &self.down;
         let known = self.of(&outside).filter(|_| self.rng.bool());
-        if let Some(node) = known.or_else(|| self.newcomers.next()) {
+        if let Some(node) = known.or_else(|| self.unused_nodes.next()) {
             self.join_node(node);
         }
     }
 
     fn join_node(&mut self, node: usize) {
-        let Some(by) = self.somebody() else { return };
+        let Some(by) = self.running_member() else {
+            return;
+        };
         self.push(Step::Join { node, by });
         self.outside.remove(&node);
         self.inside.insert(node);
@@ -293,13 +303,15 @@ impl Draft {
 
     /// Makes a member join another member of the same cluster.
     fn join_again(&mut self) {
-        if let (Some(node), Some(by)) = (self.somebody(), self.somebody()) {
+        if let (Some(node), Some(by)) = (self.running_member(), self.running_member()) {
             self.push(Step::Join { node, by });
         }
     }
 
     fn leave(&mut self) {
-        let Some(node) = self.somebody() else { return };
+        let Some(node) = self.running_member() else {
+            return;
+        };
         self.push(Step::Leave(node));
         self.inside.remove(&node);
         self.outside.insert(node);
@@ -307,7 +319,7 @@ impl Draft {
 
     fn force_leave(&mut self) {
         let inside = self.inside.clone();
-        let (by, node) = (self.somebody(), self.of(&inside));
+        let (by, node) = (self.running_member(), self.of(&inside));
         if let (Some(by), Some(node)) = (by, node) {
             self.push(Step::ForceLeave { node, by });
             self.inside.remove(&node);
@@ -342,7 +354,7 @@ impl Draft {
 
     fn cut_links(&mut self) {
         for _ in 0..self.rng.u32(1..4) {
-            let (a, b) = (self.anybody(), self.anybody());
+            let (a, b) = (self.any_node(), self.any_node());
             let step = match self.rng.u32(..3) {
                 0 => Step::CutPair(a, b),
                 1 => Step::CutLink(a, b),
@@ -362,7 +374,7 @@ impl Draft {
     }
 
     fn lose_at_a_host(&mut self) {
-        let node = self.anybody();
+        let node = self.any_node();
         let (sent, received) = self.pick(&[(0, 0), (0, 80), (80, 0), (30, 30), (100, 0), (0, 100)]);
         self.push(Step::HostLoss {
             node,
@@ -387,7 +399,7 @@ impl Draft {
     }
 
     fn narrow_a_host(&mut self) {
-        let node = self.anybody();
+        let node = self.any_node();
         let bandwidth = self.pick(&[None, Some(2_000), Some(20_000)]);
         self.push(Step::HostBandwidth(node, bandwidth));
     }

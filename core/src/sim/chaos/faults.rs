@@ -1,20 +1,20 @@
 //! The node and network faults of a chaos run. For commands, see [`super::commands`].
 
 use super::super::network::Network;
+use super::runner::Runner;
 use super::schedule::{Clock, Place, Step, may_move, new_address};
-use super::storm::Storm;
 use crate::message::ClusterId;
 
 /// The longest time that a link takes to drain its queue, in seconds.
 const BACKLOG_SECONDS_MAX: u64 = 2;
 
-impl Storm {
+impl Runner {
     /// Applies a step if its preconditions hold, and returns whether they did.
     pub(super) fn apply(&mut self, step: &Step) -> bool {
         if !self.is_possible(step) {
             return false;
         }
-        self.say(step);
+        self.log(step);
         match *step {
             Step::Crash(node) | Step::Kill(node) => {
                 self.end(node, matches!(step, Step::Kill(_)));
@@ -70,7 +70,7 @@ impl Storm {
 
     /// Whether a node can be given a command. The slow node cannot, because it may miss any
     /// deadline.
-    pub(super) fn obeys(&self, node: usize) -> bool {
+    pub(super) fn takes_commands(&self, node: usize) -> bool {
         let slow = self.world.machine.slow;
         self.runs(node) && slow.is_none_or(|(slow, _)| slow != node)
     }

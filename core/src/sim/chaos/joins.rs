@@ -1,7 +1,7 @@
 //! Tracks the joins of a chaos run. A joiner's membership is undecided until its join ends.
 
 use super::super::check::Invariant;
-use super::storm::{COMMAND_MAX, Storm};
+use super::runner::{COMMAND_MAX, Runner};
 use crate::message::ClusterId;
 use crate::output::{JoinError, Signal};
 use crate::time::Instant;
@@ -18,7 +18,7 @@ pub(super) struct Joining {
     cluster: ClusterId,
 }
 
-impl Storm {
+impl Runner {
     pub(super) fn note_joining(&mut self, node: usize, by: usize) {
         let joining = Joining {
             by,
@@ -67,7 +67,7 @@ impl Storm {
                 continue;
             };
             self.joining.remove(&node);
-            self.say(format!("n{node}: joining n{}: {result:?}", joining.by));
+            self.log(format!("n{node}: joining n{}: {result:?}", joining.by));
             // After `Incomplete` the node is a member. After any other error it is not.
             let says_in = matches!(result, Ok(()) | Err(JoinError::Incomplete(_)));
             let is_in = self.is_in(node);
@@ -106,7 +106,7 @@ impl Storm {
         self.rejoining.remove(&node);
         if self.joining.remove(&node).is_some() {
             let is_in = self.is_in(node);
-            self.say(format!(
+            self.log(format!(
                 "n{node} stopped while joining; is a member: {is_in}"
             ));
             self.note_joined(node, is_in);

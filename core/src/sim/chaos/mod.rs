@@ -8,15 +8,15 @@
 //! A step that does not apply in the current state is skipped, which lets [`minimise`] delete steps
 //! from a failing schedule.
 
-mod closing;
 mod commands;
 mod draw;
 mod faults;
+mod final_checks;
 mod joins;
 mod minimise;
 pub mod quorum;
+mod runner;
 mod schedule;
-mod storm;
 #[cfg(test)]
 mod tests;
 
@@ -28,7 +28,7 @@ pub use schedule::{Clock, Place, Schedule, Step};
 
 use super::check::{Invariant, Violation};
 use crate::config::Config;
-use storm::Storm;
+use runner::Runner;
 
 /// The result of running a schedule.
 #[derive(Clone, Debug, Default)]
@@ -55,20 +55,20 @@ pub fn run(schedule: &Schedule) -> Outcome {
 
 /// Runs a schedule with the given settings, and calls `tamper` between the repair of all faults and
 /// the final checks.
-fn run_with(schedule: &Schedule, config: Config, tamper: impl FnOnce(&mut Storm)) -> Outcome {
-    let mut storm = Storm::new(schedule, config);
+fn run_with(schedule: &Schedule, config: Config, tamper: impl FnOnce(&mut Runner)) -> Outcome {
+    let mut runner = Runner::new(schedule, config);
     let played = catch_unwind(AssertUnwindSafe(|| {
-        storm.begin();
-        storm.play(schedule);
-        storm.mend_everything();
-        tamper(&mut storm);
-        storm.judge();
+        runner.begin();
+        runner.play(schedule);
+        runner.repair_all();
+        tamper(&mut runner);
+        runner.check_convergence();
     }));
     if let Err(panic) = played {
         let said = panic.downcast_ref::<String>().map(String::as_str);
         let said = said.or(panic.downcast_ref::<&str>().copied());
         let said = said.unwrap_or("no panic message").to_owned();
-        storm.world.violate(Invariant::NothingPanics, said);
+        runner.world.violate(Invariant::NothingPanics, said);
     }
-    storm.outcome()
+    runner.outcome()
 }

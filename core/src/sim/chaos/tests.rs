@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::minimise::minimise_by;
-use super::storm::Storm;
+use super::runner::Runner;
 use super::*;
 use crate::output::Signal;
 
@@ -23,15 +23,15 @@ fn schedule(steps: impl Into<Vec<(Duration, Step)>>) -> Schedule {
 }
 
 /// A converged cluster without faults, before the final checks.
-fn calm() -> Storm {
+fn calm() -> Runner {
     let schedule = schedule([]);
-    let mut storm = Storm::new(&schedule, schedule.config());
-    storm.begin();
-    storm
+    let mut runner = Runner::new(&schedule, schedule.config());
+    runner.begin();
+    runner
 }
 
-fn broken(storm: &Storm) -> BTreeSet<Invariant> {
-    let violations = storm.world.checked.violations.iter();
+fn broken(runner: &Runner) -> BTreeSet<Invariant> {
+    let violations = runner.world.checked.violations.iter();
     violations.map(|violation| violation.invariant).collect()
 }
 
@@ -170,8 +170,8 @@ fn a_calm_cluster_breaks_nothing() {
 #[test]
 fn those_who_do_not_find_together_are_noticed() {
     let schedule = schedule([]);
-    let expect_less = |storm: &mut Storm| {
-        storm.inside.remove(&3);
+    let expect_less = |runner: &mut Runner| {
+        runner.inside.remove(&3);
     };
     let outcome = run_with(&schedule, schedule.config(), expect_less);
     let invariant = outcome.violations[0].invariant;
@@ -194,7 +194,7 @@ fn the_healthy_who_stay_out_are_noticed() {
 #[test]
 fn those_who_fall_apart_again_are_noticed() {
     let schedule = schedule([]);
-    let cut = |storm: &mut Storm| storm.world.network.cut_into(&halves());
+    let cut = |runner: &mut Runner| runner.world.network.cut_into(&halves());
     let outcome = run_with(&schedule, schedule.config(), cut);
     let broken: BTreeSet<_> = outcome.violations.iter().map(|v| v.invariant).collect();
     assert!(broken.contains(&Invariant::TheyStayTogether), "{broken:?}");
@@ -202,56 +202,58 @@ fn those_who_fall_apart_again_are_noticed() {
 
 #[test]
 fn those_who_have_something_left_to_say_are_noticed() {
-    let mut storm = calm();
+    let mut runner = calm();
     let tags = [("a".to_owned(), "b".to_owned())].into();
-    let told = storm
+    let told = runner
         .world
         .tell(2, |engine, now| engine.set_tags(now, tags));
     told.expect("the tags fit");
-    storm.judge_node(2);
+    runner.check_node(2);
     let unsaid = [Invariant::WordsAreTheirOwners, Invariant::TheyComeToRest];
-    assert_eq!(broken(&storm), unsaid.into());
+    assert_eq!(broken(&runner), unsaid.into());
 }
 
 #[test]
 fn one_who_is_removed_by_mistake_is_noticed() {
-    let mut storm = calm();
-    let name = storm.world.nodes[3].name.clone();
-    let done = storm
+    let mut runner = calm();
+    let name = runner.world.nodes[3].name.clone();
+    let done = runner
         .world
         .tell(0, |engine, now| engine.force_leave(now, &name));
     done.expect("it is a member");
-    storm.pass(s(5));
-    storm.judge_node(3);
-    assert_eq!(broken(&storm), [Invariant::NobodyIsEvicted].into());
+    runner.pass(s(5));
+    runner.check_node(3);
+    assert_eq!(broken(&runner), [Invariant::NobodyIsEvicted].into());
 }
 
 #[test]
 fn one_who_is_out_and_not_alone_is_noticed() {
-    let mut storm = calm();
-    storm.inside.remove(&3);
-    storm.judge_node(3);
-    assert_eq!(broken(&storm), [Invariant::TheGoneStayAway].into());
+    let mut runner = calm();
+    runner.inside.remove(&3);
+    runner.check_node(3);
+    assert_eq!(broken(&runner), [Invariant::TheGoneStayAway].into());
 }
 
 #[test]
 fn a_command_that_does_not_end_is_noticed() {
-    let mut storm = calm();
-    storm.inside.remove(&3);
-    storm.note_joining(3, 0);
-    storm.pass(s(40));
-    assert_eq!(broken(&storm), [Invariant::CommandsEnd].into());
+    let mut runner = calm();
+    runner.inside.remove(&3);
+    runner.note_joining(3, 0);
+    runner.pass(s(40));
+    assert_eq!(broken(&runner), [Invariant::CommandsEnd].into());
 }
 
 #[test]
 fn a_command_that_did_not_do_what_it_says_is_noticed() {
-    let mut storm = calm();
-    storm.apply(&Step::Leave(3));
-    storm.note_joining(3, 0);
+    let mut runner = calm();
+    runner.apply(&Step::Leave(3));
+    runner.note_joining(3, 0);
     let ended = Signal::JoinEnded(Ok(()));
-    storm.world.nodes[3].signals.push((storm.world.now, ended));
-    storm.pass(s(1));
-    assert_eq!(broken(&storm), [Invariant::CommandsEnd].into());
+    runner.world.nodes[3]
+        .signals
+        .push((runner.world.now, ended));
+    runner.pass(s(1));
+    assert_eq!(broken(&runner), [Invariant::CommandsEnd].into());
 }
 
 #[test]

@@ -37,7 +37,7 @@ pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
     stage.plan_worlds(cells.len());
     for (number, cell) in cells.iter().enumerate() {
         if number > 0 {
-            stage.begin_anew();
+            stage.next_world();
         }
         whole &= stop_and_go(stage, cell, length);
     }

@@ -15,7 +15,7 @@ const SHARE: f64 = 0.2;
 /// How long a stopped node stays down.
 const AWAY: Duration = Duration::from_secs(8);
 /// The time from the start of a graceful shutdown until the process ends.
-const GOODBYE: Duration = Duration::from_secs(1);
+const SHUTDOWN_TIME: Duration = Duration::from_secs(1);
 
 pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
     let time = stage.params.duration.unwrap_or(LENGTH);
@@ -34,7 +34,7 @@ pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
         gone.happen(stage);
         next += pause.mul_f64(0.5 + stage.rng.f64());
     }
-    gone.pass_until(stage, end + GOODBYE);
+    gone.pass_until(stage, end + SHUTDOWN_TIME);
     gone.come_back(stage, true);
     stage.stop_measuring();
     stage.mark("calm");
@@ -66,7 +66,7 @@ impl Gone {
             }
             1 if running.len() > 2 => {
                 stage.world.tell(number, Protocol::shut_down);
-                self.leaving.push_back((now + GOODBYE, number));
+                self.leaving.push_back((now + SHUTDOWN_TIME, number));
             }
             _ => {
                 let newcomer = stage.world.add();

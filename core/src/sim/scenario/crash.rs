@@ -7,7 +7,7 @@ use super::stage::Stage;
 
 const LIMIT: Duration = Duration::from_secs(120);
 /// A sole survivor waits for minutes before it declares failures, because it may be isolated.
-const LIMIT_OF_THE_LAST: Duration = Duration::from_secs(300);
+const SOLE_SURVIVOR_LIMIT: Duration = Duration::from_secs(300);
 const ONE_IN: f64 = 0.1;
 
 pub(super) fn one<P: Protocol>(stage: &mut Stage<'_, P>) {
@@ -44,7 +44,7 @@ fn die<P: Protocol>(stage: &mut Stage<'_, P>, count: usize) {
     let living = stage.world.running();
     stage.run.living = living.len();
     let limit = match living.len() {
-        1 => LIMIT_OF_THE_LAST,
+        1 => SOLE_SURVIVOR_LIMIT,
         _ => LIMIT,
     };
     // Load is compared over a fixed period, however soon all nodes detect the crash.
@@ -52,7 +52,7 @@ fn die<P: Protocol>(stage: &mut Stage<'_, P>, count: usize) {
         stage.pass(window);
         stage.stop_measuring();
     }
-    stage.await_news(&living, limit.saturating_sub(stage.world.now - now));
+    stage.await_watches(&living, limit.saturating_sub(stage.world.now - now));
     stage.stop_measuring();
     stage.pass(Duration::from_secs(5));
     stage.conclude(&living, true);

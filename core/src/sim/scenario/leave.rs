@@ -22,7 +22,7 @@ pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
     let now = stage.world.now;
     stage.world.ledger.watch(leaver, Health::Left, now);
     stage.world.tell(leaver, Protocol::leave);
-    stage.await_news(&others, LIMIT);
+    stage.await_watches(&others, LIMIT);
     let took = stage.world.now - now;
     stage.pass(QUIET.saturating_sub(took));
     stage.stop_measuring();

@@ -7,14 +7,14 @@
 mod anomalies;
 mod churn;
 mod crash;
+mod degraded_links;
+mod idle;
 mod join_storm;
 mod leave;
 mod overload;
 mod partition;
-mod quiet;
 mod restart_all;
 mod stage;
-mod unsteady;
 
 use stage::Stage;
 
@@ -89,11 +89,11 @@ fn play<P: Protocol>(
         Scenario::Crash => crash::one(&mut stage),
         Scenario::MassCrash => crash::many(&mut stage),
         Scenario::Anomalies => anomalies::play(&mut stage),
-        Scenario::Loss => quiet::loss(&mut stage),
-        Scenario::Steady => quiet::steady(&mut stage),
+        Scenario::Loss => idle::loss(&mut stage),
+        Scenario::Steady => idle::steady(&mut stage),
         Scenario::Partition => partition::play(&mut stage),
-        Scenario::Asymmetric => unsteady::asymmetric(&mut stage),
-        Scenario::Flapping => unsteady::flapping(&mut stage),
+        Scenario::Asymmetric => degraded_links::asymmetric(&mut stage),
+        Scenario::Flapping => degraded_links::flapping(&mut stage),
         Scenario::Churn => churn::play(&mut stage),
         Scenario::RestartAll => restart_all::play(&mut stage),
     }

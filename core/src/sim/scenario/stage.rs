@@ -18,7 +18,7 @@ const CODEC_NODES_MAX: usize = 256;
 /// The time limit for member lists to agree after packet loss ends.
 const AGREEMENT: Duration = Duration::from_secs(60);
 /// The interval at which [`Stage::until`] tests its condition.
-const LOOK_EVERY: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 pub(super) struct Stage<'a, P: Protocol> {
     pub(super) world: World<P>,
@@ -80,7 +80,7 @@ impl<'a, P: Protocol> Stage<'a, P> {
     }
 
     /// Replaces the world with an empty one. The run's time series cover only the last world.
-    pub(super) fn begin_anew(&mut self) {
+    pub(super) fn next_world(&mut self) {
         self.world_number += 1;
         self.run.notes.clear();
         self.run.marks.clear();
@@ -152,7 +152,7 @@ impl<'a, P: Protocol> Stage<'a, P> {
             if self.world.now.since(begin) >= limit {
                 return None;
             }
-            self.world.run_for(LOOK_EVERY);
+            self.world.run_for(POLL_INTERVAL);
             self.look();
         }
         Some(self.world.now.since(begin))
@@ -191,7 +191,7 @@ impl<'a, P: Protocol> Stage<'a, P> {
     }
 
     /// Runs until all `observers` have reported every watched change, and records the times.
-    pub(super) fn await_news(&mut self, observers: &[usize], limit: Duration) {
+    pub(super) fn await_watches(&mut self, observers: &[usize], limit: Duration) {
         let subjects: Vec<_> = self.world.ledger.watches().map(|(s, _)| s).collect();
         let enough = |world: &World<P>| {
             let mut news = subjects.iter().filter_map(|&s| world.ledger.news_of(s));
@@ -199,11 +199,11 @@ impl<'a, P: Protocol> Stage<'a, P> {
         };
         self.until(limit, enough);
         for subject in subjects {
-            self.note_news(subject, observers);
+            self.record_watch(subject, observers);
         }
     }
 
-    fn note_news(&mut self, subject: usize, observers: &[usize]) {
+    fn record_watch(&mut self, subject: usize, observers: &[usize]) {
         let Some(watch) = self.world.ledger.news_of(subject) else {
             return;
         };

@@ -23,7 +23,7 @@ const FLAP: Duration = Duration::from_secs(5);
 pub(super) fn asymmetric<P: Protocol>(stage: &mut Stage<'_, P>) {
     let hit = begin(stage);
     if stage.params.cut == Some(Cut::OneWay) {
-        by_turns(stage, &hit, FLIP_FLOP, true);
+        alternate(stage, &hit, FLIP_FLOP, true);
     } else {
         let lossy = hit.iter().map(|&host| (host, LOST, LOST)).collect();
         stage.world.network.host_loss = lossy;
@@ -38,7 +38,7 @@ pub(super) fn flapping<P: Protocol>(stage: &mut Stage<'_, P>) {
     stage.params.share.get_or_insert(0.0);
     let hit = begin(stage);
     let one_way = stage.params.cut == Some(Cut::OneWay);
-    by_turns(stage, &hit, FLAP, one_way);
+    alternate(stage, &hit, FLAP, one_way);
     end(stage);
 }
 
@@ -58,7 +58,7 @@ fn begin<P: Protocol>(stage: &mut Stage<'_, P>) -> Vec<usize> {
     hit
 }
 
-fn by_turns<P: Protocol>(stage: &mut Stage<'_, P>, hit: &[usize], turn: Duration, one_way: bool) {
+fn alternate<P: Protocol>(stage: &mut Stage<'_, P>, hit: &[usize], turn: Duration, one_way: bool) {
     let end = stage.world.now + stage.params.duration.unwrap_or(LENGTH);
     stage.world.ledger.deaf_too = one_way;
     let others: Vec<_> = (0..stage.nodes).filter(|n| !hit.contains(n)).collect();

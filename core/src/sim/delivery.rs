@@ -6,7 +6,7 @@
 //!                       └ nobody ▶ fail                 └ lost ▶ retry
 //! ```
 //!
-//! After a recent timeout, a dial starts with [reset probes](super::hail).
+//! After a recent timeout, a dial starts with [reset probes](super::reset_probe).
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -67,13 +67,13 @@ pub(super) struct Dial<P: Protocol> {
     pub(super) life: Life,
     pub(super) begun: Instant,
     /// The timeout while only datagrams wait. With a stream, `timeout` applies.
-    pub(super) patience: Duration,
+    pub(super) datagram_timeout: Duration,
     pub(super) timeout: Duration,
     tries: u32,
     /// When to send the next packet.
     pub(super) next: Instant,
     /// Number of reset probes sent, or `None` once the handshake has started.
-    pub(super) hailed: Option<u32>,
+    pub(super) probes_sent: Option<u32>,
     /// The deadline of the single attempt that may follow unanswered reset probes.
     pub(super) last: Option<Instant>,
     pub(super) waiting: Vec<Flight<P>>,
@@ -239,7 +239,7 @@ impl<P: Protocol> World<P> {
         };
         let node = &self.nodes[to];
         match &node.process {
-            Some(_) if !is_meant(&flight.to, &node.name) => {
+            Some(_) if !is_recipient(&flight.to, &node.name) => {
                 self.fail(&flight, "another name answers");
             }
             Some(process) => {
@@ -307,7 +307,7 @@ impl<P: Protocol> World<P> {
 
     /// Closes the connections to a member that was declared failed. They may be stale at its end,
     /// and would then lose everything sent on them.
-    pub(super) fn hang_up(&mut self, from: usize, event: &Event) {
+    pub(super) fn close_to_failed(&mut self, from: usize, event: &Event) {
         let Event::MemberFailed { member, .. } = event else {
             return;
         };
@@ -325,7 +325,7 @@ impl<P: Protocol> World<P> {
             let sent = self.through_uplink(from, self.now, CLOSE_BYTES);
             if told && sent.is_some() {
                 let delay = self.network.delay(from, to, &mut self.rng);
-                let heard = Happening::HungUp {
+                let heard = Happening::PeerClosed {
                     node: to,
                     life: hears,
                     by: from,
@@ -335,7 +335,7 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    pub(super) fn hear_hang_up(&mut self, node: usize, life: Life, by: usize) {
+    pub(super) fn on_peer_closed(&mut self, node: usize, life: Life, by: usize) {
         let (now, by) = (self.now, self.nodes[by].contact());
         let process = self.nodes[node].running(life);
         if let Some(process) = process.filter(|process| process.reads()) {
@@ -345,7 +345,7 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    fn has_hung_up(&self, flight: &Flight<P>) -> bool {
+    fn is_connection_closed(&self, flight: &Flight<P>) -> bool {
         let to = self.host_of(&flight.to);
         P::carrier() == Carrier::Quic
             && to.is_some_and(|to| {
@@ -367,14 +367,14 @@ impl<P: Protocol> World<P> {
         let process = node.process.as_ref().map(|p| (p.life, p.is_frozen()));
         match process.filter(|_| open) {
             None if open && node.refuses => self.fail(&flight, "connection refused"),
-            Some(_) if !is_meant(&flight.to, &node.name) => {
+            Some(_) if !is_recipient(&flight.to, &node.name) => {
                 self.fail(&flight, "another name answers");
             }
             Some((life, _)) if flight.to_life.is_some_and(|met| met != life) => {
                 self.fail(&flight, "connection reset");
             }
             Some((life, false)) if lost == 0 && self.has_room(to) => {
-                self.take_in(to, life, flight);
+                self.receive_stream(to, life, flight);
             }
             met => {
                 // Without acknowledgements, the sender retransmits only one packet (RFC 9002 §6.2).
@@ -390,7 +390,7 @@ impl<P: Protocol> World<P> {
     }
 
     /// Passes a stream packet through the receiver's link, and delivers it.
-    fn take_in(&mut self, to: usize, life: Life, mut flight: Flight<P>) {
+    fn receive_stream(&mut self, to: usize, life: Life, mut flight: Flight<P>) {
         let bytes = stream_bytes(P::carrier() == Carrier::Quic, false, flight.bytes);
         match self.reception(to, &flight, bytes) {
             None => self.retry(flight, 1),
@@ -415,12 +415,12 @@ impl<P: Protocol> World<P> {
         if self.now.since(flight.sent) >= STREAM_TIMEOUT {
             return self.fail(&flight, "timed out");
         }
-        if self.has_hung_up(&flight) {
+        if self.is_connection_closed(&flight) {
             return self.fail(&flight, "connection closed");
         }
         let host = self.host_of(&flight.to);
         let round_trip = host.map_or(Duration::ZERO, |to| self.round_trip(flight.from, to));
-        let wait = repetition(round_trip, flight.tries);
+        let wait = retransmit_delay(round_trip, flight.tries);
         flight.tries += 1;
         let bytes = packets * datagram_bytes(true, flight.bytes.min(SEGMENT_BYTES));
         // A full queue is ignored here, because the next attempt is scheduled in any case.
@@ -444,7 +444,7 @@ impl<P: Protocol> World<P> {
             if left == 0 {
                 break;
             }
-            time += repetition(round_trip, tries);
+            time += retransmit_delay(round_trip, tries);
             tries += 1;
         }
         time
@@ -492,7 +492,7 @@ impl<P: Protocol> World<P> {
         let (from, to, life) = (flight.from, address(&flight.to), flight.from_life);
         let (now, cost) = (self.now, self.machine.handshake);
         let named = matches!(flight.to, Target::Node(_));
-        let hails = named && self.is_uneasy(from);
+        let probes_first = named && self.had_recent_timeout(from);
         let process = self.nodes[from].process_mut();
         let (time, engine) = (process.clock(now), process.engine.as_engine());
         let slowdown = engine.as_ref().map_or(1, |engine| engine.dial_slowdown());
@@ -501,15 +501,15 @@ impl<P: Protocol> World<P> {
         {
             return;
         }
-        let patience = P::cold_patience(&self.config).min(DIAL_TIMEOUT) * slowdown;
+        let datagram_timeout = P::cold_patience(&self.config).min(DIAL_TIMEOUT) * slowdown;
         let dial = self.dials.entry((from, to)).or_insert_with(|| Dial {
             life,
             begun: now,
-            patience,
+            datagram_timeout,
             timeout: DIAL_TIMEOUT * slowdown,
             tries: 0,
             next: now,
-            hailed: hails.then_some(0),
+            probes_sent: probes_first.then_some(0),
             last: None,
             waiting: Vec::new(),
         });
@@ -518,7 +518,7 @@ impl<P: Protocol> World<P> {
             dial.waiting.push(flight);
         }
         if begins {
-            if !hails {
+            if !probes_first {
                 self.spend(from, cost);
             }
             let at = self.nodes[from].process_mut().busy_until.max(now);
@@ -542,13 +542,13 @@ impl<P: Protocol> World<P> {
             let at = self.now + DIAL_RETRY_MIN;
             return self.queue.schedule(at, Happening::Dial { from, to });
         }
-        if let Some(hailed) = dial.hailed {
-            return self.hail(from, to, hailed);
+        if let Some(probes_sent) = dial.probes_sent {
+            return self.step_reset_probes(from, to, probes_sent);
         }
-        let (datagrams_end, end) = (begun + dial.patience, dial.end());
+        let (datagrams_end, end) = (begun + dial.datagram_timeout, dial.end());
         if self.now >= end {
             if last.is_some() {
-                self.note_try(from, false);
+                self.note_last_try(from, false);
             }
             // Abandoning a handshake sends one more padded packet.
             self.through_uplink(from, self.now, INITIAL_BYTES);
@@ -594,7 +594,7 @@ impl<P: Protocol> World<P> {
         match node.map(|(host, node)| (host, node.refuses, node.process.as_ref())) {
             Some((host, _, Some(process))) if process.reads() => {
                 let there = process.life;
-                self.shake_hands(from, life, host, there, to);
+                self.complete_handshake(from, life, host, there, to);
             }
             Some((_, true, None)) => self.end_dial(from, to, "connection refused"),
             _ => {}
@@ -602,7 +602,14 @@ impl<P: Protocol> World<P> {
     }
 
     /// Completes a handshake. The queued packets leave after a round trip and both ends' CPU work.
-    fn shake_hands(&mut self, from: usize, life: Life, host: usize, there: Life, to: SocketAddr) {
+    fn complete_handshake(
+        &mut self,
+        from: usize,
+        life: Life,
+        host: usize,
+        there: Life,
+        to: SocketAddr,
+    ) {
         let mut dial = self.dials.remove(&(from, to)).expect("found by the caller");
         let rest = self.through_uplink(from, self.now, DIAL_BYTES - INITIAL_BYTES);
         let answer = self.through_uplink(host, self.now, ANSWER_BYTES);
@@ -623,11 +630,12 @@ impl<P: Protocol> World<P> {
             return;
         }
         if dial.last.is_some() {
-            self.note_try(from, true);
+            self.note_last_try(from, true);
         }
         self.connections.open((from, life), (host, there), done);
         for flight in dial.waiting {
-            let late = done.since(flight.sent) > dial.patience.max(P::cold_patience(&self.config));
+            let late =
+                done.since(flight.sent) > dial.datagram_timeout.max(P::cold_patience(&self.config));
             if flight.class == Class::Reliable || !late {
                 self.depart_at(done, flight);
             }
@@ -677,7 +685,7 @@ impl<P: Protocol> Dial<P> {
         match self.last {
             Some(end) => end,
             None if self.waiting.iter().any(reliable) => self.begun + self.timeout,
-            None => self.begun + self.patience,
+            None => self.begun + self.datagram_timeout,
         }
     }
 }
@@ -701,7 +709,7 @@ fn address(target: &Target) -> SocketAddr {
 }
 
 /// Whether the node `name` is an intended recipient for `target`.
-fn is_meant(target: &Target, name: &NodeName) -> bool {
+fn is_recipient(target: &Target, name: &NodeName) -> bool {
     match target {
         Target::Node(contact) => contact.name == *name,
         Target::Address(_) => true,
@@ -709,7 +717,7 @@ fn is_meant(target: &Target, name: &NodeName) -> bool {
 }
 
 /// The retransmission delay after `tries` earlier retransmissions.
-fn repetition(round_trip: Duration, tries: u32) -> Duration {
+fn retransmit_delay(round_trip: Duration, tries: u32) -> Duration {
     ((RETRY_MIN + round_trip) * (1 << tries.min(10))).min(RETRY_MAX.max(round_trip * 2))
 }
 

@@ -78,7 +78,7 @@ impl Baseline {
         self.drop_suspicion(id);
         self.lost.swap_remove(&id);
         self.members.set_profile(slot, profile);
-        self.hold(now, id, slot, incarnation, State::Alive);
+        self.set_state(now, id, slot, incarnation, State::Alive);
         self.broadcast(
             now,
             id,
@@ -122,7 +122,7 @@ impl Baseline {
             return self.refute(now, claim.incarnation);
         }
         self.broadcast(now, id, Message::Suspect(claim.clone()));
-        self.hold(now, id, slot, claim.incarnation, State::Suspect);
+        self.set_state(now, id, slot, claim.incarnation, State::Suspect);
         let window = Window::new(&self.config, self.members.len());
         let suspicion = Suspicion::new(window, claim.by.id(), now);
         self.timers
@@ -163,13 +163,13 @@ impl Baseline {
         }
         self.broadcast(now, id, Message::Dead(claim.clone()));
         if claim.by == claim.node {
-            self.hold(now, id, slot, claim.incarnation, State::Left);
+            self.set_state(now, id, slot, claim.incarnation, State::Left);
             if id != self.me {
                 let event = self.member_event(slot);
                 self.tell(Event::MemberLeft(event));
             }
         } else {
-            self.hold(now, id, slot, claim.incarnation, State::Dead);
+            self.set_state(now, id, slot, claim.incarnation, State::Dead);
             if self.config.reconnect.is_some() && self.lost.len() < MEMBERS_MAX {
                 self.lost.insert(id, self.members.profile(slot).clone());
             }
@@ -187,7 +187,7 @@ impl Baseline {
         self.incarnation = self.incarnation.max(incarnation).saturating_add(1);
         self.awareness.worsen(1);
         let slot = self.own_slot();
-        self.hold(now, self.me, slot, self.incarnation, State::Alive);
+        self.set_state(now, self.me, slot, self.incarnation, State::Alive);
         let profile = self.own_profile().clone();
         self.broadcast_alive(now, &profile);
     }
@@ -227,7 +227,7 @@ impl Baseline {
         }
     }
 
-    fn hold(&mut self, now: Instant, id: NodeId, slot: Slot, incarnation: u32, state: State) {
+    fn set_state(&mut self, now: Instant, id: NodeId, slot: Slot, incarnation: u32, state: State) {
         self.members.set(slot, incarnation, state, now);
         self.changed.insert(id);
     }

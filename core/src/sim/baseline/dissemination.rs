@@ -36,7 +36,7 @@ impl Baseline {
             return;
         }
         self.schedule_gossip(now);
-        let nodes = self.gossip_before_standing(self.config.gossip_nodes);
+        let nodes = self.block_gossip_loop(self.config.gossip_nodes);
         self.gossip(now, nodes);
     }
 

@@ -18,7 +18,7 @@ use crate::output::{Event, Signal};
 use crate::time::Instant;
 
 /// The interval between cluster-wide checks.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Two members that have been healthy and connected for this long must list each other as live. It
 /// is long because the survivors of a mass failure contact only one failed member per heal
 /// interval.
@@ -29,13 +29,13 @@ pub(super) const COMMAND_MAX: Duration = Duration::from_secs(30);
 /// restart.
 const ANCHORS_MIN: usize = 2;
 /// Number of suspicion and failure events in the log of a failed run.
-const TOLD_MAX: usize = 60;
+const LOGGED_EVENTS_MAX: usize = 60;
 /// The highest packet loss at which nodes count as healthy.
-const LOSS_BEARABLE: f64 = 0.1;
+const HEALTHY_LOSS_MAX: f64 = 0.1;
 /// Mean number of steps between false crash hints.
 const STEPS_PER_FALSE_HINT: usize = 3;
 
-pub(super) struct Storm {
+pub(super) struct Runner {
     pub(super) world: World<Engine>,
     pub(super) nodes: usize,
     /// The cluster under test.
@@ -60,10 +60,10 @@ pub(super) struct Storm {
     pub(super) converged_after: Option<Duration>,
     /// When each node was last unhealthy or badly connected.
     disturbed: Vec<Instant>,
-    looked: Instant,
+    last_check: Instant,
 }
 
-impl Storm {
+impl Runner {
     pub(super) fn new(schedule: &Schedule, config: Config) -> Self {
         let mut world = World::empty(schedule.seed, config);
         world.machine = Machine::MEASURED;
@@ -87,7 +87,7 @@ impl Storm {
             applied: 0,
             converged_after: None,
             disturbed: vec![Instant::ORIGIN; NODES_MAX],
-            looked: Instant::ORIGIN,
+            last_check: Instant::ORIGIN,
         }
     }
 
@@ -110,7 +110,7 @@ impl Storm {
             if self.apply(step) {
                 self.applied += 1;
                 self.forge_hints();
-                self.look();
+                self.check_cluster();
             }
         }
     }
@@ -119,12 +119,12 @@ impl Storm {
     fn forge_hints(&mut self) {
         let node = self.world.hints.usize(..self.nodes * STEPS_PER_FALSE_HINT);
         if node < self.nodes && self.is_up(node) {
-            self.say(format_args!("false crash hints about n{node}"));
+            self.log(format_args!("false crash hints about n{node}"));
             self.world.forge_hints(node);
         }
     }
 
-    pub(super) fn say(&mut self, what: impl std::fmt::Display) {
+    pub(super) fn log(&mut self, what: impl std::fmt::Display) {
         let at = self.world.now;
         self.said.push(format!("{at:>12.3?} {what}"));
     }
@@ -137,7 +137,7 @@ impl Storm {
     pub(super) fn outcome(self) -> Outcome {
         let mut story = self.said.join("\n");
         if self.is_broken() {
-            let told = self.last_told().join("\n");
+            let told = self.last_detector_events().join("\n");
             story = format!("{story}\n{told}\n{}", self.world.describe());
         }
         Outcome {
@@ -151,7 +151,7 @@ impl Storm {
     }
 
     /// Log lines for the latest suspicions, refutations and failure declarations.
-    fn last_told(&self) -> Vec<String> {
+    fn last_detector_events(&self) -> Vec<String> {
         let mut told = Vec::new();
         for (number, node) in self.world.nodes.iter().enumerate() {
             told.extend(node.events.iter().filter_map(|(at, event)| {
@@ -165,7 +165,7 @@ impl Storm {
             }));
         }
         told.sort();
-        let surplus = told.len().saturating_sub(TOLD_MAX);
+        let surplus = told.len().saturating_sub(LOGGED_EVENTS_MAX);
         let last = told.into_iter().skip(surplus);
         last.map(|(_, line)| line).collect()
     }
@@ -177,9 +177,9 @@ impl Storm {
         let end = self.world.now + time;
         while self.world.now < end && !self.is_broken() {
             let left = end - self.world.now;
-            self.world.run_for(left.min(LOOK_EVERY));
-            if self.world.now.since(self.looked) >= LOOK_EVERY {
-                self.look();
+            self.world.run_for(left.min(CHECK_INTERVAL));
+            if self.world.now.since(self.last_check) >= CHECK_INTERVAL {
+                self.check_cluster();
             }
         }
     }
@@ -192,7 +192,7 @@ impl Storm {
             .world
             .tell(node, |engine, now| engine.leave(now, departure));
         if let Err(error) = told {
-            self.say(format!("not started: {error}"));
+            self.log(format!("not started: {error}"));
             return false;
         }
         self.departing = Some(node);
@@ -211,11 +211,13 @@ impl Storm {
         false
     }
 
-    fn look(&mut self) {
+    fn check_cluster(&mut self) {
         let now = self.world.now;
-        self.looked = now;
+        self.last_check = now;
         self.resolve_joins();
-        let well: Vec<_> = (0..NODES_MAX).filter(|&n| self.is_well(n)).collect();
+        let well: Vec<_> = (0..NODES_MAX)
+            .filter(|&n| self.is_healthy_and_connected(n))
+            .collect();
         for node in (0..NODES_MAX).filter(|node| !well.contains(node)) {
             self.disturbed[node] = now;
         }
@@ -236,9 +238,9 @@ impl Storm {
 
     /// Whether a node is a member that runs at normal speed and has good links to all running
     /// members.
-    fn is_well(&self, node: usize) -> bool {
+    fn is_healthy_and_connected(&self, node: usize) -> bool {
         let network = &self.world.network;
-        let calm = network.loss <= LOSS_BEARABLE && network.bandwidth.is_none();
+        let calm = network.loss <= HEALTHY_LOSS_MAX && network.bandwidth.is_none();
         let mut lossy = network.host_loss.iter();
         let slow = self
             .world

@@ -6,15 +6,15 @@ use super::super::check::Invariant;
 use super::super::ledger::WrongFailure;
 use super::super::network::Network;
 use super::super::node::SOCKET_PACKETS_MAX;
+use super::runner::Runner;
 use super::schedule::new_address;
-use super::storm::Storm;
 use crate::output::Signal;
 use crate::time::Instant;
 
 /// The time limit for convergence after all faults are repaired.
 const CONVERGENCE_MAX: Duration = Duration::from_secs(120);
 /// How long the cluster must stay converged.
-const CALM: Duration = Duration::from_secs(60);
+const STABLE_FOR: Duration = Duration::from_secs(60);
 /// Failure declarations are tolerated for this long after convergence, because an earlier suspicion
 /// may expire before its refutation arrives.
 const LATE_AFTER: Duration = Duration::from_secs(3);
@@ -24,12 +24,12 @@ const REST_MAX: Duration = Duration::from_secs(20);
 /// The [`new_address`] number for a node whose address was taken while it was stopped.
 const LAST_RESORT: u8 = 255;
 
-impl Storm {
-    pub(super) fn mend_everything(&mut self) {
+impl Runner {
+    pub(super) fn repair_all(&mut self) {
         if self.is_broken() {
             return;
         }
-        self.say("all faults cleared");
+        self.log("all faults cleared");
         let Network {
             loss,
             host_loss,
@@ -67,9 +67,9 @@ impl Storm {
         self.world.start(node);
     }
 
-    pub(super) fn judge(&mut self) {
+    pub(super) fn check_convergence(&mut self) {
         let mended = self.world.now;
-        while !self.is_broken() && !self.is_together() {
+        while !self.is_broken() && !self.is_membership_agreed() {
             if self.world.now.since(mended) >= CONVERGENCE_MAX {
                 let what = format!("{:?} did not converge", self.inside);
                 return self.world.violate(Invariant::TheyFindTogether, what);
@@ -81,20 +81,20 @@ impl Storm {
         }
         let together = self.world.now;
         self.converged_after = Some(together.since(mended));
-        self.say(format!("converged: {:?}", self.inside));
-        self.pass(CALM);
+        self.log(format!("converged: {:?}", self.inside));
+        self.pass(STABLE_FOR);
         if !self.is_broken() {
-            self.judge_calm(together);
+            self.check_stability(together);
         }
     }
 
-    fn is_together(&self) -> bool {
+    fn is_membership_agreed(&self) -> bool {
         let inside: Vec<_> = self.inside.iter().copied().collect();
         self.joining.is_empty() && self.rejoining.is_empty() && self.world.agree(&inside)
     }
 
-    fn judge_calm(&mut self, since: Instant) {
-        if !self.is_together() {
+    fn check_stability(&mut self, since: Instant) {
+        if !self.is_membership_agreed() {
             let what = format!("{:?} diverged after converging", self.inside);
             self.world.violate(Invariant::TheyStayTogether, what);
         }
@@ -114,7 +114,7 @@ impl Storm {
             self.pass(Duration::from_millis(100));
         }
         for node in self.ran.clone() {
-            self.judge_node(node);
+            self.check_node(node);
         }
     }
 
@@ -123,7 +123,7 @@ impl Storm {
         ran.all(|&node| self.world.nodes[node].engine().load() == (0, 0))
     }
 
-    pub(super) fn judge_node(&mut self, node: usize) {
+    pub(super) fn check_node(&mut self, node: usize) {
         if let Err(what) = self.world.nodes[node].engine().check_roster() {
             self.world.violate(Invariant::SumsAndLimits, what);
         }
@@ -137,7 +137,7 @@ impl Storm {
             let what = format!("n{node} is outside the cluster but lists {size} members");
             self.world.violate(Invariant::TheGoneStayAway, what);
         }
-        self.judge_words(node);
+        self.check_profile(node);
         let since = self.joined.get(&node).copied().unwrap_or_default();
         let signals = &self.world.nodes[node].signals;
         let removed = signals
@@ -150,7 +150,7 @@ impl Storm {
     }
 
     /// Checks that all members have the profile that `node` announced.
-    fn judge_words(&mut self, node: usize) {
+    fn check_profile(&mut self, node: usize) {
         if !self.inside.contains(&node) {
             return;
         }

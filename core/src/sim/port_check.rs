@@ -12,13 +12,13 @@ use super::world::{Happening, World};
 use crate::message::Contact;
 
 /// A payload of 17 bytes, plus the IP and UDP headers.
-const KNOCK_BYTES: u64 = 45;
+const PORT_CHECK_WIRE_BYTES: u64 = 45;
 /// An ICMP message that quotes the whole packet, plus the IP and ICMP headers.
-const REFUSAL_BYTES: u64 = KNOCK_BYTES + 28;
+const REFUSAL_BYTES: u64 = PORT_CHECK_WIRE_BYTES + 28;
 
 /// A port check or its refusal in transit.
 #[derive(Clone, Debug)]
-pub(super) struct Knock {
+pub(super) struct PortCheck {
     from: usize,
     /// The process that sent the port check.
     life: Life,
@@ -27,27 +27,27 @@ pub(super) struct Knock {
 
 impl<P: Protocol> World<P> {
     /// Sends a port check. It follows an unanswered ping, so other peers may be down too.
-    pub(super) fn knock(&mut self, from: usize, at: Contact) {
+    pub(super) fn send_port_check(&mut self, from: usize, at: Contact) {
         self.note_unanswered(from);
         self.spend(from, self.machine.packet);
-        self.nodes[from].sent.bytes += KNOCK_BYTES;
+        self.nodes[from].sent.bytes += PORT_CHECK_WIRE_BYTES;
         let life = self.nodes[from].process_mut().life();
-        let knock = Knock { from, life, at };
-        let to = self.host_at(knock.at.address);
+        let check = PortCheck { from, life, at };
+        let to = self.host_at(check.at.address);
         let rejected =
             self.network.cuts_reject && to.is_some_and(|to| self.network.is_cut(from, to));
         if self.network.refusals_forged || rejected {
-            self.queue.schedule(self.now, Happening::Refused(knock));
+            self.queue.schedule(self.now, Happening::Refused(check));
         } else if let Some(to) = to.filter(|&to| self.passes(from, to)) {
-            let delay = self.network.delay(from, to, &mut self.knocks);
+            let delay = self.network.delay(from, to, &mut self.port_checks);
             self.queue
-                .schedule(self.now + delay, Happening::Knock(knock));
+                .schedule(self.now + delay, Happening::PortCheck(check));
         }
     }
 
     /// Answers a port check that has reached its host, if the port is closed.
-    pub(super) fn answer_knock(&mut self, knock: Knock) {
-        let host = self.host_at(knock.at.address);
+    pub(super) fn answer_port_check(&mut self, check: PortCheck) {
+        let host = self.host_at(check.at.address);
         let refuses = |&host: &usize| {
             let node = &self.nodes[host];
             node.refuses && node.process.is_none()
@@ -56,26 +56,26 @@ impl<P: Protocol> World<P> {
             return;
         };
         self.nodes[host].sent.bytes += REFUSAL_BYTES;
-        if !self.network.icmp_blocked && self.passes(host, knock.from) {
-            let delay = self.network.delay(host, knock.from, &mut self.knocks);
+        if !self.network.icmp_blocked && self.passes(host, check.from) {
+            let delay = self.network.delay(host, check.from, &mut self.port_checks);
             self.queue
-                .schedule(self.now + delay, Happening::Refused(knock));
+                .schedule(self.now + delay, Happening::Refused(check));
         }
     }
 
     /// Delivers a refusal to the process that sent the port check.
-    pub(super) fn end_knock(&mut self, knock: &Knock) {
+    pub(super) fn end_port_check(&mut self, check: &PortCheck) {
         let now = self.now;
-        let process = self.nodes[knock.from].running(knock.life);
+        let process = self.nodes[check.from].running(check.life);
         if let Some(process) = process.filter(|process| process.reads()) {
             let time = process.clock(now);
-            process.engine.handle_refused(time, &knock.at);
-            self.settle(knock.from);
+            process.engine.handle_refused(time, &check.at);
+            self.settle(check.from);
         }
     }
 
     /// Whether a packet from one host to another escapes loss and partitions.
     fn passes(&mut self, from: usize, to: usize) -> bool {
-        !self.network.drops(from, to, &mut self.knocks)
+        !self.network.drops(from, to, &mut self.port_checks)
     }
 }

@@ -8,8 +8,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::carriage::Flight;
 use super::connection::UDP_BYTES;
+use super::delivery::Flight;
 use super::node::Process;
 use super::protocol::{Carrier, Protocol};
 use super::world::{Happening, World};
@@ -28,12 +28,12 @@ const TRIED_EVERY_MAX: u32 = 64;
 /// A handshake attempt with a silent peer lasts for the datagram timeout divided by this.
 const LAST_TRY_DIVISOR: u32 = 3;
 /// A reset probe looks like a packet of an unknown connection. The answer is a stateless reset.
-const HAIL_BYTES: u64 = UDP_BYTES + 45;
-const HAIL_ANSWER_BYTES: u64 = UDP_BYTES + 44;
+const PROBE_WIRE_BYTES: u64 = UDP_BYTES + 45;
+const RESET_WIRE_BYTES: u64 = UDP_BYTES + 44;
 
 impl<P: Protocol> World<P> {
     /// Whether a peer was silent recently, so that a handshake is likely to be wasted.
-    pub(super) fn is_uneasy(&self, from: usize) -> bool {
+    pub(super) fn had_recent_timeout(&self, from: usize) -> bool {
         let process = self.nodes[from].process.as_ref();
         let unanswered = process.and_then(|process| process.unanswered);
         P::carrier() == Carrier::Quic && unanswered.is_some_and(|at| self.now.since(at) < UNEASY)
@@ -55,27 +55,30 @@ impl<P: Protocol> World<P> {
 
     /// Sends the next reset probe, or ends the dial after the last one. A few silent peers are
     /// still dialed, because a network may drop everything but handshakes on new flows.
-    pub(super) fn hail(&mut self, from: usize, to: SocketAddr, hailed: u32) {
+    pub(super) fn step_reset_probes(&mut self, from: usize, to: SocketAddr, probes_sent: u32) {
         let dial = self
             .dials
             .get_mut(&(from, to))
             .expect("found by the caller");
-        let (now, patience) = (self.now, dial.patience);
+        let (now, datagram_timeout) = (self.now, dial.datagram_timeout);
         if now < dial.next {
             return;
         }
         let reliable = |flight: &Flight<P>| flight.class == Class::Reliable;
         let for_stream = dial.waiting.iter().any(reliable);
-        let pause = match (hailed / HAILS_MAX, for_stream) {
-            (0, _) => Some(pause(patience, hailed)),
-            (1, true) => Some(pause(dial.timeout - patience, hailed - HAILS_MAX)),
+        let pause = match (probes_sent / HAILS_MAX, for_stream) {
+            (0, _) => Some(pause(datagram_timeout, probes_sent)),
+            (1, true) => Some(pause(
+                dial.timeout - datagram_timeout,
+                probes_sent - HAILS_MAX,
+            )),
             _ => None,
         };
         if let Some(pause) = pause {
-            dial.hailed = Some(hailed + 1);
-            let at = match self.try_hail(from, to) {
+            dial.probes_sent = Some(probes_sent + 1);
+            let at = match self.send_reset_probe(from, to) {
                 Some(answered) => {
-                    self.begin_after_hail(from, to, None);
+                    self.begin_handshake(from, to, None);
                     answered
                 }
                 None => now + pause,
@@ -90,7 +93,7 @@ impl<P: Protocol> World<P> {
         process.silent += 1;
         if process.silent >= process.tried_every {
             process.silent = 0;
-            self.begin_after_hail(from, to, Some(now + patience / LAST_TRY_DIVISOR));
+            self.begin_handshake(from, to, Some(now + datagram_timeout / LAST_TRY_DIVISOR));
             self.queue.schedule(now, Happening::Dial { from, to });
         } else {
             self.end_dial(from, to, "timed out");
@@ -99,7 +102,7 @@ impl<P: Protocol> World<P> {
 
     /// Records the result of a handshake with a silent peer. Success means that reset probes do not
     /// work on this network, so every silent peer is dialed.
-    pub(super) fn note_try(&mut self, from: usize, answered: bool) {
+    pub(super) fn note_last_try(&mut self, from: usize, answered: bool) {
         let process = self.nodes[from].process_mut();
         process.tried_every = match answered {
             true => 1,
@@ -107,20 +110,20 @@ impl<P: Protocol> World<P> {
         };
     }
 
-    fn begin_after_hail(&mut self, from: usize, to: SocketAddr, last: Option<Instant>) {
+    fn begin_handshake(&mut self, from: usize, to: SocketAddr, last: Option<Instant>) {
         self.spend(from, self.machine.handshake);
         let dial = self
             .dials
             .get_mut(&(from, to))
             .expect("found by the caller");
-        (dial.hailed, dial.begun, dial.last) = (None, self.now, last);
+        (dial.probes_sent, dial.begun, dial.last) = (None, self.now, last);
     }
 
     /// Sends one reset probe. Returns when its answer arrives, if it does.
-    fn try_hail(&mut self, from: usize, to: SocketAddr) -> Option<Instant> {
+    fn send_reset_probe(&mut self, from: usize, to: SocketAddr) -> Option<Instant> {
         self.spend(from, self.machine.packet);
         self.nodes[from].sent.hails += 1;
-        self.through_uplink(from, self.now, HAIL_BYTES)?;
+        self.through_uplink(from, self.now, PROBE_WIRE_BYTES)?;
         let host = self.host_at(to)?;
         let carried = self.network.is_open(from, host)
             && !self.network.loses(from, host, &mut self.rng)
@@ -130,14 +133,14 @@ impl<P: Protocol> World<P> {
             return None;
         }
         self.spend(host, self.machine.packet);
-        self.through_uplink(host, self.now, HAIL_ANSWER_BYTES)?;
+        self.through_uplink(host, self.now, RESET_WIRE_BYTES)?;
         let there = self.network.delay(from, host, &mut self.rng);
         let back = self.network.delay(host, from, &mut self.rng);
         Some(self.now + there + back)
     }
 }
 
-/// The wait after probe number `hailed`. The waits double, and add up to `time`.
-fn pause(time: Duration, hailed: u32) -> Duration {
-    time / ((1 << HAILS_MAX) - 1) * (1 << hailed)
+/// The wait after probe number `probes_sent`. The waits double, and add up to `time`.
+fn pause(time: Duration, probes_sent: u32) -> Duration {
+    time / ((1 << HAILS_MAX) - 1) * (1 << probes_sent)
 }
