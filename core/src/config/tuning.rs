@@ -23,10 +23,10 @@ use super::{Config, PROBE_DURATION_MIN};
 /// The 98th percentile of the time from a crash to the next probe, in tenths of a probe interval.
 /// The median is half an interval. It is longer where two neighbors could not agree on an evenly
 /// spaced probe slot.
-const TURN_TENTHS: u32 = 14;
+const PROBE_WAIT_TENTHS: u32 = 14;
 /// A safety margin for targets that are faster than the preset. It shortens the probe interval by a
 /// further fraction, which approaches this value as the target approaches zero.
-const HASTE: f64 = 0.35;
+const FAST_MARGIN: f64 = 0.35;
 /// The suspicion timeout with a single reporter, as a multiple of the minimum.
 const SUSPICION_MAX: u32 = 4;
 /// The partition window, as a multiple of the tolerated pause.
@@ -89,7 +89,7 @@ impl Config {
     /// The targets cannot be met with the configured probe timeouts.
     pub fn tuned(self, tuning: Tuning) -> Result<Self, TuningError> {
         let asked = tuning.tolerate_pause;
-        let pause = asked.map(|pause| pause.max(self.jury_time()));
+        let pause = asked.map(|pause| pause.max(self.confirmation_time()));
         match (tuning.detect_within, pause) {
             (None, None) => Ok(self),
             (None, Some(pause)) => {
@@ -116,8 +116,8 @@ impl Config {
 
     /// Typical time until every node knows of a silent crash: see [`Tuning::detect_within`].
     pub fn detect_within(&self) -> Duration {
-        let verdict = self.suspicion_min.max(self.jury_time());
-        tenths(self.probe_interval, TURN_TENTHS)
+        let verdict = self.suspicion_min.max(self.confirmation_time());
+        tenths(self.probe_interval, PROBE_WAIT_TENTHS)
             .saturating_add(self.fixed_time())
             .saturating_add(verdict)
     }
@@ -129,30 +129,30 @@ impl Config {
     }
 
     /// Derives the settings from `within` alone. A target faster than the preset shrinks the probe
-    /// interval and the tolerated pause in proportion, and the interval further by [`HASTE`]. A
+    /// interval and the tolerated pause in proportion, and the interval further by [`FAST_MARGIN`]. A
     /// slower target adds all the extra time to the tolerated pause.
     fn detecting_within(self, within: Duration) -> Result<Self, TuningError> {
         self.check_possible(within)?;
         let budget = within - self.fixed_time();
-        let turn = tenths(self.probe_interval, TURN_TENTHS);
-        let both = turn.saturating_add(self.suspicion_min);
+        let probe_wait = tenths(self.probe_interval, PROBE_WAIT_TENTHS);
+        let both = probe_wait.saturating_add(self.suspicion_min);
         let least = self.interval_min();
-        let most = budget.saturating_sub(tenths(least, TURN_TENTHS));
-        let jury = self.jury_time();
-        let pause = |pause: Duration| pause.min(most).max(jury);
+        let most = budget.saturating_sub(tenths(least, PROBE_WAIT_TENTHS));
+        let confirmation = self.confirmation_time();
+        let pause = |pause: Duration| pause.min(most).max(confirmation);
         if budget >= both {
             let interval = self.probe_interval;
-            return Ok(self.with(interval, pause(budget - turn)));
+            return Ok(self.with(interval, pause(budget - probe_wait)));
         }
         let share = |part: Duration| part.as_secs_f64() / both.as_secs_f64();
         let pause = pause(floor(budget.mul_f64(share(self.suspicion_min))));
-        let haste = HASTE * (1.0 - share(budget));
-        let interval = self.interval_for(within, pause).mul_f64(1.0 - haste);
+        let margin = FAST_MARGIN * (1.0 - share(budget));
+        let interval = self.interval_for(within, pause).mul_f64(1.0 - margin);
         Ok(self.with(floor(interval).max(least), pause))
     }
 
     fn check_possible(&self, detect_within: Duration) -> Result<(), TuningError> {
-        let least = self.least_detect_within(self.jury_time());
+        let least = self.least_detect_within(self.confirmation_time());
         if detect_within < least {
             return Err(TuningError::TooSoon {
                 detect_within,
@@ -183,13 +183,13 @@ impl Config {
 
     /// The longest probe interval that meets `within` with this pause, but at most the preset's.
     fn interval_for(&self, within: Duration, pause: Duration) -> Duration {
-        let turn = within.saturating_sub(pause.saturating_add(self.fixed_time()));
-        let longest = floor(turn.saturating_mul(10) / TURN_TENTHS);
+        let probe_wait = within.saturating_sub(pause.saturating_add(self.fixed_time()));
+        let longest = floor(probe_wait.saturating_mul(10) / PROBE_WAIT_TENTHS);
         longest.clamp(self.interval_min(), self.probe_interval)
     }
 
     fn least_detect_within(&self, pause: Duration) -> Duration {
-        tenths(self.interval_min(), TURN_TENTHS)
+        tenths(self.interval_min(), PROBE_WAIT_TENTHS)
             .saturating_add(self.fixed_time())
             .saturating_add(pause)
     }
@@ -210,7 +210,7 @@ impl Config {
     }
 
     /// The duration of a confirmation probe: T for the datagram, and 2T for the stream.
-    fn jury_time(&self) -> Duration {
+    fn confirmation_time(&self) -> Duration {
         self.probe_timeout_min.saturating_mul(3)
     }
 }
@@ -311,7 +311,10 @@ mod tests {
         assert!(tuned.probe_timeout_min <= tuned.probe_timeout_max);
         assert!(tuned.probe_timeout_max <= tuned.probe_interval);
         assert!(tuned.probe_interval <= preset.probe_interval);
-        assert!(tuned.suspicion_min >= tuned.jury_time() && tuned.silence_min <= tuned.silence_max);
+        assert!(
+            tuned.suspicion_min >= tuned.confirmation_time()
+                && tuned.silence_min <= tuned.silence_max
+        );
     }
 
     #[test]
