@@ -120,7 +120,6 @@ pub mod output;
 mod overload;
 mod partition;
 mod quorum;
-pub mod reconcile;
 mod reconnect;
 pub mod services;
 #[cfg(feature = "sim")]
@@ -129,6 +128,7 @@ pub mod stats;
 pub mod time;
 pub mod voting;
 
+pub use anti_entropy::reconcile;
 pub use config::Config;
 pub use engine::{Acquaintance, Departure, Engine, Start};
 pub use id_map::IdHasher;

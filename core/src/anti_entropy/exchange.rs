@@ -1,14 +1,14 @@
 //! The messages of one sync. Each reply depends only on the roster and the message that it answers;
-//! [`crate::reconcile`] has the algorithm.
+//! [`reconcile`] has the algorithm.
 
 use std::collections::BTreeMap;
 
+use super::reconcile;
 use crate::codec::message_bytes;
 use crate::context::Context;
 use crate::message::{Compare, Contact, Message, Rumor, Summaries};
 use crate::name::NodeId;
 use crate::output::Class;
-use crate::reconcile;
 
 /// A packet of records is sent once it reaches this size.
 const RECORDS_BYTES: usize = 256 << 10;

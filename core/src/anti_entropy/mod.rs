@@ -1,7 +1,7 @@
 //! Anti-entropy: finds and repairs differences between two member lists that gossip left behind.
 //!
 //! [`AntiEntropy`] watches the fingerprints of peers and decides when to sync. [`exchange`] runs the
-//! sync, and the engine merges the records that it brings.
+//! sync with the algorithm in [`reconcile`], and the engine merges the records that it brings.
 //!
 //! Invariants:
 //!
@@ -10,6 +10,7 @@
 //! 3. A sync keeps no state, so either node may change or restart in the middle of one.
 
 pub(crate) mod exchange;
+pub mod reconcile;
 mod trigger;
 
 use std::time::Duration;

@@ -48,10 +48,11 @@ const CRATES: &[(&str, &[&[&str]])] = &[
             &["config", "limit", "name", "stats", "time"],
             &["id_map", "member", "overload"],
             &["case", "message", "services"],
-            &["output", "reconcile"],
+            &["output", "anti_entropy::reconcile"],
             &["local", "members"],
             &["context", "voting"],
             &["codec"],
+            &["anti_entropy::exchange", "anti_entropy::trigger"],
             &[
                 "anti_entropy",
                 "detector",

@@ -34,7 +34,7 @@ use crate::name::NodeId;
 /// Maximum number of members in a range that is listed and not split. Listing that many takes about
 /// as many bytes as the 16 hashes of a split.
 pub const LISTED_MAX: usize = 8;
-const CUT_BITS: u8 = 4;
+const SPLIT_BITS: u8 = 4;
 
 /// The result of [`answer_compare`]. All fields are empty if no range differs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -78,7 +78,7 @@ impl Facts for [(NodeId, Standing)] {
 
 /// The hashes of the 16 top-level ranges, for the [`Compare`] that starts an exchange.
 pub fn opening(facts: &(impl Facts + ?Sized)) -> Vec<RangeHash> {
-    cut(Range::ALL).map(|range| facts.hash(range)).collect()
+    split(Range::ALL).map(|range| facts.hash(range)).collect()
 }
 
 /// Compares a peer's range hashes with the local `facts`, and returns what to send back.
@@ -121,14 +121,14 @@ impl CompareAnswer {
             self.compare.push(mine);
         } else {
             self.compare
-                .extend(cut(mine.range).map(|part| facts.hash(part)));
+                .extend(split(mine.range).map(|part| facts.hash(part)));
         }
         self.has_room()
     }
 
     /// Whether any answer for one more range would fit.
     fn has_room(&self) -> bool {
-        self.compare.len() + (1 << CUT_BITS) <= RANGES_MAX
+        self.compare.len() + (1 << SPLIT_BITS) <= RANGES_MAX
             && self.ranges.len() < RANGES_MAX
             && self.items.len() + LISTED_MAX <= ITEMS_MAX
     }
@@ -150,8 +150,8 @@ impl Range {
 }
 
 /// Splits a range into 16 ordered parts, or fewer if fewer than four bits remain.
-fn cut(range: Range) -> impl Iterator<Item = Range> {
-    let bits = (range.bits + CUT_BITS).min(64);
+fn split(range: Range) -> impl Iterator<Item = Range> {
+    let bits = (range.bits + SPLIT_BITS).min(64);
     let parts = 1u64 << (bits - range.bits);
     (0..parts).map(move |part| Range {
         prefix: range.prefix | part << (64 - bits),
