@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_comes_and_goes_does_not_push_out_the_others() {
+    fn a_flapping_member_does_not_displace_the_findings_about_others() {
         let mut book = DecisionLog::default();
         book.record(finding(1, 0));
         for at in 1..=1000 {
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_book_keeps_the_newest_of_all() {
+    fn a_full_log_keeps_the_newest_findings() {
         let mut book = DecisionLog::default();
         for member in 0..FINDINGS_MAX + 3 {
             book.record(finding(member, member as u64));

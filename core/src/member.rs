@@ -408,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn merging_facts_is_idempotent_commutative_and_associative() {
+    fn merging_states_is_idempotent_commutative_and_associative() {
         let facts = facts();
         for &a in &facts {
             assert_eq!(a.merge(a), a);
@@ -422,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn facts_that_compare_equal_are_the_same_fact() {
+    fn states_that_compare_equal_are_identical() {
         let facts = facts();
         for a in &facts {
             for b in &facts {
@@ -448,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn no_fact_of_an_ended_admission_undoes_its_removal() {
+    fn no_state_of_an_ended_admission_undoes_its_removal() {
         for fact in facts() {
             let after = Standing::removed(Admission(2)).merge(fact);
             assert_eq!(
@@ -459,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_processes_at_one_life_the_earlier_started_speaks() {
+    fn of_two_processes_at_one_version_the_earlier_started_wins() {
         let profile = |started, incarnation| Profile {
             name: "a@127.0.0.1".parse().unwrap(),
             life: life(1, incarnation),

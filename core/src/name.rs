@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn an_offset_past_999_names_the_settings_that_mend_it() {
+    fn an_offset_past_999_names_the_settings_that_fix_it() {
         for local in ["n1000", "n65535", "n99999999999999999999"] {
             let error = name(&format!("{local}@127.0.0.1"))
                 .port_offset()

@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn the_presets_are_what_their_own_knobs_come_to() {
+    fn tuning_a_preset_to_its_own_targets_reproduces_it() {
         let presets = [
             (Config::lan(), both(5000, 3000)),
             (Config::wan(), both(12_300, 8000)),
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_possible_is_kept_by_every_preset() {
+    fn every_preset_meets_feasible_targets() {
         for preset in [Config::lan(), Config::wan(), Config::local()] {
             for detect_within in (500..40_000).step_by(70) {
                 for tolerate_pause in (0..20_000).step_by(330) {
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn one_knob_alone_moves_what_it_must() {
+    fn a_single_target_changes_only_the_settings_that_it_must() {
         let fast = Config::lan().tuned(within(2500)).unwrap();
         assert_eq!(
             (fast.probe_interval, fast.suspicion_min),

@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ordinary_life_breaks_nothing() {
+    fn routine_operations_violate_nothing() {
         let mut world = cluster(1);
         world.crash(3);
         world.run_for(s(20));
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_back_from_a_stale_copy_is_noticed() {
+    fn a_regression_to_a_stale_state_is_detected() {
         let mut world = cluster(5);
         let stale = profile(&world, 3);
         force_leave(&mut world, 0, 3);
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn a_life_that_its_owner_never_had_is_noticed() {
+    fn a_version_that_the_member_never_had_is_detected() {
         let mut world = cluster(3);
         let mut invented = (*profile(&world, 3)).clone();
         invented.life = invented.life.above(Incarnation(1 << 50));
@@ -296,21 +296,21 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_sum_is_noticed() {
+    fn a_wrong_cached_count_is_detected() {
         let mut world = cluster(4);
         world.tell(1, |engine, _| engine.tamper().1.miscount());
         assert_eq!(broken(&world), [Invariant::SumsAndLimits].into());
     }
 
     #[test]
-    fn a_queue_over_its_limit_is_noticed() {
+    fn a_queue_over_its_limit_is_detected() {
         let mut world = cluster(5);
         world.tell(1, |engine, _| engine.tamper().0.members_max = 4);
         assert_eq!(broken(&world), [Invariant::SumsAndLimits].into());
     }
 
     #[test]
-    fn one_that_left_and_comes_back_unasked_is_noticed() {
+    fn a_rejoin_without_a_join_command_is_detected() {
         let mut world = cluster(6);
         let mut memory = world.nodes[3].memory.clone();
         memory.contacts = world.nodes[3].engine().acquaintances();
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn one_whose_join_failed_is_still_gone() {
+    fn a_node_whose_join_failed_still_counts_as_departed() {
         let mut world = cluster(7);
         world.leave(3, Departure::Leave);
         world.crash(4);

@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_is_warm_for_the_processes_that_made_it_until_it_is_idle() {
+    fn a_connection_serves_the_processes_that_opened_it_until_it_is_idle() {
         let mut connections = Connections::default();
         connections.open((4, Life(1)), (2, Life(7)), at(5));
         assert_eq!(connections.ready(4, Life(1), 2, at(1)), Some(at(5)));
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn who_closed_its_end_is_reached_again_only_after_a_reset_or_when_it_dials() {
+    fn the_peer_of_a_closed_end_keeps_the_connection_until_it_is_told_or_reset() {
         let mut connections = opened();
         assert_eq!(connections.close(4, Life(1), 2, false), Some(Life(7)));
         assert_eq!(
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn acknowledgements_go_along_or_by_themselves() {
+    fn acknowledgements_are_piggybacked_or_sent_separately() {
         let mut connections = opened();
         let arrive = |connections: &mut Connections, ms| {
             connections.arrive((4, Life(1)), (2, Life(7)), true, at(ms))

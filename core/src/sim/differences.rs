@@ -95,7 +95,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn those_who_are_held_wrongly_are_told_with_how_many_hold_them_so() {
+    fn wrong_member_states_are_described_with_their_observer_counts() {
         let mut world = World::<Engine>::cluster(1, 4);
         assert_eq!(world.differences(&[0, 1, 2, 3]), [""; 0]);
         world.crash(3);

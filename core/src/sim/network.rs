@@ -295,7 +295,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_data_centre_takes_a_quarter_of_a_millisecond() {
+    fn the_median_lan_delay_is_a_quarter_of_a_millisecond() {
         let mut network = Network::new(1);
         network.travel(Net::Lan);
         let mut rng = fastrand::Rng::with_seed(1);
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn regions_are_as_far_apart_as_the_world_is() {
+    fn the_wan_delay_depends_on_the_regions_of_both_hosts() {
         let mut network = Network::new(1);
         network.travel(Net::Wan);
         let mut rng = fastrand::Rng::with_seed(1);
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_into_groups_leaves_those_outside_alone() {
+    fn a_partition_does_not_affect_hosts_in_no_group() {
         let mut network = Network::new(1);
         network.cut_into(&[vec![0, 1], vec![2]]);
         assert!(network.is_cut(0, 2) && network.is_cut(2, 1) && !network.is_cut(0, 1));

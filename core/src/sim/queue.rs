@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn happenings_come_by_time_and_then_by_order_of_scheduling() {
+    fn events_are_ordered_by_time_and_then_by_order_of_scheduling() {
         let mut queue = Queue::default();
         let at = Instant::from_micros;
         queue.schedule(at(5), 'b');

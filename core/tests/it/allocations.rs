@@ -117,7 +117,7 @@ fn a_ping_is_read_answered_and_written_without_an_allocation() {
 }
 
 #[test]
-fn news_are_seen_to_allocate() {
+fn decoding_a_profile_allocates_a_few_times() {
     let news = encode(&packet(&engine(), Message::Rumor(Rumor::Alive(member(1)))));
     // The first profile also allocates the shared version string.
     drop(decode(&news));

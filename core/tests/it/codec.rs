@@ -59,13 +59,13 @@ proptest! {
     }
 
     #[test]
-    fn a_message_takes_the_bytes_that_it_says(message in any_message()) {
+    fn message_bytes_equals_the_encoded_length(message in any_message()) {
         let bytes = encode(&packet(vec![message.clone()]));
         prop_assert_eq!(bytes.len(), HEADER_BYTES + message_bytes(&message));
     }
 
     #[test]
-    fn appending_leaves_what_was_there(packet in any_packet(), before in any::<[u8; 3]>()) {
+    fn encoding_appends_to_the_buffer(packet in any_packet(), before in any::<[u8; 3]>()) {
         let mut out = before.to_vec();
         encode_into(&packet, &mut out);
         prop_assert_eq!(&out[..3], &before);
@@ -98,7 +98,7 @@ proptest! {
     }
 
     #[test]
-    fn spoilt_packets_never_panic_and_decode_within_bounds(
+    fn corrupted_packets_never_panic_and_decode_within_bounds(
         packet in any_packet(),
         spoil in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..6),
     ) {
@@ -136,7 +136,7 @@ proptest! {
 /// These sizes are a reference, not a limit. Every member sends and receives about one ping and one
 /// ack per second, so each extra byte adds to the idle traffic of all.
 #[test]
-fn a_probe_and_its_answer_have_these_sizes() {
+fn a_ping_and_an_ack_have_these_sizes() {
     let ping = Message::Ping(Ping {
         seq: SeqNo(100_000),
         suspect: None,
@@ -154,7 +154,7 @@ fn a_probe_and_its_answer_have_these_sizes() {
 }
 
 #[test]
-fn news_of_a_member_have_these_sizes() {
+fn rumors_have_these_sizes() {
     let profile = profile("convoke1@10.0.0.1", 1_782_120_000_000);
     let (id, life) = (profile.id(), profile.life);
     let alive = Message::Rumor(Rumor::Alive(profile));
@@ -195,7 +195,7 @@ fn a_packet_over_the_limit_is_refused_unread() {
 }
 
 #[test]
-fn messages_are_counted_the_unknown_ones_too() {
+fn unknown_messages_count_towards_the_limit() {
     let mut bytes = encode(&packet(vec![Message::WrongCluster; MESSAGES_MAX]));
     assert_eq!(decode(&bytes).unwrap().messages.len(), MESSAGES_MAX);
     bytes.extend_from_slice(&[99, 0]);
@@ -223,7 +223,7 @@ fn a_claimed_length_without_content_is_refused() {
 }
 
 #[test]
-fn ranges_that_are_none_are_refused() {
+fn invalid_ranges_are_refused() {
     let decoded = |bits: u8, fixed: u64| {
         let bytes = postcard::to_allocvec(&(bits, fixed)).expect("two numbers");
         postcard::from_bytes::<Range>(&bytes).ok()
@@ -274,7 +274,7 @@ fn profiles_over_their_bounds_are_refused_wherever_they_are() {
 }
 
 #[test]
-fn a_name_that_is_none_is_refused() {
+fn an_invalid_name_is_refused() {
     let bytes = encode(&packet(vec![Message::Rumor(Rumor::Alive(profile(
         "node@10.0.0.1",
         1,
@@ -287,7 +287,7 @@ fn a_name_that_is_none_is_refused() {
 }
 
 #[test]
-fn facts_that_no_node_states_are_refused() {
+fn impossible_member_states_are_refused() {
     let life = Life {
         admission: Admission(1),
         incarnation: Incarnation(5),

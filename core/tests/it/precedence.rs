@@ -23,7 +23,7 @@ fn heard(facts: &[Standing]) -> Option<Standing> {
 
 proptest! {
     #[test]
-    fn whatever_the_order_and_however_often_all_come_to_hold_the_same(
+    fn merging_ignores_order_and_repetition(
         facts in prop::collection::vec(fact(), 1..20),
         order in any::<u64>(),
     ) {
@@ -33,12 +33,12 @@ proptest! {
     }
 
     #[test]
-    fn what_is_held_in_the_end_was_said_by_somebody(facts in prop::collection::vec(fact(), 1..20)) {
+    fn the_merged_state_is_one_of_the_inputs(facts in prop::collection::vec(fact(), 1..20)) {
         prop_assert!(facts.contains(&heard(&facts).expect("there is one at least")));
     }
 
     #[test]
-    fn nothing_of_a_stay_that_ended_is_heard_again(
+    fn no_state_of_a_removed_admission_wins(
         facts in prop::collection::vec(fact(), 0..20),
         ended in 0..4u32,
     ) {

@@ -205,7 +205,7 @@ proptest! {
     }
 
     #[test]
-    fn sides_that_hold_the_same_stop_at_once(held in held(2000)) {
+    fn equal_lists_end_the_comparison_at_once(held in held(2000)) {
         let mut sides = [held.clone(), held];
         let cost = compare(&mut sides);
         prop_assert_eq!((cost.messages_deep, cost.records), (1, 0));
@@ -213,7 +213,7 @@ proptest! {
     }
 
     #[test]
-    fn whatever_a_peer_asks_is_answered_in_order_and_within_limits(
+    fn any_request_is_answered_in_order_and_within_limits(
         held in held(500),
         ranges in prop::collection::vec((any::<u64>(), 0..=64u8, 0..40u32, any::<u64>()), 0..60),
         listed in prop::collection::vec((any_id(), fact()), 0..60),
@@ -246,7 +246,7 @@ fn one_difference_in_ten_thousand_costs_two_kilobytes() {
 }
 
 #[test]
-fn a_newcomer_is_sent_everything_without_naming_it() {
+fn an_empty_list_receives_every_record_without_requesting_it() {
     let full: Held = (0..1000).map(|n| (spread(n), alive(1))).collect();
     for newcomer_asks in [true, false] {
         let newcomer = Held::from([(spread(7), alive(1))]);

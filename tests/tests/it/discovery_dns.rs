@@ -75,7 +75,7 @@ fn ten_nodes_that_start_at_once_are_one_cluster_every_time() {
 }
 
 #[test]
-fn services_bring_their_port_and_their_hosts_need_no_name_of_ours() {
+fn srv_records_supply_the_port_for_any_host_name() {
     let fleet = Fleet::new();
     let mut lines = Vec::new();
     for n in 1..=4 {
@@ -135,7 +135,7 @@ fn hosts_of_an_ipv6_network_find_each_other_by_their_addresses() {
 }
 
 #[test]
-fn who_left_stays_left_though_its_address_is_listed() {
+fn a_node_that_left_stays_out_though_its_address_is_listed() {
     let fleet = Fleet::new();
     let dns = server(&fleet, &addresses(&fleet, 1..=3));
     let launches = (1..=3).map(|n| launch(&fleet, n, dns.address()));
@@ -193,7 +193,7 @@ fn the_system_s_resolver_is_asked_in_its_search_domains() {
 }
 
 #[test]
-fn a_run_tells_what_was_found_and_a_server_that_is_not_there_who_was_asked() {
+fn a_discovery_run_reports_its_seeds_or_the_unreachable_server() {
     let fleet = Fleet::new();
     let mut dns = server(&fleet, &addresses(&fleet, 1..=2));
     let node = launch(&fleet, 1, dns.address())

@@ -45,7 +45,7 @@ fn after_a_total_outage_all_find_each_other_again() {
 }
 
 #[test]
-fn who_left_stays_left_and_is_not_heard_of() {
+fn a_node_that_left_stays_out_and_is_not_announced() {
     let fleet = Fleet::new();
     let launches = (1..=3).map(|n| launch(&fleet, n));
     let launches = launches.map(|launch| launch.env("CONVOKE_CLUSTER_DISCOVERY_INTERVAL", "500ms"));

@@ -42,7 +42,7 @@ fn after_a_total_outage_all_find_each_other_again() {
 }
 
 #[test]
-fn who_left_stays_left_though_it_is_everybodys_seed() {
+fn a_node_that_left_stays_out_though_it_is_a_seed_of_all_others() {
     let fleet = Fleet::new();
     let launches = (1..=3).map(|n| launch(&fleet, n, 3));
     let launches = launches.map(|launch| launch.env("CONVOKE_CLUSTER_DISCOVERY_INTERVAL", "500ms"));

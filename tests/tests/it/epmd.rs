@@ -11,7 +11,7 @@ use convoke_tests::server::epmd::{self, DEFAULT_PORT, Epmd};
 use convoke_tests::{Fleet, Host, Launch, Network, Node, eventually, run, throughout};
 
 /// The read timeout of the connections in a flood.
-const SECONDS_5: Duration = Duration::from_secs(5);
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The `epmd` implementation under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,7 +139,7 @@ fn five_nodes_find_each_other_by_erlangs_epmd() {
 }
 
 #[test]
-fn five_nodes_find_each_other_by_one_that_they_serve_themselves() {
+fn five_nodes_find_each_other_by_the_embedded_epmd() {
     five_nodes_find_each_other(Server::Ours);
 }
 
@@ -182,7 +182,7 @@ fn two_nodes_of_a_host_share_a_range_of_ports_with_erlangs_epmd() {
 }
 
 #[test]
-fn two_nodes_of_a_host_share_a_range_of_ports_with_their_own() {
+fn two_nodes_of_a_host_share_a_range_of_ports_with_the_embedded_epmd() {
     two_nodes_of_a_host(Server::Ours);
 }
 
@@ -218,7 +218,7 @@ fn a_name_that_is_taken_at_erlangs_epmd_is_refused() {
 }
 
 #[test]
-fn a_name_that_is_taken_at_our_own_is_refused() {
+fn a_name_that_is_taken_at_the_embedded_epmd_is_refused() {
     a_taken_name(Server::Ours);
 }
 
@@ -326,7 +326,7 @@ fn flood(at: (&str, u16), connections: u32) {
         // The server may close the connection first.
         let _ = stream.write_all(&bytes);
         if n % 5 == 4 {
-            let _ = stream.set_read_timeout(Some(SECONDS_5));
+            let _ = stream.set_read_timeout(Some(READ_TIMEOUT));
             let _ = stream.read_to_end(&mut Vec::new());
         }
         held.push(stream);
@@ -374,7 +374,7 @@ fn a_node_of_erlang_registers_at_ours_and_finds_our_node() {
 
 /// If another service has the `epmd` port, the node still starts, and reports the invalid response.
 #[test]
-fn a_port_where_something_else_answers_is_told() {
+fn another_service_on_the_epmd_port_is_reported() {
     let ground = Ground::new(Server::Ours);
     let listener = std::net::TcpListener::bind(("0.0.0.0", ground.port)).expect("it is free");
     std::thread::spawn(move || {

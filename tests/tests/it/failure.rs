@@ -79,7 +79,7 @@ fn a_pause_of_two_seconds_is_no_failure() {
 }
 
 #[test]
-fn a_pause_of_twenty_seconds_is_a_failure_that_mends_itself() {
+fn a_pause_of_twenty_seconds_is_a_failure_and_the_node_returns_by_itself() {
     let fleet = Fleet::new();
     let members = fleet.start_cluster(8);
     let sleeper = &members[7];

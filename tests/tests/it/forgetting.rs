@@ -43,7 +43,7 @@ fn one_cluster(nodes: &[Node]) {
 }
 
 #[test]
-fn never_keeps_the_failed_until_a_running_node_is_told_otherwise() {
+fn autoclean_never_keeps_failed_members_until_it_is_reloaded() {
     let fleet = Fleet::new();
     // Only the first starts with `never`. The others get it by a reload.
     let mut nodes: Vec<Node> = (1..=4)
@@ -76,7 +76,7 @@ fn never_keeps_the_failed_until_a_running_node_is_told_otherwise() {
 }
 
 #[test]
-fn what_was_forgotten_does_not_come_back_by_a_sleeper_though_all_who_knew_were_restarted() {
+fn a_paused_node_does_not_resurrect_a_reaped_member_after_all_others_restarted() {
     let fleet = Fleet::new();
     let mut nodes: Vec<Node> = (1..=5).map(|n| launch(&fleet, n, "2s").start()).collect();
     one_cluster(&nodes);
@@ -112,7 +112,7 @@ fn what_was_forgotten_does_not_come_back_by_a_sleeper_though_all_who_knew_were_r
 }
 
 #[test]
-fn a_fleet_that_is_restarted_whole_does_not_wait_for_those_whom_it_forgot() {
+fn a_fleet_that_restarts_as_a_whole_does_not_wait_for_reaped_members() {
     let fleet = Fleet::new();
     let mut nodes: Vec<Node> = (1..=5).map(|n| launch(&fleet, n, "1s").start()).collect();
     one_cluster(&nodes);

@@ -85,7 +85,7 @@ const IMPURE: [&str; 22] = [
 
 /// Names that the engine's sources must not contain: I/O, clocks, threads, the environment,
 /// unseeded randomness, and maps whose order differs between runs.
-const UNSPEAKABLE: [&str; 29] = [
+const FORBIDDEN_NAMES: [&str; 29] = [
     "std::fs",
     "std::env",
     "std::thread",
@@ -263,7 +263,7 @@ fn the_engine_names_no_input_output_clock_thread_or_unseeded_randomness() {
         let source = std::fs::read_to_string(&path).expect("a source");
         for (number, line) in source.lines().enumerate() {
             let code = line.split("//").next().unwrap_or_default();
-            let named = UNSPEAKABLE.iter().filter(|word| code.contains(*word));
+            let named = FORBIDDEN_NAMES.iter().filter(|word| code.contains(*word));
             found.extend(named.map(|word| format!("{}:{}: {word}", path.display(), number + 1)));
         }
     }

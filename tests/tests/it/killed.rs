@@ -6,7 +6,7 @@ use convoke_tests::{Fleet, Host, Node, run};
 
 /// A cluster of nodes `1..=n`, optionally on `host`, in which only a port check can fail a member.
 /// Crash hints are off, and the suspicion timeout is long.
-fn patient_cluster(fleet: &Fleet, n: u8, host: Option<&Host>) -> Vec<Node> {
+fn port_check_cluster(fleet: &Fleet, n: u8, host: Option<&Host>) -> Vec<Node> {
     let nodes: Vec<Node> = (1..=n)
         .map(|n| {
             let launch = fleet
@@ -43,14 +43,14 @@ fn expect_refused(mut nodes: Vec<Node>) {
 #[test]
 fn a_killed_process_is_failed_by_the_refusal_of_its_port() {
     for n in [2, 3, 8] {
-        expect_refused(patient_cluster(&Fleet::new(), n, None));
+        expect_refused(port_check_cluster(&Fleet::new(), n, None));
     }
 }
 
 #[test]
 fn so_it_is_on_a_host_of_its_own() {
     let host = Host::new();
-    expect_refused(patient_cluster(&Fleet::new(), 5, Some(&host)));
+    expect_refused(port_check_cluster(&Fleet::new(), 5, Some(&host)));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use convoke_tests::{Fleet, artifact, run, run_within};
 
 #[test]
-fn the_demo_of_eight_nodes_goes_as_it_must() {
+fn the_demo_of_eight_nodes_runs_every_step() {
     let fleet = Fleet::new();
     let demo = run_within(
         &mut fleet.command(&["demo", "--nodes", "8"]),
@@ -30,7 +30,7 @@ fn the_demo_of_eight_nodes_goes_as_it_must() {
 }
 
 #[test]
-fn the_chaos_campaign_says_what_it_came_to_and_replays_a_seed() {
+fn the_chaos_campaign_prints_a_summary_and_replays_a_seed() {
     let campaign = |arguments: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_chaos"));
         run_within(command.args(arguments), Duration::from_secs(60))

@@ -112,7 +112,7 @@ async fn a_caller_of_another_version_is_refused_and_logged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_target_of_another_version_is_told_in_plain_words() {
+async fn a_target_of_another_version_gives_a_clear_error() {
     let fleet = Fleet::new();
     let node = fleet.start(1);
     let before = node.view();

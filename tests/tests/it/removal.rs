@@ -57,8 +57,7 @@ fn wait_until_apart(node: &Node, cluster: &str) {
 }
 
 #[test]
-fn one_that_comes_back_after_weeks_when_only_tombstones_are_left_of_it_learns_that_it_was_removed()
-{
+fn a_node_learns_of_its_removal_when_only_tombstones_remain() {
     let fleet = Fleet::new();
     let hasty = |n| fleet.launch(n).env("CONVOKE_CLUSTER_AUTOCLEAN", "2s");
     let mut members: Vec<Node> = (1..=4).map(|n| hasty(n).start()).collect();
@@ -111,7 +110,7 @@ fn a_removal_outlives_a_power_cut_that_follows_the_command_at_once() {
 }
 
 #[test]
-fn one_that_was_removed_while_it_was_asleep_learns_it_when_it_wakes() {
+fn a_node_that_was_removed_while_paused_learns_it_when_it_resumes() {
     let fleet = Fleet::new();
     let mut members = fleet.start_cluster(4);
     let cluster = members[0].view().cluster.id;
@@ -165,7 +164,7 @@ fn expect_heir_stays(members: &[Node], place: &str, cluster: &str) {
 }
 
 #[test]
-fn a_removed_name_that_joined_anew_elsewhere_is_not_given_back_to_the_dead() {
+fn a_removed_name_that_was_reused_is_not_given_back_to_a_restarted_node() {
     let fleet = Fleet::new();
     let mut members = fleet.start_cluster(4);
     let cluster = members[0].view().cluster.id;
@@ -178,7 +177,7 @@ fn a_removed_name_that_joined_anew_elsewhere_is_not_given_back_to_the_dead() {
 }
 
 #[test]
-fn a_removed_name_that_joined_anew_elsewhere_is_not_given_back_to_the_sleeper() {
+fn a_removed_name_that_was_reused_is_not_given_back_to_a_resumed_node() {
     let fleet = Fleet::new();
     let mut members = fleet.start_cluster(4);
     let cluster = members[0].view().cluster.id;
@@ -192,7 +191,7 @@ fn a_removed_name_that_joined_anew_elsewhere_is_not_given_back_to_the_sleeper() 
 }
 
 #[test]
-fn a_removal_that_nobody_could_hear_says_so_and_is_told_to_whoever_comes() {
+fn a_removal_on_an_isolated_node_says_so_and_reaches_returning_peers() {
     let fleet = Fleet::new();
     let mut members = fleet.start_cluster(3);
     let cluster = members[0].view().cluster.id;
@@ -229,7 +228,7 @@ fn a_removal_that_nobody_could_hear_says_so_and_is_told_to_whoever_comes() {
 }
 
 #[test]
-fn a_removal_and_a_goodbye_right_after_it_reach_the_others_both() {
+fn a_removal_and_a_leave_right_after_it_both_reach_the_others() {
     let fleet = Fleet::new();
     let mut members = fleet.start_cluster(4);
     let cluster = members[0].view().cluster.id;

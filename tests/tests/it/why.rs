@@ -27,7 +27,7 @@ fn of_kind<'a>(account: &'a Value, kind: &str) -> Vec<&'a Value> {
 }
 
 #[test]
-fn a_killed_node_is_accounted_for_from_the_accusation_to_the_verdict() {
+fn a_killed_node_is_explained_from_the_suspicion_to_the_declaration() {
     let fleet = Fleet::new();
     // With crash hints no probe would time out.
     let launch = |n| fleet.launch(n).env("CONVOKE_DETECTOR_CRASH_HINTS", "false");
@@ -110,7 +110,7 @@ fn a_killed_node_is_accounted_for_from_the_accusation_to_the_verdict() {
 }
 
 #[test]
-fn a_node_that_was_accused_and_lives_says_so_itself() {
+fn a_suspected_node_reports_its_own_refutation() {
     let fleet = Fleet::new();
     let members = fleet.start_cluster(4);
     let name = &members[3].name;
@@ -130,7 +130,7 @@ fn a_node_that_was_accused_and_lives_says_so_itself() {
 }
 
 #[test]
-fn of_a_name_that_nobody_knows_there_is_no_account() {
+fn an_unknown_name_has_no_explanation() {
     let fleet = Fleet::new();
     let members = [1, 2].map(|n| fleet.launch(n).unhurried().start());
     members[1].join(&members[0].name);

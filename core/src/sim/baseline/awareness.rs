@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn with_one_level_a_node_is_always_well() {
+    fn with_one_level_the_score_stays_zero() {
         let mut awareness = Awareness::new(1);
         awareness.worsen(3);
         awareness.improve();

@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn newer_news_about_a_member_invalidate_older_ones() {
+    fn a_newer_broadcast_about_a_member_replaces_the_older_one() {
         let mut queue = Broadcasts::default();
         push(&mut queue, 1, 1);
         queue.take(12, ROOM);
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_sent_least_goes_first_and_then_what_is_new() {
+    fn the_least_transmitted_broadcast_goes_first_and_then_the_newest() {
         let mut queue = Broadcasts::default();
         push(&mut queue, 1, 1);
         queue.take(12, ROOM);
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_long_for_the_rest_leaves_it_to_what_is_shorter() {
+    fn a_shorter_broadcast_fills_the_space_that_a_longer_one_does_not_fit() {
         let mut queue = Broadcasts::default();
         push(&mut queue, 1_000_000_000, 1);
         push(&mut queue, 1, 1);

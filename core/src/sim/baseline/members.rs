@@ -368,12 +368,12 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_and_its_turn_take_sixteen_bytes() {
+    fn an_entry_and_its_place_in_the_probe_order_take_sixteen_bytes() {
         assert_eq!(size_of::<Entry>() + size_of::<Slot>(), 16);
     }
 
     #[test]
-    fn every_member_has_one_turn_in_a_pass() {
+    fn every_member_is_probed_once_in_a_pass() {
         let mut rng = fastrand::Rng::with_seed(1);
         let mut members = fleet(20);
         members.begin_pass(at(0), &mut rng);
@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_been_gone_for_long_is_forgotten_when_the_pass_ends() {
+    fn a_long_dead_member_is_reaped_when_the_pass_ends() {
         let mut rng = fastrand::Rng::with_seed(1);
         let mut members = fleet(5);
         let newcomer = members.insert(&profile(5), &mut rng, at(1)).unwrap();
@@ -408,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shared_member_that_was_forgotten_can_come_back_changed() {
+    fn a_reaped_shared_member_can_return_with_another_profile() {
         let mut rng = fastrand::Rng::with_seed(1);
         let mut members = fleet(3);
         let untouched = members.clone();
@@ -442,7 +442,7 @@ mod tests {
     }
 
     #[test]
-    fn picks_are_different_and_suit() {
+    fn picks_are_distinct_and_satisfy_the_filter() {
         let mut rng = fastrand::Rng::with_seed(1);
         let members = fleet(10);
         for _ in 0..100 {

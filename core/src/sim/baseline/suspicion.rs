@@ -117,13 +117,13 @@ mod tests {
     }
 
     #[test]
-    fn where_too_few_can_confirm_the_minimum_holds_at_once() {
+    fn the_minimum_applies_at_once_if_too_few_members_can_confirm() {
         assert_eq!(timeouts(3), [4000; 3]);
         assert_eq!(timeouts(4)[0], 24_000);
     }
 
     #[test]
-    fn plain_swim_waits_the_minimum_and_counts_nobody() {
+    fn plain_swim_waits_the_minimum_and_ignores_confirmations() {
         let window = Window::new(&Config::swim(), 1000);
         assert_eq!(window.timeout(0), Duration::from_secs(12));
         let mut suspicion = Suspicion::new(window, NodeId(1), Instant::ORIGIN);
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn only_further_accusers_confirm_and_only_as_many_as_are_expected() {
+    fn only_new_reporters_confirm_and_only_up_to_the_expected_number() {
         let window = Window::new(&Config::lifeguard(), 100);
         let mut suspicion = Suspicion::new(window, NodeId(1), Instant::ORIGIN);
         assert!(!suspicion.confirm(NodeId(1)));

@@ -201,7 +201,7 @@ fn secs(secs: u64) -> Duration {
 }
 
 #[test]
-fn whoever_is_well_is_never_suspected() {
+fn a_healthy_member_is_never_suspected() {
     for config in [Config::lifeguard(), Config::swim()] {
         let mut table = Table::settled(&config, 8);
         table.run(secs(300));
@@ -211,7 +211,7 @@ fn whoever_is_well_is_never_suspected() {
 }
 
 #[test]
-fn a_crash_is_found_within_a_pass_and_the_time_to_refute() {
+fn a_crash_is_detected_within_a_pass_plus_the_suspicion_timeout() {
     for config in [Config::lifeguard(), Config::swim()] {
         let mut table = Table::settled(&config, 8);
         table.down[3] = true;
@@ -225,7 +225,7 @@ fn a_crash_is_found_within_a_pass_and_the_time_to_refute() {
 }
 
 #[test]
-fn the_dead_are_forgotten_when_gossip_to_them_has_ended() {
+fn dead_members_are_reaped_when_gossip_to_them_has_ended() {
     let mut table = Table::settled(&Config::lifeguard(), 8);
     table.down[3] = true;
     table.run_until(secs(40), |t| t.everyone_holds(3, Health::Failed));
@@ -239,7 +239,7 @@ fn the_dead_are_forgotten_when_gossip_to_them_has_ended() {
 }
 
 #[test]
-fn a_member_of_which_only_one_line_is_cut_answers_through_helpers() {
+fn a_member_behind_one_failed_link_answers_through_relays() {
     let mut table = Table::settled(&Config::lifeguard(), 8);
     table.dropped = |from, to, _| from.min(to) == 0 && from.max(to) == 1;
     table.run(secs(60));
@@ -278,7 +278,7 @@ fn a_suspect_that_hears_of_it_refutes_with_a_higher_incarnation() {
 }
 
 #[test]
-fn having_to_refute_is_a_sign_of_ill_health_under_lifeguard_alone() {
+fn refuting_worsens_local_health_only_under_lifeguard() {
     for (config, score) in [(Config::lifeguard(), 1), (Config::swim(), 0)] {
         let mut table = Table::settled(&config, 4);
         table.tell(1, |n, now| n.on_suspect(now, &claim(1, 1, 2)));
@@ -288,7 +288,7 @@ fn having_to_refute_is_a_sign_of_ill_health_under_lifeguard_alone() {
 }
 
 #[test]
-fn news_of_an_older_incarnation_change_nothing() {
+fn messages_about_an_older_incarnation_change_nothing() {
     let mut table = Table::settled(&Config::lifeguard(), 4);
     let moved =
         |incarnation| move |n: &mut Baseline, now| n.on_alive(now, id(1), &profile(1), incarnation);
@@ -307,7 +307,7 @@ fn news_of_an_older_incarnation_change_nothing() {
 }
 
 #[test]
-fn of_somebody_unknown_only_good_news_are_taken() {
+fn only_an_alive_message_adds_an_unknown_member() {
     let mut table = Table::settled(&Config::lifeguard(), 4);
     table.tell(0, |n, now| n.on_suspect(now, &claim(9, 1, 2)));
     table.tell(0, |n, now| n.on_dead(now, &claim(9, 1, 2)));
@@ -316,7 +316,7 @@ fn of_somebody_unknown_only_good_news_are_taken() {
 }
 
 #[test]
-fn independent_accusers_shorten_a_suspicion_and_are_passed_on() {
+fn independent_confirmations_shorten_a_suspicion_and_are_forwarded() {
     let mut table = Table::settled(&Config::lifeguard(), 10);
     table.down = vec![true; 10];
     table.down[0] = false;
@@ -416,7 +416,7 @@ fn missing_nacks_worsen_local_health_and_nacks_that_came_do_not() {
 }
 
 #[test]
-fn an_ill_node_waits_longer_and_probes_less() {
+fn an_unhealthy_node_waits_longer_and_probes_less() {
     let mut table = Table::settled(&Config::lifeguard(), 5);
     table.tell(0, |n, _| n.awareness.worsen(7));
     table.down = vec![false, true, true, true, true];
@@ -470,7 +470,7 @@ fn a_ping_for_another_name_is_not_answered() {
 }
 
 #[test]
-fn joining_is_a_full_exchange_with_the_seed_and_news_for_the_others() {
+fn a_join_is_a_full_exchange_with_the_seed_and_a_broadcast_to_the_others() {
     let mut table = Table::alone(&Config::lifeguard(), 5);
     for node in 1..5 {
         let seed = Target::Address(contact(0).address);
@@ -515,7 +515,7 @@ fn a_join_that_nobody_answers_fails_in_time() {
 }
 
 #[test]
-fn a_full_exchange_brings_the_living_suspects_the_dead_and_believes_goodbyes() {
+fn a_full_exchange_adds_live_members_suspects_dead_ones_and_accepts_leaves() {
     let mut table = Table::settled(&Config::lifeguard(), 4);
     let record = |number: u32, incarnation, state| Record {
         id: name(number).id(),
@@ -547,7 +547,7 @@ fn a_full_exchange_brings_the_living_suspects_the_dead_and_believes_goodbyes() {
 }
 
 #[test]
-fn who_was_missed_by_gossip_is_learned_by_a_full_exchange() {
+fn a_full_exchange_adds_a_member_that_gossip_missed() {
     let mut table = Table::settled(&Config::lifeguard(), 4);
     table.tell(0, |n, now| {
         n.on_alive(now, id(9), &profile(9), 1);
@@ -564,7 +564,7 @@ fn who_was_missed_by_gossip_is_learned_by_a_full_exchange() {
 }
 
 #[test]
-fn a_goodbye_is_known_to_all_as_such_and_ends_when_it_was_told_often_enough() {
+fn a_leave_reaches_all_members_and_ends_at_the_transmission_limit() {
     let mut table = Table::settled(&Config::lifeguard(), 10);
     table.run(secs(5));
     let begin = table.now;
@@ -587,14 +587,14 @@ fn a_goodbye_is_known_to_all_as_such_and_ends_when_it_was_told_often_enough() {
 }
 
 #[test]
-fn a_goodbye_that_nobody_hears_has_its_time_and_alone_it_takes_none() {
+fn a_lone_node_finishes_its_leave_at_once() {
     let mut table = Table::alone(&Config::lifeguard(), 1);
     table.tell(0, |n, now| n.leave(now));
     assert_eq!(table.signals.len(), 1);
 }
 
 #[test]
-fn a_restarted_process_outdoes_the_death_of_its_former_life() {
+fn a_restarted_process_refutes_the_death_of_its_predecessor() {
     let config = Config::lifeguard();
     let mut table = Table::settled(&config, 6);
     table.down[2] = true;
@@ -653,7 +653,7 @@ fn heals(config: &Config) -> bool {
 }
 
 #[test]
-fn a_long_cut_is_for_ever_unless_the_lost_are_tried_again() {
+fn a_long_partition_heals_only_with_reconnection() {
     assert!(!heals(&Config::lifeguard()));
     assert!(heals(&Config::lifeguard().with_serf()));
 }
@@ -758,7 +758,7 @@ fn a_leave_among_64_is_known_to_all_in_the_time_that_memberlist_takes() {
 }
 
 #[test]
-fn sixty_four_that_join_at_once_take_the_time_that_they_take_with_memberlist() {
+fn a_join_storm_of_64_takes_the_time_that_memberlist_takes() {
     // Real memberlist took 1.21 s, and 61 s in one run.
     let run = |seed| {
         let mut world = World::<Baseline>::empty(seed, Config::lifeguard());
@@ -781,7 +781,7 @@ fn sixty_four_that_join_at_once_take_the_time_that_they_take_with_memberlist() {
 }
 
 #[test]
-fn whoever_cannot_send_accuses_one_member_and_not_one_a_period() {
+fn a_node_with_blocked_sends_suspects_only_one_member() {
     let mut world = lan(16, 3);
     world.block(0);
     world.run_for(secs(30));

@@ -43,7 +43,7 @@ fn halves() -> Vec<Vec<usize>> {
 // ---- schedules ----
 
 #[test]
-fn a_seed_is_one_schedule_and_one_run() {
+fn a_seed_determines_the_schedule_and_the_run() {
     let schedule = Schedule::draw(7);
     assert_eq!(schedule, Schedule::draw(7));
     assert_ne!(schedule, Schedule::draw(8));
@@ -52,7 +52,7 @@ fn a_seed_is_one_schedule_and_one_run() {
 }
 
 #[test]
-fn every_fault_is_drawn_and_most_steps_make_sense() {
+fn every_fault_is_drawn_and_most_steps_apply() {
     let (mut kinds, mut steps, mut applied) = (BTreeSet::new(), 0, 0);
     for seed in 0..60 {
         let schedule = Schedule::draw(seed);
@@ -109,7 +109,7 @@ fn a_schedule_without_some_of_its_steps_keeps_the_times_of_the_others() {
 }
 
 #[test]
-fn a_step_that_makes_no_sense_is_skipped() {
+fn an_inapplicable_step_is_skipped() {
     let steps = [
         Step::Resume(1),
         Step::Crash(1),
@@ -133,7 +133,7 @@ fn a_step_that_makes_no_sense_is_skipped() {
 // ---- reduction ----
 
 #[test]
-fn a_schedule_is_made_as_small_as_what_it_breaks_needs() {
+fn a_failing_schedule_is_reduced_to_the_steps_that_it_needs() {
     let needed = [Step::Crash(3), Step::Leave(5)];
     let breaks = |schedule: &Schedule| {
         let has = |step| schedule.steps.iter().any(|(_, other)| other == step);
@@ -161,14 +161,14 @@ fn a_schedule_is_made_as_small_as_what_it_breaks_needs() {
 // ---- final checks ----
 
 #[test]
-fn a_calm_cluster_breaks_nothing() {
+fn a_cluster_without_faults_violates_nothing() {
     let outcome = run(&schedule([]));
     assert_eq!(outcome.violations, []);
     assert_eq!(outcome.converged_after, Some(Duration::ZERO));
 }
 
 #[test]
-fn those_who_do_not_find_together_are_noticed() {
+fn a_failure_to_converge_is_detected() {
     let schedule = schedule([]);
     let expect_less = |runner: &mut Runner| {
         runner.inside.remove(&3);
@@ -179,7 +179,7 @@ fn those_who_do_not_find_together_are_noticed() {
 }
 
 #[test]
-fn the_healthy_who_stay_out_are_noticed() {
+fn a_healthy_member_that_stays_failed_is_detected() {
     let schedule = schedule([(s(0), Step::Cut(halves())), (s(40), Step::Mend)]);
     let config = Config {
         autoheal: false,
@@ -192,7 +192,7 @@ fn the_healthy_who_stay_out_are_noticed() {
 }
 
 #[test]
-fn those_who_fall_apart_again_are_noticed() {
+fn divergence_after_convergence_is_detected() {
     let schedule = schedule([]);
     let cut = |runner: &mut Runner| runner.world.network.cut_into(&halves());
     let outcome = run_with(&schedule, schedule.config(), cut);
@@ -201,7 +201,7 @@ fn those_who_fall_apart_again_are_noticed() {
 }
 
 #[test]
-fn those_who_have_something_left_to_say_are_noticed() {
+fn a_pending_rumor_is_detected() {
     let mut runner = calm();
     let tags = [("a".to_owned(), "b".to_owned())].into();
     let told = runner
@@ -214,7 +214,7 @@ fn those_who_have_something_left_to_say_are_noticed() {
 }
 
 #[test]
-fn one_who_is_removed_by_mistake_is_noticed() {
+fn a_mistaken_removal_is_detected() {
     let mut runner = calm();
     let name = runner.world.nodes[3].name.clone();
     let done = runner
@@ -227,7 +227,7 @@ fn one_who_is_removed_by_mistake_is_noticed() {
 }
 
 #[test]
-fn one_who_is_out_and_not_alone_is_noticed() {
+fn a_departed_node_that_still_has_members_is_detected() {
     let mut runner = calm();
     runner.inside.remove(&3);
     runner.check_node(3);
@@ -235,7 +235,7 @@ fn one_who_is_out_and_not_alone_is_noticed() {
 }
 
 #[test]
-fn a_command_that_does_not_end_is_noticed() {
+fn a_command_that_does_not_end_is_detected() {
     let mut runner = calm();
     runner.inside.remove(&3);
     runner.note_joining(3, 0);
@@ -244,7 +244,7 @@ fn a_command_that_does_not_end_is_noticed() {
 }
 
 #[test]
-fn a_command_that_did_not_do_what_it_says_is_noticed() {
+fn a_command_whose_result_does_not_match_its_effect_is_detected() {
     let mut runner = calm();
     runner.apply(&Step::Leave(3));
     runner.note_joining(3, 0);
@@ -257,7 +257,7 @@ fn a_command_that_did_not_do_what_it_says_is_noticed() {
 }
 
 #[test]
-fn a_panic_is_noticed_and_told() {
+fn a_panic_is_caught_and_reported() {
     let schedule = schedule([]);
     let outcome = run_with(&schedule, schedule.config(), |_| panic!("on purpose"));
     assert_eq!(outcome.violations[0].invariant, Invariant::NothingPanics);

@@ -29,7 +29,7 @@ fn lasting(seconds: u64) -> Params {
 }
 
 #[test]
-fn a_loss_of_nothing_loses_nothing() {
+fn a_loss_rate_of_zero_drops_nothing() {
     let lossless = setup(Scenario::Loss, 8, lasting(20));
     let lossy = Setup {
         loss: 0.3,
@@ -42,7 +42,7 @@ fn a_loss_of_nothing_loses_nothing() {
 }
 
 #[test]
-fn what_lossy_links_lose_ends_with_the_partition() {
+fn the_loss_on_lossy_links_ends_with_the_partition() {
     let params = Params {
         cut: Some(Cut::Lossy),
         ..lasting(20)
@@ -52,7 +52,7 @@ fn what_lossy_links_lose_ends_with_the_partition() {
 }
 
 #[test]
-fn a_suspicion_on_its_way_at_the_end_is_no_disagreement() {
+fn a_suspicion_in_transit_at_the_end_is_not_a_disagreement() {
     let lossy = |seed| {
         let setup = Setup {
             loss: 0.4,
@@ -71,7 +71,7 @@ fn a_suspicion_on_its_way_at_the_end_is_no_disagreement() {
 }
 
 #[test]
-fn the_load_of_a_crash_is_that_of_the_living_over_the_time_that_was_asked_for() {
+fn the_load_of_a_crash_covers_the_survivors_and_the_requested_period() {
     let params = Params {
         share: Some(0.25),
         ..lasting(8)
@@ -90,7 +90,7 @@ fn the_load_of_a_crash_is_that_of_the_living_over_the_time_that_was_asked_for() 
 }
 
 #[test]
-fn the_last_survivor_judges_in_the_end() {
+fn a_sole_survivor_eventually_declares_the_others_failed() {
     let params = Params {
         share: Some(0.99),
         ..Params::default()
@@ -101,7 +101,7 @@ fn the_last_survivor_judges_in_the_end() {
 }
 
 #[test]
-fn a_run_without_agreement_says_who_is_held_as_what() {
+fn a_run_that_does_not_converge_describes_the_differences() {
     let setup = Setup {
         protocol: Contender::Lifeguard,
         ..setup(Scenario::Partition, 8, lasting(60))
@@ -116,7 +116,7 @@ fn a_run_without_agreement_says_who_is_held_as_what() {
 }
 
 #[test]
-fn some_join_those_who_are_there() {
+fn a_fraction_of_the_nodes_can_join_a_settled_cluster() {
     let some = Params {
         share: Some(0.25),
         ..Params::default()

@@ -20,7 +20,7 @@ pub(super) fn seeds() -> u64 {
 }
 
 /// Runs the schedule of a seed. If it fails, returns the violations and the command to replay it.
-fn storm(seed: u64) -> Option<String> {
+fn run_seed(seed: u64) -> Option<String> {
     let smallest = minimise(&Schedule::draw(seed))?;
     let (schedule, outcome) = (smallest.schedule, smallest.outcome);
     let (violations, story) = (outcome.violations, outcome.story);
@@ -30,14 +30,14 @@ fn storm(seed: u64) -> Option<String> {
 }
 
 #[test]
-fn those_who_belong_together_find_together() {
+fn random_fault_schedules_violate_no_invariant() {
     let (next, count) = (&AtomicU64::new(0), seeds());
     let jobs = thread::available_parallelism().map_or(1, NonZeroUsize::get);
     let broken: Vec<String> = thread::scope(|scope| {
         let run_some = move || {
             let seeds = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
             let seeds = seeds.take_while(|&seed| seed < count);
-            seeds.filter_map(storm).collect::<Vec<_>>()
+            seeds.filter_map(run_seed).collect::<Vec<_>>()
         };
         let workers: Vec<_> = (0..jobs).map(|_| scope.spawn(run_some)).collect();
         let ended = workers.into_iter().map(|worker| worker.join());
@@ -73,7 +73,7 @@ fn admission(world: &World, node: usize) -> u32 {
 }
 
 /// Asserts that a schedule violates no invariant, with failed members reaped after 5 min.
-fn breaks_nothing(seed: u64, nodes: usize, steps: Vec<(Duration, Step)>) {
+fn assert_no_violation(seed: u64, nodes: usize, steps: Vec<(Duration, Step)>) {
     let forgets_after = s(300);
     let outcome = run(&Schedule {
         seed,
@@ -84,7 +84,7 @@ fn breaks_nothing(seed: u64, nodes: usize, steps: Vec<(Duration, Step)>) {
     assert_eq!(outcome.violations, [], "{}", outcome.story);
 }
 
-fn is_mute(node: usize) -> Step {
+fn outbound_loss(node: usize) -> Step {
     Step::HostLoss {
         node,
         sent: 100,
@@ -96,7 +96,7 @@ fn is_mute(node: usize) -> Step {
 /// to answer the others' "you were removed". A notice that it is failed must not use up the limit
 /// of one reply per second.
 #[test]
-fn one_that_was_let_in_again_and_of_whom_nobody_knows_finds_back() {
+fn a_readmitted_node_rejoins_although_no_member_knows_of_its_readmission() {
     let mut world = World::cluster(441, 5);
     force_leave(&mut world, 2, 4);
     world.run_for(s(5));
@@ -121,7 +121,7 @@ fn one_that_was_let_in_again_and_of_whom_nobody_knows_finds_back() {
 /// A member that knows only of an earlier removal must not treat a restart as a new join epoch.
 /// That would cancel a later removal that other members know of.
 #[test]
-fn a_return_is_no_new_stay_where_an_earlier_one_was_removed() {
+fn a_restart_is_no_new_admission_at_a_member_that_knows_an_earlier_removal() {
     let mut world = World::cluster(4854, 6);
     force_leave(&mut world, 3, 0);
     world.run_for(s(5));
@@ -149,7 +149,7 @@ fn a_return_is_no_new_stay_where_an_earlier_one_was_removed() {
 /// A node restarts at another address, and is removed while the name conflict check waits for its
 /// old address. It must not be admitted when that check ends.
 #[test]
-fn one_that_is_removed_while_its_name_is_in_doubt_is_not_let_in() {
+fn a_node_removed_during_its_name_conflict_check_is_not_admitted() {
     let mut world = World::cluster(18_956, 7);
     world.kill(3);
     world.run_for(ms(300));
@@ -187,13 +187,13 @@ fn a_join_that_failed_does_not_take_effect_later() {
         (ms(2570), Step::Join { node: 4, by: 12 }),
         (ms(8549), Step::Loss(10)),
     ];
-    breaks_nothing(13_397, 11, steps);
+    assert_no_violation(13_397, 11, steps);
 }
 
 /// A probe that starts near the end of a silence must not be extended by the whole silence. Its
 /// pending request would expire first, and no ack would count.
 #[test]
-fn a_probe_is_put_off_by_no_more_than_its_own_time() {
+fn a_probe_is_extended_by_at_most_its_own_duration() {
     let mut world = World::cluster(4679, 13);
     world.machine = Machine::MEASURED;
     world.block(12);
@@ -216,24 +216,27 @@ fn a_probe_is_put_off_by_no_more_than_its_own_time() {
 /// After its outbound loss ends, a node must not declare members failed on the basis of old
 /// suspicions that it has not checked since.
 #[test]
-fn one_that_was_mute_does_not_act_on_doubts_of_that_time() {
+fn a_node_does_not_act_on_suspicions_from_its_period_of_outbound_loss() {
     let wait = (s(75), Step::Mend);
-    let steps = vec![(s(56), is_mute(9)), (ms(3300), Step::Kill(0)), wait];
-    breaks_nothing(454, 12, steps);
+    let steps = vec![(s(56), outbound_loss(9)), (ms(3300), Step::Kill(0)), wait];
+    assert_no_violation(454, 12, steps);
 }
 
 /// A report from a node with outbound loss reaches a node that does not observe the suspect. That
 /// node must not declare the suspect failed at the timeout without asking anyone.
 #[test]
-fn nobody_is_found_dead_on_the_word_of_one_other() {
-    let steps = vec![(ms(11_342), is_mute(3)), (ms(4612), Step::Shutdown(3))];
-    breaks_nothing(2248, 10, steps);
+fn no_member_is_declared_failed_on_a_single_report() {
+    let steps = vec![
+        (ms(11_342), outbound_loss(3)),
+        (ms(4612), Step::Shutdown(3)),
+    ];
+    assert_no_violation(2248, 10, steps);
 }
 
 /// A long silence must not extend a suspicion by more than its own timeout. Otherwise the suspicion
 /// lasts for a minute after the network is repaired.
 #[test]
-fn a_suspicion_is_put_off_by_no_more_than_its_own_time() {
+fn a_suspicion_is_extended_by_at_most_its_own_timeout() {
     let restart = Step::Start {
         node: 5,
         place: Place::Same,
@@ -243,19 +246,19 @@ fn a_suspicion_is_put_off_by_no_more_than_its_own_time() {
     let steps = vec![
         (ms(6473), Step::Kill(11)),
         (ms(1121), Step::Leave(2)),
-        (ms(881), is_mute(0)),
+        (ms(881), outbound_loss(0)),
         (ms(58_900), Step::Kill(5)),
         (ms(23), restart),
         (ms(68_852), Step::Mend),
     ];
-    breaks_nothing(32_300, 15, steps);
+    assert_no_violation(32_300, 15, steps);
 }
 
 /// The shared bandwidth limit is lifted while one host keeps its own, and its queue must stay
 /// bounded. Otherwise its packets and handshakes arrive minutes late, even after its limit is
 /// lifted, and it is declared failed repeatedly.
 #[test]
-fn what_waits_for_a_narrow_link_does_not_outlive_it() {
+fn the_backlog_of_a_slow_link_ends_with_the_bandwidth_limit() {
     let restart = |node| Step::Start {
         node,
         place: Place::Same,
@@ -287,7 +290,7 @@ fn what_waits_for_a_narrow_link_does_not_outlive_it() {
 /// A node that ran 3,000 times slower for minutes has hours of handshakes queued. That work must
 /// speed up with the node, or it cannot answer the members that have reaped it.
 #[test]
-fn what_a_slow_node_has_yet_to_do_does_not_outlive_its_slowness() {
+fn the_backlog_of_a_slow_node_ends_with_its_slowness() {
     let steps = vec![
         (ms(10_066), Step::Slow(5, 3000)),
         (ms(3707), Step::Kill(13)),

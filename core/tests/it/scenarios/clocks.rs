@@ -4,12 +4,12 @@ use convoke_core::sim::Health;
 use convoke_core::{ClusterId, Config};
 
 use super::World;
-use super::{ms, s, settled, wronged};
+use super::{false_failures_by_subject, ms, s, settled};
 
 const YEAR_MS: i64 = 365 * 86_400_000;
 
 #[test]
-fn a_clock_that_jumps_forward_makes_nobody_suspect() {
+fn a_clock_that_jumps_forward_causes_no_suspicion() {
     for jump in [ms(500), s(2), s(10), s(60), s(3600), s(86_400)] {
         let mut world = settled(1, 16, Config::lan());
         world.checks = true;
@@ -34,14 +34,14 @@ fn a_host_that_is_suspended_and_does_not_know_it_is_back_at_once() {
         assert!(back.is_some_and(|t| t < ms(100)), "{time} s: {back:?}");
         world.run_for(s(20));
         assert_eq!(world.count("failed", since) > 0, time > 3, "{time} s");
-        let (_, about_others) = wronged(&world, 7, since);
+        let (_, about_others) = false_failures_by_subject(&world, 7, since);
         assert_eq!(about_others, 0, "{time} s");
         assert!(world.is_converged(), "{time} s");
     }
 }
 
 #[test]
-fn a_clock_that_runs_a_third_fast_or_slow_wrongs_nobody() {
+fn a_clock_that_runs_a_third_fast_or_slow_causes_no_false_failure() {
     for ppm in [300_000, -300_000] {
         let mut world = World::new(3);
         world.add_many(15);
@@ -62,7 +62,7 @@ fn a_clock_that_runs_a_third_fast_or_slow_wrongs_nobody() {
 }
 
 #[test]
-fn a_restart_outranks_its_former_life_whatever_the_wall_clock_says() {
+fn a_restart_gets_a_higher_version_whatever_the_wall_clock_says() {
     let jumps = [(0, -50), (10, 0), (10, -1)];
     for (before, after) in jumps {
         for forgets in [false, true] {

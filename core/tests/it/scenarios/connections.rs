@@ -11,7 +11,7 @@ fn handshakes(world: &World) -> u64 {
 }
 
 #[test]
-fn at_rest_a_member_makes_one_handshake_in_four_minutes() {
+fn an_idle_member_makes_one_handshake_in_four_minutes() {
     // Only the random probe, one in 160, needs one. Connections to ring neighbors stay open.
     let mut world = settled(1, 64, Config::lan());
     world.run_for(s(100));
@@ -73,7 +73,7 @@ fn connections_fall_idle_only_where_probes_are_a_minute_apart() {
 }
 
 #[test]
-fn the_dead_are_hailed_and_few_of_them_dialed() {
+fn failed_members_get_reset_probes_and_few_handshakes() {
     let mut config = Config::lan();
     config.random_probe_every = 0;
     let mut world = settled(6, 32, config);

@@ -49,7 +49,7 @@ fn a_silent_crash_is_known_by_all_in_less_than_five_seconds_on_average() {
 }
 
 #[test]
-fn a_crash_among_members_at_rest_makes_nobody_think_that_it_stood_still_itself() {
+fn a_crash_in_an_idle_cluster_is_not_mistaken_for_a_local_pause() {
     for seed in 0..8 {
         let mut world = World::cluster(seed, 40);
         world.run_for(s(20) + ms(97) * seed as u32);
@@ -124,7 +124,7 @@ fn a_suspect_that_is_reached_again_refutes_with_a_higher_incarnation() {
 }
 
 #[test]
-fn old_facts_and_accusations_change_nothing() {
+fn stale_rumors_and_suspicions_change_nothing() {
     let mut world = World::cluster(60, 6);
     let old = world.nodes[1].engine().profile().clone();
     let tags = [("role".to_owned(), "db".to_owned())].into();
@@ -193,7 +193,7 @@ fn a_failed_member_stays_failed_at_its_old_incarnation() {
 }
 
 #[test]
-fn one_nodes_verdict_does_not_fell_a_healthy_member() {
+fn one_nodes_declaration_does_not_fail_a_healthy_member() {
     for accusers in [1, 2, u8::MAX] {
         let mut world = World::cluster(62, 16);
         let since = world.now;
@@ -278,7 +278,7 @@ fn a_node_that_pauses_for_twenty_seconds_is_failed_and_comes_back_by_itself() {
 }
 
 #[test]
-fn a_deaf_and_a_mute_node_are_failed_and_nobody_else() {
+fn inbound_or_outbound_loss_fails_only_the_affected_nodes() {
     for mute in [true, false] {
         let mut world = World::cluster(100, 32);
         let since = world.now;
@@ -309,7 +309,7 @@ fn a_deaf_and_a_mute_node_are_failed_and_nobody_else() {
 }
 
 #[test]
-fn many_that_crash_at_once_are_agreed_upon() {
+fn all_nodes_agree_on_a_mass_failure() {
     for (seed, crashed) in [(110, 12), (111, 16)] {
         let mut world = World::cluster(seed, 50);
         let since = world.now;
@@ -360,7 +360,7 @@ fn a_host_that_loses_four_packets_of_five_harms_nobody_else() {
 }
 
 #[test]
-fn a_host_that_is_deaf_and_hears_by_turns_of_20_s_harms_nobody_else() {
+fn a_host_with_inbound_loss_in_alternate_periods_of_20_s_harms_nobody_else() {
     let mut world = World::cluster(131, 100);
     let since = world.now;
     for _ in 0..4 {
@@ -383,7 +383,7 @@ fn a_host_that_is_deaf_and_hears_by_turns_of_20_s_harms_nobody_else() {
 /// Three nodes that hear only each other are enough to declare a failure. The others must verify
 /// those declarations, even if they arrive as records of a member list.
 #[test]
-fn three_that_hear_nobody_else_fell_no_healthy_one() {
+fn three_nodes_that_hear_only_each_other_fail_no_healthy_member() {
     for seed in 0..6 {
         let mut world = World::cluster(seed, 24);
         let since = world.now;
@@ -406,7 +406,7 @@ fn three_that_hear_nobody_else_fell_no_healthy_one() {
 /// Three nodes that hear only each other form a side, and may declare others failed. No other node
 /// may accept that, and the three must stop declaring failures as soon as they hear again.
 #[test]
-fn three_that_are_deaf_by_turns_of_20_s_fell_nobody_when_they_hear_again() {
+fn three_nodes_with_periodic_inbound_loss_fail_nobody_when_it_ends() {
     let deaf = [3, 10, 17];
     for seed in 0..8 {
         let mut world = World::cluster(seed, 64);
@@ -432,7 +432,7 @@ fn three_that_are_deaf_by_turns_of_20_s_fell_nobody_when_they_hear_again() {
 }
 
 #[test]
-fn nodes_that_block_now_and_then_fell_no_healthy_one() {
+fn nodes_that_pause_repeatedly_fail_no_healthy_member() {
     // Lifeguard's anomaly: some nodes alternate between long pauses and short runs.
     for (blocked, stopped, runs) in [
         (4, ms(2048), ms(1024)),
@@ -463,7 +463,7 @@ fn nodes_that_block_now_and_then_fell_no_healthy_one() {
 }
 
 #[test]
-fn a_flapping_link_fells_nobody() {
+fn a_flapping_link_fails_nobody() {
     let mut world = World::cluster(150, 10);
     let since = world.now;
     for _ in 0..20 {
@@ -486,7 +486,7 @@ fn three_of_five_that_reach_each_other_only_through_the_rest_stay_in() {
 }
 
 #[test]
-fn a_cluster_at_rest_costs_little_whatever_its_size() {
+fn an_idle_cluster_costs_little_whatever_its_size() {
     let rate = |size| {
         let mut world = World::cluster(170, size);
         world.run_for(s(30));
@@ -503,7 +503,7 @@ fn a_cluster_at_rest_costs_little_whatever_its_size() {
 }
 
 #[test]
-fn a_verdict_names_the_life_that_ended() {
+fn a_declaration_names_the_version_that_failed() {
     let mut world = World::cluster(180, 6);
     let life: Life = world.nodes[1].engine().profile().life;
     world.crash(1);

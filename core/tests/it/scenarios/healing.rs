@@ -80,7 +80,7 @@ fn small_clusters_usually_merge_within_a_second_and_at_the_latest_after_one_roun
 }
 
 #[test]
-fn every_node_of_a_side_comes_to_the_same_verdict_about_a_cut() {
+fn every_node_of_a_side_reports_the_same_partition() {
     let mut world = World::cluster(4, 9);
     cut(&mut world, &[group(0, 5), group(5, 9)]);
     world.run_for(s(7));
@@ -172,7 +172,7 @@ fn a_node_that_hears_nobody_is_isolated_and_has_no_quorum() {
 /// The other side declares its failures just as the network heals, while its nodes are only
 /// suspects here. Those declarations must not be accepted for members that stayed reachable.
 #[test]
-fn a_verdict_that_falls_as_the_network_returns_is_not_believed_of_ones_own_side() {
+fn a_declaration_that_arrives_with_the_heal_fails_nobody_on_the_own_side() {
     let sides = [group(0, 6), group(6, 12)];
     for step in 0..24 {
         let mut world = World::cluster(400 + step, 12);
@@ -235,7 +235,7 @@ fn sides_that_come_together_one_after_the_other_end_as_one() {
 }
 
 #[test]
-fn a_partition_longer_than_the_cleaning_heals() {
+fn a_partition_that_outlasts_autoclean_heals() {
     let mut world = World::new(21);
     world.config.autoclean = Some(s(30));
     world.grow(20);
@@ -265,7 +265,7 @@ fn a_partition_longer_than_the_cleaning_heals() {
 }
 
 #[test]
-fn one_that_was_cut_off_until_it_was_forgotten_is_back_in_a_moment() {
+fn a_node_that_was_cut_off_until_it_was_reaped_returns_quickly() {
     for (seed, span) in (30..36).zip([20, 60, 600].repeat(2)) {
         let mut world = World::new(seed);
         world.config.autoclean = Some(s(10));
@@ -283,7 +283,7 @@ fn one_that_was_cut_off_until_it_was_forgotten_is_back_in_a_moment() {
 /// An isolated node's declarations are not gossiped, so no member refutes them. The node must
 /// withdraw them itself, because anti-entropy would take about 0.3 s.
 #[test]
-fn who_found_everybody_dead_takes_it_back_as_soon_as_it_meets_one() {
+fn an_isolated_node_withdraws_its_declarations_at_the_first_contact() {
     for seed in 1..=4 {
         let mut world = World::cluster(seed, 100);
         world.network.cut_into(&[group(0, 1), group(1, 100)]);
@@ -321,7 +321,7 @@ fn without_voting_a_majority_does_not_reap_the_other_side() {
 }
 
 #[test]
-fn the_failed_are_forgotten_in_time_and_not_resurrected() {
+fn failed_members_are_reaped_in_time_and_not_resurrected() {
     let mut world = World::new(22);
     world.config.autoclean = Some(s(30));
     world.grow(12);
@@ -345,7 +345,7 @@ fn the_failed_are_forgotten_in_time_and_not_resurrected() {
 }
 
 #[test]
-fn a_member_that_one_side_forgot_is_not_resurrected_by_the_other() {
+fn a_member_that_one_side_reaped_is_not_resurrected_by_the_other() {
     // n9 crashes at the start of the partition. One side reaps it, and the other still lists it.
     let mut world = World::new(23);
     world.config.autoclean = Some(s(30));
@@ -416,7 +416,7 @@ fn halves_of_a_lossy_network_heal_too() {
 }
 
 #[test]
-fn a_verdict_that_is_brought_from_another_side_is_examined_here() {
+fn a_declaration_from_another_side_is_verified_locally() {
     let mut world = World::cluster(27, 20);
     cut(&mut world, &[group(0, 17), group(17, 20)]);
     world.network.mend();

@@ -12,7 +12,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
 
     #[test]
-    fn whatever_a_member_says_nobody_panics(
+    fn arbitrary_messages_from_a_member_cause_no_panic(
         said in prop::collection::vec((1..5usize, crate::messages::any_message()), 1..40),
     ) {
         let mut world = World::cluster(1, 5);
@@ -47,7 +47,7 @@ fn tell_all(world: &mut World, liar: usize, message: &Message) {
 }
 
 #[test]
-fn false_accusations_fell_nobody_however_many_members_make_them() {
+fn false_suspicions_fail_nobody_however_many_members_report_them() {
     for liars in [1, 2, 5] {
         let mut world = settled(3, 32, Config::lan());
         let (since, id) = (world.now, world.nodes[9].id());
@@ -85,7 +85,7 @@ fn verdict(world: &World, accusers: u8) -> Message {
 }
 
 #[test]
-fn a_made_up_verdict_is_refuted_before_anybody_believes_it() {
+fn a_forged_declaration_is_refuted_before_any_node_accepts_it() {
     let mut world = settled(4, 64, Config::lan());
     let since = world.now;
     let alone = verdict(&world, 1);
@@ -105,7 +105,7 @@ fn a_made_up_verdict_is_refuted_before_anybody_believes_it() {
 }
 
 #[test]
-fn a_life_that_was_made_up_is_outranked_by_its_owner() {
+fn a_forged_version_is_superseded_by_its_owner() {
     let mut world = settled(5, 64, Config::lan());
     let mut invented = (**world.nodes[9].engine().profile()).clone();
     invented.address = "10.66.0.1:4370".parse().unwrap();
@@ -173,7 +173,7 @@ fn no_admission_shuts_a_name_out() {
 }
 
 #[test]
-fn members_that_were_made_up_are_found_dead_and_no_others() {
+fn invented_members_are_declared_failed_and_no_others() {
     let mut world = settled(7, 24, Config::lan());
     let since = world.now;
     let ghost = |n: u32| crate::messages::profile(&format!("ghost{n}@10.66.0.{}", n % 250 + 1), 1);

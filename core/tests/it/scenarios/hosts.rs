@@ -5,10 +5,10 @@ use convoke_core::config::ProbeTargets;
 use convoke_core::sim::{Health, Machine};
 
 use super::World;
-use super::{count_anew, group, ms, s, settled, sum, wronged};
+use super::{count_anew, false_failures_by_subject, group, ms, s, settled, sum};
 
 #[test]
-fn a_member_at_rest_needs_less_than_a_ten_thousandth_of_a_core() {
+fn an_idle_member_needs_less_than_a_ten_thousandth_of_a_core() {
     let mut world = settled(1, 64, Config::lan());
     world.machine = Machine::MEASURED;
     count_anew(&mut world);
@@ -18,7 +18,7 @@ fn a_member_at_rest_needs_less_than_a_ten_thousandth_of_a_core() {
 }
 
 #[test]
-fn a_member_at_rest_is_woken_for_little_else_than_its_probe_a_second() {
+fn an_idle_member_wakes_for_little_but_its_probes() {
     let mut world = settled(1, 64, Config::lan());
     count_anew(&mut world);
     world.run_for(s(60));
@@ -36,7 +36,7 @@ fn a_cpu_that_takes_ten_milliseconds_a_packet_is_still_a_member() {
     };
     let since = world.now;
     world.run_for(s(120));
-    assert_eq!(wronged(&world, 7, since), (0, 0));
+    assert_eq!(false_failures_by_subject(&world, 7, since), (0, 0));
     assert!(world.is_converged(), "{}", world.describe());
 }
 
@@ -49,13 +49,13 @@ fn a_cpu_that_takes_a_tenth_of_a_second_a_packet_harms_itself_alone() {
     };
     let since = world.now;
     world.run_for(s(120));
-    let (about_it, about_others) = wronged(&world, 7, since);
+    let (about_it, about_others) = false_failures_by_subject(&world, 7, since);
     assert!(about_it > 0, "more than it can do");
     assert_eq!(about_others, 0);
 }
 
 #[test]
-fn what_overflows_the_socket_of_a_frozen_process_is_learned_by_comparing() {
+fn anti_entropy_repairs_the_socket_overflow_of_a_frozen_process() {
     let mut world = settled(4, 32, Config::lan());
     world.socket_packets_max = 4;
     world.add_many(24);
@@ -73,7 +73,7 @@ fn what_overflows_the_socket_of_a_frozen_process_is_learned_by_comparing() {
 }
 
 #[test]
-fn a_frozen_process_is_sent_little_that_waits_for_it() {
+fn few_packets_queue_for_a_frozen_process() {
     let mut world = settled(5, 64, Config::lan());
     world.socket_packets_max = 100;
     count_anew(&mut world);
@@ -86,7 +86,7 @@ fn a_frozen_process_is_sent_little_that_waits_for_it() {
 }
 
 #[test]
-fn a_host_that_stands_still_for_three_seconds_and_loses_its_packets_is_still_a_member() {
+fn a_host_that_pauses_for_three_seconds_and_loses_its_packets_stays_a_member() {
     for probe_targets in [ProbeTargets::Observed, ProbeTargets::All] {
         for seed in 0..10 {
             let config = Config {

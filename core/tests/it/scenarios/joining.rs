@@ -77,7 +77,7 @@ fn a_program_is_asked_to_prepare_before_a_join_and_told_to_resume_after_it() {
 }
 
 #[test]
-fn a_joiner_that_stood_still_has_the_rest_of_its_time_before_it() {
+fn a_pause_does_not_count_against_the_join_timeout() {
     let mut world = World::new(9);
     world.add_many(2);
     world.pause(0);

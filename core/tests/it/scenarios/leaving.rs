@@ -68,7 +68,7 @@ fn a_leaver_goes_on_alone_under_a_new_cluster_id_and_without_discovery() {
 }
 
 #[test]
-fn the_one_who_is_left_behind_does_not_follow_the_leaver_by_discovery() {
+fn the_remaining_node_does_not_follow_the_leaver_by_discovery() {
     for seed in 0..8 {
         let mut world = World::cluster(300 + seed, 2);
         for number in 0..2 {

@@ -4,7 +4,7 @@ use convoke_core::Config;
 use convoke_core::sim::{Health, Machine};
 
 use super::World;
-use super::{count_anew, ms, s, settled, sum, wronged};
+use super::{count_anew, false_failures_by_subject, ms, s, settled, sum};
 
 #[test]
 fn twenty_kilobytes_a_second_are_enough_for_every_member() {
@@ -28,7 +28,7 @@ fn twenty_kilobytes_a_second_are_enough_for_every_member() {
 }
 
 #[test]
-fn one_whose_link_is_too_narrow_harms_itself_alone_and_is_back_when_it_is_wider() {
+fn a_node_on_too_slow_a_link_harms_only_itself_and_returns_with_more_bandwidth() {
     // 2 KB/s is eight times a member's idle traffic, but less than one handshake per second.
     let mut world = settled(3, 48, Config::lan());
     world.network.host_bandwidth = vec![(7, 2000)];
@@ -36,7 +36,7 @@ fn one_whose_link_is_too_narrow_harms_itself_alone_and_is_back_when_it_is_wider(
     count_anew(&mut world);
     let since = world.now;
     world.run_for(s(240));
-    let (about_it, about_others) = wronged(&world, 7, since);
+    let (about_it, about_others) = false_failures_by_subject(&world, 7, since);
     assert!(about_it > 0, "its packets wait for half a minute");
     assert_eq!(about_others, 0);
     let dropped = world.nodes[7].dropped;
@@ -61,7 +61,7 @@ fn a_storm_of_joins_goes_through_narrow_links_and_short_queues() {
 }
 
 #[test]
-fn links_of_one_direction_between_single_pairs_raise_not_even_a_suspicion() {
+fn one_way_failures_of_single_links_cause_no_suspicion() {
     for (seed, size) in [(5, 3), (6, 4), (7, 16), (8, 64)] {
         let mut world = settled(seed, size, Config::lan());
         let since = world.now;
@@ -78,7 +78,7 @@ fn links_of_one_direction_between_single_pairs_raise_not_even_a_suspicion() {
 }
 
 #[test]
-fn of_two_the_one_that_is_not_heard_is_failed_by_the_other() {
+fn of_two_nodes_the_one_with_outbound_loss_is_declared_failed() {
     // A stream needs both directions, and there is no relay.
     let mut world = settled(9, 2, Config::lan());
     world.network.cut_one_way(1, 0);

@@ -1,16 +1,14 @@
 //! Tests of whole clusters in virtual time. Each name states a guarantee of the protocol.
 
-mod by_hand;
+mod address_reuse;
 mod chaos;
 mod churn;
 mod clocks;
 mod connections;
-mod crowds;
+mod decision_log;
 mod detecting;
+mod dissemination;
 mod elections;
-mod explaining;
-mod far;
-mod forgetting;
 mod healing;
 mod hints;
 mod hostile;
@@ -18,23 +16,25 @@ mod hosts;
 mod joining;
 mod leaving;
 mod links;
-mod moving;
+mod manual_healing;
 mod operating;
 mod overload;
+mod partition_kinds;
 mod partitions;
-mod refusing;
+mod port_checks;
+mod previous_members;
+mod reaping;
 mod regions;
 mod removing;
 mod restarting;
 mod rules;
-mod splitting;
+mod shared_cores;
+mod split_brain;
 mod tags;
-mod telling;
 mod thousand;
 mod tuning;
-mod unmet;
-mod verdicts;
 mod voting;
+mod wan;
 
 use std::time::Duration;
 
@@ -88,7 +88,7 @@ fn sum(world: &World, of: impl Fn(&(Sent, Dropped)) -> u64) -> u64 {
 
 /// Counts the failure events about running nodes after `since`: those about `subject`, and those
 /// about others.
-fn wronged(world: &World, subject: usize, since: Instant) -> (usize, usize) {
+fn false_failures_by_subject(world: &World, subject: usize, since: Instant) -> (usize, usize) {
     let wrong = world.wrong_failures(since);
     let about = wrong.iter().filter(|failure| failure.about == subject);
     let about = about.count();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use convoke_core::{Config, Event};
 
 use super::World;
-use super::verdicts::none_failed_by_its_own;
+use super::partition_kinds::none_failed_by_its_own;
 use super::{group, ms, s, settled};
 
 fn checked(seed: u64, size: usize) -> World {
@@ -34,7 +34,7 @@ fn eight_sides_of_four_are_one_again_within_seconds() {
 }
 
 #[test]
-fn two_cuts_that_cross_heal_one_after_the_other() {
+fn two_crossing_partitions_heal_one_after_the_other() {
     // Nine cells: nodes are connected only within the same row and column.
     let mut world = checked(2, 36);
     let (row, column) = (|n: usize| n / 12, |n: usize| n % 3);
@@ -95,7 +95,7 @@ fn a_short_stall_while_halves_merge_fails_nobody_on_its_own_side() {
 }
 
 /// The first `part` members cannot reach the next `part`. All others reach both groups.
-fn estranged(seed: u64, size: usize, part: usize) -> World {
+fn partially_connected(seed: u64, size: usize, part: usize) -> World {
     let mut world = settled(seed, size, Config::lan());
     for a in 0..part {
         (part..2 * part).for_each(|b| world.network.cut_pair(a, b));
@@ -104,9 +104,9 @@ fn estranged(seed: u64, size: usize, part: usize) -> World {
 }
 
 #[test]
-fn parts_that_do_not_meet_are_kept_in_by_a_rest_that_meets_both() {
+fn groups_that_cannot_reach_each_other_stay_members_through_the_rest() {
     for (seed, size, part) in [(3, 12, 2), (4, 30, 5), (5, 60, 10), (6, 12, 4), (7, 30, 10)] {
-        let mut world = estranged(seed, size, part);
+        let mut world = partially_connected(seed, size, part);
         let since = world.now;
         world.run_for(s(60));
         assert_eq!(world.count("failed", since), 0, "of {size}");
@@ -115,11 +115,11 @@ fn parts_that_do_not_meet_are_kept_in_by_a_rest_that_meets_both() {
 }
 
 #[test]
-fn two_thirds_that_do_not_meet_come_to_rest_with_everybody_in() {
+fn two_thirds_that_cannot_reach_each_other_stabilize_without_failures() {
     // Three observers that cannot reach a member suffice to declare it failed, and among 64 members
     // some have only such observers. Each may be failed once, until a relay for it is known.
     for seed in 8..12 {
-        let mut world = estranged(seed, 64, 21);
+        let mut world = partially_connected(seed, 64, 21);
         world.checks = true;
         world.run_for(s(30));
         let since = world.now;
@@ -135,7 +135,7 @@ fn two_thirds_that_do_not_meet_come_to_rest_with_everybody_in() {
 /// The second partition has different halves. It occurs during the seconds in which nodes still
 /// announce their side of the first.
 #[test]
-fn a_cut_soon_after_another_one_has_its_own_sides() {
+fn a_partition_soon_after_another_one_has_its_own_sides() {
     let halves = [group(0, 4), group(4, 8)];
     let others = [vec![0, 1, 4, 5], vec![2, 3, 6, 7]];
     for (seed, tenths) in (1..).zip(30..90) {
@@ -171,7 +171,7 @@ fn a_cut_soon_after_another_one_has_its_own_sides() {
 /// The half with inbound loss declares all others failed and tells them so. The last to be told are
 /// not its neighbors, and do not suspect it yet. Each of these seeds reaches that case.
 #[test]
-fn verdicts_of_a_deaf_half_are_not_believed_by_those_it_does_not_hear() {
+fn the_declarations_of_a_half_with_inbound_loss_are_not_accepted_by_the_other() {
     for seed in [4, 18, 33] {
         let mut world = checked(seed, 200);
         let since = world.now;
@@ -186,7 +186,7 @@ fn verdicts_of_a_deaf_half_are_not_believed_by_those_it_does_not_hear() {
 /// The half that could receive has refuted its failures long before the heal. No rumor is left to
 /// tell the other half.
 #[test]
-fn halves_of_which_one_was_deaf_are_one_as_soon_as_they_hear_each_other() {
+fn halves_merge_as_soon_as_a_one_way_partition_ends() {
     for seed in 1..=3 {
         let mut world = settled(seed, 256, Config::lan());
         let sides = [group(0, 128), group(128, 256)];

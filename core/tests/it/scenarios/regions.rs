@@ -34,7 +34,7 @@ fn a_crash_is_known_in_all_regions_in_the_time_that_the_profile_promises() {
 }
 
 #[test]
-fn lost_packets_between_regions_cost_nobody_its_place() {
+fn packet_loss_between_regions_fails_no_member() {
     let mut suspicions: [_; 21] = std::array::from_fn(|seed| {
         let mut world = across_regions(seed as u64, 32);
         let since = world.now;

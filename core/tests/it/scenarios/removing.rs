@@ -171,7 +171,7 @@ fn one_that_was_removed_while_it_was_cut_off_learns_it_when_the_cut_ends() {
 }
 
 #[test]
-fn nothing_that_was_said_of_an_ended_stay_brings_it_back() {
+fn no_rumor_of_a_removed_admission_brings_the_member_back() {
     let mut world = World::cluster(6, 8);
     let profile = world.nodes[5].engine().profile().clone();
     force_leave(&mut world, 2, 5).expect("it is removed");
@@ -325,7 +325,7 @@ fn a_removal_is_passed_on_though_the_remover_leaves_in_the_same_moment() {
 }
 
 #[test]
-fn a_removal_that_nobody_could_hear_is_told_to_the_first_that_comes_at_once() {
+fn a_removal_on_an_isolated_node_reaches_the_first_peer_that_returns() {
     let mut world = World::cluster(22, 3);
     world.run_for(s(10));
     (0..3).for_each(|n| world.crash(n));
@@ -397,7 +397,7 @@ fn of_two_processes_of_one_name_the_one_that_started_later_goes_on_alone() {
 }
 
 #[test]
-fn who_hears_of_its_end_takes_nobody_along() {
+fn a_node_that_learns_of_its_removal_keeps_no_members() {
     // The removal arrives with rumors about other members, in one message or in one packet.
     for together in [true, false] {
         let mut world = World::cluster(14, 6);

@@ -174,7 +174,7 @@ fn a_node_returns_at_a_new_address() {
 }
 
 #[test]
-fn a_node_that_crashes_and_comes_back_elsewhere_at_once_is_believed() {
+fn a_node_that_crashes_and_restarts_elsewhere_at_once_is_accepted() {
     let mut world = World::cluster(9, 8);
     world.crash(4);
     world.nodes[4].address = "10.9.9.9:5000".parse().unwrap();
@@ -188,7 +188,7 @@ fn a_node_that_crashes_and_comes_back_elsewhere_at_once_is_believed() {
 }
 
 #[test]
-fn a_node_that_lost_its_data_joins_anew_above_its_former_life() {
+fn a_node_that_lost_its_data_rejoins_with_a_higher_version() {
     let mut world = World::cluster(10, 8);
     let before = world.nodes[4].engine().profile().life;
     world.crash(4);
@@ -245,7 +245,7 @@ fn a_rolling_restart_fails_nobody() {
 }
 
 #[test]
-fn who_was_forgotten_is_not_waited_for_by_a_fleet_that_is_restarted_whole() {
+fn a_fleet_that_restarts_as_a_whole_does_not_wait_for_reaped_members() {
     let mut world = World::new(32);
     world.config.autoclean = Some(s(30));
     world.grow(8);

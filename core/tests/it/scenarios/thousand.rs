@@ -7,7 +7,7 @@ use convoke_core::output::PartitionKind;
 use convoke_core::sim::Health;
 use convoke_core::{Config, Event};
 
-use super::verdicts::{agrees, none_failed_by_its_own, splits_and_heals, splits_for};
+use super::partition_kinds::{agrees, none_failed_by_its_own, splits_and_heals, splits_for};
 use super::{World, group, s, settled};
 
 fn size() -> usize {
@@ -198,7 +198,7 @@ fn three_tenths_of_all_packets_are_lost_and_nobody_is_failed() {
 }
 
 #[test]
-fn the_forgotten_come_back_with_any_clock() {
+fn reaped_members_return_with_any_clock() {
     const HOUR_MS: i64 = 3_600_000;
     let config = Config {
         autoclean: Some(s(10)),

@@ -57,7 +57,7 @@ fn each_world(mut look: impl FnMut(&Config, World, usize, &str)) {
 }
 
 /// Asserts that `holds` is true in at least 98% of the worlds.
-fn as_a_rule(mut holds: impl FnMut(&Config, World, usize, &str) -> bool) {
+fn assert_usually(mut holds: impl FnMut(&Config, World, usize, &str) -> bool) {
     let (mut worlds, mut exceptions) = (0, Vec::new());
     each_world(|config, world, subject, case| {
         worlds += 1;
@@ -73,7 +73,7 @@ fn as_a_rule(mut holds: impl FnMut(&Config, World, usize, &str) -> bool) {
 
 #[test]
 fn a_silent_crash_is_known_everywhere_within_the_time_that_was_asked_for_and_never_much_later() {
-    as_a_rule(|config, mut world, victim, case| {
+    assert_usually(|config, mut world, victim, case| {
         world.crash(victim);
         let within = config.detect_within();
         let took = world.run_until(within * 3 / 2, |w| w.all_hold(victim, Health::Failed));
@@ -94,7 +94,7 @@ fn a_pause_that_is_tolerated_fails_nobody() {
 
 #[test]
 fn a_pause_as_long_as_detection_takes_is_taken_for_a_crash() {
-    as_a_rule(|config, mut world, sleeper, _| {
+    assert_usually(|config, mut world, sleeper, _| {
         let since = world.now;
         pause(&mut world, sleeper, config.detect_within());
         world.count("failed", since) > 0

@@ -127,7 +127,7 @@ fn clusters_of_other_names_or_secrets_in_one_etcd_never_meet() {
 }
 
 #[test]
-fn who_leaves_stays_left_and_is_written_down_no_more_until_discovery_is_enabled() {
+fn a_node_that_leaves_is_unregistered_until_discovery_is_enabled() {
     let fleet = Fleet::new();
     let etcd = Etcd::start(&fleet);
     // The TTL exceeds the test's timeout, so only a revocation can delete the key.
@@ -154,7 +154,7 @@ fn who_leaves_stays_left_and_is_written_down_no_more_until_discovery_is_enabled(
 }
 
 #[test]
-fn who_ends_gracefully_is_written_down_no_more_and_who_is_killed_for_as_long_as_its_lease() {
+fn a_registration_ends_with_a_graceful_stop_or_with_the_lease_after_a_kill() {
     let fleet = Fleet::new();
     let etcd = Etcd::start(&fleet);
     let mut nodes = start_at_once(launches(&etcd, &fleet, 1..=3));

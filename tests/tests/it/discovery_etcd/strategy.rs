@@ -173,7 +173,7 @@ async fn clusters_of_other_names_and_prefixes_never_meet_in_one_etcd() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_people_write_by_hand_is_read_and_garbage_passed_over() {
+async fn manually_written_keys_are_read_and_garbage_is_skipped() {
     let fleet = Fleet::new();
     let etcd = Etcd::start(&fleet);
     etcd.ctl(&["put", "convokecl/fleet/nodes/a@10.0.0.9", ""]);
@@ -193,7 +193,7 @@ async fn what_people_write_by_hand_is_read_and_garbage_passed_over() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_newcomer_is_news_and_the_own_registration_is_none() {
+async fn the_watch_reports_another_node_but_not_the_own_registration() {
     let fleet = Fleet::new();
     let etcd = Etcd::start(&fleet);
     let (one, two) = (at(&etcd, 1), at(&etcd, 2));
@@ -215,7 +215,7 @@ async fn a_newcomer_is_news_and_the_own_registration_is_none() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn news_that_etcd_has_thrown_away_cause_a_new_list() {
+async fn a_compacted_revision_causes_a_new_list() {
     let fleet = Fleet::new();
     let etcd = Etcd::start(&fleet);
     let one = at(&etcd, 1);
@@ -237,7 +237,7 @@ async fn news_that_etcd_has_thrown_away_cause_a_new_list() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_is_deleted_by_hand_is_written_down_again() {
+async fn a_manually_deleted_key_is_written_again() {
     let fleet = Fleet::new();
     let etcd = Etcd::start(&fleet);
     let one = at(&etcd, 1);
@@ -254,7 +254,7 @@ async fn who_is_deleted_by_hand_is_written_down_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lease_that_etcd_lost_is_news_and_is_replaced() {
+async fn a_lost_lease_is_reported_and_replaced() {
     let fleet = Fleet::new();
     let mut etcd = Etcd::start(&fleet);
     let one = at(&etcd, 1);
@@ -367,7 +367,7 @@ fn secured(etcd: &Etcd, ca: &Authority, client: Option<&Issued>) -> EtcdOptions 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn over_tls_both_sides_show_who_they_are() {
+async fn over_tls_both_sides_authenticate() {
     let fleet = Fleet::new();
     let etcd = Etcd::start_tls(&fleet);
     let tls = etcd.tls();
@@ -443,7 +443,7 @@ async fn the_files_of_tls_are_read_at_every_connection_and_named_when_they_are_w
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_without_tls_is_told_from_one_with_it() {
+async fn a_tls_mismatch_with_the_server_is_diagnosed() {
     let fleet = Fleet::new();
     let etcd = Etcd::start(&fleet);
     let authority = Authority::new();
@@ -545,7 +545,7 @@ async fn a_token_that_has_run_out_is_renewed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_is_no_etcd_is_told_by_what_it_does() {
+async fn a_server_that_is_not_etcd_is_diagnosed() {
     let address = Fleet::new().address(1);
     let url = |port: u16| vec![format!("http://{address}:{port}")];
     expect_complaint(options(&url(1)), &["cannot connect", "refused", &url(1)[0]]).await;

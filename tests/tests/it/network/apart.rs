@@ -24,7 +24,7 @@ fn check(seen: &Status, side: &Hosts, lost: &Hosts, quorum: bool) -> Result<(), 
 }
 
 #[test]
-fn without_autoheal_sides_wait_for_a_join_and_one_makes_all_one() {
+fn without_autoheal_sides_wait_for_a_join_and_one_join_merges_them() {
     let network = Network::new(6);
     let mut nodes =
         network.start_cluster_as(|launch| launch.env("CONVOKE_CLUSTER_AUTOHEAL", "false"));
@@ -86,7 +86,7 @@ fn without_autoheal_a_single_node_waits_as_well() {
 
 /// Discovery joins a new node to one of the sides, and does not merge them.
 #[test]
-fn without_autoheal_a_newcomer_whom_discovery_leads_to_both_sides_is_on_one() {
+fn without_autoheal_a_new_node_that_discovers_both_sides_joins_only_one() {
     let by_hand = |launch: Launch| launch.env("CONVOKE_CLUSTER_AUTOHEAL", "false");
     let network = Network::new(7);
     let mut nodes = Node::start_all((1..=4).map(|n| by_hand(network.launch(n))));
@@ -125,7 +125,7 @@ fn without_autoheal_a_newcomer_whom_discovery_leads_to_both_sides_is_on_one() {
 /// A lack of quorum is no reason to refuse a join, so that a cluster can replace most of its hosts.
 /// A joiner counts the unreachable members as the rest of its side does.
 #[test]
-fn a_side_without_quorum_lets_newcomers_in_who_see_what_it_lacks() {
+fn a_side_without_quorum_admits_joiners_that_see_the_same_partition() {
     let network = Network::new(6);
     let mut nodes = Node::start_all((1..=5).map(|n| network.launch(n)));
     Node::form_cluster(&nodes);

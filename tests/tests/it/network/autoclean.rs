@@ -62,7 +62,7 @@ fn the_forgotten_come_back_with_any_clock() {
 
 /// The others no longer contact it, so it must contact them.
 #[test]
-fn one_that_was_cut_off_until_it_was_forgotten_comes_back() {
+fn a_node_that_was_cut_off_until_it_was_reaped_returns() {
     let ground = Ground::start_as(|launch| launch.env("CONVOKE_CLUSTER_AUTOCLEAN", "2s"));
     let (lost, others) = ground.nodes.split_last().expect("twelve nodes");
     let mut healed = Vec::new();

@@ -33,7 +33,7 @@ fn suspects_nobody(ground: &Ground, cut: &Cut) {
 }
 
 #[test]
-fn a_single_pair_that_does_not_meet_makes_nobody_suspect() {
+fn a_failed_link_between_a_single_pair_causes_no_suspicion() {
     let ground = Ground::start_as(Launch::unhurried);
     suspects_nobody(&ground, &Cut::between(&(1..=1), &(2..=2)));
     // With six pairs, some are observers of each other in any ring order.

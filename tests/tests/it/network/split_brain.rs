@@ -67,7 +67,7 @@ fn the_smaller_side_is_down_until_the_network_is_whole() {
 }
 
 #[test]
-fn a_side_that_gives_up_can_end_with_a_code_of_its_own_and_comes_back_when_it_is_started_again() {
+fn a_downed_side_can_exit_with_its_own_code_and_rejoins_after_a_restart() {
     let (mut nodes, network) = start(|launch| launch.env("CONVOKE_CLUSTER_ON_DOWN", "exit"));
     network.cut(&Cut::sides(&SIDES));
     for node in &mut nodes[3..] {
@@ -138,7 +138,7 @@ fn each_policy_downs_the_side_that_it_says() {
 /// The larger side lacks the oldest member, and restarts while it is down. Its majority must not
 /// bring it back up.
 #[test]
-fn a_side_that_gave_up_is_down_after_a_restart_too() {
+fn a_downed_side_stays_down_after_a_restart() {
     let network = Network::new(5);
     let launches = (1..=5).map(|n| {
         let launch = network.launch(n);

@@ -46,7 +46,7 @@ fn heal(world: &mut World, joiner: usize, target: usize) {
 }
 
 #[test]
-fn sides_wait_for_a_join_and_one_join_makes_all_one() {
+fn sides_wait_for_a_join_and_one_join_merges_them() {
     for (seed, size) in [(1, 4), (2, 8), (3, 32), (4, 128)] {
         let (mut world, sides) = halves(seed, size);
         world.run_for(s(120));
@@ -84,7 +84,7 @@ fn single_nodes_wait_for_a_join_as_well() {
 }
 
 #[test]
-fn who_joins_the_other_side_is_told_so_when_it_knows_all_of_that() {
+fn a_join_to_the_other_side_ends_when_the_joiner_lists_all_of_it() {
     let (mut world, _) = halves(5, 8);
     assert_eq!(world.join(0, 4), Ok(()));
     let engine = world.nodes[0].engine();
@@ -96,7 +96,7 @@ fn who_joins_the_other_side_is_told_so_when_it_knows_all_of_that() {
 }
 
 #[test]
-fn a_side_that_leaves_is_no_side_any_more() {
+fn a_partition_ends_when_one_side_leaves() {
     let (mut world, sides) = halves(6, 8);
     for &number in &sides[1] {
         let since = world.now;
@@ -158,7 +158,7 @@ fn pauses() -> impl Iterator<Item = Duration> {
 }
 
 #[test]
-fn discovery_does_not_undo_it_and_brings_newcomers_all_the_same() {
+fn discovery_adds_new_nodes_without_merging_the_sides() {
     for (seed, apart) in (20..).zip(pauses()) {
         let (mut world, sides) = halves(seed, 8);
         let newcomer = world.add();
@@ -173,7 +173,7 @@ fn discovery_does_not_undo_it_and_brings_newcomers_all_the_same() {
 }
 
 #[test]
-fn discovery_does_not_undo_it_where_a_host_comes_back_without_its_data() {
+fn discovery_of_a_node_that_lost_its_data_does_not_merge_the_sides() {
     for (seed, apart) in (40..).zip(pauses()) {
         let (mut world, sides) = halves(seed, 8);
         // Both sides know its name and its address.
@@ -190,7 +190,7 @@ fn discovery_does_not_undo_it_where_a_host_comes_back_without_its_data() {
 }
 
 #[test]
-fn who_is_started_anew_meanwhile_returns_to_its_own_side() {
+fn a_restarted_node_returns_to_its_own_side() {
     for seed in 6..14 {
         let (mut world, sides) = halves(seed, 8);
         for number in 0..8 {
@@ -240,7 +240,7 @@ fn a_graceful_restart_does_not_merge_the_sides() {
 }
 
 #[test]
-fn a_side_that_is_started_anew_as_a_whole_stays_apart() {
+fn a_side_that_restarts_as_a_whole_stays_apart() {
     for seed in 14..18 {
         let (mut world, sides) = halves(seed, 8);
         for &number in &sides[0] {
@@ -262,7 +262,7 @@ fn a_side_that_is_started_anew_as_a_whole_stays_apart() {
 }
 
 #[test]
-fn one_that_stood_still_is_back_by_itself() {
+fn a_paused_node_returns_without_a_join() {
     for (seed, size) in [(60, 2), (61, 4), (62, 12)] {
         for pause in [s(8), s(60), s(200)] {
             let mut world = parted(seed, &[group(0, size)]);
@@ -277,7 +277,7 @@ fn one_that_stood_still_is_back_by_itself() {
 
 /// A recent joiner has bootstrap peers on the other side, and forwards join rumors to them.
 #[test]
-fn those_who_came_shortly_before_the_cut_do_not_lead_a_newcomer_to_the_other_side() {
+fn recent_joiners_do_not_lead_a_new_node_to_the_other_side() {
     let config = Config {
         autoheal: false,
         ..Config::lan()

@@ -57,7 +57,7 @@ fn two_that_swap_their_addresses_are_found_at_the_new_ones() {
 }
 
 #[test]
-fn a_fleet_that_restarts_with_each_others_addresses_finds_together() {
+fn a_fleet_that_restarts_with_each_others_addresses_converges() {
     // Small groups may form first. A lone node looks for peers at once, a group only periodically.
     for (seed, gap) in (3..13).flat_map(|seed| GAPS.map(|gap| (seed, gap))) {
         let mut world = checked(seed, 8);
@@ -80,7 +80,7 @@ fn restart_moved(world: &mut World, gap: u64) {
 /// Each half finds only its own members at the stored addresses of the other half. That must not
 /// keep the halves apart.
 #[test]
-fn halves_that_stand_at_each_others_addresses_find_together() {
+fn halves_at_each_others_addresses_converge() {
     for seed in 1..5 {
         let mut world = checked(seed, 8);
         let halves = [vec![0, 2, 4, 6], vec![1, 3, 5, 7]];

@@ -111,7 +111,7 @@ fn of_an_even_split_both_sides_go_down_unless_the_oldest_decides() {
 }
 
 #[test]
-fn a_static_quorum_keeps_who_has_it_and_keep_oldest_the_smaller_side() {
+fn static_quorum_keeps_the_side_that_has_it_and_keep_oldest_the_smaller_side() {
     let mut world = settled(6, 9, config(SplitBrain::StaticQuorum(4)));
     let sides = [group(0, 4), group(4, 6), group(6, 9)];
     assert_eq!(downed(&mut world, &sides), [false, true, true]);
@@ -172,7 +172,7 @@ fn comes_up_at_last(world: &mut World) {
 
 /// Neither side can tell whether a member that crashed just before the partition is on the other.
 #[test]
-fn one_that_died_before_the_cut_keeps_nobody_down_when_the_rest_is_whole() {
+fn a_crash_before_the_partition_keeps_nobody_down_after_the_heal() {
     for (seed, policy) in [(20, SplitBrain::KeepOldest), (21, SplitBrain::DownAll)] {
         let mut world = settled(seed, 9, config(policy));
         let dead = oldest(&world);
@@ -204,7 +204,7 @@ fn the_others_go_on_without_an_oldest_that_is_left_alone_when_it_has_given_up() 
 }
 
 #[test]
-fn the_oldest_is_not_alone_because_its_mate_was_removed_from_afar() {
+fn the_oldest_is_not_alone_because_the_other_side_removed_its_peer() {
     let mut world = settled(23, 9, config(SplitBrain::KeepOldest));
     let first = oldest(&world);
     let mate = (first + 1) % 9;
@@ -267,7 +267,7 @@ fn one_way_cuts_are_decided_too_and_a_node_that_nobody_answers_goes_down() {
 }
 
 #[test]
-fn a_side_that_gave_up_lets_nobody_new_in() {
+fn a_downed_side_admits_no_new_node() {
     let policies = [SplitBrain::KeepMajority, SplitBrain::KeepOldest];
     for (seed, policy) in (60..).zip(policies) {
         let mut world = settled(seed, 5, config(policy));
@@ -318,7 +318,7 @@ fn a_newcomer_to_one_that_is_cut_off_has_no_quorum() {
 }
 
 #[test]
-fn who_was_alone_and_hears_another_one_is_not_back_by_that() {
+fn an_isolated_node_does_not_come_up_on_hearing_one_peer() {
     for (seed, restarted) in [(20, false), (21, true)] {
         let mut world = settled(seed, 5, config(SplitBrain::KeepMajority));
         world.network.cut_into(&[group(0, 3), vec![3], vec![4]]);
@@ -348,7 +348,7 @@ fn who_was_alone_and_hears_another_one_is_not_back_by_that() {
 }
 
 #[test]
-fn a_failure_that_passes_downs_nobody_however_long_a_partition_stands() {
+fn a_brief_failure_downs_nobody_however_long_a_partition_lasts() {
     let mut world = settled(22, 5, config(SplitBrain::KeepMajority));
     world.network.cut_into(&[group(0, 2), group(2, 5)]);
     world.run_for(s(60));
@@ -367,7 +367,7 @@ fn a_failure_that_passes_downs_nobody_however_long_a_partition_stands() {
 }
 
 #[test]
-fn one_that_changes_sides_does_not_make_the_others_forget_whom_they_lack() {
+fn a_node_that_changes_sides_does_not_make_the_others_reap_missing_members() {
     let config = Config {
         autoclean: Some(s(10)),
         ..config(SplitBrain::KeepMajority)

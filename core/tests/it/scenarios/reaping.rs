@@ -12,7 +12,7 @@ fn cleaning_after_30_s(seed: u64, size: usize) -> World {
 }
 
 #[test]
-fn one_that_slept_through_a_death_and_its_forgetting_learns_of_it() {
+fn a_node_that_was_paused_through_a_failure_and_its_reaping_learns_of_it() {
     for (seed, sleep) in [(1, 25), (2, 60)] {
         let mut world = cleaning_after_30_s(seed, 26);
         world.run_for(s(10));
@@ -28,7 +28,7 @@ fn one_that_slept_through_a_death_and_its_forgetting_learns_of_it() {
 }
 
 #[test]
-fn newcomers_do_not_keep_the_dead_from_being_forgotten() {
+fn joiners_do_not_delay_reaping() {
     let mut world = cleaning_after_30_s(3, 6);
     world.crash(4);
     world
@@ -47,7 +47,7 @@ fn newcomers_do_not_keep_the_dead_from_being_forgotten() {
 }
 
 #[test]
-fn a_newcomer_shows_the_failed_like_everybody_else() {
+fn a_joiner_lists_the_failed_members_too() {
     let mut world = cleaning_after_30_s(4, 6);
     world.crash(4);
     world
@@ -62,7 +62,7 @@ fn a_newcomer_shows_the_failed_like_everybody_else() {
 }
 
 #[test]
-fn the_time_can_be_changed_while_they_run() {
+fn autoclean_can_be_changed_on_running_nodes() {
     let mut world = World::new(5);
     world.config.autoclean = None;
     world.grow(6);

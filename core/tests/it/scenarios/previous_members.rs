@@ -78,7 +78,7 @@ fn heals(world: &mut World, side: &[usize]) {
 }
 
 #[test]
-fn a_side_that_is_restarted_sees_the_cut_and_counts_as_it_did() {
+fn a_restarted_side_sees_the_partition_and_counts_quorum_as_before() {
     for (seed, side, size) in [(1, 2, 5), (2, 4, 6), (3, 6, 12), (4, 3, 12), (5, 40, 64)] {
         let sides = [group(0, side), group(side, size)];
         let mut world = restarted(seed, &sides, Config::lan());
@@ -155,7 +155,7 @@ fn a_restarted_side_stays_down_for_as_long_as_the_cut_lasts() {
 }
 
 #[test]
-fn who_was_down_and_is_started_in_a_whole_network_comes_up() {
+fn a_downed_node_that_restarts_in_a_healed_network_comes_up() {
     let config = Config {
         split_brain: SplitBrain::KeepMajority,
         ..Config::lan()
@@ -188,7 +188,7 @@ fn who_was_down_and_is_started_in_a_whole_network_comes_up() {
 }
 
 #[test]
-fn of_a_fleet_that_is_restarted_the_dead_are_failed_and_called_what_they_are() {
+fn after_a_fleet_restart_missing_members_are_failed_and_classified() {
     // Either two hosts stay off, or only their processes do and their ports are closed.
     for (seed, hosts) in [(30, true), (31, false)] {
         let mut world = settled(seed, 12, Config::lan());
@@ -240,7 +240,7 @@ fn a_node_that_is_restarted_alone_is_isolated_and_returns_when_it_can() {
 }
 
 #[test]
-fn without_autoheal_a_restarted_side_waits_for_a_join_and_shows_what_for() {
+fn without_autoheal_a_restarted_side_reports_the_partition_and_waits_for_a_join() {
     let config = Config {
         autoheal: false,
         ..Config::lan()
@@ -257,7 +257,7 @@ fn without_autoheal_a_restarted_side_waits_for_a_join_and_shows_what_for() {
 }
 
 #[test]
-fn who_is_restarted_long_after_a_cut_began_sees_it_as_the_others_do() {
+fn a_node_that_restarts_late_in_a_partition_sees_it_as_the_others_do() {
     // Anti-entropy skips members that are about to be reaped, unless a partition retains them.
     let policies = [SplitBrain::Off, SplitBrain::KeepOldest];
     for (seed, split_brain) in (60..).zip(policies) {
@@ -298,7 +298,7 @@ fn who_is_restarted_long_after_a_cut_began_sees_it_as_the_others_do() {
 }
 
 #[test]
-fn a_newcomer_long_after_a_cut_began_counts_whom_its_side_lacks() {
+fn a_node_that_joins_late_in_a_partition_counts_the_missing_members() {
     let config = Config {
         autoclean: Some(s(10)),
         ..Config::lan()
@@ -333,7 +333,7 @@ fn a_fleet_that_is_restarted_is_one_cluster_without_autoheal_too() {
 }
 
 #[test]
-fn who_had_crashed_before_is_no_partition_after_a_restart_of_all() {
+fn an_earlier_crash_is_no_partition_after_a_fleet_restart() {
     let config = Config {
         autoclean: None,
         split_brain: SplitBrain::DownAll,

@@ -18,7 +18,7 @@ fn worldwide(seed: u64, size: usize, config: Config) -> World {
 }
 
 #[test]
-fn regions_know_of_a_join_and_a_leave_within_a_third_of_a_second_as_a_rule() {
+fn a_join_and_a_leave_usually_reach_all_regions_within_a_third_of_a_second() {
     for size in [16, 64] {
         let (mut joins, mut leaves) = (Vec::new(), Vec::new());
         for seed in 1..=41 {

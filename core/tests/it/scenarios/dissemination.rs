@@ -49,7 +49,7 @@ fn many_changes_of_tags_at_once_are_known_as_fast_as_one() {
 }
 
 #[test]
-fn what_the_sides_of_a_partition_say_anew_arrives_however_short_the_news_of_their_return_are() {
+fn tag_changes_during_a_partition_survive_compact_refutations() {
     for seed in 1..=8 {
         let mut world = World::cluster(seed, 48);
         let says = |world: &mut World, number: usize, role: &str| {

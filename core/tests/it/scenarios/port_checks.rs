@@ -111,7 +111,7 @@ fn without_hints_a_process_that_is_back_at_its_port_at_once_stays_a_member() {
 
 /// This holds even for an on-path attacker.
 #[test]
-fn who_forges_refusals_fails_nobody_who_runs() {
+fn forged_refusals_fail_no_running_member() {
     // The last two seeds are regression cases: three observers' probes end within a millisecond, or
     // the only notification to the suspect is lost.
     for (seed, size, loss) in [
@@ -134,7 +134,7 @@ fn who_forges_refusals_fails_nobody_who_runs() {
 }
 
 #[test]
-fn a_process_that_stands_still_for_a_moment_is_not_failed_by_forged_refusals() {
+fn forged_refusals_do_not_fail_a_briefly_paused_process() {
     let mut world = settled(7, 24, Config::lan());
     world.network.refusals_forged = true;
     let since = world.now;
@@ -150,7 +150,7 @@ fn a_process_that_stands_still_for_a_moment_is_not_failed_by_forged_refusals() {
 /// With refusals forged on the path, a paused process looks like a killed one. It refutes as soon
 /// as it resumes. The transport rejects refusals from off-path attackers.
 #[test]
-fn one_that_stands_still_for_longer_where_refusals_are_forged_on_its_way_is_back_at_once() {
+fn a_paused_process_that_on_path_refusals_fail_returns_at_once() {
     let mut world = settled(10, 24, Config::lan());
     world.network.refusals_forged = true;
     let since = world.now;
@@ -166,7 +166,7 @@ fn one_that_stands_still_for_longer_where_refusals_are_forged_on_its_way_is_back
 }
 
 #[test]
-fn a_cut_is_still_called_a_cut() {
+fn a_partition_is_still_reported_as_a_partition() {
     let mut world = settled(8, 24, Config::lan());
     let since = world.now;
     let sides: Vec<Vec<usize>> = vec![(0..16).collect(), (16..24).collect()];

@@ -38,7 +38,7 @@ fn finders(
 }
 
 #[test]
-fn where_nothing_happens_nothing_is_found() {
+fn an_idle_cluster_logs_no_findings() {
     let mut world = World::cluster(1, 16);
     let made = |w: &World| {
         w.nodes
@@ -52,7 +52,7 @@ fn where_nothing_happens_nothing_is_found() {
 }
 
 #[test]
-fn a_crash_is_told_from_the_first_probe_to_the_last_one_that_believes_it() {
+fn a_crash_is_logged_from_the_first_probe_to_the_last_node_that_accepts_it() {
     for seed in 0..4 {
         let mut world = World::cluster(10 + seed, 16);
         let (victim, since) = (5, world.now);
@@ -134,7 +134,7 @@ fn a_crash_is_told_from_the_first_probe_to_the_last_one_that_believes_it() {
 }
 
 #[test]
-fn a_suspicion_that_did_not_hold_says_what_ended_it() {
+fn the_log_shows_what_ended_a_refuted_suspicion() {
     let mut world = World::cluster(50, 16);
     let others: Vec<usize> = (0..16).filter(|&n| n != 7).collect();
     world.network.cut_into(&[vec![7], others.clone()]);
@@ -170,7 +170,7 @@ fn a_suspicion_that_did_not_hold_says_what_ended_it() {
 }
 
 #[test]
-fn goodbyes_removals_and_returns_are_told() {
+fn leaves_removals_and_returns_are_logged() {
     let mut world = World::cluster(3, 8);
     world.run_for(s(20));
     let name = world.nodes[2].name.clone();
@@ -210,7 +210,7 @@ fn goodbyes_removals_and_returns_are_told() {
 }
 
 #[test]
-fn a_name_that_comes_back_elsewhere_is_told_with_its_address() {
+fn a_move_is_logged_with_the_new_address() {
     let mut world = World::cluster(3, 8);
     world.crash(2);
     world
@@ -227,7 +227,7 @@ fn a_name_that_comes_back_elsewhere_is_told_with_its_address() {
 }
 
 #[test]
-fn one_that_comes_and_goes_all_night_is_remembered_within_limits() {
+fn the_log_of_a_flapping_member_stays_within_its_limits() {
     let mut world = World::cluster(5, 8);
     for _ in 0..60 {
         world.crash(3);

@@ -10,7 +10,7 @@ use super::World;
 use super::{group, s, settled};
 
 /// The last partition that a node reported at or after `since`, with the time of the report.
-fn last_verdict(world: &World, number: usize, since: Instant) -> Option<(Instant, &Partition)> {
+fn last_partition(world: &World, number: usize, since: Instant) -> Option<(Instant, &Partition)> {
     let events = world.nodes[number].events.iter().rev();
     let mut events = events.take_while(|(at, _)| *at >= since);
     events.find_map(|(at, event)| match event {
@@ -35,7 +35,7 @@ pub(crate) fn agrees(
     names.sort_unstable();
     let mut told = Vec::new();
     for &number in side {
-        let verdict = last_verdict(world, number, since);
+        let verdict = last_partition(world, number, since);
         let (at, verdict) = verdict.unwrap_or_else(|| panic!("n{number} tells of no partition"));
         assert_eq!(
             (verdict.kind, &verdict.unreachable),
@@ -57,7 +57,7 @@ pub(crate) fn agrees(
 }
 
 /// The number of sides in each `PartitionHealed` event of a node, at or after `since`.
-fn sides_told(world: &World, number: usize, since: Instant) -> Vec<usize> {
+fn healed_sides(world: &World, number: usize, since: Instant) -> Vec<usize> {
     let events = world.nodes[number].events.iter();
     let events = events.filter(|(at, _)| *at >= since);
     let sides = events.filter_map(|(_, event)| match event {
@@ -103,7 +103,7 @@ pub(crate) fn splits_for(length: Duration, seed: u64, groups: &[Vec<usize>]) {
         if lost.len() == 1 {
             let tells = group
                 .iter()
-                .find(|&&n| last_verdict(&world, n, since).is_some());
+                .find(|&&n| last_partition(&world, n, since).is_some());
             assert_eq!(tells, None, "one silent member is no partition");
         } else {
             agrees(&world, group, &lost, kind, since);
@@ -126,8 +126,8 @@ pub(crate) fn splits_for(length: Duration, seed: u64, groups: &[Vec<usize>]) {
     assert_eq!(world.checked.violations, []);
     for group in groups {
         for &number in group {
-            assert_eq!(last_verdict(&world, number, mended), None, "n{number}");
-            let told = sides_told(&world, number, mended);
+            assert_eq!(last_partition(&world, number, mended), None, "n{number}");
+            let told = healed_sides(&world, number, mended);
             match (group.len(), size - group.len()) {
                 // An isolated node cannot know how the others were divided.
                 (1, _) => assert_eq!(told, [2], "n{number}"),
@@ -138,7 +138,7 @@ pub(crate) fn splits_for(length: Duration, seed: u64, groups: &[Vec<usize>]) {
 }
 
 #[test]
-fn a_side_agrees_on_its_verdict_and_on_how_many_there_were() {
+fn a_side_agrees_on_the_partition_and_on_the_number_of_sides() {
     for (seed, size) in [(1, 12), (2, 64)] {
         let (third, tenth) = (size / 3, (size / 10).max(2));
         splits_and_heals(seed, &[group(0, size / 2), group(size / 2, size)]);
@@ -159,7 +159,7 @@ fn a_side_agrees_on_its_verdict_and_on_how_many_there_were() {
 }
 
 #[test]
-fn two_that_were_each_alone_and_meet_know_all_who_are_lost() {
+fn two_isolated_nodes_that_meet_list_all_unreachable_members() {
     for seed in 0..40 {
         let mut world = settled(seed, 5, Config::lan());
         world.network.cut_into(&[group(0, 3), vec![3], vec![4]]);
@@ -179,7 +179,7 @@ fn halves_of_256_agree_too() {
 }
 
 #[test]
-fn one_that_comes_in_meanwhile_sees_the_partition_as_the_others_do() {
+fn a_node_that_joins_during_a_partition_sees_it_as_the_others_do() {
     let mut world = World::cluster(5, 12);
     let since = world.now;
     world.add_many(1);
@@ -203,7 +203,7 @@ fn one_that_comes_in_meanwhile_sees_the_partition_as_the_others_do() {
     let took = world.run_until(s(10), World::is_converged);
     assert!(took.is_some(), "{}", world.describe());
     world.run_for(s(2));
-    assert_eq!(sides_told(&world, 12, since), [2]);
+    assert_eq!(healed_sides(&world, 12, since), [2]);
 }
 
 #[test]
@@ -224,12 +224,12 @@ fn a_side_that_hears_the_other_and_is_not_heard_says_so() {
         let took = world.run_until(s(10), World::is_converged);
         assert!(took.is_some_and(|t| t < s(2)), "{took:?}");
         world.run_for(s(3));
-        (0..size).for_each(|n| assert_eq!(sides_told(&world, n, mended), [2], "n{n}"));
+        (0..size).for_each(|n| assert_eq!(healed_sides(&world, n, mended), [2], "n{n}"));
     }
 }
 
 #[test]
-fn that_one_was_cut_off_one_way_is_told_by_all_when_it_is_back() {
+fn all_nodes_report_the_one_way_isolation_of_a_member_when_it_returns() {
     for seed in 40..48 {
         let mut world = settled(seed, 12, Config::lan());
         let (others, one) = (group(0, 11), group(11, 12));
@@ -240,18 +240,18 @@ fn that_one_was_cut_off_one_way_is_told_by_all_when_it_is_back() {
         let since = world.now;
         world.network.cut_into_one_way(&sides);
         world.run_for(s(30));
-        let told = (0..11).any(|n| last_verdict(&world, n, since).is_some());
+        let told = (0..11).any(|n| last_partition(&world, n, since).is_some());
         assert!(!told, "until it is back it could as well have crashed");
         world.network.mend();
         let took = world.run_until(s(10), World::is_converged);
         assert!(took.is_some(), "{}", world.describe());
         world.run_for(s(3));
-        (0..12).for_each(|n| assert_eq!(sides_told(&world, n, since), [2], "n{n}, {seed}"));
+        (0..12).for_each(|n| assert_eq!(healed_sides(&world, n, since), [2], "n{n}, {seed}"));
     }
 }
 
 #[test]
-fn a_side_that_is_heard_is_known_for_it_however_small_the_one_that_hears_it() {
+fn even_a_small_receiving_side_recognizes_a_one_way_partition() {
     for (seed, size, mute) in [
         (19, 12, 6),
         (20, 12, 3),
@@ -292,7 +292,7 @@ fn a_node_that_misses_the_first_reports_still_learns_that_its_partition_is_one_w
 }
 
 #[test]
-fn who_is_heard_by_nobody_knows_it_about_when_the_others_find_it_dead() {
+fn a_node_with_outbound_loss_notices_it_about_when_it_is_declared_failed() {
     for seed in 22..30 {
         let mut world = settled(seed, 12, Config::lan());
         world.network.cut_into_one_way(&[group(1, 12), vec![0]]);
@@ -308,7 +308,7 @@ fn who_is_heard_by_nobody_knows_it_about_when_the_others_find_it_dead() {
 }
 
 #[test]
-fn who_is_heard_by_nobody_does_not_call_itself_isolated_however_few_speak_to_it() {
+fn a_node_with_outbound_loss_is_not_isolated_however_few_peers_it_hears() {
     for (size, seed) in (3..9).flat_map(|size| (0..10).map(move |seed| (size, seed))) {
         let mut world = settled(seed, size, Config::lan());
         let since = world.now;
@@ -328,7 +328,7 @@ fn who_is_heard_by_nobody_does_not_call_itself_isolated_however_few_speak_to_it(
 }
 
 #[test]
-fn a_cut_that_ends_is_not_called_one_way_in_passing() {
+fn a_healing_two_way_partition_is_not_reported_as_one_way() {
     for (seed, size) in [(17, 12), (18, 64)] {
         let mut world = settled(seed, size, Config::lan());
         world
@@ -339,7 +339,7 @@ fn a_cut_that_ends_is_not_called_one_way_in_passing() {
         world.network.mend();
         world.run_for(s(20));
         for n in 0..size {
-            assert_eq!(last_verdict(&world, n, mended), None, "n{n}");
+            assert_eq!(last_partition(&world, n, mended), None, "n{n}");
         }
     }
 }
@@ -347,7 +347,7 @@ fn a_cut_that_ends_is_not_called_one_way_in_passing() {
 /// Members return one by one, more slowly under loss, and those that were audible throughout may be
 /// first. The remainder must not be reported as a two-way partition.
 #[test]
-fn nor_is_a_one_way_link_that_ends_called_a_cut() {
+fn a_healing_one_way_partition_is_not_reported_as_two_way() {
     for seed in 0..40 {
         let mut world = settled(seed, 12, Config::lan());
         let sides = [group(3, 12), group(0, 3)];
@@ -358,13 +358,13 @@ fn nor_is_a_one_way_link_that_ends_called_a_cut() {
         world.network.loss = 0.2;
         world.run_for(s(20));
         for n in 0..12 {
-            assert_eq!(last_verdict(&world, n, mended), None, "seed {seed}, n{n}");
+            assert_eq!(last_partition(&world, n, mended), None, "seed {seed}, n{n}");
         }
     }
 }
 
 #[test]
-fn who_hears_all_and_is_heard_by_nobody_says_so_and_has_no_quorum() {
+fn a_node_with_outbound_loss_reports_it_and_has_no_quorum() {
     let mut world = settled(6, 12, Config::lan());
     let since = world.now;
     world.network.cut_into_one_way(&[group(1, 12), vec![0]]);
@@ -376,14 +376,14 @@ fn who_hears_all_and_is_heard_by_nobody_says_so_and_has_no_quorum() {
     assert!(!mute.has_quorum());
     world.run_for(s(60));
     for number in 1..12 {
-        assert_eq!(last_verdict(&world, number, since), None, "n{number}");
+        assert_eq!(last_partition(&world, number, since), None, "n{number}");
         assert!(world.nodes[number].engine().has_quorum(), "n{number}");
     }
     world.network.mend();
     let took = world.run_until(s(10), World::is_converged);
     assert!(took.is_some_and(|t| t < s(2)), "{took:?}");
     world.run_for(s(1));
-    assert_eq!(sides_told(&world, 0, since), [2]);
+    assert_eq!(healed_sides(&world, 0, since), [2]);
     assert!(world.nodes[0].engine().has_quorum());
 }
 
@@ -481,7 +481,7 @@ fn a_restart_makes_a_member_the_youngest() {
 /// A member that refuted recently gets a longer suspicion timeout, so the declarations about one
 /// side can be 12 s apart.
 #[test]
-fn a_cut_after_some_that_passed_is_seen_whole_however_late_the_last_are_found() {
+fn a_partition_after_flapping_includes_the_members_that_fail_late() {
     for seed in 1..=130 {
         let mut world = settled(seed, 12, Config::lan());
         let sides = [group(0, 6), group(6, 12)];

@@ -9,7 +9,7 @@ use super::World;
 use super::{count_anew, ms, s, settled, sum};
 
 /// All of `size` nodes on two cores join node 0 at once. Also returns the time to converge.
-fn storm(seed: u64, size: usize) -> (World, Option<Duration>) {
+fn join_storm(seed: u64, size: usize) -> (World, Option<Duration>) {
     let mut world = World::new(seed);
     world.machine = Machine::CROWDED;
     world.add_many(size);
@@ -31,9 +31,9 @@ fn handshakes(world: &World) -> u64 {
 }
 
 #[test]
-fn a_crowd_that_shares_two_cores_gets_whole_by_few_handshakes() {
+fn a_join_storm_on_two_cores_converges_with_few_handshakes() {
     for (seed, size, within) in [(1, 128, ms(1000)), (2, 256, ms(2000))] {
-        let (world, took) = storm(seed, size);
+        let (world, took) = join_storm(seed, size);
         assert!(took.is_some_and(|took| took < within), "{size}: {took:?}");
         let each = handshakes(&world) as f64 / size as f64;
         assert!(each <= 4.0, "{size}: {each} handshakes a node");
@@ -41,9 +41,9 @@ fn a_crowd_that_shares_two_cores_gets_whole_by_few_handshakes() {
 }
 
 #[test]
-fn the_handshakes_of_a_crowd_are_taken_for_nobodys_silence() {
+fn the_handshakes_of_a_join_storm_cause_no_suspicion() {
     for seed in 3..6 {
-        let (mut world, took) = storm(seed, 256);
+        let (mut world, took) = join_storm(seed, 256);
         assert!(took.is_some(), "{}", world.describe());
         world.run_for(s(30));
         assert!(world.is_converged(), "{}", world.describe());
@@ -59,7 +59,7 @@ fn the_handshakes_of_a_crowd_are_taken_for_nobodys_silence() {
 }
 
 #[test]
-fn a_crowd_whose_processes_stand_still_while_they_join_gets_whole() {
+fn a_join_storm_converges_although_processes_pause() {
     for seed in 0..100 {
         let mut world = World::new(seed);
         world.machine = Machine::CROWDED;
@@ -78,7 +78,7 @@ fn a_crowd_whose_processes_stand_still_while_they_join_gets_whole() {
 }
 
 #[test]
-fn a_host_that_stood_still_with_all_its_members_is_at_rest_at_once() {
+fn a_cluster_that_was_paused_as_a_whole_is_idle_again_at_once() {
     let size = 1000;
     let mut world = settled(1, size, Config::lan());
     // At this cost, any excess traffic delays acks enough to cause suspicions.
