@@ -105,6 +105,8 @@ mod compatibility;
 pub mod config;
 mod context;
 mod detector;
+#[doc(hidden)]
+pub mod dial_policy;
 mod dissemination;
 pub mod engine;
 mod id_map;

@@ -129,8 +129,8 @@ impl Config {
     }
 
     /// Derives the settings from `within` alone. A target faster than the preset shrinks the probe
-    /// interval and the tolerated pause in proportion, and the interval further by [`FAST_MARGIN`]. A
-    /// slower target adds all the extra time to the tolerated pause.
+    /// interval and the tolerated pause in proportion, and the interval further by [`FAST_MARGIN`].
+    /// A slower target adds all the extra time to the tolerated pause.
     fn detecting_within(self, within: Duration) -> Result<Self, TuningError> {
         self.check_possible(within)?;
         let budget = within - self.fixed_time();

@@ -17,10 +17,9 @@ use std::hash::{BuildHasherDefault, Hasher};
 use std::time::Duration;
 
 use super::node::Life;
+use crate::dial_policy::IDLE_MAX;
 use crate::time::Instant;
 
-/// The idle timeout of a QUIC connection.
-const IDLE_MAX: Duration = Duration::from_secs(30);
 /// How long an acknowledgement waits for an outgoing packet to carry it.
 const ACK_DELAY: Duration = Duration::from_millis(25);
 /// This many unacknowledged packets cause an immediate acknowledgement.
@@ -45,7 +44,7 @@ pub(super) const DIAL_BYTES: u64 = 2900;
 /// The bytes that the accepting end sends in that handshake.
 pub(super) const ANSWER_BYTES: u64 = 1800;
 /// Stream bytes per packet.
-const SEGMENT_BYTES: u64 = 1150;
+pub(super) const SEGMENT_BYTES: u64 = 1150;
 /// The IPv4 and TCP headers, with the timestamp option.
 const TCP_BYTES: u64 = 52;
 /// The bytes that one end sends to open and close a TCP connection.

@@ -12,11 +12,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::connection::{ANSWER_BYTES, CLOSE_BYTES, DIAL_BYTES, INITIAL_BYTES, UDP_BYTES};
-use super::connection::{Arrival, ack_bytes, datagram_bytes, stream_bytes};
+use super::connection::{Arrival, SEGMENT_BYTES, ack_bytes, datagram_bytes, stream_bytes};
 use super::node::{Life, Process, Received};
 use super::protocol::{Carrier, Protocol, STREAM_TIMEOUT};
 use super::voting::Payload;
 use super::world::{Happening, World};
+use crate::dial_policy::{DIAL_TIMEOUT, PACKETS_MAX, RETRANSMIT_AFTER};
 use crate::message::Contact;
 use crate::name::NodeName;
 use crate::output::{Class, Event, Target};
@@ -26,19 +27,11 @@ use crate::time::Instant;
 /// [`RETRY_MAX`] (RFC 9002 §6.2).
 const RETRY_MIN: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(1);
-/// The first retransmission delay of a handshake, which has no round-trip estimate yet.
-const DIAL_RETRY_MIN: Duration = Duration::from_millis(300);
 /// Number of packets that carry a handshake's certificates and signatures.
 const CERTIFICATE_PACKETS: usize = 3;
-/// The handshake timeout.
-pub(super) const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
-/// Stream bytes per packet.
-const SEGMENT_BYTES: u64 = 1150;
 /// The initial congestion window, in packets. It doubles with each round trip (RFC 9002 §7.2 and
 /// §7.3.1; for TCP, RFC 6928).
 const WINDOW_PACKETS: u64 = 10;
-/// Maximum number of packets queued for one handshake. Further ones are dropped.
-const WAITING_MAX: usize = 16;
 
 /// A packet in transit.
 #[derive(Debug)]
@@ -514,7 +507,7 @@ impl<P: Protocol> World<P> {
             waiting: Vec::new(),
         });
         let begins = dial.waiting.is_empty();
-        if dial.waiting.len() < WAITING_MAX {
+        if dial.waiting.len() < PACKETS_MAX {
             dial.waiting.push(flight);
         }
         if begins {
@@ -539,7 +532,7 @@ impl<P: Protocol> World<P> {
         };
         if process.is_frozen() {
             // Continue after the process resumes.
-            let at = self.now + DIAL_RETRY_MIN;
+            let at = self.now + RETRANSMIT_AFTER;
             return self.queue.schedule(at, Happening::Dial { from, to });
         }
         if let Some(probes_sent) = dial.probes_sent {
@@ -574,7 +567,7 @@ impl<P: Protocol> World<P> {
             .get_mut(&(from, to))
             .expect("found by the caller");
         let (life, tries) = (dial.life, dial.tries);
-        dial.next = now + DIAL_RETRY_MIN * (1 << tries.min(4));
+        dial.next = now + RETRANSMIT_AFTER * (1 << tries.min(4));
         dial.tries += 1;
         if tries > 0 {
             self.note_unanswered(from);

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use super::network::Pipe;
 use super::protocol::{Identity, Protocol};
-use super::reset_probe::TRIED_EVERY;
 use super::voting::{Disk, Payload};
+use crate::dial_policy::reset_probe::TRIED_EVERY;
 use crate::member::{Instance, Standing};
 use crate::message::Contact;
 use crate::name::{NodeId, NodeName};

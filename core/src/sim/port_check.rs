@@ -6,13 +6,15 @@
 //!            ──▶ the host is down:   no answer
 //! ```
 
+use super::connection::UDP_BYTES;
 use super::node::Life;
 use super::protocol::Protocol;
 use super::world::{Happening, World};
+use crate::dial_policy::port_check::PACKET_BYTES;
 use crate::message::Contact;
 
-/// A payload of 17 bytes, plus the IP and UDP headers.
-const PORT_CHECK_WIRE_BYTES: u64 = 45;
+/// The payload, plus the IP and UDP headers.
+const PORT_CHECK_WIRE_BYTES: u64 = UDP_BYTES + PACKET_BYTES as u64;
 /// An ICMP message that quotes the whole packet, plus the IP and ICMP headers.
 const REFUSAL_BYTES: u64 = PORT_CHECK_WIRE_BYTES + 28;
 

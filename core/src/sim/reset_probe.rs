@@ -13,30 +13,22 @@ use super::delivery::Flight;
 use super::node::Process;
 use super::protocol::{Carrier, Protocol};
 use super::world::{Happening, World};
+use crate::dial_policy::LAST_TRY_DIVISOR;
+use crate::dial_policy::reset_probe::{ACTIVE_FOR, PROBE_BYTES, TIMES, TRIED_EVERY_MAX};
 use crate::output::{Class, Event};
 use crate::time::Instant;
 
-/// Dials start with reset probes for this long after a handshake or a probe went unanswered.
-const UNEASY: Duration = Duration::from_secs(30);
-/// Number of reset probes within the datagram timeout, with doubling pauses. If a stream waits, as
-/// many follow in the rest of the dial timeout.
-const HAILS_MAX: u32 = 3;
-/// One in this many silent peers still gets a handshake attempt. The number doubles each time that
-/// attempt fails.
-pub(super) const TRIED_EVERY: u32 = 8;
-const TRIED_EVERY_MAX: u32 = 64;
-/// A handshake attempt with a silent peer lasts for the datagram timeout divided by this.
-const LAST_TRY_DIVISOR: u32 = 3;
 /// A reset probe looks like a packet of an unknown connection. The answer is a stateless reset.
-const PROBE_WIRE_BYTES: u64 = UDP_BYTES + 45;
-const RESET_WIRE_BYTES: u64 = UDP_BYTES + 44;
+const PROBE_WIRE_BYTES: u64 = UDP_BYTES + PROBE_BYTES as u64;
+const RESET_WIRE_BYTES: u64 = PROBE_WIRE_BYTES - 1;
 
 impl<P: Protocol> World<P> {
     /// Whether a peer was silent recently, so that a handshake is likely to be wasted.
     pub(super) fn had_recent_timeout(&self, from: usize) -> bool {
         let process = self.nodes[from].process.as_ref();
         let unanswered = process.and_then(|process| process.unanswered);
-        P::carrier() == Carrier::Quic && unanswered.is_some_and(|at| self.now.since(at) < UNEASY)
+        P::carrier() == Carrier::Quic
+            && unanswered.is_some_and(|at| self.now.since(at) < ACTIVE_FOR)
     }
 
     /// Counts a suspicion or a failure declaration as an unanswered packet.
@@ -66,12 +58,11 @@ impl<P: Protocol> World<P> {
         }
         let reliable = |flight: &Flight<P>| flight.class == Class::Reliable;
         let for_stream = dial.waiting.iter().any(reliable);
-        let pause = match (probes_sent / HAILS_MAX, for_stream) {
+        // One round of probes fills the datagram timeout. For a stream, a second round fills the
+        // rest of the dial timeout.
+        let pause = match (probes_sent / TIMES, for_stream) {
             (0, _) => Some(pause(datagram_timeout, probes_sent)),
-            (1, true) => Some(pause(
-                dial.timeout - datagram_timeout,
-                probes_sent - HAILS_MAX,
-            )),
+            (1, true) => Some(pause(dial.timeout - datagram_timeout, probes_sent - TIMES)),
             _ => None,
         };
         if let Some(pause) = pause {
@@ -142,5 +133,5 @@ impl<P: Protocol> World<P> {
 
 /// The wait after probe number `probes_sent`. The waits double, and add up to `time`.
 fn pause(time: Duration, probes_sent: u32) -> Duration {
-    time / ((1 << HAILS_MAX) - 1) * (1 << probes_sent)
+    time / ((1 << TIMES) - 1) * (1 << probes_sent)
 }

@@ -45,7 +45,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
     (
         "core",
         &[
-            &["config", "limit", "name", "stats", "time"],
+            &["config", "dial_policy", "limit", "name", "stats", "time"],
             &["id_map", "member", "overload"],
             &["case", "message", "services"],
             &["output", "anti_entropy::reconcile"],
