@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 use std::time::Duration;
 
+use convoke_core::dial_policy::{DIAL_TIMEOUT, LAST_TRY_DIVISOR, RETRANSMIT_AFTER};
 use convoke_core::{Contact, Target};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use quinn::{ClientConfig, Connecting, Connection, ConnectionError, VarInt};
@@ -25,16 +26,9 @@ use crate::reachability::reset_probe::ProbePolicy;
 use crate::reachability::route::RouteProblem;
 use crate::runtime::timeout::within;
 
-/// Time limit of a handshake with a named node.
-pub(super) const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time limit of a handshake with a bare address. That is a seed, which may have hundreds of
 /// joiners waiting, and a new attempt would go to the end of its queue.
 const UNNAMED_TIMEOUT: Duration = Duration::from_secs(4);
-/// Approximate time until a handshake retransmits its first packet.
-const RETRANSMIT_AFTER: Duration = Duration::from_millis(300);
-/// After an unanswered reset probe, a handshake gets this fraction of the datagram timeout. On a
-/// LAN that is one packet.
-const LAST_TRY_DIVISOR: u32 = 3;
 
 /// Why an attempt gave no connection.
 #[derive(Debug, Error)]

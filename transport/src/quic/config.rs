@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use convoke_core::dial_policy::IDLE_MAX;
 use quinn::{
     AckFrequencyConfig, EndpointConfig, IdleTimeout, TransportConfig, ValidationTokenConfig, VarInt,
 };
@@ -14,8 +15,6 @@ use crate::identity::{GOSSIP_ALPN, Identity, RPC_ALPN, SERVICES_ALPN};
 
 /// Peers whose TLS session a client caches for resumption.
 const SESSIONS_MAX: usize = 256;
-/// Idle timeout. The protocol uses every connection that it needs more often than this.
-const IDLE_MAX: Duration = Duration::from_secs(30);
 /// Initial round-trip estimate, which times the first retransmission of a handshake.
 const RTT_GUESS: Duration = Duration::from_millis(100);
 /// Stream state is allocated up front for every connection.

@@ -9,6 +9,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use convoke_core::dial_policy::{DIAL_TIMEOUT, PACKETS_MAX};
 use convoke_core::{Class, Config as EngineConfig, Instant, NodeId, Target};
 use quinn::ClientConfig;
 use tokio::sync::Semaphore;
@@ -17,7 +18,7 @@ use tokio::time::timeout;
 use crate::address::Candidates;
 use crate::identity::GOSSIP_ALPN;
 use crate::port_map::PortMap;
-use crate::quic::attempt::{Attempt, DIAL_TIMEOUT, Waiting};
+use crate::quic::attempt::{Attempt, Waiting};
 use crate::quic::checker::PeerChecker;
 use crate::quic::input::Input;
 use crate::quic::link::Link;
@@ -32,8 +33,6 @@ const STARTING_MAX: usize = 4;
 const STARTING_TIME: Duration = Duration::from_millis(10);
 /// Dials that may be running or queued. Packets for further peers are dropped and counted.
 const WAITING_MAX: usize = 4096;
-/// Packets queued for one dial. A full queue drops its oldest datagram first.
-const PACKETS_MAX: usize = 16;
 /// Minimum time between two dials to replace a peer's stale connection.
 const REDIAL_INTERVAL: Duration = Duration::from_secs(1);
 

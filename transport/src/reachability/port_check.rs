@@ -12,6 +12,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::AsRawFd;
 use std::time::Duration;
 
+use convoke_core::dial_policy::port_check::PACKET_BYTES;
 #[cfg(target_os = "linux")]
 use nix::sys::socket::{MsgFlags, recv, setsockopt, sockopt};
 use tokio::net::UdpSocket;
@@ -23,9 +24,6 @@ use crate::runtime::random;
 /// The packet is therefore repeated for slightly more than a second.
 const TIMEOUT: Duration = Duration::from_millis(1100);
 const REPEAT_EVERY: Duration = Duration::from_millis(200);
-/// QUIC sees a packet of an unknown connection, but sends a stateless reset only in response to
-/// more than 21 bytes.
-const PACKET_BYTES: usize = 17;
 /// ICMP errors read at a time, so that a flood of forged ones cannot block the task.
 #[cfg(target_os = "linux")]
 const QUOTES_MAX: usize = 64;

@@ -11,6 +11,9 @@
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use convoke_core::dial_policy::reset_probe::{
+    ACTIVE_FOR, PROBE_BYTES, TIMES, TRIED_EVERY, TRIED_EVERY_MAX,
+};
 use convoke_core::{Instant, NodeName};
 use tokio::net::UdpSocket;
 
@@ -18,15 +21,8 @@ use crate::identity::Identity;
 use crate::runtime::random;
 use crate::runtime::timeout::within;
 
-/// Large enough to elicit a stateless reset, which takes more than 21 bytes, and small enough for
-/// any network. A reset is never larger than its probe.
-const PROBE_BYTES: usize = 45;
 /// Length of the reset token that ends a response.
 const TOKEN_BYTES: usize = 16;
-/// Transmissions of one probe. The wait doubles after each, and the waits add up to the timeout.
-const TIMES: u32 = 3;
-/// How long dials start with a reset probe after a peer was found unresponsive.
-const ACTIVE_FOR: Duration = Duration::from_secs(30);
 
 /// A reset probe for one peer.
 #[derive(Debug)]
@@ -93,12 +89,6 @@ impl ResetProbe {
         }
     }
 }
-
-/// One in this many peers that ignore a reset probe is dialed anyway, because a firewall may admit
-/// only handshakes from unknown sources. The number doubles after each such dial that fails, and
-/// drops to 1 after one that is answered.
-const TRIED_EVERY: u32 = 8;
-const TRIED_EVERY_MAX: u32 = 64;
 
 /// Decides when dials start with a reset probe: only while some peer was recently unresponsive.
 #[derive(Debug)]
