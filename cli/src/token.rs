@@ -11,6 +11,7 @@ use anyhow::{Context as _, ensure};
 use axum::http::HeaderValue;
 use convoke::Secret;
 use ring::digest::{SHA256, digest};
+use rustix::io::Errno;
 use tokio::sync::Mutex;
 use tracing::warn;
 
@@ -122,6 +123,10 @@ impl TokenFile {
             let path = self.path.clone();
             let read = tokio::task::spawn_blocking(move || read_regular(&path)).await;
             let read = read.unwrap_or_else(|error| Err(error.into()));
+            let cause = read.as_ref().err().and_then(anyhow::Error::downcast_ref);
+            if cause.is_some_and(is_out_of_descriptors) {
+                return cached.token.as_ref() == Some(presented);
+            }
             if let (Err(error), Some(_)) = (&read, &cached.token) {
                 warn!("{error:#}; this token is rejected until the file is restored");
             }
@@ -132,6 +137,14 @@ impl TokenFile {
         }
         cached.token.as_ref() == Some(presented)
     }
+}
+
+/// Whether the process or the system has reached its limit on open files.
+pub(crate) fn is_out_of_descriptors(error: &io::Error) -> bool {
+    matches!(
+        Errno::from_io_error(error),
+        Some(Errno::MFILE | Errno::NFILE)
+    )
 }
 
 /// Rejects pipes, which could block and cannot be read twice, and files that others can replace.

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, prlimit};
 
 use crate::fleet::Launch;
 use crate::program::{Run, run};
@@ -150,6 +150,16 @@ impl Node {
     pub fn descriptors(&self) -> usize {
         let open = std::fs::read_dir(format!("/proc/{}/fd", self.child.id()));
         open.expect("the child is ours and not waited for").count()
+    }
+
+    /// Sets the soft limit on its open files.
+    pub fn limit_descriptors(&self, limit: usize) {
+        let limits = Rlimit {
+            current: Some(limit as u64),
+            ..getrlimit(Resource::Nofile)
+        };
+        let set = prlimit(Some(Pid::from_child(&self.child)), Resource::Nofile, limits);
+        set.expect("the child is ours");
     }
 
     /// Its data directory.

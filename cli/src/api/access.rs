@@ -1,11 +1,14 @@
 //! Decides which TCP requests are allowed.
 //!
-//! Loopback clients may read without a token, and that includes any web page open in a local
-//! browser. The `Origin` check stops cross-site requests, and the `Host` check stops DNS rebinding.
-//! A rebinding page has no token, so a request with one may use any `Host`, as scrapers do.
+//! Local clients may read without a token, unless `http.trust_loopback` is off: nothing tells them
+//! from a proxy that connects over loopback and adds no header.
+//!
+//! Any web page open in a local browser is a local client. The `Origin` check stops cross-site
+//! requests, and the `Host` check stops DNS rebinding. A rebinding page has no token, so a request
+//! with one may use any `Host`, as scrapers do.
 
-use std::net::IpAddr;
-use std::path::Path;
+use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{anyhow, ensure};
@@ -19,7 +22,14 @@ use crate::model::problem::Problem;
 use crate::token::{Token, TokenFile};
 
 /// Headers that show that a loopback connection carries a proxied request.
-pub(super) const PROXY_HEADERS: [&str; 3] = ["forwarded", "x-forwarded-for", "x-real-ip"];
+pub(super) const PROXY_HEADERS: [&str; 6] = [
+    "forwarded",
+    "via",
+    "x-forwarded-for",
+    "x-forwarded-host",
+    "x-forwarded-proto",
+    "x-real-ip",
+];
 /// Sent by the dashboard. A browser lets a page add a header to a request for another origin only
 /// after a CORS preflight, which always fails here. So it proves the same origin even behind a
 /// proxy that replaces `Host`.
@@ -31,6 +41,18 @@ pub(super) struct Caller {
     pub(super) role: Role,
     /// Whether the client is on this host.
     pub(super) is_local: bool,
+}
+
+impl Caller {
+    /// A TCP client before its first request. Both ends of a local connection are on loopback. The
+    /// source alone proves nothing: a sidecar forwards remote requests from 127.0.0.6 to the pod's address.
+    pub(super) fn over_tcp(source: SocketAddr, destination: Option<SocketAddr>) -> Self {
+        let is_loopback = |end: SocketAddr| end.ip().to_canonical().is_loopback();
+        Self {
+            role: Role::Anonymous,
+            is_local: is_loopback(source) && destination.is_some_and(is_loopback),
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +74,7 @@ impl Role {
 pub(super) struct Policy {
     operator: TokenFile,
     reader: TokenFile,
+    trusts_loopback: bool,
     allowed_hosts: Vec<HostName>,
 }
 
@@ -61,33 +84,27 @@ impl Policy {
         data_dir: &Path,
         warnings: &mut Vec<String>,
     ) -> anyhow::Result<Self> {
-        let mut open = |key: &str, configured: Option<&Path>, default: &str| match configured {
-            None => TokenFile::open_or_create(data_dir, default, warnings),
-            Some(path) => TokenFile::open(path.into()).map_err(|error| {
-                anyhow!(
-                    "{key}: {error:#}: create a token with `convoke secret generate --out FILE`"
-                )
-            }),
+        let [operator, reader] = open_configured(settings)?;
+        let mut or_generated = |file: Option<TokenFile>, name: &str| {
+            file.map_or_else(|| TokenFile::open_or_create(data_dir, name, warnings), Ok)
         };
-        let mut operator = open(
-            "http.token_file",
-            settings.token_file.as_deref(),
-            "http.token",
-        )?;
-        let mut reader = open(
-            "http.read_token_file",
-            settings.read_token_file.as_deref(),
-            "http.read-token",
-        )?;
-        ensure!(
-            !operator.has_same_token(&mut reader),
-            "http.token_file and http.read_token_file contain the same token: use two different ones"
-        );
+        let mut operator = or_generated(operator, "http.token")?;
+        let mut reader = or_generated(reader, "http.read-token")?;
+        ensure_different(&mut operator, &mut reader)?;
         Ok(Self {
             operator,
             reader,
+            trusts_loopback: settings.trust_loopback,
             allowed_hosts: settings.allowed_hosts.clone(),
         })
+    }
+
+    /// What [`Policy::load`] would refuse of the configured files. Writes nothing.
+    pub(super) fn check(settings: &Http) -> anyhow::Result<()> {
+        match &mut open_configured(settings)? {
+            [Some(operator), Some(reader)] => ensure_different(operator, reader),
+            _ => Ok(()),
+        }
     }
 
     pub(super) fn token_file(&self) -> &Path {
@@ -141,6 +158,30 @@ impl Policy {
     }
 }
 
+/// The operator's and the reader's token files, where the settings name them.
+fn open_configured(settings: &Http) -> anyhow::Result<[Option<TokenFile>; 2]> {
+    let open = |key: &str, path: &Option<PathBuf>| {
+        let opened = path.clone().map(TokenFile::open).transpose();
+        opened.map_err(|error| {
+            anyhow!(
+                "{key}: {error:#}: create a token with `convoke secret generate --token --out FILE`"
+            )
+        })
+    };
+    Ok([
+        open("http.token_file", &settings.token_file)?,
+        open("http.read_token_file", &settings.read_token_file)?,
+    ])
+}
+
+fn ensure_different(operator: &mut TokenFile, reader: &mut TokenFile) -> anyhow::Result<()> {
+    ensure!(
+        !operator.has_same_token(reader),
+        "http.token_file and http.read_token_file contain the same token: use two different ones"
+    );
+    Ok(())
+}
+
 /// Middleware that rejects a request, or records its authenticated [`Caller`].
 pub(super) async fn authorize(
     State(policy): State<Arc<Policy>>,
@@ -151,12 +192,13 @@ pub(super) async fn authorize(
     policy.check_origin(headers)?;
     let role = policy.authenticate(headers).await?;
     let is_proxied = PROXY_HEADERS.iter().any(|name| headers.contains_key(*name));
-    let is_local = connection.is_local && !is_proxied;
+    let is_local = policy.trusts_loopback && connection.is_local && !is_proxied;
     match role {
         Role::Anonymous if is_read && is_local => policy.check_host(headers)?,
         Role::Anonymous => {
             let detail = "this request needs a bearer token: the node keeps it in http.token_file, \
-                          by default http.token in its data directory";
+                          by default http.token in its data directory. For reading, that of \
+                          http.read_token_file is enough";
             return Err(Problem::new(
                 StatusCode::UNAUTHORIZED,
                 "missing-token",

@@ -1,7 +1,5 @@
 //! What opening the TCP listener would refuse, found without opening it.
 
-use std::path::Path;
-
 use convoke_core::NodeName;
 
 use super::access::Policy;
@@ -18,12 +16,5 @@ pub(crate) fn check(settings: &Http, name: &NodeName) -> anyhow::Result<()> {
         }
         _ => {}
     }
-    let directory = match (&settings.token_file, &settings.read_token_file) {
-        (None, None) => return Ok(()),
-        (Some(_), Some(_)) => None,
-        // The other token is generated, and must not land in the node's data directory.
-        _ => Some(tempfile::tempdir()?),
-    };
-    let directory = directory.as_ref().map_or(Path::new(""), |it| it.path());
-    Policy::load(settings, directory, &mut Vec::new()).map(drop)
+    Policy::check(settings)
 }

@@ -3,8 +3,13 @@
 //! Refusing new connections at the limit would let idle clients lock everyone out. Instead, a new
 //! connection evicts the one that has been idle longest. A client that is slow to complete its
 //! handshake, to send its request or to read a response counts as idle.
+//!
+//! A health probe must also get through when the process has no file descriptor left, whatever
+//! holds them. So each listener keeps a spare one, and closes it or an idle connection to accept.
 
 use std::convert::Infallible;
+use std::fs::File;
+use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
 use axum::Router;
@@ -16,18 +21,21 @@ use hyper::server::conn::http1;
 use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::io::{self, AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader};
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::access::Caller;
+use super::limits::connections_max;
 use super::write_timeout::WriteTimeout;
 use crate::model::problem::Problem;
+use crate::token::is_out_of_descriptors;
 
-/// Per listener. Both listeners together use half of the usual limit of 1,024 open files.
-const CONNECTIONS_MAX: usize = 256;
+/// Delay before a listener tries again after an error, during which it cannot wait for a client.
+const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 /// Limit on the request line and headers.
 const HEAD_BYTES_MAX: usize = 32 * 1024;
 /// Time to complete a TLS handshake.
@@ -50,6 +58,10 @@ pub(crate) type Server = AbortOnDropHandle<()>;
 pub(super) struct Connections {
     router: Router,
     open: Vec<(Server, watch::Receiver<Activity>)>,
+    /// A file descriptor that is held only to be closed when there is no other.
+    spare: Option<File>,
+    /// Whether an error of the listener has been logged since it last had its spare descriptor.
+    has_warned: bool,
 }
 
 /// What a connection is doing, and since when. The minimum is evicted first.
@@ -64,6 +76,39 @@ impl Connections {
         Self {
             router,
             open: Vec::new(),
+            spare: None,
+            has_warned: false,
+        }
+    }
+
+    /// Calls `accept`, which belongs to `listener`, until it succeeds. Cancel safe.
+    pub(super) async fn accept<T, F>(&mut self, listener: &impl AsFd, accept: impl Fn() -> F) -> T
+    where
+        F: Future<Output = io::Result<T>>,
+    {
+        let mut has_room = false;
+        loop {
+            if !has_room && self.spare.is_none() {
+                self.spare = File::open("/dev/null").ok();
+            }
+            let error = match accept().await {
+                Ok(accepted) => {
+                    self.has_warned &= has_room;
+                    return accepted;
+                }
+                Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => continue,
+                Err(error) => error,
+            };
+            if !std::mem::replace(&mut self.has_warned, true) {
+                tracing::warn!("cannot accept HTTP connections as usual: {error}");
+            }
+            // Linux reports a lack of descriptors even if no client is waiting.
+            has_room = is_out_of_descriptors(&error)
+                && has_client(listener)
+                && self.free_descriptor().await;
+            if !has_room {
+                sleep(ACCEPT_RETRY).await;
+            }
         }
     }
 
@@ -72,7 +117,9 @@ impl Connections {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        self.make_room();
+        while self.count() >= connections_max() {
+            self.evict(|_| true);
+        }
         let (activity, observer) = watch::channel(Activity::Idle(Instant::now()));
         let task = tokio::spawn(serve(stream, tls, self.router.clone(), caller, activity));
         self.open.push((Server::new(task), observer));
@@ -80,14 +127,36 @@ impl Connections {
         tokio::task::yield_now().await;
     }
 
-    fn make_room(&mut self) {
+    fn count(&mut self) -> usize {
         self.open.retain(|(task, _)| !task.is_finished());
-        if self.open.len() >= CONNECTIONS_MAX
-            && let Some(index) = (0..self.open.len()).min_by_key(|&i| *self.open[i].1.borrow())
-        {
-            self.open.swap_remove(index).0.abort();
-        }
+        self.open.len()
     }
+
+    /// Aborts the connection that is first in the order of [`Activity`], if `may_close` agrees.
+    fn evict(&mut self, may_close: impl Fn(Activity) -> bool) -> Option<Server> {
+        let activities = (0..self.count()).map(|index| (*self.open[index].1.borrow(), index));
+        let (_, index) = activities.min().filter(|(first, _)| may_close(*first))?;
+        let (task, _) = self.open.swap_remove(index);
+        task.abort();
+        Some(task)
+    }
+
+    /// Returns whether a descriptor was closed.
+    async fn free_descriptor(&mut self) -> bool {
+        if self.spare.take().is_some() {
+            return true;
+        }
+        let Some(task) = self.evict(|activity| matches!(activity, Activity::Idle(_))) else {
+            return false;
+        };
+        let _cancelled = task.await;
+        true
+    }
+}
+
+fn has_client(listener: &impl AsFd) -> bool {
+    let mut listener = [PollFd::new(listener, PollFlags::IN)];
+    poll(&mut listener, Some(&Timespec::default())).is_ok_and(|ready| ready > 0)
 }
 
 /// Lets plain and encrypted connections share one instance of the HTTP server's code.

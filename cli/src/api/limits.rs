@@ -1,4 +1,4 @@
-//! Limits on request bodies, unread responses and event streams.
+//! Limits on connections, request bodies, unread responses and event streams.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,18 +11,30 @@ use axum::middleware::Next;
 use axum::response::Response;
 use convoke::services::{CALL_BYTES_MAX, VALUE_BYTES_MAX};
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
+use rustix::process::{Resource, getrlimit};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
 use super::access::{Caller, Role};
 use crate::model::problem::Problem;
 
+/// Per listener, with the usual limit of 1,024 open files or more.
+const CONNECTIONS_MAX: usize = 256;
+const CONNECTIONS_MIN: usize = 8;
 const BODY_BYTES_MAX: usize = 64 * 1024;
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Memory that the unread responses of one role may hold.
 const RESPONSES_BYTES_MAX: usize = 32 << 20;
 /// Responses up to this size are bounded by the number of connections instead.
 pub(super) const SMALL_RESPONSE_BYTES: usize = 64 << 10;
+
+/// The connections that one listener may hold: a quarter of the current limit on open files. Both
+/// listeners together leave half of it to storage, handlers, DNS and crash hints.
+pub(super) fn connections_max() -> usize {
+    let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    let quarter = usize::try_from(files / 4).unwrap_or(usize::MAX);
+    quarter.clamp(CONNECTIONS_MIN, CONNECTIONS_MAX)
+}
 
 /// Middleware that reads the whole body, within the size and time limits, before the handler runs.
 pub(super) async fn buffer_body(request: Request) -> Result<Request, Problem> {
@@ -136,28 +148,28 @@ pub(super) struct StreamLimits([Arc<Semaphore>; Role::ALL.len()]);
 
 impl Default for StreamLimits {
     fn default() -> Self {
-        Self(Role::ALL.map(|role| Arc::new(Semaphore::new(streams_max(role)))))
+        Self(Role::ALL.map(|_| Arc::new(Semaphore::new(CONNECTIONS_MAX))))
     }
 }
 
 impl StreamLimits {
     pub(super) fn acquire(&self, role: Role) -> Result<OwnedSemaphorePermit, Problem> {
-        self.0[role as usize]
-            .clone()
-            .try_acquire_owned()
-            .map_err(|_| {
-                let detail = format!(
-                    "the limit of {} open event streams is reached: close a monitor or dashboard",
-                    streams_max(role)
-                );
-                Problem::new(StatusCode::TOO_MANY_REQUESTS, "too-many-streams", detail)
-            })
+        let (budget, limit) = (&self.0[role as usize], streams_max(role));
+        let permit = budget.clone().try_acquire_owned().ok();
+        // The limit follows that on open files, so the semaphore only counts.
+        let permit = permit.filter(|_| CONNECTIONS_MAX - budget.available_permits() <= limit);
+        permit.ok_or_else(|| {
+            let detail = format!(
+                "the limit of {limit} open event streams is reached: close a monitor or dashboard"
+            );
+            Problem::new(StatusCode::TOO_MANY_REQUESTS, "too-many-streams", detail)
+        })
     }
 }
 
 fn streams_max(role: Role) -> usize {
     match role {
-        Role::Anonymous | Role::Reader | Role::Operator => 32,
-        Role::Owner => 128,
+        Role::Anonymous | Role::Reader | Role::Operator => connections_max() / 8,
+        Role::Owner => connections_max() / 2,
     }
 }

@@ -7,14 +7,13 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow};
 use axum::Router;
-use axum::serve::Listener;
 use convoke_core::NodeName;
 use convoke_core::name::HTTP_PORT_BASE;
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::access::{Caller, Policy, Role};
+use super::access::{Caller, Policy};
 use super::connections::{Connections, Server};
 use super::service::Service;
 use super::tls::Tls;
@@ -97,7 +96,7 @@ impl Endpoint {
     }
 
     /// Serves the API, and `extra` under the same access rules and limits.
-    pub(crate) fn serve(mut self, service: Service, extra: Router) -> Server {
+    pub(crate) fn serve(self, service: Service, extra: Router) -> Server {
         directory::advertise(&service.node, self.advertised, self.tls.is_some());
         let reloading = self
             .tls()
@@ -106,13 +105,12 @@ impl Endpoint {
         Server::new(tokio::spawn(async move {
             let _reloading = reloading;
             loop {
-                let (stream, peer) = Listener::accept(&mut self.listener).await;
+                let (stream, peer) = connections
+                    .accept(&self.listener, || self.listener.accept())
+                    .await;
                 // Failure only delays small writes.
                 let _ = stream.set_nodelay(true);
-                let caller = Caller {
-                    role: Role::Anonymous,
-                    is_local: peer.ip().to_canonical().is_loopback(),
-                };
+                let caller = Caller::over_tcp(peer, stream.local_addr().ok());
                 let tls = self.tls.as_deref().map(Tls::acceptor);
                 connections.admit(stream, tls, caller).await;
             }

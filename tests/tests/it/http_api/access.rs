@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
 use convoke_tests::http::Request;
-use convoke_tests::{Fleet, run};
+use convoke_tests::{Fleet, Network, curl, run};
 
 use super::contract::Api;
 use super::wait_for;
@@ -62,6 +62,51 @@ fn every_get_but_the_probes_is_guarded() {
             }
         }
     }
+}
+
+/// Istio connects from 127.0.0.6 to the pod's address, and Linkerd did from and to 127.0.0.1.
+#[test]
+fn a_sidecar_does_not_make_a_remote_request_local() {
+    let (network, pod) = (Network::new(1), Network::address(1).to_string());
+    let mut node = network
+        .launch(1)
+        .env("CONVOKE_HTTP_LISTEN", "[::]:18083")
+        .start();
+    let reads = |source: &str, destination: &str, more: &[&str]| {
+        let url = format!("http://{destination}:18083/v1/members");
+        let answer = curl(
+            network.host(1),
+            &[&["--interface", source, &url], more].concat(),
+        );
+        let refusal = answer.err();
+        assert!(
+            refusal.iter().all(|it| it.contains("missing-token")),
+            "{refusal:?}"
+        );
+        refusal.is_none()
+    };
+    assert!(reads("127.0.0.1", "127.0.0.1", &[]) && reads("::1", "[::1]", &[]));
+    for source in ["127.0.0.6", "127.0.0.1", &pod] {
+        assert!(!reads(source, &pod, &[]), "{source}");
+    }
+    assert!(!reads("::1", &format!("[{}]", Network::address_v6(1)), &[]));
+    for header in [
+        "X-Forwarded-Proto: http",
+        "X-Forwarded-Host: a",
+        "Via: 1.1 a",
+    ] {
+        assert!(
+            !reads("127.0.0.1", "127.0.0.1", &["-H", header]),
+            "{header}"
+        );
+    }
+
+    node.terminate();
+    node.restart_as(|launch| launch.env("CONVOKE_HTTP_TRUST_LOOPBACK", "false"));
+    assert!(!reads("127.0.0.1", "127.0.0.1", &[]));
+    let token = node.http_read_token();
+    assert!(reads("127.0.0.6", &pod, &["--oauth2-bearer", &token]));
+    curl(network.host(1), &["http://127.0.0.1:18083/livez"]).unwrap();
 }
 
 #[test]

@@ -125,6 +125,53 @@ fn idle_clients_lock_out_neither_the_operator_nor_the_probes() {
     wait_for(&200, || events.open(api.address).0.status);
 }
 
+#[test]
+fn clients_cannot_use_up_a_low_limit_on_open_files() {
+    let launch = Fleet::new().launch(1);
+    let node = launch.args(&["--handler", "call:echo=echo hi"]).start();
+    let (api, socket) = (Api::of(&node), node.data_dir().join("control.sock"));
+    node.limit_descriptors(128);
+    let request = b"GET /v1/kv-watch HTTP/1.1\r\nHost: localhost\r\n\r\n";
+    let clients = (0..150).map(|_| {
+        let mut local = UnixStream::connect(&socket).unwrap();
+        let mut tcp = TcpStream::connect(api.address).unwrap();
+        // Either may have been evicted already.
+        let _ = (local.write_all(request), tcp.write_all(request));
+        (local, tcp)
+    });
+    let _clients: Vec<_> = clients.collect();
+    wait_for(&200, || api.send(&Request::get("/livez")).status);
+    node.convoke(&["health", "--live", "--wait", "1m"])
+        .expect_code(0);
+    node.convoke(&["tags", "set", "a=b"]).expect_code(0);
+    node.convoke(&["call", &node.name, "echo", "--timeout", "30s"])
+        .expect_code(0);
+    assert!(!node.log().contains("open files"), "{}", node.log());
+}
+
+#[test]
+fn probes_answer_while_other_clients_hold_every_descriptor() {
+    let fleet = Fleet::new();
+    let dns = (fleet.address(1), 8601);
+    let node = fleet
+        .launch(1)
+        .env("CONVOKE_DNS_LISTEN", dns.0.to_string())
+        .start();
+    let (api, token) = (Api::of(&node), node.http_read_token());
+    let limit = node.descriptors() + 8;
+    node.limit_descriptors(limit);
+    let _clients = Vec::from_iter((0..100).map(|_| TcpStream::connect(dns).unwrap()));
+    wait_for(&true, || node.descriptors() >= limit);
+    for _ in 0..3 {
+        // A connection that is locked out fails the first attempt; only a 503 is retried.
+        wait_for(&200, || api.send(&Request::get("/livez")).status);
+        api.expect(200, &Request::get("/v1/node").token(&token));
+        node.convoke(&["health", "--live", "--wait", "1m"])
+            .expect_code(0);
+    }
+    node.wait_for_log(&["cannot accept HTTP connections", "open files"]);
+}
+
 pub(super) fn is_open(mut stream: &TcpStream) -> bool {
     stream.set_nonblocking(true).expect("a valid socket");
     stream
