@@ -1,12 +1,14 @@
-//! Creates directories that survive a power loss.
+//! Creates directories that survive a power loss, and explains a denied access.
 //!
 //! A directory's name is stored in its parent. Until the parent is synced, a power loss can remove
 //! the directory together with the files that were synced inside it.
 
 use std::fs::{DirBuilder, File};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::Path;
+
+use rustix::process::{getegid, geteuid};
 
 /// Creates a directory and its missing ancestors with `mode`, and syncs the parent of each. The
 /// parent of an existing directory is synced too, because its creator may not have done so. Blocks.
@@ -16,6 +18,25 @@ pub(crate) fn create(dir: &Path, mode: u32) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(mode).create(&dir)?;
     let mut parents = dir.ancestors().skip(1).take(missing.max(1));
     parents.try_for_each(sync)
+}
+
+/// Adds to a denied access who owns `path`, or the nearest ancestor that can be examined, and who
+/// this process is. Any other error is returned as it is.
+pub(crate) fn explain_denial(path: &Path, error: io::Error) -> io::Error {
+    if error.kind() != ErrorKind::PermissionDenied {
+        return error;
+    }
+    let mut ancestors = path.ancestors();
+    let Some((path, found)) = ancestors.find_map(|it| Some((it.display(), it.metadata().ok()?)))
+    else {
+        return error;
+    };
+    let (owner, group, mode) = (found.uid(), found.gid(), found.mode() & 0o7777);
+    let (user, own_group) = (geteuid().as_raw(), getegid().as_raw());
+    let message = format!(
+        "{error}; {path} belongs to {owner}:{group} with mode {mode:04o}, and this process runs as {user}:{own_group}"
+    );
+    io::Error::new(error.kind(), message)
 }
 
 /// Skips a parent that this user may not read or whose file system has nothing to sync, such as the

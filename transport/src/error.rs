@@ -223,8 +223,8 @@ pub(crate) fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error
     let path = path.to_owned();
     move |cause| StoreError::Io {
         action,
+        cause: crate::directory::explain_denial(&path, cause),
         path,
-        cause,
     }
 }
 
@@ -235,7 +235,7 @@ fn mending(cause: &io::Error) -> &'static str {
             "the disk is full; free some space or change node.data_dir"
         }
         io::ErrorKind::PermissionDenied => {
-            "grant this user write permission, or change node.data_dir"
+            "grant this user write permission, as the owner or through the group, or change node.data_dir"
         }
         io::ErrorKind::ReadOnlyFilesystem => "the file system is read-only; change node.data_dir",
         io::ErrorKind::NotADirectory | io::ErrorKind::AlreadyExists => {

@@ -103,7 +103,8 @@ family counts as a seed for the [first quorum](quorum.md), unless a member is na
 The file holds 32 random bytes in hexadecimal or base64, from `convoke secret generate` or
 `openssl rand -base64 32`. Only its owner may write it, and its group may read it. It may be
 world-readable only on a read-only mount or under `/run/secrets`, which is how Kubernetes and Docker
-provide secrets. The same holds for `security.key`. For files with several secrets, see
+provide secrets. Its group may write it only in a directory of that group that is set-group-ID or
+group-writable, as a pod's volume is. The same holds for `security.key`. For files with several secrets, see
 [Rotating the secret](rotation.md).
 
 ## Checking

@@ -95,7 +95,8 @@ impl Secret {
     /// # Errors
     /// If the file is missing, unreadable, malformed or weak, or if it is exposed: anyone but
     /// its owner may write it, or all users may read it. The latter is accepted on a read-only
-    /// mount and under `/run/secrets`, where container runtimes choose the mode.
+    /// mount and under `/run/secrets`, where container runtimes choose the mode. Its group may write
+    /// it in a directory of that group that is set-group-ID or group-writable, as a pod's volume is.
     pub fn load(path: &Path) -> Result<Self, SecretError> {
         let keyring = Keyring::load(path).map_err(|error| error.into_secret_error(path))?;
         Ok(keyring.active().clone())
@@ -117,7 +118,7 @@ impl Secret {
         match made.map_err(|cause| SecretError::Io {
             action: "create",
             path: path.into(),
-            cause,
+            cause: crate::directory::explain_denial(path, cause),
         })? {
             true => Ok((created, true)),
             false => Self::load(path).map(|secret| (secret, false)),
@@ -315,10 +316,26 @@ mod tests {
     #[test]
     fn a_file_that_others_may_read_is_refused_with_the_cure() {
         let (_dir, path) = scratch();
-        for mode in [0o604, 0o660, 0o644] {
+        for (directory, mode, is_refused) in [
+            (0o755, 0o604, true),
+            (0o755, 0o660, true),
+            (0o755, 0o644, true),
+            (0o2770, 0o660, false),
+            (0o2700, 0o660, false),
+            (0o770, 0o660, false),
+            (0o2770, 0o664, true),
+            (0o2770, 0o662, true),
+        ] {
             write(&path, &Secret::generate().to_text(), mode);
-            let error = Secret::load(&path).unwrap_err();
-            assert!(error.to_string().contains("chmod 600"), "{error}");
+            let permissions = fs::Permissions::from_mode(directory);
+            fs::set_permissions(path.parent().unwrap(), permissions).unwrap();
+            let error = Secret::load(&path).err().map(|error| error.to_string());
+            let names_cure = error.map(|error| error.contains("chmod 600"));
+            assert_eq!(
+                names_cure,
+                is_refused.then_some(true),
+                "{directory:o} {mode:o}"
+            );
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File, OpenOptions, Permissions, TryLockError};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 use crate::directory;
@@ -10,6 +10,10 @@ use crate::error::{StoreError, failed};
 
 const LOCK: &str = "lock";
 const LOCK_BYTES_MAX: u64 = 16;
+/// New files in a directory with this mode bit get its group.
+const SET_GROUP_ID: u32 = 0o2000;
+/// What a new ext4 volume holds.
+const LOST_AND_FOUND: &str = "lost+found";
 /// How the names of a node's other files begin.
 const OWN_PREFIXES: [&str; 8] = [
     "state.json",
@@ -24,18 +28,27 @@ const OWN_PREFIXES: [&str; 8] = [
 
 /// Creates the directory with mode 0700. An existing one is given that mode only if it is empty or
 /// a node has used it. File names do not prove that: `/run` has an entry named `lock`.
+///
+/// Only its owner can change the mode. Any other user takes the directory as it is, like a volume
+/// that is shared through its group, unless all users can write to it.
 pub(crate) fn make_private(
     dir: &Path,
     has_state: impl FnOnce() -> Result<bool, StoreError>,
 ) -> Result<(), StoreError> {
-    let failed = || failed("create the data directory", dir);
     if !has_lock(dir) {
-        directory::create(dir, 0o700).map_err(failed())?;
+        directory::create(dir, 0o700).map_err(failed("create the data directory", dir))?;
     }
     if !needs_private_mode(dir, has_state)? {
         return Ok(());
     }
-    fs::set_permissions(dir, Permissions::from_mode(0o700)).map_err(failed())
+    let failed = || failed("restrict access to the data directory", dir);
+    let mode = fs::metadata(dir).map_err(failed())?.mode();
+    match fs::set_permissions(dir, Permissions::from_mode(mode & SET_GROUP_ID | 0o700)) {
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied && mode & 0o002 == 0 => {
+            Ok(())
+        }
+        changed => changed.map_err(failed()),
+    }
 }
 
 /// Whether other users can access an existing directory. That is an error if it is not a node's.
@@ -43,7 +56,7 @@ pub(crate) fn needs_private_mode(
     dir: &Path,
     has_state: impl FnOnce() -> Result<bool, StoreError>,
 ) -> Result<bool, StoreError> {
-    let failed = || failed("create the data directory", dir);
+    let failed = || failed("use the data directory", dir);
     let mode = fs::metadata(dir).map_err(failed())?.permissions().mode();
     if mode & 0o077 == 0 {
         return Ok(false);
@@ -62,7 +75,7 @@ pub(crate) fn needs_private_mode(
 fn is_unshared(dir: &Path) -> io::Result<bool> {
     let (mut entries, path) = (fs::read_dir(dir)?, dir.join(LOCK));
     if !is_pid_file(&path) {
-        return Ok(entries.next().is_none());
+        return Ok(entries.all(|entry| entry.is_ok_and(|it| it.file_name() == LOST_AND_FOUND)));
     }
     let is_own = |entry: fs::DirEntry| {
         let name = entry.file_name();

@@ -21,7 +21,7 @@ pub(super) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, SecretError> {
         _ => SecretError::Io {
             action: "read",
             path: path.into(),
-            cause,
+            cause: crate::directory::explain_denial(path, cause),
         },
     };
     // A pipe lets a secret manager supply the secret without storing it.
@@ -50,14 +50,28 @@ pub(super) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, SecretError> {
     Ok(bytes)
 }
 
-/// Only the owner may write. Other users may read only a mounted secret, whose mode the container
-/// runtime chooses.
+/// Only the owner may write, or the group of a shared volume. Other users may read only a mounted
+/// secret, whose mode the container runtime chooses.
 pub(crate) fn is_exposed(mode: u32, path: &Path, file: &File) -> bool {
     let in_container_secrets = || {
         path.canonicalize()
             .is_ok_and(|path| path.starts_with(CONTAINER_SECRETS))
     };
-    mode & 0o022 != 0 || (mode & 0o004 != 0 && !is_read_only_mount(file) && !in_container_secrets())
+    mode & 0o002 != 0
+        || (mode & 0o020 != 0 && !is_shared_with_group(path, file))
+        || (mode & 0o004 != 0 && !is_read_only_mount(file) && !in_container_secrets())
+}
+
+/// Whether the file's directory is set-group-ID or writable for the file's group. The kubelet makes
+/// a volume and all its files so at every mount, which no `chmod` outlasts.
+fn is_shared_with_group(path: &Path, file: &File) -> bool {
+    let directory = path
+        .canonicalize()
+        .and_then(|it| directory_of(&it).metadata());
+    matches!(
+        (directory, file.metadata()),
+        (Ok(directory), Ok(file)) if directory.gid() == file.gid() && directory.mode() & 0o2020 != 0
+    )
 }
 
 fn is_read_only_mount(file: &File) -> bool {
