@@ -35,14 +35,18 @@ impl Places {
         Self { environment, root }
     }
 
-    /// What a node remembers.
-    pub(crate) fn data_dir(&self, name: &NodeName) -> PathBuf {
-        let base = match self.environment.path("XDG_STATE_HOME") {
+    /// The parent of the default data directories. In a container, it is the data volume.
+    pub(crate) fn data_root(&self) -> PathBuf {
+        match self.environment.path("XDG_STATE_HOME") {
             Some(state) => state.join("convoke"),
             None if self.root => PathBuf::from("/var/lib/convoke"),
             None => self.home().join(".local/state/convoke"),
-        };
-        base.join(name.as_str())
+        }
+    }
+
+    /// The default data directory of a node.
+    pub(crate) fn data_dir(&self, name: &NodeName) -> PathBuf {
+        self.data_root().join(name.as_str())
     }
 
     /// The cluster's secret.
@@ -75,20 +79,29 @@ impl Places {
         }
     }
 
-    /// The control socket of a node: in its data directory, or in the run directory where that
-    /// path is too long for the system.
-    pub(crate) fn control_socket(&self, name: &NodeName, data_dir: &Path) -> PathBuf {
-        let beside = data_dir.join("control.sock");
-        match beside.as_os_str().len() <= SOCKET_PATH_BYTES_MAX {
-            true => beside,
-            false => self.run_dir().join(format!("{}.sock", name.id())),
-        }
+    /// Where a node registers, in this order, if it cannot write to [`Places::run_dir`]. With a
+    /// read-only root, only the volume with its data may be writable.
+    pub(crate) fn fallback_run_dirs(&self, data_dir: Option<&Path>) -> Vec<PathBuf> {
+        let parents = [self.data_root()]
+            .into_iter()
+            .chain(data_dir.map(Into::into));
+        parents.map(|parent| parent.join("run")).collect()
     }
 
     fn home(&self) -> PathBuf {
         self.environment
             .path("HOME")
             .unwrap_or_else(|| PathBuf::from("/"))
+    }
+}
+
+/// The control socket of a node: in its data directory, or in its run directory if that path is too
+/// long for the system.
+pub(crate) fn control_socket(name: &NodeName, data_dir: &Path, run_dir: &Path) -> PathBuf {
+    let beside = data_dir.join("control.sock");
+    match beside.as_os_str().len() <= SOCKET_PATH_BYTES_MAX {
+        true => beside,
+        false => run_dir.join(format!("{}.sock", name.id())),
     }
 }
 
@@ -170,19 +183,13 @@ mod tests {
 
     #[test]
     fn a_socket_path_that_is_too_long_moves_to_the_run_directory() {
-        let places = places(&[("XDG_RUNTIME_DIR", "/r")], false);
+        let socket = |data_dir| control_socket(&name(), data_dir, Path::new("/r/convoke"));
         let short = PathBuf::from("/d");
-        assert_eq!(
-            places.control_socket(&name(), &short),
-            Path::new("/d/control.sock")
-        );
+        assert_eq!(socket(&short), Path::new("/d/control.sock"));
         let fits = PathBuf::from(format!("/{}", "d".repeat(SOCKET_PATH_BYTES_MAX - 14)));
-        assert_eq!(
-            places.control_socket(&name(), &fits).as_os_str().len(),
-            SOCKET_PATH_BYTES_MAX
-        );
+        assert_eq!(socket(&fits).as_os_str().len(), SOCKET_PATH_BYTES_MAX);
         let long = PathBuf::from(format!("/{}", "d".repeat(SOCKET_PATH_BYTES_MAX - 13)));
-        let moved = places.control_socket(&name(), &long);
+        let moved = socket(&long);
         assert!(moved.starts_with("/r/convoke"), "{}", moved.display());
     }
 }

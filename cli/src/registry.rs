@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use convoke_core::NodeName;
+use rustix::fs::{Access, access};
 use serde::{Deserialize, Serialize};
 use tokio::net::UnixStream;
 
@@ -61,12 +62,13 @@ impl Registry {
     /// Creates the directory with mode 0700.
     ///
     /// # Errors
-    /// If it cannot be created.
+    /// If it cannot be created, or exists and is not writable.
     pub(crate) fn prepare(&self) -> io::Result<()> {
         fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
-            .create(&self.folder)
+            .create(&self.folder)?;
+        Ok(access(&self.folder, Access::WRITE_OK)?)
     }
 
     /// Adds a node whose control socket is already listening.

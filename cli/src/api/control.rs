@@ -9,7 +9,6 @@ use std::time::Duration;
 use std::{fs, io};
 
 use anyhow::Context as _;
-use axum::serve::Listener;
 use convoke::file_watch::FileWatch;
 use tokio::net::UnixListener;
 use tracing::warn;
@@ -20,7 +19,7 @@ use super::routes;
 use super::service::Service;
 use crate::exit::{Code, Exit};
 use crate::model::Details;
-use crate::paths::Places;
+use crate::paths::{Places, control_socket};
 use crate::registry::{Entry, REPAIR_INTERVAL, Registration, Registry};
 
 /// Lets a cleanup job finish with a directory before files reappear in it.
@@ -48,18 +47,20 @@ impl ControlSocket {
             );
             Exit::error(Code::Configuration, message)
         };
+        let mut run_dir = places.run_dir();
+        if let Err(error) = Registry::new(run_dir.clone()).prepare() {
+            let mut fallbacks = places.fallback_run_dirs(Some(&node.data_dir)).into_iter();
+            let usable = fallbacks.find(|it| Registry::new(it.clone()).prepare().is_ok());
+            run_dir = usable.ok_or_else(|| failed("use the directory", &run_dir, error))?;
+        }
         let entry = Entry {
             name: node.name.clone(),
             pid: node.pid,
-            socket: absolute(places.control_socket(&node.name, &node.data_dir))?,
+            socket: absolute(control_socket(&node.name, &node.data_dir, &run_dir))?,
             data_dir: absolute(&node.data_dir)?,
             gossip: node.gossip,
         };
-        let run_dir = places.run_dir();
         let registry = Registry::new(run_dir.clone());
-        registry
-            .prepare()
-            .map_err(|error| failed("create the directory", &run_dir, error))?;
         Ok(Self {
             listener: bind(&entry.socket)
                 .map_err(|error| failed("open the control socket", &entry.socket, error))?,
@@ -94,7 +95,7 @@ impl ControlSocket {
             });
             loop {
                 tokio::select! {
-                    (stream, _) = Listener::accept(&mut self.listener) => {
+                    (stream, _) = connections.accept(&self.listener, || self.listener.accept()) => {
                         connections.admit(stream, None, OWNER).await;
                     }
                     () = &mut changed => break,

@@ -1,14 +1,16 @@
 //! Finds the control socket of a node on this host.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use convoke_core::NodeName;
 
 use super::Channel;
+use crate::config::{self, Sources};
+use crate::environment::Environment;
 use crate::exit::{Code, Exit};
-use crate::paths::Places;
+use crate::paths::{Places, control_socket};
 use crate::registry::{Entry, Liveness, REPAIR_INTERVAL, Registry, liveness};
 use crate::target::local_name;
 
@@ -37,14 +39,32 @@ fn is_missing(socket: &Path) -> bool {
 }
 
 async fn choose(wanted: Option<&str>, places: &Places) -> anyhow::Result<Channel> {
-    let mut running = Vec::new();
-    for folder in places.run_dirs() {
-        running.extend(Registry::new(folder).running().await);
+    let mut running = running_in(places.run_dirs()).await;
+    if running.is_empty() {
+        running = running_in(places.fallback_run_dirs(configured_data_dir().as_deref())).await;
     }
     match wanted {
         Some(wanted) => named(wanted, &running, places).await,
         None => only(&running),
     }
+}
+
+async fn running_in(mut run_dirs: Vec<PathBuf>) -> Vec<Entry> {
+    run_dirs.dedup();
+    let mut running = Vec::new();
+    for run_dir in run_dirs {
+        running.extend(Registry::new(run_dir).running().await);
+    }
+    running
+}
+
+/// `node.data_dir` from the environment or the default file. An invalid configuration has none.
+fn configured_data_dir() -> Option<PathBuf> {
+    let sources = Sources {
+        environment: Environment::of_process(),
+        ..Sources::default()
+    };
+    config::load(&sources).ok()?.settings.node.data_dir
 }
 
 fn only(running: &[Entry]) -> anyhow::Result<Channel> {
@@ -89,7 +109,7 @@ async fn named(wanted: &str, running: &[Entry], places: &Places) -> anyhow::Resu
         }
     }
     // Started with another run directory, it is still found where nodes lie by default.
-    let socket = places.control_socket(&name, &places.data_dir(&name));
+    let socket = control_socket(&name, &places.data_dir(&name), &places.run_dir());
     match liveness(&socket).await {
         Liveness::Answers => Ok(Channel::Local { name, socket }),
         _ => Err(not_running(&name, running)),
@@ -122,7 +142,6 @@ fn names(entries: &[Entry]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::environment::Environment;
     use std::os::unix::net::UnixListener;
 
     fn code(result: anyhow::Result<Channel>) -> Code {

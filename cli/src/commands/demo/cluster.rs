@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::watch::Known;
+use crate::paths::Places;
 
 /// The values of the `zone` tag, by which the dashboard groups the nodes.
 pub(super) const ZONES: [&str; 3] = ["a", "b", "c"];
@@ -45,7 +46,15 @@ impl Cluster {
     /// # Errors
     /// If the temporary directory cannot be created.
     pub(super) fn new() -> anyhow::Result<Self> {
-        let folder = tempfile::Builder::new().prefix("convoke-demo-").tempdir();
+        let mut builder = tempfile::Builder::new();
+        let builder = builder.prefix("convoke-demo-");
+        // With a read-only root, only the data volume may be writable.
+        let on_volume = |error| {
+            builder
+                .tempdir_in(Places::of_process().data_root())
+                .or(Err(error))
+        };
+        let folder = builder.tempdir().or_else(on_volume);
         let folder = folder.context("cannot create a temporary directory (check TMPDIR)")?;
         let (network, faults) = FaultyNetwork::new(1);
         let secret = Secret::generate();
