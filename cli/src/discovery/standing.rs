@@ -90,6 +90,7 @@ fn judge(diagnosis: &Diagnosis) -> (SeedStanding, Option<String>) {
         None => (SeedStanding::NotAMember, None),
         Some((Check::Name | Check::Port, found)) => (SeedStanding::Unresolvable, Some(found)),
         Some((Check::Udp, found)) => (SeedStanding::Silent, Some(found)),
+        Some((Check::Rpc, found)) => (SeedStanding::NotAMember, Some(found)),
         Some((_, found)) => (SeedStanding::Refused, Some(found)),
     }
 }

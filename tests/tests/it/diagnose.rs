@@ -10,7 +10,7 @@ use convoke_tests::server::epmd::free_port;
 use convoke_tests::{Fleet, Host, Network, Node, Run, eventually, run};
 use serde_json::Value;
 
-const STEPS: [&str; 10] = [
+const STEPS: [&str; 11] = [
     "name",
     "port",
     "udp",
@@ -21,6 +21,7 @@ const STEPS: [&str; 10] = [
     "version",
     "admission",
     "return",
+    "rpc",
 ];
 
 /// What the JSON says.
@@ -54,16 +55,21 @@ impl Diagnosis {
     /// All steps are well.
     #[track_caller]
     fn expect_well(&self, verdict: &str) {
-        self.expect_well_but_for(verdict, 0);
+        self.expect_well_but_for(verdict, &[]);
     }
 
-    /// All steps but so many at the end, which are not looked at, are well.
+    /// All steps pass, except for these, which are untested.
     #[track_caller]
-    fn expect_well_but_for(&self, verdict: &str, untested: usize) {
+    fn expect_well_but_for(&self, verdict: &str, untested: &[&str]) {
         self.run.expect_code(0);
         assert_eq!(self.json["verdict"], verdict, "{:#}", self.json);
-        for step in &STEPS[..STEPS.len() - untested] {
-            assert_eq!(self.step(step)["outcome"], "ok", "{:#}", self.json);
+        for step in STEPS {
+            let expected = if untested.contains(&step) {
+                "untested"
+            } else {
+                "ok"
+            };
+            assert_eq!(self.step(step)["outcome"], expected, "{:#}", self.json);
         }
     }
 
@@ -390,6 +396,38 @@ fn silence_is_told_from_silence() {
 }
 
 #[test]
+fn a_blocked_rpc_port_fails_the_diagnosis_on_both_sides() {
+    let network = Network::new(2);
+    let one = network.launch(1).start();
+    let two = network
+        .launch(2)
+        .env("CONVOKE_NODE_RPC_LISTEN", "10.77.0.2:6000")
+        .start();
+    network.host(2).firewall(
+        "table inet test { chain in { type filter hook input priority 0; udp dport 6000 udp sport != 5371 drop; udp dport 6000 ct direction original drop; }; }\n",
+    );
+    let silent = ["10.77.0.2:6000", "does not respond", "keys"];
+    verdict(&one, &two.name, "rpc").expect_failed("rpc", &silent, &["open UDP port 6000"]);
+
+    one.convoke(&["cluster", "join", &two.name]);
+    Node::wait_until_one(&[&one, &two]);
+    let unreached = ["cannot reach this node's RPC port at 10.77.0.2:6000"];
+    diagnose_until(&two, &one.name, |json| {
+        json.to_string().contains(unreached[0])
+    })
+    .expect_failed("rpc", &unreached, &["open UDP port 6000"]);
+    let all = two.convoke(&["diagnose", "--all"]);
+    assert!(
+        all.expect_code(1).stdout.contains("check failed"),
+        "{all:?}"
+    );
+
+    network.host(2).firewall("delete table inet test\n");
+    verdict(&one, &two.name, "member").expect_well("member");
+    verdict(&two, &one.name, "member").expect_well("member");
+}
+
+#[test]
 fn a_node_on_loopback_is_told_that_it_reaches_nobody_else() {
     let host = Host::new();
     let fleet = Fleet::new();
@@ -416,7 +454,7 @@ fn where_no_node_runs_the_configuration_looks() {
         run(&mut command)
     };
     let well = Diagnosis::of(ask(&["diagnose", &node.name, "--json"]));
-    well.expect_well_but_for("ok", 1);
+    well.expect_well_but_for("ok", &["return"]);
     let text = ask(&["diagnose", &node.name]);
     assert!(text.stdout.contains("no running node"), "{text:?}");
     let nobody = Diagnosis::of(ask(&["diagnose", &fleet.name(3), "--json"]));

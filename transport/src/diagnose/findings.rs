@@ -5,12 +5,14 @@ use std::net::SocketAddr;
 use convoke_core::NodeName;
 
 use super::{Check, Outcome};
+use crate::quic::hello::RpcHello;
 
 /// What is found on the way.
 #[derive(Default)]
 pub(super) struct Findings {
     pub(super) address: Option<SocketAddr>,
     pub(super) answered: Option<NodeName>,
+    pub(super) rpc: Option<RpcHello>,
     pub(super) steps: Vec<(Check, Outcome)>,
 }
 

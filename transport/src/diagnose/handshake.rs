@@ -61,12 +61,12 @@ async fn what_it_speaks(identity: &Identity, endpoint: &Endpoint, to: SocketAddr
     }
 }
 
-enum Failed {
+pub(super) enum Failed {
     Undialed(String),
     Ended(ConnectionError),
 }
 
-async fn offer(
+pub(super) async fn offer(
     identity: &Identity,
     endpoint: &Endpoint,
     to: SocketAddr,

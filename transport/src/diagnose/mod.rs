@@ -11,6 +11,7 @@ mod findings;
 mod handshake;
 mod hints;
 mod path;
+mod rpc;
 mod walk;
 
 use std::fmt;
@@ -51,10 +52,14 @@ pub enum Check {
     /// The peer can open a connection to this node. Only a running node tests this, and only if it
     /// advertises the source address of its packets.
     Return,
+    /// The peer answers on its RPC port, which carries keys, events, queries and calls, and reaches
+    /// that of this node if it is a member. A node can join without it. Not tested for a peer that
+    /// is neither a member nor of version 0.1.3 or later.
+    Rpc,
 }
 
 impl Check {
-    /// Every check, in the order in which they run.
+    /// The checks that a join needs, in the order in which they run. [`Check::Rpc`] follows them.
     pub const ALL: [Self; 10] = [
         Self::Name,
         Self::Port,
@@ -67,6 +72,10 @@ impl Check {
         Self::Admission,
         Self::Return,
     ];
+
+    fn steps() -> impl Iterator<Item = Self> {
+        Self::ALL.into_iter().chain([Self::Rpc])
+    }
 
     /// The lower-case name of the variant, such as `udp`.
     pub fn as_str(self) -> &'static str {
@@ -81,6 +90,7 @@ impl Check {
             Self::Version => "version",
             Self::Admission => "admission",
             Self::Return => "return",
+            Self::Rpc => "rpc",
         }
     }
 }
@@ -118,7 +128,7 @@ pub struct Diagnosis {
     pub answered: Option<NodeName>,
     /// Whether the peer is the local node. If so, every step is [`Outcome::Untested`].
     pub is_myself: bool,
-    /// Every check with its result, in the order of [`Check::ALL`].
+    /// Every check with its result, in the order of the variants of [`Check`].
     pub steps: Vec<(Check, Outcome)>,
 }
 
@@ -168,7 +178,9 @@ pub async fn diagnose(options: &Options, peer: &Peer) -> Result<Diagnosis, Strin
         cluster_name: &options.cluster_name,
         advertised: None,
         known: None,
+        view: None,
         endpoint: &endpoint,
+        rpc_endpoint: &endpoint,
         ports: &*options.port_map,
         crash_hints: options.engine.crash_hints && options.network.carries_tcp(),
     };
@@ -197,7 +209,7 @@ pub(crate) async fn from_node(
             address: advertised,
             answered: None,
             is_myself,
-            steps: Check::ALL.map(|check| (check, Outcome::Untested)).into(),
+            steps: Check::steps().map(|it| (it, Outcome::Untested)).collect(),
         };
     };
     let known = match peer {
@@ -209,7 +221,9 @@ pub(crate) async fn from_node(
         cluster_name: view.cluster_name(),
         advertised,
         known,
+        view: Some(view),
         endpoint: &endpoints.gossip,
+        rpc_endpoint: &endpoints.rpc,
         crash_hints,
         ports,
     };

@@ -19,9 +19,10 @@ use crate::quic::errors::{self, Refused};
 use crate::quic::hello;
 use crate::reachability::route::RouteProblem;
 use crate::security::Mode;
+use crate::view::View;
 
 /// How long a handshake may go unanswered.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(2500);
+pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(2500);
 /// What is left for it once the host has said that nobody is there: it may have been forged.
 const HOPELESS_TIMEOUT: Duration = Duration::from_millis(300);
 
@@ -33,7 +34,10 @@ pub(super) struct Walk<'a> {
     pub(super) advertised: Option<SocketAddr>,
     /// Where it knows the other one, if that is a member.
     pub(super) known: Option<SocketAddr>,
+    /// The member list of the local node, if it runs.
+    pub(super) view: Option<&'a View>,
     pub(super) endpoint: &'a Endpoint,
+    pub(super) rpc_endpoint: &'a Endpoint,
     pub(super) ports: &'a dyn PortMap,
     /// Whether the looking node uses crash hints.
     pub(super) crash_hints: bool,
@@ -44,10 +48,14 @@ impl Walk<'_> {
     pub(super) async fn to(&self, peer: &Peer) -> Diagnosis {
         let mut findings = self.find(peer).await;
         if let Some(to) = findings.address.filter(|_| findings.answered.is_some()) {
-            let hints = hints::describe(self.crash_hints, self.local(), to).await;
+            let hints = hints::describe(self.crash_hints, self.local(), to);
+            let (hints, rpc) = tokio::join!(hints, self.check_rpc(to.ip(), &findings));
+            findings
+                .steps
+                .extend(rpc.map(|outcome| (Check::Rpc, outcome)));
             findings.add(Check::Udp, &hints);
         }
-        let steps = Check::ALL.map(|check| {
+        let steps = Check::steps().map(|check| {
             let found = findings.steps.iter().find(|(of, _)| *of == check);
             found.cloned().unwrap_or((check, Outcome::Untested))
         });
@@ -56,7 +64,7 @@ impl Walk<'_> {
             address: findings.address,
             answered: findings.answered,
             is_myself: false,
-            steps: steps.into(),
+            steps: steps.collect(),
         }
     }
 
@@ -158,7 +166,8 @@ impl Walk<'_> {
     ) {
         match shaken {
             Shaken::Hands(connection) => {
-                let heard = hello::receive(&connection).await;
+                let (heard, rpc) = hello::receive(&connection).await.unzip();
+                findings.rpc = rpc.flatten();
                 // The peer checks this node's certificate after the handshake has ended here.
                 if let Some(error) = connection.close_reason().filter(errors::is_refusal) {
                     return self.refused(to, errors::kind(&error), &error, findings);

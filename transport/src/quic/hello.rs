@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use convoke_core::{ClusterId, NodeName};
+use convoke_core::ClusterId;
 use quinn::{Connection, VarInt};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
@@ -45,6 +45,15 @@ pub(crate) struct Hello {
     pub(crate) reached_back: bool,
 }
 
+/// Follows the [`Hello`], since 0.1.3.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RpcHello {
+    /// The node's advertised RPC port.
+    pub(crate) port: u16,
+    /// The client's RPC address, if the client is a running member and did not answer there.
+    pub(crate) unreached: Option<SocketAddr>,
+}
+
 /// Whether a connection negotiated the hello protocol.
 pub(crate) fn is_requested(connection: &Connection) -> bool {
     protocol(connection).is_some_and(|protocol| protocol == HELLO_ALPN)
@@ -67,21 +76,29 @@ pub(crate) async fn send(shared: &Shared, connection: &Connection, published: &A
         return connection.close(VarInt::from_u32(0), b"too many ask");
     };
     let seen_at = canonical(connection.remote_address());
-    let reached_back = is_reached(shared, &client, seen_at).await;
-    let client = view.member(&client);
+    let member = view.member(&client).filter(|it| it.state.is_running());
+    let gossip = is_reached(shared, ResetProbe::new(&shared.identity, &client), seen_at);
+    let rpc = async {
+        let at = SocketAddr::new(seen_at.ip(), member?.rpc_address.port());
+        let probe = ResetProbe::for_rpc(&shared.identity, &client);
+        (!is_reached(shared, probe, at).await).then_some(at)
+    };
+    let (reached_back, unreached) = tokio::join!(gossip, rpc);
+    let rpc = view.member(view.local()).map(|own| RpcHello {
+        port: own.rpc_address.port(),
+        unreached,
+    });
     let hello = Hello {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         protocol: String::from_utf8_lossy(GOSSIP_ALPN).into_owned(),
         cluster_name: view.cluster_name().to_owned(),
         cluster: view.cluster_id(),
         size: u32::try_from(view.size()).unwrap_or(u32::MAX),
-        same_name_at: client
-            .filter(|member| member.state.is_running())
-            .map(|member| member.address),
+        same_name_at: member.map(|member| member.address),
         seen_at,
         reached_back,
     };
-    let bytes = postcard::to_stdvec(&hello).expect("a hello is plain data");
+    let bytes = postcard::to_stdvec(&(hello, rpc)).expect("a hello is plain data");
     let sending = async {
         let mut stream = connection.open_uni().await.ok()?;
         stream.write_all(&bytes).await.ok()?;
@@ -95,7 +112,7 @@ pub(crate) async fn send(shared: &Shared, connection: &Connection, published: &A
 
 /// Whether a node answers packets from a new socket. If its firewall admits only replies, other
 /// members cannot probe it.
-async fn is_reached(shared: &Shared, name: &NodeName, at: SocketAddr) -> bool {
+async fn is_reached(shared: &Shared, probe: ResetProbe, at: SocketAddr) -> bool {
     let local = shared
         .endpoints()
         .and_then(|endpoints| endpoints.gossip.local_addr().ok());
@@ -103,22 +120,18 @@ async fn is_reached(shared: &Shared, name: &NodeName, at: SocketAddr) -> bool {
         return false;
     };
     match port_check::connected(local.ip(), at).await {
-        Ok(socket) => {
-            ResetProbe::new(&shared.identity, name)
-                .is_answered(&socket, PROBE_TIMEOUT)
-                .await
-        }
+        Ok(socket) => probe.is_answered(&socket, PROBE_TIMEOUT).await,
         Err(_) => false,
     }
 }
 
 /// Reads the server's hello. `None` if it is late or malformed.
-pub(crate) async fn receive(connection: &Connection) -> Option<Hello> {
+pub(crate) async fn receive(connection: &Connection) -> Option<(Hello, Option<RpcHello>)> {
     let receiving = async {
         let mut stream = connection.accept_uni().await.ok()?;
         stream.read_to_end(BYTES_MAX).await.ok()
     };
     let bytes = timeout(TIMEOUT, receiving).await.ok()??;
-    let (hello, _) = postcard::take_from_bytes(&bytes).ok()?;
-    Some(hello)
+    let (hello, rest) = postcard::take_from_bytes(&bytes).ok()?;
+    Some((hello, postcard::from_bytes(rest).ok().flatten()))
 }

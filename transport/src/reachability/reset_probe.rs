@@ -43,6 +43,14 @@ impl ResetProbe {
         Self { packet, token }
     }
 
+    /// A probe for the named node's RPC port. That port has other reset keys, so any reset counts.
+    pub(crate) fn for_rpc(identity: &Identity, name: &NodeName) -> Self {
+        Self {
+            token: None,
+            ..Self::new(identity, name)
+        }
+    }
+
     /// Sends the probe on a connected socket, and returns whether the peer answers in time.
     pub(crate) async fn is_answered(&self, socket: &UdpSocket, timeout: Duration) -> bool {
         self.is_answered_at_length::<PROBE_BYTES>(socket, timeout)
