@@ -1,15 +1,29 @@
-//! Other nodes as an operator writes them.
+//! Node names as an operator writes them.
+
+use std::sync::LazyLock;
 
 pub(crate) use convoke::seeds::Target;
 use convoke_core::NodeName;
 
-/// Reads a node name; a bare `name` gets the local host.
+/// In a node name, this stands for the name of the local host.
+pub(crate) const HOSTNAME: &str = "{hostname}";
+
+/// Reads a node name, with [`HOSTNAME`] expanded. A bare `name` gets the host 127.0.0.1.
 ///
 /// # Errors
-/// When it is no node name.
+/// If the text is not a node name.
 pub(crate) fn local_name(text: &str) -> Result<NodeName, convoke_core::name::NameError> {
-    match text.contains('@') || text.is_empty() {
-        true => text.parse(),
-        false => format!("{text}@127.0.0.1").parse(),
+    match text.split_once('@') {
+        Some((name, host)) if host.contains(HOSTNAME) => {
+            format!("{name}@{}", host.replace(HOSTNAME, &HOST)).parse()
+        }
+        None if !text.is_empty() => format!("{text}@127.0.0.1").parse(),
+        _ => text.parse(),
     }
 }
+
+/// Read once, so that a reload does not rename the node.
+static HOST: LazyLock<String> = LazyLock::new(|| {
+    let name = nix::unistd::gethostname().unwrap_or_default();
+    name.to_string_lossy().into_owned()
+});

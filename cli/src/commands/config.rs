@@ -106,11 +106,13 @@ fn warn(warning: &Problem) {
 fn import(file: &Path, out: &mut dyn Write) -> anyhow::Result<()> {
     let imported = config::import(file).map_err(Exit::from)?;
     write!(out, "{}", imported.toml)?;
-    if !imported.skipped.is_empty() {
-        print_error(&format!(
-            "Not carried over:\n  {}\n",
-            imported.skipped.join("\n  ")
-        ));
+    for (heading, lines) in [
+        ("Not carried over", imported.skipped),
+        ("Check before you start", imported.notes),
+    ] {
+        if !lines.is_empty() {
+            print_error(&format!("{heading}:\n  {}\n", lines.join("\n  ")));
+        }
     }
     match imported.incomplete {
         None => Ok(()),

@@ -109,11 +109,11 @@ const DAY: u64 = 86_400 * SECOND;
 
 fn node() -> Vec<Key> {
     vec![
-        key("node.name", |s| &mut s.node.name, "Unique node name, as name@host; a bare name uses 127.0.0.1. A number at the end of the name part is the port offset: convoke2 uses ports 4372 and 5372. Cannot be changed for an existing data directory."),
+        key("node.name", |s| &mut s.node.name, "Unique node name, as name@host; a bare name uses 127.0.0.1. In the host, {hostname} stands for the name of this machine. A number at the end of the name part is the port offset: convoke2 uses ports 4372 and 5372. Cannot be changed for an existing data directory."),
         key("node.data_dir", |s| &mut s.node.data_dir, "Directory for persistent cluster state. Default: $XDG_STATE_HOME/convoke/<node.name> if that variable is set, otherwise /var/lib/convoke/<node.name> for root and ~/.local/state/convoke/<node.name> for other users.")
             .example("\"/var/lib/convoke/convoke@127.0.0.1\""),
         key("node.listen", |s| &mut s.node.listen, "UDP bind address for gossip. \"::\" serves IPv4 and IPv6. Default address: that of node.interface, otherwise of the host in node.name. Default port: 4370 + offset; in epmd mode, the first free port from dist_listen_min to dist_listen_max.").example("\"0.0.0.0:4370\""),
-        key("node.interface", |s| &mut s.node.interface, "Selects the address to bind and advertise, by interface name or network (CIDR), instead of the host in node.name.")
+        key("node.interface", |s| &mut s.node.interface, "Selects the address to bind and advertise, by interface name or network (CIDR), instead of the host in node.name. 0.0.0.0/0 selects the address on the default route.")
             .example("\"10.0.0.0/8\""),
         key("node.advertise", |s| &mut s.node.advertise, "Gossip address advertised to other nodes; without a port, the bound port is used. Set it when they cannot reach the bind address (containers, NAT).")
             .example("\"203.0.113.7:4370\""),

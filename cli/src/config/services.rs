@@ -4,7 +4,7 @@ use super::key::{Key, key};
 use super::value::{Parse, Raw};
 use crate::handlers::{Handler, Program};
 
-const HANDLERS_MAX: usize = 64;
+pub(super) const HANDLERS_MAX: usize = 64;
 
 pub(super) fn keys() -> Vec<Key> {
     vec![

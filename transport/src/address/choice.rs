@@ -116,8 +116,12 @@ impl Policy {
         interface: &Interface,
         interfaces: &Interfaces,
     ) -> Result<IpAddr, AddressError> {
-        let matching = interfaces.0.iter().filter(|at| interface.matches(at));
-        self.best(matching.map(|at| at.ip))
+        let mut matching = Vec::from_iter(interfaces.0.iter().filter(|at| interface.matches(at)));
+        if interface.is_default_route() {
+            matching.retain(|at| !at.ip.is_loopback());
+            matching.sort_by_key(|at| (at.default_route.is_none(), at.default_route));
+        }
+        self.best(matching.iter().map(|at| at.ip))
             .ok_or_else(|| AddressError::NoMatch {
                 interface: interface.clone(),
                 available: interfaces.to_string(),
@@ -273,6 +277,8 @@ mod tests {
             ("- 2001:db8::1 - -", ":: 2001:db8::1"),
             ("- 2001:db8::1 eth0 -", "fd00::1 2001:db8::1"),
             ("- - eth0 -", "10.0.0.1 10.0.0.1"),
+            ("0.0.0.0 - 0.0.0.0/0 -", "0.0.0.0 10.0.0.1"),
+            (":: - ::/0 -", ":: fd00::1"),
             ("0.0.0.0 - 172.16.0.0/12 -", "0.0.0.0 172.17.0.1"),
         ] {
             assert_eq!(choose(row, Some(0)).unwrap(), expected, "{row}");

@@ -13,6 +13,7 @@ const NAME_BYTES_MAX: usize = 15;
 const SHOWN_MAX: usize = 8;
 
 /// Selects a local address by interface name (`eth1`), network (`10.0.0.0/8`) or address.
+/// `0.0.0.0/0` and `::/0` select the address on the default route, and never one on loopback.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Interface(Selector);
 
@@ -29,6 +30,10 @@ enum Selector {
 pub struct InterfaceError;
 
 impl Interface {
+    pub(super) fn is_default_route(&self) -> bool {
+        matches!(self.0, Selector::Network(network) if network.prefix_len() == 0)
+    }
+
     pub(super) fn matches(&self, assigned: &Assigned) -> bool {
         match &self.0 {
             Selector::Name(name) => *name == assigned.interface,

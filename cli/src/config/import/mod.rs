@@ -9,6 +9,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use convoke::excerpt;
+use convoke_core::name::{GOSSIP_PORT_BASE, HTTP_PORT_BASE};
 
 use self::source::{Open, Setting, Source, is_within};
 use super::error::{ConfigError, Problem};
@@ -16,7 +17,7 @@ use super::file::Document;
 use super::key::Key;
 use super::syntax::hocon::NULL;
 use super::value::{parse_duration, show_duration, unquote};
-use super::{Origin, Parse, Raw, Settings, emqx, key, unused};
+use super::{Discovery, Origin, Parse, Raw, Settings, emqx, key, unused};
 use crate::escape;
 
 /// How many sections outside `node` and `cluster` the report names.
@@ -28,6 +29,8 @@ pub(crate) struct Imported {
     pub(crate) toml: String,
     /// What was not carried over, with the reason.
     pub(crate) skipped: Vec<String>,
+    /// What may keep the converted node from working as its predecessor did, with the fix.
+    pub(crate) notes: Vec<String>,
     /// What must be added or changed before a node starts with the result.
     pub(crate) incomplete: Option<ConfigError>,
 }
@@ -70,6 +73,7 @@ pub(super) fn convert(document: &Document, open: Open) -> Result<Imported, Confi
         }
     }
     conversion.add_emqx_defaults();
+    conversion.note_emqx_conflicts();
     let mut imported = conversion.finish("EMQX");
     imported.skipped.extend(summarize(&source.other_sections));
     Ok(imported)
@@ -81,6 +85,7 @@ struct Conversion {
     /// Each converted key with its value as TOML.
     values: BTreeMap<&'static str, (String, Origin)>,
     skipped: Vec<Problem>,
+    notes: Vec<Problem>,
     /// The keys and tables that are set, to values that could not be converted.
     unknown: Vec<String>,
 }
@@ -142,6 +147,25 @@ impl Conversion {
         }
     }
 
+    /// Names what a node would take from an EMQX that keeps running on its host.
+    fn note_emqx_conflicts(&mut self) {
+        let offset = self.settings.node.name.port_offset().unwrap_or_default();
+        let beside = "if EMQX keeps running on this host";
+        let port = GOSSIP_PORT_BASE + offset;
+        let note =
+            format!("{beside}, set it to false: Erlang distribution needs TCP port {port} too");
+        self.note(Origin::Default, "detector.crash_hints", note);
+        if offset == 0 {
+            let note =
+                format!("{beside}, set another port: its dashboard uses {HTTP_PORT_BASE} too");
+            self.note(Origin::Default, "http.listen", note);
+        }
+        if self.settings.cluster.discovery == Discovery::Etcd {
+            let note = "if EMQX keeps using this etcd, choose another prefix".into();
+            self.note(Origin::Default, "cluster.etcd.prefix", note);
+        }
+    }
+
     /// `product` is what the settings come from.
     fn finish(mut self, product: &str) -> Imported {
         self.drop_unused();
@@ -149,6 +173,7 @@ impl Conversion {
         let (toml, output) = (self.toml(product), Path::new("output"));
         Imported {
             skipped: self.skipped.iter().map(Problem::to_string).collect(),
+            notes: self.notes.iter().map(Problem::to_string).collect(),
             incomplete: super::check(output, &Document::new(output, toml.clone())).err(),
             toml,
         }
@@ -165,6 +190,10 @@ impl Conversion {
 
     fn skip(&mut self, origin: Origin, path: &str, reason: String) {
         self.skipped.push(Problem::of_key(origin, path, reason));
+    }
+
+    fn note(&mut self, origin: Origin, path: &str, note: String) {
+        self.notes.push(Problem::of_key(origin, path, note));
     }
 
     fn toml(&self, product: &str) -> String {

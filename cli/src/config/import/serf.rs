@@ -4,12 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv6Addr;
 use std::path::Path;
 
+use convoke::excerpt;
+use convoke_core::Host;
+use convoke_core::member::TAGS_BYTES_MAX;
 use serde_json::{Map, Value};
 
 use super::{Conversion, Imported};
 use crate::config::error::{ConfigError, Problem};
 use crate::config::file::Document;
-use crate::config::{Origin, Raw, key};
+use crate::config::services::HANDLERS_MAX;
+use crate::config::value::LIST_MAX;
+use crate::config::{Origin, Parse as _, Raw, key};
+use crate::target::HOSTNAME;
 
 const FILES_MAX: usize = 32;
 /// Keys and list entries in all files together.
@@ -18,6 +24,13 @@ const VALUES_MAX: usize = 10_000;
 const SERF_PORT: u16 = 7946;
 const CONVOKE_PORT: u16 = 4370;
 const SEEDS: &str = "cluster.static.seeds";
+/// The lists that several keys and files add to, with the most entries that a node accepts. A tag
+/// takes at least three bytes.
+const LISTS: [(&str, usize); 3] = [
+    (key::TAGS, TAGS_BYTES_MAX / 3),
+    (SEEDS, LIST_MAX),
+    ("handlers.run", HANDLERS_MAX),
+];
 /// The keys that decide a node's name and address. A default cannot replace a refused value.
 const ESSENTIAL: [&str; 4] = ["node_name", "bind", "advertise", "interface"];
 
@@ -163,6 +176,7 @@ pub(super) fn convert(documents: &[Document]) -> Result<Imported, ConfigError> {
                 if let Err(reason) = serf.take(&name, entry, &origin) {
                     serf.refuse(&name, reason, &origin);
                 }
+                serf.check_lengths(&name, &origin)?;
             }
         }
     }
@@ -217,6 +231,23 @@ impl Serf {
         self.conversion.skip(origin.clone(), name, reason);
     }
 
+    /// Fails as soon as a list is too long: leaving out any part of it would be arbitrary.
+    fn check_lengths(&self, name: &str, origin: &Origin) -> Result<(), ConfigError> {
+        let length = |path| self.lists.get(path).map_or(0, |(list, _)| list.len());
+        let Some((path, limit)) = LISTS
+            .into_iter()
+            .find(|(path, limit)| length(*path) > *limit)
+        else {
+            return Ok(());
+        };
+        let message = match path {
+            key::TAGS => format!("{path} is limited to {TAGS_BYTES_MAX} bytes: remove some tags"),
+            _ => format!("{path} is limited to {limit} entries: remove some"),
+        };
+        let problems = vec![Problem::of_key(origin.clone(), name, message)];
+        Err(ConfigError { problems })
+    }
+
     fn take(&mut self, name: &str, value: Value, origin: &Origin) -> Result<(), String> {
         if !CONVERTED.contains(&name) {
             let known = LEFT_OUT.iter().find(|(keys, _)| keys.contains(&name));
@@ -241,7 +272,7 @@ impl Serf {
             self.bind_port = kept_port;
         }
         let (path, text) = translate(name, &text);
-        if [key::TAGS, SEEDS, "handlers.run"].contains(&path) {
+        if LISTS.iter().any(|(list, _)| *list == path) {
             self.append(path, text, origin)?;
         } else {
             self.set(path, &Raw::Text(text), origin)?;
@@ -257,12 +288,20 @@ impl Serf {
     fn append(&mut self, path: &'static str, text: String, origin: &Origin) -> Result<(), String> {
         let alone = Raw::List(vec![Raw::Text(text.clone())]);
         Conversion::default().assign(find(path), &alone, origin)?;
+        let tag = text.split_once('=').filter(|_| path == key::TAGS);
+        if let Some((key, _)) =
+            tag.filter(|(key, value)| key.trim() != *key || value.trim() != *value)
+        {
+            let key = excerpt::quoted(key);
+            let note = format!("the white space around the key and the value of {key} is removed");
+            self.conversion.note(origin.clone(), path, note);
+        }
         let (list, _) = self
             .lists
             .entry(path)
             .or_insert((Vec::new(), origin.clone()));
-        if path == key::TAGS {
-            list.retain(|tag| tag.split('=').next() != text.split('=').next());
+        if let Some((key, _)) = tag {
+            list.retain(|other| other.split('=').next().map(str::trim) != Some(key.trim()));
         }
         list.push(text);
         Ok(())
@@ -280,50 +319,20 @@ impl Serf {
                 seen.insert(seed.clone())
             });
         }
+        let mut unusable = Vec::new();
         for (path, (list, origin)) in std::mem::take(&mut self.lists) {
             let list = Raw::List(list.into_iter().map(Raw::Text).collect());
             if let Err(reason) = self.set(path, &list, &origin) {
-                self.conversion.skip(origin, path, reason);
+                unusable.push(Problem::of_key(origin, path, reason));
             }
         }
-        let has = |path| self.conversion.values.contains_key(path);
-        let (has_seeds, discovers) = (has(SEEDS), has("cluster.name"));
-        let is_given = |name| has(translate(name, "").0) || self.refused.contains_key(name);
-        let (is_named, is_bound) = (
-            is_given("node_name"),
-            is_given("bind") || is_given("interface"),
-        );
-        for (applies, path, value) in [
-            (discovers, "cluster.discovery", "mcast"),
-            (has_seeds, "cluster.discovery", "static"),
-            (!is_bound, "node.listen", "0.0.0.0"),
-        ] {
-            if applies {
-                let implied = self.set(path, &Raw::Text(value.into()), &Origin::Default);
-                implied.expect("the value is valid");
-            }
-        }
-        for (applies, name, reason) in [
-            (
-                has_seeds && discovers,
-                "discover",
-                "a node has one strategy: it uses the seeds, not multicast",
-            ),
-            (
-                !is_named,
-                "node_name",
-                "Serf's default is the host name: start each node with --node-name convoke@HOST",
-            ),
-        ] {
-            if applies {
-                self.conversion.skip(Origin::Default, name, reason.into());
-            }
-        }
+        self.imply_discovery();
+        self.imply_address();
         for (port, (name, origin)) in self.kept_ports {
             let note = format!(
                 "port {port} is not changed, and collides with a running Serf: stop Serf first, or choose another port"
             );
-            self.conversion.skip(origin, &name, note);
+            self.conversion.note(origin, &name, note);
         }
         let mut imported = self.conversion.finish("Serf");
         let refused = self.refused.into_iter().map(|(name, origin)| {
@@ -331,9 +340,72 @@ impl Serf {
             Problem::of_key(origin, &name, message)
         });
         let invalid = imported.incomplete.into_iter().flat_map(|it| it.problems);
-        let problems: Vec<_> = refused.chain(invalid).collect();
+        let problems: Vec<_> = refused.chain(unusable).chain(invalid).collect();
         imported.incomplete = (!problems.is_empty()).then_some(ConfigError { problems });
         imported
+    }
+
+    fn has(&self, path: &str) -> bool {
+        self.conversion.values.contains_key(path)
+    }
+
+    /// Whether the files have one of Serf's keys, even with a value that was refused.
+    fn is_given(&self, name: &str) -> bool {
+        self.has(translate(name, "").0) || self.refused.contains_key(name)
+    }
+
+    fn imply(&mut self, path: &str, value: &str) {
+        let implied = self.set(path, &Raw::Text(value.into()), &Origin::Default);
+        implied.expect("the value is valid");
+    }
+
+    fn imply_discovery(&mut self) {
+        let seeds = self.conversion.settings.cluster.seeds.len();
+        match (seeds, self.has("cluster.name")) {
+            (0, false) => {}
+            (0, true) => self.imply("cluster.discovery", "mcast"),
+            (_, discovers) => {
+                self.imply("cluster.discovery", "static");
+                if discovers {
+                    let reason = "a node has one strategy: it uses the seeds, not multicast";
+                    self.conversion
+                        .skip(Origin::Default, "discover", reason.into());
+                }
+            }
+        }
+        if seeds > 1 {
+            let note = format!(
+                "Serf needs one live address, but a new cluster is ready only once a majority of these {seeds} have met: remove those that are gone, or set cluster.expect to the number of nodes"
+            );
+            self.conversion.note(Origin::Default, SEEDS, note);
+        }
+    }
+
+    /// In Serf, the name defaults to the host's and is only a label. A node on a wildcard address
+    /// advertises one of its machine, whether or not the name resolves.
+    fn imply_address(&mut self) {
+        let is_named = self.is_given("node_name");
+        if !is_named {
+            // Written unexpanded, so that one file serves all hosts.
+            let name = (format!("convoke@{HOSTNAME}").print(), Origin::Default);
+            self.conversion.values.insert("node.name", name);
+        }
+        if !self.is_given("bind") && !self.is_given("interface") {
+            self.imply("node.listen", "0.0.0.0");
+        }
+        let node = &self.conversion.settings.node;
+        let is_label = matches!(node.name.host(), Host::Domain(domain) if domain != "localhost");
+        let wildcard = node
+            .listen
+            .map(|it| it.ip())
+            .filter(|ip| ip.is_unspecified());
+        if let Some(wildcard) = wildcard
+            && (is_label || !is_named)
+            && !self.is_given("interface")
+            && !self.is_given("advertise")
+        {
+            self.imply("node.interface", &format!("{wildcard}/0"));
+        }
     }
 }
 

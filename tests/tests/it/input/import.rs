@@ -68,6 +68,25 @@ fn an_emqx_5_file_is_converted() {
 }
 
 #[test]
+fn ports_that_emqx_needs_are_named_with_the_key_that_frees_them() {
+    import("node.name = \"emqx@192.0.2.1\"")
+        .expect_code(0)
+        .expect_complaint(&[
+            "detector.crash_hints",
+            "TCP port 4370",
+            "http.listen",
+            "18083",
+        ]);
+    let second = import("node.name = \"emqx2@192.0.2.1\"");
+    assert!(
+        !second
+            .expect_complaint(&["TCP port 4372"])
+            .stderr
+            .contains("http.listen")
+    );
+}
+
+#[test]
 fn seed_lists_are_read_in_every_form() {
     for seeds in [
         "a@h,b@h",

@@ -1,6 +1,9 @@
 //! `convoke config import` of Serf's JSON.
 
-use convoke_tests::Fleet;
+use std::os::unix::fs::PermissionsExt as _;
+
+use convoke_tests::{Fleet, Network, Node, artifact};
+use serde_json::{Map, json};
 use toml::toml;
 
 use super::import::{converted, import};
@@ -71,15 +74,11 @@ fn a_directory_is_merged_as_serf_does() {
     write(&fleet, "serf/2.json", file(r#"{"b": "2"}"#, "two"));
     write(&fleet, "serf/notes.txt", "not JSON");
     let expected = toml! {
-        node = { listen = "0.0.0.0", tags = ["a=1", "b=2"] }
+        node = { name = "convoke@{hostname}", listen = "0.0.0.0", interface = "0.0.0.0/0", tags = ["a=1", "b=2"] }
         cluster = { name = "two", discovery = "mcast" }
         handlers.run = ["serf:*=one", "serf:*=two"]
     };
-    let imported = import();
-    assert_eq!(
-        converted(imported.expect_complaint(&["--node-name"])),
-        expected
-    );
+    assert_eq!(converted(&import()), expected);
 }
 
 #[test]
@@ -124,7 +123,7 @@ fn a_refused_name_or_address_is_not_replaced_by_a_default() {
 fn keys_in_any_case_and_files_with_comments_are_taken_for_serfs() {
     let imported = import(r#"{"Node_Name": "a", "Role": "web", "Tags": {"role": "old"}}"#);
     let expected = toml! {
-        node = { name = "convoke@a", listen = "0.0.0.0", tags = ["role=web"] }
+        node = { name = "convoke@a", listen = "0.0.0.0", interface = "0.0.0.0/0", tags = ["role=web"] }
     };
     assert_eq!(converted(&imported), expected);
     for (text, place) in [
@@ -135,5 +134,83 @@ fn keys_in_any_case_and_files_with_comments_are_taken_for_serfs() {
         import(text)
             .expect_code(78)
             .expect_complaint(&["invalid JSON", place]);
+    }
+}
+
+/// No name resolves here. The last host's file names it by a label.
+#[test]
+fn one_file_without_a_name_serves_all_hosts() {
+    let (network, fleet) = (Network::new(3), Fleet::new());
+    let seeds = [Network::address(1)];
+    let nameless = json!({"bind": "0.0.0.0:7946", "start_join": seeds, "tags": {"role": "web"}});
+    let labelled =
+        json!({"node_name": "shop-front-a", "bind": "0.0.0.0:7946", "start_join": seeds});
+    let hosts = [
+        ("web1", &nameless),
+        ("Web2", &nameless),
+        ("web3", &labelled),
+    ];
+    let nodes = (1..).zip(hosts).map(|(n, (host, serf))| {
+        write(
+            &fleet,
+            "convoke.toml",
+            &import(&serf.to_string()).expect_code(0).stdout,
+        );
+        // Starts the node under this host name, and without the harness's --node-name.
+        let (program, config) = (artifact("convoke"), fleet.folder().join("convoke.toml"));
+        let script = format!(
+            "#!/bin/sh\nexec unshare --uts sh -c 'hostname {host} && exec {} start --config {}'\n",
+            program.display(),
+            config.display()
+        );
+        write(&fleet, host, script);
+        let wrapper = fleet.folder().join(host);
+        std::fs::set_permissions(&wrapper, std::fs::Permissions::from_mode(0o755)).unwrap();
+        let name = serf["node_name"].as_str().unwrap_or(host).to_lowercase();
+        let launch = network.launch_named(n, &format!("convoke@{name}"));
+        launch.binary(Some(&wrapper)).start()
+    });
+    let nodes: Vec<_> = nodes.collect();
+    Node::wait_until_one(&Vec::from_iter(&nodes));
+    Node::wait_until_voters(&nodes);
+    for (n, node) in (1..).zip(&nodes) {
+        let member = node
+            .api()
+            .json(&format!("/v1/members/{}", node.name))
+            .unwrap();
+        assert_eq!(member["address"], format!("{}:4370", Network::address(n)));
+    }
+}
+
+#[test]
+fn what_differs_from_serf_is_noted() {
+    let imported = import(
+        r#"{"node_name": "a", "tags": {"note": " padded ", " zone": "1", "zone": "2"},
+        "start_join": ["192.0.2.1", "192.0.2.2"], "retry_join": ["192.0.2.2", "192.0.2.3"]}"#,
+    );
+    assert_eq!(
+        converted(&imported)["node"]["tags"],
+        vec!["note=padded", "zone=2"].into()
+    );
+    imported.expect_complaint(&[
+        "white space around the key and the value of \"note\"",
+        "a majority of these 3",
+        "cluster.expect",
+    ]);
+}
+
+#[test]
+fn a_list_beyond_its_limit_fails_the_import() {
+    let tags = |count| Map::from_iter((0..count).map(|n| (format!("tag{n}"), "value".into())));
+    let seeds = Vec::from_iter((1..=4097).map(|port| format!("192.0.2.1:{port}")));
+    for (serf, limit) in [
+        (json!({"tags": tags(9000)}), "512 bytes"),
+        (json!({"tags": tags(50)}), "512 bytes"),
+        (json!({"event_handlers": vec!["a.sh"; 65]}), "64 entries"),
+        (json!({"start_join": seeds}), "4096 entries"),
+    ] {
+        import(&serf.to_string())
+            .expect_code(78)
+            .expect_complaint(&[limit]);
     }
 }
