@@ -1,4 +1,5 @@
-//! Reads the files that `kv import` takes: a join's backup, or the output of `kv list --json`.
+//! Reads the files that `kv import` takes: a join's backup, or the output of `kv list --json` or of
+//! `consul kv export`.
 //!
 //! The whole file is checked before a key is written. It is parsed as a stream, and reading stops at
 //! the first limit that it exceeds, so memory is bounded by what the node could store.
@@ -7,8 +8,11 @@ use std::cell::Cell;
 use std::io::{self, Read};
 
 use anyhow::{Context as _, anyhow, ensure};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use convoke::excerpt;
 use convoke::services::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use serde::{Deserialize, Deserializer};
 
 use crate::client::elements;
 use crate::encoding;
@@ -30,7 +34,24 @@ pub(crate) struct Backup {
     pub(crate) writes: Vec<(String, Vec<u8>)>,
     /// The number of node-owned keys.
     pub(crate) owned: usize,
+    /// The number of Consul's keys with flags, which have no equivalent.
+    pub(crate) flagged: usize,
     bytes: usize,
+}
+
+#[derive(Deserialize)]
+#[serde(expecting = "struct KvEntry")]
+struct FileEntry {
+    #[serde(flatten)]
+    entry: KvEntry,
+    /// Only Consul writes this field. Its `value` is then base64, and may be null if empty.
+    #[serde(default, deserialize_with = "flags")]
+    flags: Option<u64>,
+}
+
+/// Even a null shows that the file is Consul's.
+fn flags<'de, D: Deserializer<'de>>(field: D) -> Result<Option<u64>, D::Error> {
+    Ok(Some(Option::deserialize(field)?.unwrap_or(0)))
 }
 
 impl Backup {
@@ -55,7 +76,9 @@ impl Backup {
         });
         parsed.map_err(|error| match error.is_io() {
             true => anyhow!(error),
-            false => anyhow!(error).context("it is not a backup or the output of `kv list --json`"),
+            false => anyhow!(error).context(
+                "it is not a backup or the output of `kv list --json` or `consul kv export`",
+            ),
         })??;
         Ok(backup)
     }
@@ -76,7 +99,7 @@ impl Backup {
         }
     }
 
-    fn add(&mut self, entry: KvEntry) -> anyhow::Result<()> {
+    fn add(&mut self, FileEntry { entry, flags }: FileEntry) -> anyhow::Result<()> {
         if entry.owner.is_some() {
             self.owned += 1;
             return Ok(());
@@ -87,9 +110,15 @@ impl Backup {
             "invalid key {:?}: use 1 to {KEY_BYTES_MAX} bytes of text without control characters",
             excerpt::value(key)
         );
-        let value = entry.value().with_context(|| {
-            format!("the key {key:?} needs text in `value`, or base64 in `value_base64`")
-        })?;
+        let value = match flags {
+            None => entry.value().with_context(|| {
+                format!("the key {key:?} needs text in `value`, or base64 in `value_base64`")
+            })?,
+            Some(_) => STANDARD.decode(entry.value().unwrap_or_default()).with_context(|| {
+                format!("the key {key:?} has `flags`, as in Consul's export, so it needs base64 in `value`")
+            })?,
+        };
+        self.flagged += usize::from(flags.is_some_and(|flags| flags != 0));
         ensure!(
             value.len() <= VALUE_BYTES_MAX,
             "the value of {key:?} is too large: {} bytes, and the limit is {VALUE_BYTES_MAX}",

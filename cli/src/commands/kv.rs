@@ -16,6 +16,7 @@ use crate::args::KvCommand;
 use crate::client::{Client, Url};
 use crate::escape;
 use crate::key_backup::{Backup, STATE_BYTES_MAX};
+use crate::logging::print_error;
 use crate::model::Details;
 use crate::model::services::{Accepted, KvConflict, KvEntry, KvEvent};
 
@@ -166,6 +167,12 @@ async fn import(client: &Client, path: &Path, out: &mut dyn Write) -> anyhow::Re
     for (done, (key, value)) in backup.writes.into_iter().enumerate() {
         let written = write(client, &key, false, Some(value)).await;
         written.with_context(|| format!("stopped at {key:?}, after {done} of {total} keys"))?;
+    }
+    if backup.flagged > 0 {
+        let keys = backup.flagged;
+        print_error(&format!(
+            "convoke: warning: Consul's flags have no equivalent, and were dropped from {keys} keys\n"
+        ));
     }
     Ok(writeln!(
         out,

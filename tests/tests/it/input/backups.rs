@@ -153,3 +153,42 @@ fn a_value_above_the_limit_of_the_node_stops_the_import_before_any_write() {
         .expect_complaint(&["big", "kv.value_bytes_max"]);
     node.convoke(&["kv", "get", "first"]).expect_code(1);
 }
+
+#[test]
+fn an_export_of_consul_is_decoded() {
+    let fleet = Fleet::new();
+    let node = fleet.start(1);
+    let export = json!([
+        {"key": "shop/", "flags": 0, "value": ""},
+        {"key": "shop/empty", "flags": null, "value": null},
+        {"key": "shop/greeting", "flags": 0, "value": "aGVsbG8="},
+        {"key": "shop/binary", "flags": u64::MAX, "value": "/wA=", "namespace": "default"},
+    ]);
+    let imported = import(&fleet, &node, export.to_string());
+    imported
+        .expect_code(0)
+        .expect_complaint(&["flags", "1 keys"]);
+    for (key, value) in [
+        ("shop/", ""),
+        ("shop/empty", ""),
+        ("shop/greeting", "hello"),
+    ] {
+        assert_eq!(
+            node.convoke(&["kv", "get", key]).expect_code(0).stdout,
+            value
+        );
+    }
+    let listed = node
+        .convoke(&["kv", "list", "shop/binary", "--json"])
+        .stdout;
+    assert_eq!(
+        listed.parse::<serde_json::Value>().unwrap()[0]["value_base64"],
+        "/wA="
+    );
+
+    let text = json!([{"key": "a", "flags": 0, "value": "not base64"}]);
+    let refused = import(&fleet, &node, text.to_string());
+    refused
+        .expect_code(1)
+        .expect_complaint(&["entry 1", "Consul", "base64"]);
+}
