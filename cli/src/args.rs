@@ -19,7 +19,7 @@ use crate::member_filter::NamePattern;
 use crate::target::Target;
 pub(crate) use demo::DemoArgs;
 pub(crate) use elections::{LeadArgs, LeaderArgs};
-pub(crate) use hints::{print_usage_error, suggest_group};
+pub(crate) use hints::{print_usage_error, suggest_command};
 pub(crate) use operate::{HealthArgs, RemoteArgs, StopArgs};
 pub(crate) use security::{CaArgs, CaCommand, RotateArgs};
 pub(crate) use services::{
@@ -104,7 +104,7 @@ pub(crate) enum Command {
     /// its observers (the members that probe it). Each keeps its last 32 decisions per member.
     /// Timestamps use this host's clock.
     Why(WhyArgs),
-    /// Check connectivity to NODE: name resolution, port, UDP, TLS, secret, cluster name, version
+    /// Check connectivity to NODE: name resolution, port, UDP, TLS, secret, cluster name, version, RPC
     ///
     /// Runs the checks from the local node and reports the first failure with a suggested fix. If
     /// no node is running on this host, uses the configuration that `start` would load. Exits 0 if
@@ -252,11 +252,14 @@ pub(crate) struct DiagnoseArgs {
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum SecretCommand {
-    /// Generate a random cluster secret
+    /// Generate a random cluster secret or HTTP token
     Generate {
         /// Write the secret to a new file (mode 0600) instead of stdout; never overwrites
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
+        /// Generate an HTTP token, which has no final newline [default if the name of FILE contains "token"]
+        #[arg(long)]
+        token: bool,
     },
     /// Replace the secret on all members while the cluster keeps running
     ///
@@ -294,7 +297,7 @@ pub(crate) enum ConfigCommand {
 /// What `start` takes. Every flag sets a key of the configuration; `--set` sets any of them.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct StartArgs {
-    /// Node name, as name@host; the host defaults to 127.0.0.1 [default: convoke@127.0.0.1]
+    /// Node name, as name@host; the host defaults to 127.0.0.1, and {hostname} is this host's name [default: convoke@127.0.0.1]
     #[arg(long, value_name = "NAME")]
     pub(crate) node_name: Option<String>,
     /// Discovery strategy: manual, static, mcast, dns, etcd, k8s or exec

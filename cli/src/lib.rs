@@ -62,7 +62,7 @@ pub fn run() -> ExitCode {
         Ok(cli) => exit::report(commands::run(cli)),
         Err(help) if !help.use_stderr() => exit::report(help.print().map_err(Into::into)),
         Err(error) => {
-            let error = args::suggest_group(error);
+            let error = args::suggest_command(error, std::env::args_os().skip(1));
             let code = u8::try_from(error.exit_code()).unwrap_or(1);
             args::print_usage_error(error);
             ExitCode::from(code)

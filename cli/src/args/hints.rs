@@ -1,22 +1,59 @@
 //! Usage errors: suggestions for a subcommand that was typed without its group, such as
-//! `convoke status`, and safe quoting of the arguments.
+//! `convoke status`, or under its name in Serf or Consul, and safe quoting of the arguments.
+
+use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue};
-use clap::{CommandFactory, Error};
+use clap::{Command, CommandFactory, Error};
 
 use super::Cli;
 use crate::{escape, logging};
 
-/// Replaces clap's suggestion by spelling when a group has a subcommand of exactly that name.
-pub(crate) fn suggest_group(mut error: Error) -> Error {
+/// Commands of Serf and Consul, and common synonyms, with their equivalents.
+const EQUIVALENTS: &[(&str, &[&str])] = &[
+    ("agent", &["start"]),
+    ("catalog", &["members"]),
+    ("exec", &["query"]),
+    ("info", &["cluster status"]),
+    ("keygen", &["secret generate"]),
+    ("keyring", &["secret rotate", "credentials"]),
+    ("keys", &["secret rotate", "credentials"]),
+    ("kv del", &["kv delete"]),
+    ("kv export", &["kv list --json"]),
+    ("kv set", &["kv put"]),
+    ("leave", &["stop", "cluster leave"]),
+    ("lock", &["lead"]),
+    ("operator", &["cluster status"]),
+    ("reachability", &["diagnose --all"]),
+    ("rtt", &["members"]),
+    ("snapshot", &["kv list --json", "kv import"]),
+    ("tls", &["ca"]),
+    ("validate", &["config check"]),
+    ("version", &["--version"]),
+    ("watch", &["monitor", "kv watch"]),
+];
+
+/// Replaces clap's suggestion by spelling when the unknown subcommand has an equivalent, or a group
+/// has a subcommand of exactly that name. `arguments` are those after the program's name.
+pub(crate) fn suggest_command(
+    mut error: Error,
+    arguments: impl Iterator<Item = OsString>,
+) -> Error {
     let Some(ContextValue::String(typed)) = error.get(ContextKind::InvalidSubcommand) else {
         return error;
     };
-    let commands: Vec<_> = Cli::command()
-        .get_subcommands()
-        .filter(|group| group.find_subcommand(typed).is_some())
-        .map(|group| format!("{} {typed}", group.get_name()))
-        .collect();
+    let cli = Cli::command();
+    let mut before = arguments.take_while(|argument| argument != typed.as_str());
+    let group = before.find_map(|argument| cli.find_subcommand(argument));
+    let line = group.map_or(typed.clone(), |group| in_group(group, typed));
+    let commands: Vec<_> = match EQUIVALENTS.iter().find(|(foreign, _)| *foreign == line) {
+        Some((_, commands)) => commands.iter().map(ToString::to_string).collect(),
+        None => cli
+            .get_subcommands()
+            .filter(|group| group.find_subcommand(typed).is_some())
+            .map(|group| in_group(group, typed))
+            .collect(),
+    };
     if !commands.is_empty() {
         error.insert(
             ContextKind::SuggestedSubcommand,
@@ -24,6 +61,10 @@ pub(crate) fn suggest_group(mut error: Error) -> Error {
         );
     }
     error
+}
+
+fn in_group(group: &Command, subcommand: &str) -> String {
+    format!("{} {subcommand}", group.get_name())
 }
 
 /// Prints clap's error, without colours if an argument in it had to be escaped or shortened.
@@ -45,4 +86,35 @@ pub(crate) fn print_usage_error(mut error: Error) {
     // These tips repeat the argument.
     error.remove(ContextKind::Suggested);
     logging::print_error(&error.render().to_string());
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+    use clap::error::ErrorKind;
+
+    use super::*;
+
+    fn error(line: &str) -> Option<Error> {
+        let error = Cli::try_parse_from(["convoke"].into_iter().chain(line.split(' '))).err()?;
+        Some(suggest_command(error, line.split(' ').map(Into::into)))
+    }
+
+    #[test]
+    fn the_commands_of_serf_and_consul_suggest_existing_ones() {
+        for (foreign, commands) in EQUIVALENTS {
+            let text = error(&format!("--node a {foreign} x")).unwrap().to_string();
+            for command in *commands {
+                assert!(text.contains(&format!("'{command}'")), "{text}");
+                let kind = error(command).map(|error| error.kind());
+                let unknown = [ErrorKind::InvalidSubcommand, ErrorKind::UnknownArgument];
+                assert!(
+                    kind.is_none_or(|kind| !unknown.contains(&kind)),
+                    "{command}"
+                );
+            }
+        }
+        let text = error("force-leave a").unwrap().to_string();
+        assert!(text.contains("'cluster force-leave'"), "{text}");
+    }
 }

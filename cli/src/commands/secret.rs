@@ -18,7 +18,7 @@ pub(super) fn run(
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
     match command {
-        SecretCommand::Generate { out: file } => generate(file.as_deref(), out),
+        SecretCommand::Generate { out: file, token } => generate(file.as_deref(), *token, out),
         SecretCommand::Rotate(args) => one_thread()?.block_on(rotate::run(args, wanted, out)),
         SecretCommand::Fingerprint { file } => show_fingerprint(file.as_deref(), out),
     }
@@ -40,29 +40,34 @@ fn show_fingerprint(file: Option<&Path>, out: &mut dyn Write) -> anyhow::Result<
     )?)
 }
 
-fn generate(file: Option<&Path>, out: &mut dyn Write) -> anyhow::Result<()> {
-    let secret = Secret::generate();
-    match file {
-        None => Ok(writeln!(out, "{}", secret.to_text())?),
-        Some(file) => {
-            write(file, &secret).map_err(|error| unwritten(file, &error))?;
-            Ok(writeln!(
-                out,
-                "Wrote the secret to {} (mode 0600). Copy it to every node.",
-                file.display()
-            )?)
-        }
-    }
+/// A secret ends its line, so that another can be appended for a rotation. A token does not:
+/// Kubernetes passes a file's bytes on untrimmed, and a header cannot hold a newline.
+fn generate(file: Option<&Path>, is_token: bool, out: &mut dyn Write) -> anyhow::Result<()> {
+    let name = file.and_then(Path::file_name).unwrap_or_default();
+    let (kind, end) = match is_token || name.to_string_lossy().to_lowercase().contains("token") {
+        true => ("token", ""),
+        false => ("secret", "\n"),
+    };
+    let text = Secret::generate().to_text() + end;
+    let Some(file) = file else {
+        return Ok(out.write_all(text.as_bytes())?);
+    };
+    write(file, &text).map_err(|error| unwritten(file, &error))?;
+    Ok(writeln!(
+        out,
+        "Wrote the {kind} to {} (mode 0600). Copy it to every node.",
+        file.display()
+    )?)
 }
 
 /// An existing file is never overwritten: it may be the only copy of a cluster's secret.
-fn write(file: &Path, secret: &Secret) -> io::Result<()> {
+fn write(file: &Path, text: &str) -> io::Result<()> {
     let mut opened = OpenOptions::new()
         .write(true)
         .create_new(true)
         .mode(0o600)
         .open(file)?;
-    writeln!(opened, "{}", &*secret.to_text())?;
+    opened.write_all(text.as_bytes())?;
     opened.sync_all()
 }
 
@@ -86,13 +91,13 @@ mod tests {
     fn a_generated_file_is_a_secret_that_a_node_takes_and_is_never_overwritten() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("secret");
-        generate(Some(&file), &mut Vec::new()).unwrap();
+        generate(Some(&file), false, &mut Vec::new()).unwrap();
         assert_eq!(
             std::fs::metadata(&file).unwrap().permissions().mode() & 0o777,
             0o600
         );
         let first = Secret::load(&file).unwrap();
-        let again = generate(Some(&file), &mut Vec::new())
+        let again = generate(Some(&file), false, &mut Vec::new())
             .unwrap_err()
             .to_string();
         assert!(again.contains("choose another file"), "{again}");
@@ -100,11 +105,26 @@ mod tests {
     }
 
     #[test]
+    fn a_secret_ends_its_line_and_a_token_does_not() {
+        let folder = tempfile::tempdir().unwrap();
+        for (name, is_token, end) in [
+            ("secret", false, "\n"),
+            ("scraper", true, ""),
+            ("read-token", false, ""),
+            ("convoke-read.token", false, ""),
+        ] {
+            let file = folder.path().join(name);
+            generate(Some(&file), is_token, &mut Vec::new()).unwrap();
+            assert_eq!(&std::fs::read_to_string(file).unwrap()[64..], end, "{name}");
+        }
+    }
+
+    #[test]
     fn a_fingerprint_is_the_same_wherever_the_secret_is_and_says_nothing_of_it() {
         let folder = tempfile::tempdir().unwrap();
         let fingerprint = |secret: &Secret, name: &str| {
             let file = folder.path().join(name);
-            write(&file, secret).unwrap();
+            write(&file, &secret.to_text()).unwrap();
             let mut text = Vec::new();
             show_fingerprint(Some(&file), &mut text).unwrap();
             String::from_utf8(text).unwrap()
@@ -121,7 +141,7 @@ mod tests {
     fn a_printed_secret_is_one_line_and_another_each_time() {
         let print = || {
             let mut text = Vec::new();
-            generate(None, &mut text).unwrap();
+            generate(None, false, &mut text).unwrap();
             String::from_utf8(text).unwrap()
         };
         assert!(print().trim_end().parse::<Secret>().is_ok());

@@ -177,3 +177,30 @@ fn supplied(name: &str) -> String {
 fn read(path: &str) -> String {
     fs::read_to_string(Path::new(PACKAGE).join(path)).expect(path)
 }
+
+/// The Prometheus Operator copies a Secret's bytes into the configuration without trimming them.
+#[test]
+fn the_token_file_of_the_helm_guide_works_byte_for_byte() {
+    let (network, fleet) = (Network::new(1), convoke_tests::Fleet::new());
+    let mut guide = include_str!("../../../../cli/docs/helm.md").lines();
+    let recipe = guide
+        .find(|line| line.ends_with("--out read-token"))
+        .unwrap();
+    fleet
+        .convoke(&Vec::from_iter(recipe.split(' ').skip(2)))
+        .expect_code(0);
+    let file = fleet.folder().join("read-token");
+    let launch = network
+        .launch(1)
+        .env("CONVOKE_HTTP_TRUST_LOOPBACK", "false");
+    let _node = launch
+        .env("CONVOKE_HTTP_READ_TOKEN_FILE", file.to_string_lossy())
+        .start();
+    let config = serde_json::json!({"scrape_configs": [{
+        "job_name": "convoke",
+        "scrape_interval": "2s",
+        "authorization": {"credentials": fs::read_to_string(file).unwrap()},
+        "static_configs": [{"targets": ["127.0.0.1:18084"]}],
+    }]});
+    Prometheus::start(network.host(1), fleet.folder(), &config.to_string()).wait_for("up == 1");
+}
