@@ -9,6 +9,7 @@ mod descendants;
 mod dispatch;
 mod ledger;
 mod program;
+mod relay;
 mod serf;
 pub(crate) mod supervisor;
 

@@ -32,6 +32,7 @@ impl Exec {
             environment: Vec::new(),
             stdin: Vec::new(),
             output_bytes_max: OUTPUT_BYTES_MAX,
+            ends_at_output_limit: true,
             timeout: self.settings.timeout,
             is_detached: false,
         };

@@ -191,6 +191,11 @@ fn children() -> impl Iterator<Item = Pid> {
     (ids.into_iter().flatten()).filter(|id| has_child(WaitId::Pid(*id)))
 }
 
+/// The parent of a process that still exists.
+pub(super) fn parent(process: i32) -> Option<i32> {
+    Process::read(process).map(|it| it.parent)
+}
+
 fn has_child(id: WaitId<'_>) -> bool {
     let peek = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
     waitid(id, peek).is_ok()

@@ -276,6 +276,8 @@ impl Runner {
             stdin,
             timeout: self.timeout,
             is_detached: handler.is_detached,
+            // A handler may be doing work that must not be cut short for what it prints.
+            ends_at_output_limit: false,
             output_bytes_max: if kind == CALL {
                 CALL_BYTES_MAX
             } else {

@@ -29,6 +29,8 @@ pub(crate) struct Input {
     pub(crate) stdin: Vec<u8>,
     /// Output is cut to one byte more than this, so that the excess is noticed.
     pub(crate) output_bytes_max: usize,
+    /// Whether that excess kills the program at once.
+    pub(crate) ends_at_output_limit: bool,
     pub(crate) timeout: Duration,
     pub(crate) is_detached: bool,
 }
@@ -56,6 +58,8 @@ impl Program {
             words: self.words.clone(),
             stdin: input.stdin,
             output_bytes_max: input.output_bytes_max,
+            ends_at_output_limit: input.ends_at_output_limit,
+            runner: std::process::id(),
             timeout: input.timeout,
             is_detached: input.is_detached,
         };

@@ -23,10 +23,11 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{self, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 use tokio::net::unix::pipe;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use super::descendants::Descendants;
+use super::relay::Relay;
 use crate::logging;
 
 /// The only argument of a supervisor. It is not a command for users.
@@ -43,6 +44,10 @@ pub(super) struct Job {
     pub(super) stdin: Vec<u8>,
     /// Output is cut to one byte more than this, so that the excess is noticed.
     pub(super) output_bytes_max: usize,
+    /// Whether that excess kills the program at once.
+    pub(super) ends_at_output_limit: bool,
+    /// The process id of the runner.
+    pub(super) runner: u32,
     pub(super) timeout: Duration,
     /// Only the time limit ends it.
     pub(super) is_detached: bool,
@@ -64,21 +69,23 @@ pub(crate) fn main() -> anyhow::Result<()> {
 }
 
 async fn supervise() -> io::Result<()> {
-    let mut lifeline =
-        pipe::Receiver::from_owned_fd(std::io::stdin().as_fd().try_clone_to_owned()?)?;
     let socket = std::io::stdout().as_fd().try_clone_to_owned()?;
     let socket = std::os::unix::net::UnixStream::from(socket);
     socket.set_nonblocking(true)?;
     let mut runner = UnixStream::from_std(socket)?;
-    // A signal for every `convoke` process must not leave the handler unsupervised.
-    for kind in [
-        SignalKind::terminate(),
-        SignalKind::interrupt(),
-        SignalKind::hangup(),
-    ] {
-        drop(signal(kind)?);
+    let mut relay = Relay::listen()?;
+    let job: Job = receive(&mut runner).await?;
+    relay.runner = Some(job.runner);
+    tokio::select! {
+        biased;
+        never = relay.run() => match never {},
+        supervised = supervise_job(job, runner) => supervised,
     }
-    let mut job: Job = receive(&mut runner).await?;
+}
+
+async fn supervise_job(mut job: Job, mut runner: UnixStream) -> io::Result<()> {
+    let mut lifeline =
+        pipe::Receiver::from_owned_fd(std::io::stdin().as_fd().try_clone_to_owned()?)?;
     let mut command = Command::new(&job.words[0]);
     command.args(&job.words[1..]).process_group(0);
     command
@@ -153,28 +160,37 @@ fn missing_interpreter(program: &str) -> Option<String> {
     })
 }
 
-/// Waits for the program to exit, and kills it at the time limit.
+/// Waits for the program to exit, and kills it at the time limit or, if the job says so, the output limit.
 async fn run(
     job: &Job,
     descendants: &mut Descendants,
     output: &mut Output,
 ) -> Result<Vec<u8>, String> {
     let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
+    let (limit, overflow) = (job.output_bytes_max, Notify::new());
+    let read_stdout = async {
+        keep_start(&mut output.stdout, limit + 1, &mut stdout).await;
+        if stdout.len() > limit {
+            overflow.notify_one();
+        }
+        discard(&mut output.stdout).await;
+    };
     let reading = async {
         tokio::join!(
-            keep_start(&mut output.stdout, job.output_bytes_max + 1, &mut stdout),
+            read_stdout,
             keep_end(&mut output.stderr, STDERR_BYTES_MAX, &mut stderr),
         );
     };
     let mut reading = Box::pin(reading.fuse());
     let exit = async {
         tokio::select! {
-            status = descendants.leader_exited() => status,
+            status = descendants.leader_exited() => Some(status),
+            () = overflow.notified(), if job.ends_at_output_limit => None,
             never = async { (&mut reading).await; pending().await } => never,
         }
     };
     let status = timeout(job.timeout, exit).await;
-    if status.is_err() {
+    if !matches!(status, Ok(Some(_))) {
         descendants.kill();
     }
     if !reading.is_terminated() {
@@ -182,11 +198,11 @@ async fn run(
     }
     drop(reading);
     let mut reason = match status {
-        Ok(status) if status.success() => return Ok(stdout),
-        Ok(status) => status.to_string(),
+        Ok(Some(status)) if status.success() => return Ok(stdout),
+        Ok(Some(status)) => status.to_string(),
+        Ok(None) => "killed".into(),
         Err(_) => format!("killed after {:.1?}", job.timeout),
     };
-    let limit = job.output_bytes_max;
     if stdout.len() > limit {
         reason = format!("{reason}; printed more than {limit} bytes");
     }
@@ -217,11 +233,10 @@ impl Output {
     }
 }
 
-/// Reads a pipe to its end, and keeps the first `limit` bytes.
+/// Reads a pipe to its end, but no more than `limit` bytes.
 async fn keep_start(pipe: &mut pipe::Receiver, limit: usize, kept: &mut Vec<u8>) {
     let mut start = pipe.take(limit as u64);
     while start.read_buf(kept).await.is_ok_and(|read| read > 0) {}
-    discard(pipe).await;
 }
 
 /// Reads a pipe to its end, and keeps the last `limit` bytes.

@@ -71,10 +71,6 @@ fn a_failure_names_its_cause() {
             "#!/bin/sh\necho why >&2; sleep 900",
             "killed after 2.0s: why",
         ),
-        (
-            "#!/bin/sh\nhead -c 2000000 /dev/zero; sleep 900",
-            "printed more than 1048576 bytes",
-        ),
         ("#!/bin/sh\nseq 5000 >&2; echo denied >&2; exit 1", "denied"),
         ("#!/bin/sh\r\ntrue\r\n", "from CRLF to LF"),
         (
@@ -90,6 +86,17 @@ fn a_failure_names_its_cause() {
         let node = launch.env("CONVOKE_CLUSTER_EXEC_TIMEOUT", "2s").start();
         wait_for_status(&node, reason);
     }
+}
+
+#[test]
+fn too_much_output_ends_the_program_before_its_time_limit() {
+    let launch = launch(
+        &Fleet::new(),
+        1,
+        "sh -c 'head -c 2000000 /dev/zero; sleep 900'",
+    );
+    let node = launch.env("CONVOKE_CLUSTER_EXEC_TIMEOUT", "10m").start();
+    wait_for_status(&node, "killed; printed more than 1048576 bytes");
 }
 
 #[test]

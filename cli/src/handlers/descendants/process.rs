@@ -11,7 +11,7 @@ use rustix::process::{self, Pid, Signal};
 pub(super) struct Process {
     pub(super) id: Pid,
     pub(super) is_zombie: bool,
-    parent: i32,
+    pub(super) parent: i32,
     pub(super) group: i32,
     pub(super) session: i32,
     /// Distinguishes processes that had the same id.

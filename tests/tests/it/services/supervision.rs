@@ -168,6 +168,41 @@ fn a_detached_run_ignores_the_senders_deadline_but_keeps_its_time_limit() {
 }
 
 #[test]
+fn a_signal_to_the_parent_reaches_the_agent_only_from_the_handler() {
+    let fleet = Fleet::new();
+    let text = format!(
+        r#"case $CONVOKE_EVENT_NAME in
+        builtin) kill -HUP $PPID ;;
+        program) /bin/sh -c "kill -HUP $PPID"; true ;;
+        wait) echo $PPID > parent; {WAIT}; kill -HUP $PPID ;;
+        stop) kill $PPID ;;
+        esac"#
+    );
+    let mut node = start(&fleet, "user", &text, &["--set", "handlers.timeout=10m"]);
+    let wait_for_reloads = |count| {
+        eventually(&format!("{count} reloads"), || {
+            let log = node.log();
+            (log.matches("configuration reloaded").count() == count)
+                .then_some(())
+                .ok_or(log)
+        });
+    };
+    for (count, name) in (1..).zip(["builtin", "program"]) {
+        output(&node, &["event", name]);
+        wait_for_reloads(count);
+    }
+    output(&node, &["event", "wait"]);
+    let parent = wait_for_line(&fleet, "parent").trim().parse().unwrap();
+    kill_process(Pid::from_raw(parent).unwrap(), Signal::TERM).unwrap();
+    release(&fleet);
+    wait_for_reloads(3);
+    assert!(!node.log().contains("leaving the cluster"));
+    // The node may end before it answers.
+    node.convoke(&["event", "stop"]);
+    assert_eq!(node.wait_until_ended(), Some(0));
+}
+
+#[test]
 fn a_stop_finishes_the_runs_and_queues() {
     let fleet = Fleet::new();
     let mut node = start(&fleet, "user", &format!("{WAIT}; cat >> log"), &[]);
