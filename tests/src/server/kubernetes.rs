@@ -1,19 +1,19 @@
 //! A real kube-apiserver with its etcd, to which `cli/deploy/kubernetes.yaml` has been applied.
 //!
-//! No controllers run, so tests write the EndpointSlices. Starting one takes several seconds of CPU
-//! time: put many cases in one test.
+//! Unless a test starts the controllers, it writes the EndpointSlices. Starting a server takes
+//! several seconds of CPU time: put many cases in one test.
 
-use std::fs::File;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::authority::Authority;
-use crate::{Host, Launch, Run, eventually, run_within};
+use super::process::Process;
+use crate::{Host, Launch, Run, curl, eventually, run_within};
 
 const MANIFEST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../cli/deploy/kubernetes.yaml");
 const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../cli/deploy/helm");
@@ -42,9 +42,6 @@ pub struct Pod {
     /// Its readiness.
     pub ready: bool,
 }
-
-#[derive(Debug)]
-struct Process(Child);
 
 impl Kubernetes {
     /// Starts one at an address of `host`, or of the test's own network.
@@ -107,6 +104,51 @@ impl Kubernetes {
             let failure = || ready.stderr.clone() + &self.read("kube-apiserver.log");
             (ready.code == Some(0)).then_some(()).ok_or_else(failure)
         });
+    }
+
+    /// Deletes the manifest's objects, and starts the controllers that a StatefulSet needs.
+    pub fn start_controllers(&self) -> Process {
+        self.kubectl("delete -f manifest.yaml");
+        let flags = "--kubeconfig=admin.kubeconfig --leader-elect=false --secure-port=0 \
+                     --controllers=statefulset,endpointslice,serviceaccount";
+        self.spawn("kube-controller-manager", flags)
+    }
+
+    /// One request as the administrator, at a fraction of kubectl's cost. A `PATCH` is a merge patch.
+    pub fn request(&self, method: &str, path: &str, body: &Value) -> Result<Value, String> {
+        let (url, ca) = (
+            format!("https://{}{path}", self.address),
+            self.authority.certificate(),
+        );
+        let kind = if method == "PATCH" {
+            "merge-patch+json"
+        } else {
+            "json"
+        };
+        let (header, body) = (
+            format!("Content-Type: application/{kind}"),
+            body.to_string(),
+        );
+        let ca = ca.to_string_lossy();
+        let mut args = vec![
+            "-X",
+            method,
+            &url,
+            "--cacert",
+            &ca,
+            "--oauth2-bearer",
+            "admin",
+        ];
+        if method != "GET" {
+            args.extend(["-H", &header, "--data-binary", &body]);
+        }
+        let answer = curl(self.host.as_ref(), &args)?;
+        answer.parse().map_err(|error| format!("{error}: {answer}"))
+    }
+
+    /// The PEM file with the authority that pods trust.
+    pub fn ca_file(&self) -> PathBuf {
+        self.authority.certificate()
     }
 
     /// Applies the manifest. An unknown field or a Pod Security warning fails the test.
@@ -260,14 +302,8 @@ impl Kubernetes {
     }
 
     fn spawn(&self, program: &str, args: &str) -> Process {
-        let log = File::create(self.folder.path().join(format!("{program}.log")));
-        let child = self
-            .command(program, args)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(log.expect("the folder is writable"))
-            .spawn();
-        Process(child.unwrap_or_else(|error| panic!("{program}: {error} (see tests/README.md)")))
+        let log = self.folder.path().join(format!("{program}.log"));
+        Process::start(&mut self.command(program, args), &log)
     }
 
     fn command(&self, program: &str, args: &str) -> Command {
@@ -286,19 +322,5 @@ impl Kubernetes {
 
     fn read(&self, name: &str) -> String {
         std::fs::read_to_string(self.folder.path().join(name)).unwrap_or_default()
-    }
-}
-
-impl Process {
-    fn is_running(&mut self) -> bool {
-        matches!(self.0.try_wait(), Ok(None))
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
     }
 }

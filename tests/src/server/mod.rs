@@ -7,6 +7,7 @@ mod etcd;
 mod haproxy;
 mod kubernetes;
 mod nginx;
+mod process;
 mod relay;
 
 pub use authority::{Authority, Issued};
@@ -15,4 +16,5 @@ pub use etcd::{Etcd, EtcdTls};
 pub use haproxy::Haproxy;
 pub use kubernetes::{Kubernetes, Pod};
 pub use nginx::Nginx;
+pub use process::Process;
 pub use relay::Relay;

@@ -1,5 +1,7 @@
 //! The DNS interface, as `dig` and HAProxy see it.
 
+mod forwarding;
+
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream, UdpSocket};
@@ -13,6 +15,14 @@ const WAIT: Duration = Duration::from_secs(40);
 const MANUAL: &str = include_str!("../../../cli/docs/dns.md");
 /// The conventional port of node 1.
 const PORT: u16 = 8601;
+
+/// The manual's code block in this language.
+fn recipe(language: &str) -> &'static str {
+    let (_, rest) = MANUAL
+        .split_once(&format!("```{language}\n"))
+        .expect(language);
+    rest.split_once("```").expect("the block ends").0
+}
 
 /// Node 1, which serves DNS.
 fn server(fleet: &Fleet) -> Launch {
@@ -83,8 +93,7 @@ fn reply(proxy: &str) -> Option<u8> {
 fn dig_and_haproxy_follow_a_join_a_drain_and_a_crash() {
     let fleet = Fleet::new();
     let mut node = server(&fleet).start();
-    let recipe = MANUAL.split("```haproxy\n").nth(1).unwrap();
-    let recipe = recipe.split("```").next().unwrap();
+    let recipe = recipe("haproxy");
     // The manual's recipe, and the same over UDP.
     let proxies = [("tcp@", 8001), ("", 8002)].map(|(protocol, port)| {
         let (ip, listen) = (fleet.address(1), format!("{}:{port}", fleet.address(1)));
