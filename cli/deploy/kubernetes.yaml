@@ -1,12 +1,15 @@
 # Convoke as a StatefulSet: nodes find each other by the EndpointSlices of their own Service.
 #
 #   convoke secret generate --out secret
-#   convoke secret generate --out read-token
+#   convoke secret generate --token --out read-token
 #   kubectl create secret generic convoke --from-file=secret --from-file=read-token
 #   kubectl apply -f kubernetes.yaml
 #
+# Before the first installation, raise `storage` at the end of the StatefulSet to 1Gi: XFS needs 300 MB,
+# and the size cannot change later. The value here is that of existing installations.
+#
 # Nodes are named by their pods' host names (convoke@convoke-0.convoke.<namespace>.svc.cluster.local),
-# which stay the same when a pod moves. The image is that of the Containerfile beside this file.
+# which stay the same when a pod moves. The image is that of the release or the Containerfile.
 #
 # Generated from the Helm chart by render-manifest.
 apiVersion: policy/v1
@@ -177,6 +180,9 @@ spec:
             # IPv4 or IPv6, with the default ports.
             - name: CONVOKE_NODE_ADVERTISE
               value: $(POD_IP)
+            # A service mesh forwards other pods' requests over loopback.
+            - name: CONVOKE_HTTP_TRUST_LOOPBACK
+              value: "false"
           ports:
             - name: gossip
               protocol: UDP
@@ -204,6 +210,7 @@ spec:
           readinessProbe:
             httpGet: {path: /readyz, port: http, scheme: HTTP}
             failureThreshold: 2
+            initialDelaySeconds: 10
             periodSeconds: 2
             timeoutSeconds: 2
           resources:

@@ -70,7 +70,9 @@ rbac:
 # Without persistence, a pod that is deleted returns with an empty disk.
 persistence:
   enabled: true
-  size: 64Mi
+  # Default: 1Gi, or the size that an existing installation has. XFS needs at least 300 MB.
+  # A tool that renders the chart without access to the cluster cannot see that size: set it.
+  size: ""
   # Default: the cluster's default class.
   storageClass: ""
 
@@ -88,12 +90,15 @@ resources:
 # At least node.drain_timeout (15 s), the graceful leave (15 s at most) and a margin.
 terminationGracePeriodSeconds: 35
 # Time for an updated pod to become a voter again before the next one stops.
+# It is also the default of readinessProbe.initialDelaySeconds, because Kubernetes 1.32 ignores it.
 minReadySeconds: 10
 
 startupProbe: {periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 60}
 livenessProbe: {periodSeconds: 10, timeoutSeconds: 3, failureThreshold: 3}
 readinessProbe: {periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 2}
 
+# Leave out runAsUser, runAsGroup and fsGroup, which OpenShift assigns.
+openshift: false
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532

@@ -1,6 +1,7 @@
 # An application with an agent in each of its pods: helm install shop CHART -f sidecar.yaml
 sidecar: true
-# The application has the first 25 s of this time, and the agent the rest.
+# Shared by both: the agent is signalled only after the application has exited, and needs up to 35 s.
+# Nothing reserves that time, so set the application's own shutdown timeout to 25 s or less.
 terminationGracePeriodSeconds: 60
 
 config:
@@ -25,10 +26,10 @@ extraContainers:
     ports:
       - {name: api, containerPort: 8080}
     env:
-      # Reads over loopback need no token.
       - name: AGENT_URL
         value: http://127.0.0.1:18083
-      # For writes, such as changing a tag. The application does not get the cluster secret.
+      # Every request needs a token; for reads alone, use the key read-token.
+      # The application does not get the cluster secret.
       - name: AGENT_TOKEN
         valueFrom:
           secretKeyRef:

@@ -31,6 +31,11 @@
     # IPv4 or IPv6, with the default ports.
     - name: CONVOKE_NODE_ADVERTISE
       value: $(POD_IP)
+    {{- if not (hasKey (.Values.config.http | default dict) "trust_loopback") }}
+    # A service mesh forwards other pods' requests over loopback.
+    - name: CONVOKE_HTTP_TRUST_LOOPBACK
+      value: "false"
+    {{- end }}
     {{- with .Values.extraEnv }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
@@ -60,7 +65,9 @@
     {{- toYaml .Values.livenessProbe | nindent 4 }}
   readinessProbe:
     httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}
-    {{- toYaml .Values.readinessProbe | nindent 4 }}
+    {{- /* Kubernetes 1.32 ignores minReadySeconds when it updates parallel pods. */}}
+    {{- $delay := dict "initialDelaySeconds" (int .Values.minReadySeconds) }}
+    {{- mergeOverwrite $delay .Values.readinessProbe | toYaml | nindent 4 }}
   {{- range $key := list "resources" "securityContext" }}
   {{- with get $.Values $key }}
   {{ $key }}:

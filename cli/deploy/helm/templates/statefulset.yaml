@@ -1,5 +1,15 @@
 {{- if and .Values.sidecar (not .Values.extraContainers) }}
 {{- fail "sidecar needs your application in extraContainers: see examples/sidecar.yaml" }}
+{{- end }}
+{{- $security := .Values.podSecurityContext | default dict }}
+{{- if .Values.openshift }}
+{{- $security = omit $security "runAsUser" "runAsGroup" "fsGroup" }}
+{{- end }}
+{{- /* A StatefulSet's claim templates cannot change, so an existing one keeps its size. */}}
+{{- $size := "1Gi" }}
+{{- $existing := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "convoke.fullname" .) }}
+{{- range dig "spec" "volumeClaimTemplates" list $existing }}
+{{- $size = .spec.resources.requests.storage }}
 {{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -28,7 +38,7 @@ spec:
       enableServiceLinks: false
       # At least node.drain_timeout (15 s), the graceful leave (15 s at most) and a margin.
       terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
-      {{- with .Values.podSecurityContext }}
+      {{- with $security }}
       securityContext:
         {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -79,7 +89,7 @@ spec:
               csi.cert-manager.io/uri-sans: convoke://{{ include "convoke.nodeName" (dict "root" . "pod" "${POD_NAME}" "namespace" "${POD_NAMESPACE}") }}
               csi.cert-manager.io/key-usages: digital signature,server auth,client auth
               csi.cert-manager.io/duration: {{ quote .Values.certManager.duration }}
-              {{- with (.Values.podSecurityContext).fsGroup }}
+              {{- with $security.fsGroup }}
               csi.cert-manager.io/fs-group: {{ int64 . | quote }}
               {{- end }}
         {{- end }}
@@ -97,5 +107,5 @@ spec:
         {{- end }}
         resources:
           requests:
-            storage: {{ .Values.persistence.size }}
+            storage: {{ .Values.persistence.size | default $size }}
   {{- end }}
