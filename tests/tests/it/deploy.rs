@@ -1,6 +1,8 @@
 //! The files in `cli/deploy/`: each is what it claims to be, and their configuration is accepted.
 
 mod chart;
+mod container;
+mod image;
 mod notify;
 mod package;
 mod pods;
@@ -296,6 +298,26 @@ fn the_unit_tells_systemd_what_the_program_does() {
     }
 }
 
+/// The manual's unit for `convoke lead`.
+fn unit_of_lead() -> String {
+    let manual = text("../docs/elections.md");
+    let (_, rest) = manual.split_once("```ini\n").expect("it has a unit");
+    rest.split_once("```").expect("the block ends").0.to_owned()
+}
+
+/// Both programs exit at once while their address or agent is missing.
+#[test]
+fn systemd_never_gives_up_restarting_either_unit() {
+    for unit in [text("convoke.service"), unit_of_lead()] {
+        let (_, section) = unit.split_once("[Unit]\n").unwrap();
+        let mut section = section.lines().take_while(|line| !line.starts_with('['));
+        assert!(
+            section.any(|line| line == "StartLimitIntervalSec=0"),
+            "{unit}"
+        );
+    }
+}
+
 #[test]
 fn systemd_accepts_the_unit() {
     let folder = tempfile::tempdir().expect("the temporary folder is writable");
@@ -317,6 +339,10 @@ fn systemd_accepts_the_unit() {
     let accepted = verify(&path);
     assert_eq!(complaints(&accepted), [""; 0], "{accepted:?}");
     accepted.expect_code(0);
+    let lead = folder.path().join("lead-convoke.service");
+    let unit = unit_of_lead().replace("/usr/bin/convoke", "/bin/true");
+    std::fs::write(&lead, unit).expect("a fresh folder is writable");
+    assert_eq!(complaints(verify(&lead).expect_code(0)), [""; 0]);
     // So that silence means something.
     let wrong = text("convoke.service")
         .replace("/usr/local/bin/convoke", "/bin/true")

@@ -1,7 +1,9 @@
 //! The Helm chart, rendered by Helm in each of its modes.
 
 mod installation;
+mod kubelet;
 mod pod;
+mod rollout;
 
 use std::fs;
 use std::process::Command;
@@ -159,6 +161,34 @@ fn a_change_of_configuration_restarts_the_pods_and_scaling_does_not() {
     let default = pod(json!({}));
     assert_eq!(pod(json!({"replicaCount": 5})), default);
     assert_ne!(pod(json!({"config": {"log": {"level": "debug"}}})), default);
+}
+
+#[test]
+fn the_pods_settings_follow_the_values() {
+    let pod =
+        |values| find(&render("shop", &values), "StatefulSet")["spec"]["template"]["spec"].clone();
+    let agent = |values| pod(values)["containers"][0].take();
+    let distrust = json!({"name": "CONVOKE_HTTP_TRUST_LOOPBACK", "value": "false"});
+    let distrusts = |values| list(&agent(values)["env"]).any(|it| *it == distrust);
+    assert!(distrusts(json!({})));
+    assert!(!distrusts(
+        json!({"config": {"http": {"trust_loopback": true}}})
+    ));
+
+    for (values, seconds) in [
+        (json!({}), 10),
+        (json!({"minReadySeconds": 20}), 20),
+        (json!({"readinessProbe": {"initialDelaySeconds": 0}}), 0),
+    ] {
+        assert_eq!(
+            agent(values)["readinessProbe"]["initialDelaySeconds"],
+            seconds
+        );
+    }
+
+    let assigned = pod(json!({"openshift": true, "certManager": {"enabled": true}}));
+    assert_eq!(assigned["securityContext"]["runAsNonRoot"], true);
+    assert!(!assigned.to_string().contains("65532"), "{assigned}");
 }
 
 #[test]

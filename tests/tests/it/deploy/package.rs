@@ -23,13 +23,14 @@ fn the_release_is_complete_and_its_program_runs_the_demo() {
     let root = fleet.folder().join("root");
     let built = build(&artifact("convoke"), &fleet.folder().join("my packages"));
     let paths = Vec::from_iter(built.expect_code(0).stdout.lines());
-    let [archive, package, checksums] = paths[..] else {
+    let [archive, package, checksums, image] = paths[..] else {
         panic!("{built:?}");
     };
     let checked = run(Command::new("sha256sum")
         .args(["--check", checksums])
         .current_dir(fleet.folder().join("my packages")));
-    assert_eq!(checked.expect_code(0).stdout.matches(": OK").count(), 2);
+    assert_eq!(checked.expect_code(0).stdout.matches(": OK").count(), 3);
+    assert!(checked.stdout.contains(".oci.tar: OK") && image.ends_with(".oci.tar"));
     run(Command::new("dpkg-deb")
         .args(["--raw-extract", package])
         .arg(&root))

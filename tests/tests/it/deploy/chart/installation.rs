@@ -36,9 +36,22 @@ fn every_mode_installs_and_a_generated_secret_never_changes() {
     api.helm("uninstall default");
     upgrade(&api, "default", &json!({}));
     assert_eq!(secret("default"), rotated);
+
+    // The default of release 0.1.2 survives an upgrade, because a claim template cannot change.
+    upgrade(&api, "earlier", &json!({"persistence": {"size": "64Mi"}}));
+    upgrade(&api, "earlier", &json!({"replicaCount": 5}));
+    for (release, size) in [("default", "1Gi"), ("earlier", "64Mi")] {
+        let path = "{.spec.volumeClaimTemplates[0].spec.resources.requests.storage}";
+        assert_eq!(
+            api.kubectl(&format!(
+                "get statefulset {release}-convoke -o jsonpath={path}"
+            )),
+            size
+        );
+    }
 }
 
-fn upgrade(api: &Kubernetes, release: &str, values: &Value) {
+pub(super) fn upgrade(api: &Kubernetes, release: &str, values: &Value) {
     api.write("values.json", &values.to_string());
     // Helm's own validation downloads the whole schema, and the server's is stricter.
     api.helm(&format!(

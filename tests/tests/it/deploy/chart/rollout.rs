@@ -1,0 +1,89 @@
+//! The chart's pods under the real StatefulSet and EndpointSlice controllers.
+
+use convoke_tests::server::Kubernetes;
+use convoke_tests::{Network, curl, eventually};
+use serde_json::{Value, json};
+
+use super::installation::upgrade;
+use super::kubelet::{CONTROL_PLANE, Kubelet, Pod};
+
+const SET: &str = "/apis/apps/v1/namespaces/fleet/statefulsets/convoke";
+
+#[test]
+#[ignore = "takes minutes: tests/run --long"]
+fn the_chart_installs_scales_up_and_rolls_without_losing_quorum_or_keys() {
+    let network = Network::new(12);
+    let api = Kubernetes::start(
+        Network::address(CONTROL_PLANE),
+        Some(network.host(CONTROL_PLANE)),
+    );
+    let _controllers = api.start_controllers();
+    let mut kubelet = Kubelet::new(&api, &network);
+    // What is left of the defaults where Kubernetes ignores minReadySeconds.
+    let mut values = json!({"minReadySeconds": 0, "readinessProbe": {"initialDelaySeconds": 10}});
+    upgrade(&api, "convoke", &values);
+    settle(&api, &mut kubelet, 3);
+    let first = &kubelet.pods["convoke-0"].container;
+    first.exec("kv put kept 1").expect_code(0);
+    assert_eq!(first.exec("config check").expect_code(0).stderr, "");
+    let through_sidecar = curl(&first.host, &["http://127.0.0.1:18083/v1/kv/kept"]);
+    assert!(through_sidecar.unwrap_err().contains("missing-token"));
+
+    values["replicaCount"] = json!(5);
+    upgrade(&api, "convoke", &values);
+    settle(&api, &mut kubelet, 5);
+    assert_eq!(kubelet.started, 5, "scaling restarts no pod");
+
+    // The new pods are also another user of the volumes' group.
+    values["podSecurityContext"] = json!({"runAsUser": 20_002});
+    values["config"] = json!({"node": {"tags": {"release": "next"}}});
+    upgrade(&api, "convoke", &values);
+    settle(&api, &mut kubelet, 5);
+    assert_eq!(kubelet.started, 10);
+    for pod in kubelet.pods.values() {
+        assert_eq!(pod.container.exec("kv get kept").expect_code(0).stdout, "1");
+        let members = pod
+            .container
+            .exec("members --tag release=next --state alive --json");
+        assert_eq!(
+            members
+                .stdout
+                .parse::<Value>()
+                .unwrap()
+                .as_array()
+                .unwrap()
+                .len(),
+            5
+        );
+    }
+}
+
+/// Runs the kubelet until the StatefulSet is up to date. No pod may be stopped unless all are voters.
+fn settle(api: &Kubernetes, kubelet: &mut Kubelet<'_>, replicas: usize) {
+    eventually("the StatefulSet is up to date", || {
+        kubelet.sync(|kubelet| all_vote(kubelet, replicas).expect("a pod is being stopped"))?;
+        let set = api.request("GET", SET, &Value::Null)?;
+        let (status, counts) = (
+            &set["status"],
+            ["replicas", "readyReplicas", "updatedReplicas"],
+        );
+        if status["observedGeneration"] != set["metadata"]["generation"]
+            || counts.iter().any(|count| status[count] != replicas)
+        {
+            return Err(format!(
+                "{status}\n{}",
+                String::from_iter(kubelet.pods.values().map(Pod::log))
+            ));
+        }
+        all_vote(kubelet, replicas)
+    });
+}
+
+fn all_vote(kubelet: &Kubelet<'_>, replicas: usize) -> Result<(), String> {
+    kubelet.pods.values().try_for_each(|pod| {
+        let status = pod.container.exec("cluster status --json").stdout;
+        let cluster = &status.parse::<Value>().unwrap_or_default()["cluster"];
+        let votes = cluster["quorum"] == true && cluster["voting"]["voters"] == replicas;
+        (pod.is_ready && votes).then_some(()).ok_or(status)
+    })
+}
