@@ -525,6 +525,9 @@ impl Election {
         if agrees && matches!(body, Body::Accepted(_)) && self.proposer.is_attempting() {
             self.inherit_leases(fleet, handover);
         }
+        if agrees && matches!(body, Body::Query(_)) && !sender.confirmed {
+            self.tell_of_leaders(fleet, from.id());
+        }
         let reply = match body {
             Body::Lease(message) => self.on_lease(fleet, from, sender, *message),
             Body::Query(nonce) => Some(Body::Status(Some(nonce))),

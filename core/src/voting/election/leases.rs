@@ -286,6 +286,16 @@ impl Election {
         })
     }
 
+    /// A voter that asks to be confirmed may have missed grants. It hears of them before it has quorum,
+    /// so that it does not deny that there is a leader.
+    pub(super) fn tell_of_leaders(&mut self, fleet: Fleet<'_>, voter: NodeId) {
+        if self.outcome.confirmed && self.is_seated(voter) && self.is_seated(fleet.me()) {
+            for relay in self.handover(fleet).into_relays() {
+                self.send_lease(fleet, vec![voter], relay);
+            }
+        }
+    }
+
     /// Sends a message to those of the nodes that can decode it.
     fn send_lease(&mut self, fleet: Fleet<'_>, mut to: Vec<NodeId>, message: LeaseMessage) {
         to.retain(|&id| !message.is_extension() || fleet.extends_leases(id));

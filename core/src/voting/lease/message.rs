@@ -145,6 +145,16 @@ impl Handover {
         }
     }
 
+    /// The granted leases, each as the second hop of a relay.
+    pub(in crate::voting) fn into_relays(self) -> impl Iterator<Item = LeaseMessage> {
+        let granted = self.leases.into_iter().filter(|(lease, _)| lease.granted);
+        granted.map(|(lease, remaining)| LeaseMessage::Relay {
+            lease,
+            remaining_ms: Some(remaining),
+            to: Vec::new(),
+        })
+    }
+
     /// Whether the voters of one set can back this many leases.
     pub(crate) fn is_plausible(&self) -> bool {
         self.leases.len() <= ELECTIONS_MAX * VOTERS_MAX

@@ -1,7 +1,9 @@
 //! A healthy leader stays, is known to all, and passes the lease on in turn.
 
 use convoke_core::sim::Disk;
-use convoke_core::voting::{Bootstrap, CandidacyState, LEASE_DEFAULT, LEASE_MIN, WaitReason};
+use convoke_core::voting::{
+    Bootstrap, CandidacyState, LEASE_DEFAULT, LEASE_MAX, LEASE_MIN, WaitReason,
+};
 use convoke_core::{Config, Instant};
 
 use super::{assert_orderly, await_term, campaign, job, known_token, led, waits_for, writes};
@@ -66,6 +68,33 @@ fn a_voter_behind_a_broken_link_names_the_leader_writes_nothing_and_takes_over_a
         world.resign(0, &job());
         assert!(await_term(&mut world, 2) < ms(50), "seed {seed}");
         assert_orderly(&world, 2);
+    }
+}
+
+#[test]
+fn a_voter_that_has_missed_a_grant_knows_of_it_when_it_regains_quorum() {
+    for (seed, restarts) in (0..10).zip([false, true].into_iter().cycle()) {
+        let mut world = settled(seed, 3, Config::lan());
+        match restarts {
+            true => world.crash(2),
+            false => world.network.cut_into(&[vec![0, 1], vec![2]]),
+        }
+        world.run_for(s(15));
+        world.campaign(0, &job(), LEASE_MAX).unwrap();
+        await_term(&mut world, 1);
+        world.run_for(s(1));
+        world.network.mend();
+        if restarts {
+            world.start(2);
+        }
+        let has_quorum = |world: &World| world.nodes[2].engine().has_quorum();
+        assert!(world.run_until(s(15), has_quorum).is_some(), "seed {seed}");
+        world.run_for(ms(5));
+        assert_eq!(
+            known_token(&world, 2),
+            Some(world.terms[0].token),
+            "seed {seed}"
+        );
     }
 }
 
