@@ -526,7 +526,7 @@ impl Election {
             self.inherit_leases(fleet, handover);
         }
         if agrees && matches!(body, Body::Query(_)) && !sender.confirmed {
-            self.tell_of_leaders(fleet, from.id());
+            self.update_returning(fleet, from.id());
         }
         let reply = match body {
             Body::Lease(message) => self.on_lease(fleet, from, sender, *message),

@@ -133,7 +133,7 @@ fn handover() -> super::Handover {
     Grantor::new(Instant::ORIGIN, &ledger, 0).handover(Instant::from_micros(1500), &ledger)
 }
 
-fn packets() -> [VotePacket; 25] {
+fn packets() -> [VotePacket; 26] {
     let request = Request {
         lease: lease(),
         serial: 2,
@@ -202,6 +202,7 @@ fn packets() -> [VotePacket; 25] {
         packet(confirmed(), LeaseMessage::Ready.into()),
         packet(confirmed(), relay.into()),
         packet(confirmed(), LeaseMessage::Outranked(lease()).into()),
+        packet(confirmed(), LeaseMessage::Age(9).into()),
     ]
 }
 
@@ -234,6 +235,7 @@ fn fixture_name(body: &Body) -> &'static str {
             LeaseMessage::Ready => "lease-ready",
             LeaseMessage::Relay { .. } => "lease-relay",
             LeaseMessage::Outranked(_) => "lease-outranked",
+            LeaseMessage::Age(_) => "lease-age",
         },
     }
 }

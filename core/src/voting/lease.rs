@@ -37,7 +37,7 @@ use std::time::Duration;
 pub(super) use campaign::{Campaign, Circumstances, recipients};
 pub(super) use consents::{Consent, Consents};
 pub use floor::TOKEN_FLOOR_MAX;
-pub(super) use floor::{DERIVED_FLOOR_MAX, Demands, clock_floor, clock_seconds};
+pub(super) use floor::{DERIVED_FLOOR_MAX, Demands, age_if_ahead, clock_floor, clock_seconds};
 pub(super) use grantor::Grantor;
 pub(super) use ledger::Ledger;
 pub(crate) use message::Handover;

@@ -19,7 +19,7 @@ use crate::voting::fleet::Fleet;
 use crate::voting::lease::{
     Campaign, Candidacy, Circumstances, Consent, ELECTIONS_MAX, ElectionError, ElectionName,
     Elections, Grantor, Handover, LEASE_MAX, LEASE_MIN, Leader, Lease, LeaseMessage, Refusal,
-    Request, WaitReason, Watch, Watchers, clock_floor, clock_seconds, recipients,
+    Request, WaitReason, Watch, Watchers, age_if_ahead, clock_floor, clock_seconds, recipients,
 };
 use crate::voting::message::{Body, Sender};
 use crate::voting::record::VoteRecord;
@@ -235,6 +235,10 @@ impl Election {
                 self.leases.campaign(lease.campaign)?.on_outranked(&lease);
                 None
             }
+            LeaseMessage::Age(age) if agrees => {
+                self.on_age(fleet, age);
+                None
+            }
             LeaseMessage::Watch if is_voter => {
                 self.leases.watchers.insert(fleet.now, from);
                 Some(LeaseMessage::Table(self.handover(fleet)))
@@ -286,12 +290,15 @@ impl Election {
         })
     }
 
-    /// A voter that asks to be confirmed may have missed grants. It hears of them before it has quorum,
-    /// so that it does not deny that there is a leader.
-    pub(super) fn tell_of_leaders(&mut self, fleet: Fleet<'_>, voter: NodeId) {
-        if self.outcome.confirmed && self.is_seated(voter) && self.is_seated(fleet.me()) {
+    /// A node that asks to be confirmed may have missed a vote or a grant. A voter hears of the leaders
+    /// before it has quorum, so that it does not deny that there is one.
+    pub(super) fn update_returning(&mut self, fleet: Fleet<'_>, node: NodeId) {
+        if let Some(age) = age_if_ahead(&self.record, fleet.now) {
+            self.send_lease(fleet, vec![node], LeaseMessage::Age(age));
+        }
+        if self.outcome.confirmed && self.is_seated(node) && self.is_seated(fleet.me()) {
             for relay in self.handover(fleet).into_relays() {
-                self.send_lease(fleet, vec![voter], relay);
+                self.send_lease(fleet, vec![node], relay);
             }
         }
     }

@@ -21,6 +21,8 @@ pub const TOKEN_FLOOR_MAX: u64 = 8_000_000_000_000_000;
 pub(in crate::voting) const DERIVED_FLOOR_MAX: u64 = 8_500_000_000_000_000;
 /// A voter set that seems older than this, in seconds, was dated by a clock that had not been set.
 const AGE_MAX: u64 = 20 * 365 * 24 * 3600;
+/// A burst of votes can put a range this many seconds ahead of the clock.
+const AHEAD_MIN: u64 = 10;
 
 /// The clock in seconds, unless it is certainly wrong.
 pub(in crate::voting) fn clock_seconds(now: Instant) -> Option<u64> {
@@ -36,10 +38,21 @@ pub(in crate::voting) fn clock_floor(record: &VoteRecord, now: Instant) -> u64 {
     }
     // The range may be ahead of the clock, as after an operator has raised it.
     let tokens = record.version().tokens();
-    let age = record.ledger().dated().map(|at| seconds.saturating_sub(at));
-    let age = age.filter(|&age| age <= AGE_MAX).unwrap_or(0);
+    let age = age(record, now).unwrap_or(0);
     let by_age = (tokens.start - 1).saturating_add(age * TOKENS_PER_SET);
     by_clock.max(by_age.min(DERIVED_FLOOR_MAX)).max(tokens.end)
+}
+
+/// The age of a voter set whose range began ahead of the clock. Its nodes must agree on that age, or
+/// one that adopted it late would derive a lower floor than the others have.
+pub(in crate::voting) fn age_if_ahead(record: &VoteRecord, now: Instant) -> Option<u64> {
+    let first = record.version().tokens().start / TOKENS_PER_SET;
+    age(record, now).filter(|_| record.ledger().dated() < first.checked_sub(AHEAD_MIN))
+}
+
+fn age(record: &VoteRecord, now: Instant) -> Option<u64> {
+    let age = clock_seconds(now)?.checked_sub(record.ledger().dated()?);
+    age.filter(|&age| age <= AGE_MAX)
 }
 
 /// The floors with which voters have refused a claim.

@@ -27,7 +27,7 @@ pub(in crate::voting) struct Ledger {
     /// Whether there were leases under an earlier voter set.
     #[serde(default, skip_serializing_if = "is_default")]
     used: bool,
-    /// When the node took up its voter set, in seconds on its clock.
+    /// When the voter set was first known to be in use, in seconds on this node's clock.
     #[serde(default, skip_serializing_if = "is_default")]
     dated: Option<u64>,
     /// A bound on the tokens of the histories that the node was in before.
@@ -79,9 +79,9 @@ impl Ledger {
         self.dated
     }
 
-    /// Dates the voter set, unless that has been done.
+    /// Dates the voter set, unless it has an earlier date.
     pub(in crate::voting) fn date(&mut self, seconds: Option<u64>) {
-        self.dated = self.dated.or(seconds);
+        self.dated = self.dated.into_iter().chain(seconds).min();
     }
 
     pub(in crate::voting) fn floor(&self) -> u64 {

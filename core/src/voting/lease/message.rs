@@ -72,6 +72,8 @@ pub(in crate::voting) enum LeaseMessage {
     },
     /// A merged history gave a higher token than this lease has.
     Outranked(Lease),
+    /// For how many seconds the sender's voter set has been in use.
+    Age(u64),
 }
 
 /// Why a voter does not consent.

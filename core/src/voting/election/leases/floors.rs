@@ -6,7 +6,7 @@ use crate::time::Instant;
 use crate::voting::fleet::Fleet;
 use crate::voting::lease::{
     Campaign, DERIVED_FLOOR_MAX, ElectionError, LEASE_MIN, LeaseMessage, TOKEN_FLOOR_MAX,
-    clock_floor,
+    clock_floor, clock_seconds,
 };
 use crate::voting::record::VoteRecord;
 use crate::voting::voters::VoterSet;
@@ -104,6 +104,17 @@ impl Election {
             .version
             .above(self.wanted_floor().max(lost.unwrap_or(0)));
         set
+    }
+
+    /// Another node has had this voter set for `age` seconds.
+    pub(super) fn on_age(&mut self, fleet: Fleet<'_>, age: u64) {
+        let date = clock_seconds(fleet.now).and_then(|now| now.checked_sub(age));
+        let dates = date.zip(self.record.ledger().dated());
+        // Rounding alone must not move the date, or it would recede with every exchange.
+        if dates.is_some_and(|(theirs, ours)| theirs + 2 < ours) {
+            self.record.ledger_mut().date(date);
+            self.outbox.on_record_changed();
+        }
     }
 
     // ---- other histories ----

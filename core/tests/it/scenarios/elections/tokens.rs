@@ -84,6 +84,30 @@ fn a_raised_floor_keeps_the_leader_and_survives_a_restore_and_a_rollback() {
 }
 
 #[test]
+fn a_survivor_that_heard_late_of_a_raised_floor_outruns_the_lost_voters() {
+    let mut world = led(1, 3, []);
+    world.crash(2);
+    raise(&mut world, 0, 1 << 50).unwrap();
+    world.run_for(s(300));
+    world.start(2);
+    world.run_for(s(10));
+    world.crash(2);
+    restart_all(&mut world, |_| {});
+    let before = next_token(&mut world);
+    (0..2).for_each(|node| world.crash(node));
+    world.start(2);
+    campaign(&mut world, 2);
+    world.run_for(s(20));
+    for lost in [0, 1].map(|node| world.nodes[node].name.clone()) {
+        let removed = world.tell(2, |engine, now| engine.force_leave(now, &lost));
+        removed.unwrap();
+    }
+    await_term(&mut world, 3);
+    assert!(before > 1 << 50);
+    assert_orderly(&world, 3);
+}
+
+#[test]
 fn a_node_without_quorum_or_without_a_cluster_cannot_raise_the_floor() {
     let mut world = led(1, 3, []);
     (1..3).for_each(|node| world.crash(node));

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use super::Run;
 use crate::message::ClusterId;
+use crate::sim::Term;
+use crate::sim::report::Net;
 use crate::voting::Bootstrap;
 
 /// The time that an operator takes to react.
@@ -92,13 +94,14 @@ impl Run {
     fn merge(&mut self) -> Result<(), String> {
         let (old, began) = (self.members(), self.trial.world.now);
         self.trial.log("-- a second history begins");
+        self.trial.world.network.travel(Net::Lan);
         let new = self.found();
         self.pass(REACTION_TIME);
         self.trial.log("-- the histories meet");
         self.trial.join(new[0], old[0]);
         self.pass(REACTION_TIME + self.lease * 2);
         let (world, lease) = (&mut self.trial.world, self.lease);
-        let is_rival = |term: &mut crate::sim::Term| {
+        let is_rival = |term: &mut Term| {
             new.contains(&term.node) && term.began < began + REACTION_TIME + lease / 10
         };
         let rivals: Vec<_> = world.terms.extract_if(.., is_rival).collect();
