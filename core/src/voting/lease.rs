@@ -28,6 +28,7 @@ mod grantor;
 mod ledger;
 mod message;
 mod name;
+mod poll;
 mod status;
 mod turn;
 mod watch;

@@ -1,6 +1,7 @@
-//! Connects leases to the voter set: routes their messages, and hands them over at a vote.
+//! Connects leases to the voter set: runs the campaigns, and hands the leases over at a vote.
 
 mod floors;
+mod messages;
 mod releases;
 mod succession;
 
@@ -11,17 +12,15 @@ use std::time::Duration;
 use super::Election;
 use crate::config::QuorumRule;
 use crate::member::Member;
-use crate::message::Contact;
 use crate::name::NodeId;
 use crate::services::is_current_release;
 use crate::time::Instant;
 use crate::voting::fleet::Fleet;
 use crate::voting::lease::{
-    Campaign, Candidacy, Circumstances, Consent, ELECTIONS_MAX, ElectionError, ElectionName,
-    Elections, Grantor, Handover, LEASE_MAX, LEASE_MIN, Leader, Lease, LeaseMessage, Refusal,
-    Request, WaitReason, Watch, Watchers, age_if_ahead, clock_floor, clock_seconds, recipients,
+    Campaign, Candidacy, Circumstances, ELECTIONS_MAX, ElectionError, ElectionName, Elections,
+    Grantor, Handover, LEASE_MAX, LEASE_MIN, Leader, Lease, LeaseMessage, WaitReason, Watch,
+    Watchers, clock_floor, clock_seconds, recipients,
 };
-use crate::voting::message::{Body, Sender};
 use crate::voting::record::VoteRecord;
 use floors::Wish;
 use releases::LateRelease;
@@ -159,154 +158,6 @@ impl Election {
             self.leases.reported = elections.clone();
             elections
         })
-    }
-
-    // ---- messages ----
-
-    pub(super) fn on_lease(
-        &mut self,
-        fleet: Fleet<'_>,
-        from: &Contact,
-        sender: Sender,
-        message: LeaseMessage,
-    ) -> Option<Body> {
-        let (version, is_voter) = (self.record.version(), self.is_seated(fleet.me()));
-        let agrees = sender.version == version;
-        let consent = |since, successor| Consent {
-            intact: sender.intact,
-            since,
-            successor,
-        };
-        let reply = match message {
-            _ if sender.version.founded != version.founded => None,
-            _ if message.is_extension() && !fleet.extends_leases(fleet.me()) => None,
-            LeaseMessage::Request(_) | LeaseMessage::Standby(_) if !agrees => {
-                return Some(Body::Status(None));
-            }
-            LeaseMessage::Request(request) if request.lease.holder == from.name => {
-                self.on_request(fleet, from, &request)
-            }
-            LeaseMessage::Answer {
-                campaign,
-                serial,
-                refusal,
-            } if agrees => {
-                let answer = refusal.map_or(Ok(consent(None, None)), Err);
-                (self.leases.campaign(campaign)?).on_answer(fleet, from.id(), serial, answer);
-                None
-            }
-            LeaseMessage::Provisional {
-                campaign,
-                serial,
-                since,
-                successor,
-            } if agrees => {
-                let answer = Ok(consent(Some(since), successor));
-                (self.leases.campaign(campaign)?).on_answer(fleet, from.id(), serial, answer);
-                self.look_up(fleet, successor?)
-            }
-            LeaseMessage::FetchSuccessor if agrees => {
-                Some(LeaseMessage::Successor(self.record.accepted()?.set.clone()))
-            }
-            LeaseMessage::Successor(set) if agrees => {
-                self.leases.succession.learn(set);
-                None
-            }
-            LeaseMessage::Standby(leases) if leases.is_plausible() => {
-                self.on_standby(fleet, &leases)
-            }
-            LeaseMessage::Ready if agrees => {
-                self.leases.succession.ready.insert(from.id());
-                None
-            }
-            LeaseMessage::Release(lease) if lease.holder == from.name => {
-                (self.leases.grantor).on_release(self.record.ledger_mut(), &lease);
-                None
-            }
-            LeaseMessage::Relay {
-                lease,
-                remaining_ms,
-                to,
-            } if to.is_empty() || lease.holder == from.name => {
-                self.on_relay(fleet, lease, remaining_ms, to);
-                None
-            }
-            LeaseMessage::Outranked(lease) => {
-                self.leases.campaign(lease.campaign)?.on_outranked(&lease);
-                None
-            }
-            LeaseMessage::Age(age) if agrees => {
-                self.on_age(fleet, age);
-                None
-            }
-            LeaseMessage::Watch if is_voter => {
-                self.leases.watchers.insert(fleet.now, from);
-                Some(LeaseMessage::Table(self.handover(fleet)))
-            }
-            LeaseMessage::Table(table) if table.is_plausible() => {
-                (self.leases.watch.as_mut()?).on_table(fleet.now, from.id(), table);
-                None
-            }
-            _ => None,
-        };
-        reply.map(Body::from)
-    }
-
-    /// Returns a refusal. A consent is sent once it is stored.
-    fn on_request(
-        &mut self,
-        fleet: Fleet<'_>,
-        from: &Contact,
-        request: &Request,
-    ) -> Option<LeaseMessage> {
-        let (is_voter, is_recent) = (self.is_seated(fleet.me()), fleet.extends_leases(from.id()));
-        let is_provisional = !is_voter || self.record.accepted().is_some();
-        let refusal = match is_provisional && !(is_recent && request.lease.granted) {
-            true => is_voter.then_some(Refusal::Replaced)?,
-            false => {
-                let (grantor, stored) = (
-                    &mut self.leases.grantor,
-                    (&mut self.record, &mut self.outbox),
-                );
-                (grantor.on_request(fleet.now, stored, from, request, is_provisional)).err()?
-            }
-        };
-        let refusal = match refusal {
-            // A candidate of version 0.1.2 cannot have the floor raised.
-            Refusal::Floor(floor) if !is_recent => {
-                self.demand(fleet, floor, false);
-                Refusal::Exhausted
-            }
-            Refusal::Exhausted => {
-                self.on_exhausted(fleet);
-                refusal
-            }
-            _ => refusal,
-        };
-        Some(LeaseMessage::Answer {
-            campaign: request.lease.campaign,
-            serial: request.serial,
-            refusal: Some(refusal),
-        })
-    }
-
-    /// A node that asks to be confirmed may have missed a vote or a grant. A voter hears of the leaders
-    /// before it has quorum, so that it does not deny that there is one.
-    pub(super) fn update_returning(&mut self, fleet: Fleet<'_>, node: NodeId) {
-        if let Some(age) = age_if_ahead(&self.record, fleet.now) {
-            self.send_lease(fleet, vec![node], LeaseMessage::Age(age));
-        }
-        if self.outcome.confirmed && self.is_seated(node) && self.is_seated(fleet.me()) {
-            for relay in self.handover(fleet).into_relays() {
-                self.send_lease(fleet, vec![node], relay);
-            }
-        }
-    }
-
-    /// Sends a message to those of the nodes that can decode it.
-    fn send_lease(&mut self, fleet: Fleet<'_>, mut to: Vec<NodeId>, message: LeaseMessage) {
-        to.retain(|&id| !message.is_extension() || fleet.extends_leases(id));
-        self.send(fleet, to, &message.into());
     }
 
     // ---- changes of the voter set ----

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::detour::Detour;
 use super::message::to_millis;
+use super::poll::Poll;
 use super::turn::{self, step};
 use super::{
     CandidacyState, Consent, Consents, Demands, ElectionName, Lease, LeaseMessage, Refusal,
@@ -61,16 +62,6 @@ enum Phase {
         poll: Poll,
     },
     Ended,
-}
-
-/// One request to all voters.
-#[derive(Debug)]
-struct Poll {
-    began: Instant,
-    send_at: Instant,
-    consents: Consents,
-    demands: Demands,
-    refusers: BTreeSet<NodeId>,
 }
 
 /// What a campaign knows of its surroundings.
@@ -382,42 +373,6 @@ impl Campaign {
 
     fn backoff(&self, fleet: Fleet<'_>) -> Duration {
         (step(fleet) * (1 << self.failures.min(16))).min(self.lease.term() / 5)
-    }
-}
-
-impl Poll {
-    fn is_won(&self, cx: &Circumstances<'_>) -> bool {
-        let tie = cx.fleet.config.quorum_tie;
-        (cx.set).is_some_and(|set| self.consents.are_quorum(set, cx.successors, tie))
-    }
-
-    /// Whether the voters that have not refused are too few, and a higher floor is not all they need.
-    fn is_lost(&self, cx: &Circumstances<'_>) -> bool {
-        let is_silent = |id| {
-            cx.fleet.may_answer(id) && !self.refusers.contains(&id) && !self.demands.contains(id)
-        };
-        cx.set.is_none_or(|set| {
-            let may_consent = |id| is_silent(id) || self.demands.contains(id);
-            let has_all = set
-                .voters
-                .iter()
-                .all(|it| self.consents.is_final(it.id()) || !is_silent(it.id()));
-            let is_refused = !self.refusers.is_empty() && !self.suffices_with(cx, &may_consent);
-            is_refused || (has_all && !self.is_won(cx) && self.floor(cx).is_some())
-        })
-    }
-
-    /// The lowest floor under which the claim would have won.
-    fn floor(&self, cx: &Circumstances<'_>) -> Option<u64> {
-        self.demands.lowest(|met| self.suffices_with(cx, met))
-    }
-
-    /// Whether the consents would be a quorum together with those of `others`.
-    fn suffices_with(&self, cx: &Circumstances<'_>, others: &dyn Fn(NodeId) -> bool) -> bool {
-        cx.set.is_some_and(|set| {
-            let side = set.seats(|it| self.consents.is_final(it.id()) || others(it.id()));
-            set.is_quorum(side, set.all(), cx.fleet.config.quorum_tie)
-        })
     }
 }
 
