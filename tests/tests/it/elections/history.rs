@@ -122,6 +122,11 @@ impl History {
             self.file.display()
         );
         let script = format!("{trap} while :; do {append}; sleep 0.02; done");
+        // One writes from a daemon.
+        let script = match (self.seed as usize + n) % NODES {
+            1 => format!("setsid -f sh <<'END'\n{script}\nEND\nexec sleep 600"),
+            _ => script,
+        };
         Process::lead(&self.nodes[n], &format!("{LEASE_MS}ms"), &script)
     }
 
