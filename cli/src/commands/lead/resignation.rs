@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::campaign::is_refusal;
 use crate::args::RemoteArgs;
@@ -18,6 +18,8 @@ use crate::commands::Wanted;
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Adds to the takeover after an agent's restart.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// The same after an outage of more than a lease.
+const LATE_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The request, and all that another process needs to send it.
 #[derive(Clone, Serialize, Deserialize)]
@@ -48,17 +50,20 @@ impl Resignation {
         answer.is_ok_and(|answer| answer.err().is_none_or(|error| is_refusal(&error)))
     }
 
-    /// Tries until the node answers, also after its restart, or until `is_futile`.
-    pub(super) async fn deliver(&self, is_futile: impl Fn() -> bool) {
+    /// Tries until the node answers, also after its restart. Voters that restart hold the lease anew,
+    /// so this goes on beyond one lease while `is_campaigning`.
+    pub(super) async fn deliver(&self, lease: Duration, is_campaigning: impl Fn() -> bool) {
+        let began = Instant::now();
         loop {
             let is_answered = match timeout(ATTEMPT_TIMEOUT, self.connect()).await {
                 Ok(Ok(client)) => self.send(&client).await,
                 _ => false,
             };
-            if is_answered || is_futile() {
-                return;
+            match is_answered {
+                false if began.elapsed() < lease => sleep(RETRY_DELAY).await,
+                false if is_campaigning() => sleep(LATE_RETRY_DELAY).await,
+                _ => return,
             }
-            sleep(RETRY_DELAY).await;
         }
     }
 

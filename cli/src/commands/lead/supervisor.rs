@@ -76,13 +76,10 @@ async fn supervise(link: &mut Link, command: &mut Command) -> io::Result<()> {
             return Ok(());
         }
     }
-    // Voters that restart hold the lease anew, so it is worth releasing for as long as `lead` campaigns.
-    let limit = system::now() + lease;
-    let is_futile = || getppid() != lead && system::now() >= limit;
     let mut signals = Signals::listen()?;
     close_standard_streams();
     tokio::select! {
-        () = resignation.deliver(is_futile) => {}
+        () = resignation.deliver(lease, || getppid() == lead) => {}
         _ = signals.ending() => {}
     }
     Ok(())
