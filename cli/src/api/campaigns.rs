@@ -5,7 +5,8 @@
 //! the node.
 //!
 //! Invariant: a lease is released only when its client has resigned or every promise has run out.
-//! Tokens are public, so the client identifies itself by a random id.
+//! Tokens are public, so the client identifies itself by a random id. That begins with the grant's
+//! key, which lets it resign to a restarted agent.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -145,7 +146,7 @@ impl Campaigns {
     async fn serve(&self, leadership: Leadership, lease: Duration, client: &mpsc::Sender<Update>) {
         let (token, (sender, requests)) = (leadership.token(), mpsc::channel(QUEUE_MAX));
         let grant = (leadership.name().clone(), token);
-        let id = random_id();
+        let id = new_id(leadership.key());
         let mut held = Held(None);
         let leadership = held.0.insert(leadership);
         let holder = Holder {
@@ -225,9 +226,14 @@ pub(super) async fn ask_to_step_down(
     }
 }
 
-fn random_id() -> String {
+fn new_id(key: u64) -> String {
     let bytes = rand::generate(&SystemRandom::new()).expect("the system has a random source");
-    format!("{:032x}", u128::from_be_bytes(bytes.expose()))
+    format!("{key:016x}{:016x}", u64::from_be_bytes(bytes.expose()))
+}
+
+/// The [`Leadership::key`] in a client's id.
+pub(super) fn key_of(id: &str) -> Option<u64> {
+    u64::from_str_radix(id.get(..16)?, 16).ok()
 }
 
 /// Abandons the lease if its task is cancelled, because the client may still be working.

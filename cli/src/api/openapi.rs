@@ -42,6 +42,7 @@ const COMMON_ERRORS: [(&str, &str); 5] = [
         elections::campaign,
         elections::get_leader,
         elections::list_leaders,
+        elections::raise_floor,
         elections::renew,
         elections::resign,
         elections::watch_leaders,

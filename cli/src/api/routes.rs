@@ -74,6 +74,7 @@ fn guarded_routes(service: Service, extra: Router) -> Router {
         .route("/v1/replies/{id}", post(messaging::reply))
         .route("/v1/calls/{name}/{handler}", post(messaging::call))
         .route("/v1/elections", get(elections::list_leaders))
+        .route("/v1/elections-floor", post(elections::raise_floor))
         .route("/v1/elections-watch", get(elections::watch_leaders))
         .route("/v1/elections/{election}", get(elections::get_leader))
         .route(

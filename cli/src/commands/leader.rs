@@ -12,7 +12,7 @@ use super::{Wanted, print_json, table};
 use crate::args::LeaderArgs;
 use crate::client::{Client, Url};
 use crate::exit::{Code, Exit, problem};
-use crate::model::elections::{Leader, Leaders};
+use crate::model::elections::{Leader, Leaders, TokenFloor};
 use crate::{escape, logging};
 
 /// What `--json` prints if the node cannot tell, as a string.
@@ -26,6 +26,9 @@ pub(super) async fn run(
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
     let client = wanted.client().await?;
+    if let Some(token) = args.raise_floor {
+        return raise_floor(token, args, &client, out).await;
+    }
     let shown = match &args.name {
         Some(name) if args.step_down => step_down(name, &client, out).await,
         _ if args.watch => watch(args, &client, out).await,
@@ -97,6 +100,30 @@ async fn step_down(
         .unwrap_or_else(|_| Err(Exit::error(Code::Timeout, timed_out)))
         .with_context(|| format!("{holder} was asked to step down, but may not have done so"))?;
     Ok(writeln!(out, "{holder} has stepped down from {name}")?)
+}
+
+async fn raise_floor(
+    token: u64,
+    args: &LeaderArgs,
+    client: &Client,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
+    let url = Url::new("/v1/elections-floor", &[]).with("token", [token]);
+    let raised: TokenFloor = client.json(Method::POST, &url, Vec::new()).await?;
+    match args.json {
+        true => print_json(out, &raised)?,
+        false => writeln!(out, "Later tokens are larger than {}.", raised.floor)?,
+    }
+    let leaders = client.get::<Vec<Leader>>("/v1/elections").await;
+    let leaders =
+        leaders.context("the floor was raised, but leaders may still have lower tokens")?;
+    for Leader { name, holder, .. } in leaders.iter().filter(|it| it.token <= token) {
+        logging::print_error(&format!(
+            "convoke: {holder} still leads {name} with an earlier token: if its store rejects that, \
+             run `convoke leader {name} --step-down`\n"
+        ));
+    }
+    Ok(())
 }
 
 async fn watch(args: &LeaderArgs, client: &Client, out: &mut dyn Write) -> anyhow::Result<()> {

@@ -76,6 +76,13 @@ pub(crate) enum CampaignEvent {
     Refused { reason: String },
 }
 
+/// The answer to a request to raise the tokens.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct TokenFloor {
+    /// Every later token of every election is larger than this. It is at least the requested token.
+    pub(crate) floor: u64,
+}
+
 /// The answer to a renewal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Renewal {

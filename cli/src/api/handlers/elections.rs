@@ -13,10 +13,10 @@ use super::Answer;
 use super::extract::Segments;
 use super::parameters::Parameters;
 use crate::api::access::Caller;
-use crate::api::campaigns::{GrantId, Resignation, ask_to_step_down};
+use crate::api::campaigns::{GrantId, Resignation, ask_to_step_down, key_of};
 use crate::api::service::Service;
 use crate::config::cli_lease;
-use crate::model::elections::{CampaignEvent, Leader, Leaders, Renewal};
+use crate::model::elections::{CampaignEvent, Leader, Leaders, Renewal, TokenFloor};
 use crate::model::problem::Problem;
 
 /// List the leaders of all elections, sorted by name
@@ -198,8 +198,36 @@ pub(in crate::api) async fn resign(
     match service.campaigns.resign(&grant, id.as_deref()).await {
         Resignation::Requested => Ok(StatusCode::ACCEPTED),
         Resignation::NotHeld if id.is_none() => pass_on(&service.node, &grant).await,
-        Resignation::Released | Resignation::NotHeld => Ok(StatusCode::NO_CONTENT),
+        Resignation::Released | Resignation::NotHeld => {
+            // The voters may still hold a grant that this node has lost, or got before a restart.
+            if let Some(key) = id.as_deref().and_then(key_of) {
+                service.node.release(&grant.0, grant.1, key).await?;
+            }
+            Ok(StatusCode::NO_CONTENT)
+        }
     }
+}
+
+/// Make every later token of all elections larger than a given one
+///
+/// Current leaders keep their leases and their tokens. The floor never falls.
+#[utoipa::path(post, path = "/v1/elections-floor",
+    params(("token" = u64, Query, description = "The highest token that a store has seen")),
+    responses(
+        (status = 200, description = "The floor that is now in force", body = TokenFloor),
+        (status = 409, description = "The node's settings rule out elections"),
+        (status = 503, description = "The voters did not decide in time; the request may be repeated"),
+    ),
+)]
+pub(in crate::api) async fn raise_floor(
+    State(service): State<Service>,
+    uri: Uri,
+) -> Answer<TokenFloor> {
+    let token = Parameters::only(&uri, &["token"])?.one("token", str::parse)?;
+    let missing = "the parameter token is missing: pass the highest that a store has seen";
+    let token = token.ok_or_else(|| Problem::malformed(missing))?;
+    let floor = service.node.raise_token_floor(token).await?;
+    Ok(Json(TokenFloor { floor }))
 }
 
 /// Takes a request to step down to the member that holds the grant.
@@ -256,11 +284,12 @@ fn not_leader(detail: String) -> Problem {
 impl From<ElectionError> for Problem {
     fn from(error: ElectionError) -> Self {
         let (status, slug) = match error {
-            ElectionError::Lease(_) => return Self::malformed(error),
+            ElectionError::Lease(_) | ElectionError::Floor(_) => return Self::malformed(error),
             ElectionError::Stopped => return Self::stopped(&error.to_string()),
             ElectionError::TooMany => (StatusCode::TOO_MANY_REQUESTS, "busy"),
             ElectionError::Draining => (StatusCode::SERVICE_UNAVAILABLE, "draining"),
             ElectionError::Leaving => (StatusCode::SERVICE_UNAVAILABLE, "leaving"),
+            ElectionError::FloorNotRaised => (StatusCode::SERVICE_UNAVAILABLE, "floor-not-raised"),
             ElectionError::NoAnswer => {
                 let detail =
                     format!("{error}. `convoke leader --stale` (stale=true) shows what it knows");

@@ -55,6 +55,8 @@ fn bad_arguments_and_unsuitable_settings_are_refused_with_the_reason() {
         ("lead job", 2, "COMMAND"),
         ("lead job --wait soon -- true", 2, "--wait"),
         ("lead job --wait-exit-code 0 -- true", 2, "--wait <T>"),
+        ("leader job --raise-floor 1", 2, "cannot be used with"),
+        ("leader --raise-floor 9007199254740992", 2, "is not in"),
         ("leader --step-down", 2, "<NAME>"),
         ("leader job --step-down --watch", 2, "cannot be used with"),
         ("leader a.b", 2, "use a-z"),
@@ -81,6 +83,33 @@ fn a_node_that_was_not_meant_to_be_alone_waits_for_its_cluster() {
     lead.wait_for("waiting to lead job: this node is not in a cluster");
     node.join(&other.name);
     lead.number("token", 0);
+}
+
+#[test]
+fn a_raised_floor_applies_to_later_terms_and_names_the_leaders_below_it() {
+    let nodes = Fleet::new().start_cluster(3);
+    let lead = Process::lead(&nodes[0], "60s", HOLD);
+    let (command, seen) = (
+        lead.number("pid", 0),
+        lead.number("token", 0) + 10_u64.pow(15),
+    );
+    let raise = |n: usize, token: u64| {
+        let raised = nodes[n].convoke(&["leader", "--json", "--raise-floor", &token.to_string()]);
+        let json: serde_json::Value = raised.expect_code(0).stdout.parse().unwrap();
+        (json["floor"].as_u64().unwrap(), raised.stderr)
+    };
+    let (floor, advice) = raise(1, seen);
+    assert!(floor >= seen && is_running(command));
+    assert!(
+        advice.contains("convoke leader job --step-down"),
+        "{advice}"
+    );
+    nodes[0]
+        .convoke(&["leader", "job", "--step-down"])
+        .expect_code(0);
+    assert!(lead.number("token", 1) > floor);
+    let (lowered, advice) = raise(1, 1);
+    assert!(lowered >= floor && advice.is_empty(), "{lowered} {advice}");
 }
 
 #[test]

@@ -24,6 +24,50 @@ fn a_killed_remote_lead_is_succeeded_at_once_although_its_token_came_from_a_pipe
 }
 
 #[test]
+fn a_restarted_agent_releases_the_lease_only_when_its_command_has_ended() {
+    let mut nodes = Fleet::new().start_cluster(3);
+    let script = r#"trap 'echo got TERM' TERM; trap exit USR1; echo "pid $$"
+        echo "token $CONVOKE_FENCING_TOKEN"; while :; do sleep 0.1; done"#;
+    for ending in [Signal::USR1, Signal::KILL] {
+        let first = Process::lead(&nodes[0], "60s", script);
+        let (command, token) = (first.number("pid", 0), first.number("token", 0));
+        let mut second = Process::lead(&nodes[1], "5s", HOLD);
+        second.wait_for(&format!("{} leads", nodes[0].name));
+        // Otherwise it might win again.
+        first.signal(Signal::TERM);
+        first.wait_for("got TERM");
+        nodes[0].kill();
+        if ending == Signal::USR1 {
+            nodes[0].restart();
+            eventually("it is ready", || nodes[0].ready());
+            let guess = format!("POST /v1/elections/job/resign?token={token}&id=0");
+            assert_eq!(nodes[0].api().send(&guess, "").unwrap().status, 204);
+            let attempt = nodes[2].convoke(&["lead", "job", "--wait", "1s", "--", "true"]);
+            attempt.expect_code(4);
+            first.signal(ending);
+        } else {
+            first.signal(ending);
+            nodes[0].restart();
+        }
+        assert!(without_expiry(|| second.number("token", 0)) > token);
+        assert!(!is_running(command));
+        second.signal(Signal::TERM);
+        second.exit_code();
+    }
+}
+
+#[test]
+fn a_lone_agent_that_crashes_and_restarts_runs_the_command_again_at_once() {
+    let (_fleet, mut node) = start_single();
+    let lead = Process::lead(&node, "60s", HOLD);
+    let token = lead.number("token", 0);
+    node.kill();
+    lead.wait_for("no longer leading job");
+    node.restart();
+    assert!(without_expiry(|| lead.number("token", 1)) > token);
+}
+
+#[test]
 fn a_resignation_that_is_still_pending_does_not_hold_up_the_reader_of_the_output() {
     let (_fleet, node) = start_single();
     let details = node.api().send("GET /v1/node", "").unwrap().body;

@@ -12,6 +12,8 @@ use super::services::request;
 /// Calls every route that changes something, and leaves the election `held` with a leader.
 pub(super) fn exercise(api: &Api, node: &Node) {
     let post = |path: &str| request("POST", &format!("/v1/elections/{path}"), "", node);
+    let floor = request("POST", "/v1/elections-floor?token=1", "", node);
+    assert!(api.expect(200, &floor).json()["floor"].as_u64() >= Some(1));
     let (_, stream) = post("held/campaign?lease=60s").open(api.address);
     let mut lines = stream.lines().map_while(Result::ok);
     let elected = lines.find_map(|line| {
@@ -55,5 +57,9 @@ fn bad_requests_are_refused() {
             kind,
             &request(method, &format!("/v1/elections/{path}"), "", &node),
         );
+    }
+    for query in ["", "?token=-1", "?token=9007199254740992"] {
+        let floor = request("POST", &format!("/v1/elections-floor{query}"), "", &node);
+        api.expect_problem(400, "malformed", &floor);
     }
 }
