@@ -73,6 +73,7 @@ pub(super) enum Resignation {
 enum Request {
     /// Gets no reply if the lease is lost.
     Renew(oneshot::Sender<Duration>),
+    /// Gets no reply if the lease was lost, because the guard may not have released it then.
     Resign(oneshot::Sender<()>),
     StepDown(oneshot::Sender<()>),
 }
@@ -158,8 +159,9 @@ impl Campaigns {
         let (reason, resigned) = hold(leadership, lease, client, requests).await;
         self.holders.send_modify(|all| drop(all.remove(&grant)));
         notify(client, Ok(CampaignEvent::Lost { reason }));
+        let was_valid = leadership.is_valid();
         held.resign().await;
-        if let Some(reply) = resigned {
+        if let Some(reply) = resigned.filter(|_| was_valid) {
             let _ = reply.send(());
         }
     }

@@ -198,7 +198,8 @@ pub(in crate::api) async fn resign(
     match service.campaigns.resign(&grant, id.as_deref()).await {
         Resignation::Requested => Ok(StatusCode::ACCEPTED),
         Resignation::NotHeld if id.is_none() => pass_on(&service.node, &grant).await,
-        Resignation::Released | Resignation::NotHeld => {
+        Resignation::Released => Ok(StatusCode::NO_CONTENT),
+        Resignation::NotHeld => {
             // The voters may still hold a grant that this node has lost, or got before a restart.
             if let Some(key) = id.as_deref().and_then(key_of) {
                 service.node.release(&grant.0, grant.1, key).await?;
