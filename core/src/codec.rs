@@ -30,7 +30,7 @@ use crate::message::{
     Refutations, Rumor, Summaries,
 };
 use crate::name::NodeId;
-use crate::voting::{Handover, VotePacket};
+use crate::voting::{Handover, Vote, VotePacket};
 
 /// The version of the wire format. Packets with any other version are rejected.
 pub const WIRE_VERSION: u8 = 1;
@@ -135,10 +135,11 @@ pub fn encode_vote(packet: &VotePacket) -> Vec<u8> {
     let mut out = Vec::with_capacity(64);
     put_header(packet.cluster, Fingerprint::default(), &mut out);
     let (vote, disks) = (&packet.vote, &packet.disks);
-    match &packet.handover {
-        Some(handover) => put(kind::VOTE, &(vote, disks, handover), &mut out),
-        None if disks.is_empty() => put(kind::VOTE, vote, &mut out),
-        None => put(kind::VOTE, &(vote, disks), &mut out),
+    match (&packet.handover, packet.rules) {
+        (Some(handover), _) => put(kind::VOTE, &(vote, disks, handover), &mut out),
+        (None, Some(rules)) => put(kind::VOTE, &(vote, disks, rules), &mut out),
+        (None, None) if disks.is_empty() => put(kind::VOTE, vote, &mut out),
+        (None, None) => put(kind::VOTE, &(vote, disks), &mut out),
     }
     out
 }
@@ -155,15 +156,20 @@ pub fn decode_vote(bytes: &[u8]) -> Result<Option<VotePacket>, DecodeError> {
     let body = Reader { rest }.take::<&[u8]>();
     let packet = body.and_then(|rest| {
         let mut reader = Reader { rest };
-        let vote = reader.take()?;
+        let vote: Vote = reader.take()?;
         // The reports are optional, and a vote counts whatever follows it.
         let disks = reader.take().ok();
-        let handover = disks.as_ref().and_then(|_| reader.take().ok());
+        let (handover, rules) = match disks.as_ref().map(|_| vote.states_rules()) {
+            Some(true) => (None, reader.take().ok()),
+            Some(false) => (reader.take().ok(), None),
+            None => (None, None),
+        };
         Ok(VotePacket {
             cluster,
             vote,
             disks: disks.unwrap_or_default(),
             handover: handover.filter(Handover::is_plausible),
+            rules,
         })
     });
     packet.map(Some).map_err(|fault| fault.of(kind::VOTE))

@@ -10,6 +10,7 @@ mod detection;
 mod dials;
 mod dispatch;
 mod elections;
+mod formation;
 #[cfg(feature = "sim")]
 mod inspect;
 mod merge;
@@ -29,8 +30,9 @@ use crate::config::Config;
 use crate::context::Shared;
 use crate::detector::Detector;
 use crate::dissemination::Dissemination;
-pub use crate::lifecycle::Departure;
+use crate::hazard::Hazard;
 use crate::lifecycle::Lifecycle;
+pub use crate::lifecycle::{Departure, SeedFault, Uncertainty};
 use crate::local::LocalNode;
 use crate::member::{
     Admission, Fingerprint, Incarnation, Instance, Life, Member, Profile, State, tags_fit,
@@ -89,6 +91,7 @@ pub struct Engine {
     partitions: Partitions,
     quorum: Quorum,
     ceiling: ceiling::Ceiling,
+    hazards: Vec<Hazard>,
 }
 
 impl Engine {
@@ -121,11 +124,12 @@ impl Engine {
             detector: Detector::new(&mut shared.at(now)),
             dissemination: Dissemination::new(&shared.at(now)),
             anti_entropy: AntiEntropy::default(),
-            lifecycle: Lifecycle::default(),
+            lifecycle: Lifecycle::new(now, membership.discovery),
             reconnect: Reconnect::new(now),
             partitions: Partitions::default(),
             quorum: Quorum::default(),
             ceiling,
+            hazards: Vec::new(),
             shared,
         };
         engine.restore(now, start.tombstones, start.contacts);
@@ -226,7 +230,10 @@ impl Engine {
 
     /// Returns the next action for the driver, or [`Output::Timeout`] if none is queued.
     pub fn poll_output(&mut self) -> Output {
-        let output = self.shared.outbox.pop();
+        let output = self.shared.outbox.pop().or_else(|| {
+            self.update_certainty();
+            self.shared.outbox.pop()
+        });
         output.unwrap_or_else(|| Output::Timeout(self.shared.timers.next()))
     }
 

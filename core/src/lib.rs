@@ -74,6 +74,7 @@
 //! |---|---|
 //! | [`engine`], [`output`] | The state machine, and the packets, events and deadlines it emits |
 //! | [`voting`] | Quorum by an agreed voter set, and the bootstrap of a new cluster |
+//! | [`hazard`] | Conditions that break a guarantee and need an operator |
 //! | [`config`] | Timers, limits and the `local`, `lan` and `wan` presets |
 //! | [`name`], [`member`] | Node names, member states and the precedence of updates |
 //! | [`message`], [`codec`] | Protocol messages and their wire encoding |
@@ -109,6 +110,7 @@ mod detector;
 pub mod dial_policy;
 mod dissemination;
 pub mod engine;
+pub mod hazard;
 mod id_map;
 mod lifecycle;
 #[cfg(feature = "sim")]
@@ -132,7 +134,8 @@ pub mod voting;
 
 pub use anti_entropy::reconcile;
 pub use config::Config;
-pub use engine::{Acquaintance, Departure, Engine, Start};
+pub use engine::{Acquaintance, Departure, Engine, SeedFault, Start, Uncertainty};
+pub use hazard::Hazard;
 pub use id_map::IdHasher;
 pub use member::{Admission, Fingerprint, Incarnation, Instance, Life, Member, Profile, State};
 pub use members::observers;

@@ -12,6 +12,19 @@ use crate::message::{ClusterId, Rumor};
 use crate::name::NodeId;
 use crate::output::{Membership, Target};
 
+/// How the local node came by its voter set, which decides what discovery may do with it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum History {
+    /// It is new, and has heard of no voter set.
+    None,
+    /// It is a cluster without a vote: it has always been alone, or it counts members.
+    Unvoted,
+    /// It voted on the first set, because the seeds that it still has reached no cluster.
+    Founded,
+    /// It entered a cluster that existed, or that was formed by an operator or with other seeds.
+    Joined,
+}
+
 #[derive(Debug)]
 pub(crate) struct LocalNode {
     id: NodeId,
@@ -22,6 +35,7 @@ pub(crate) struct LocalNode {
     discovery: bool,
     withdrawn: bool,
     leaving: bool,
+    history: History,
 }
 
 impl LocalNode {
@@ -35,6 +49,7 @@ impl LocalNode {
             discovery: membership.discovery,
             withdrawn: membership.withdrawn,
             leaving: false,
+            history: History::Unvoted,
         }
     }
 
@@ -75,6 +90,24 @@ impl LocalNode {
     /// Whether the leave message was sent. A leaving node neither probes nor refutes.
     pub(crate) fn is_leaving(&self) -> bool {
         self.leaving
+    }
+
+    pub(crate) fn history(&self) -> History {
+        self.history
+    }
+
+    /// Whether the node is new, and has neither found nor formed a cluster.
+    pub(crate) fn is_forming(&self) -> bool {
+        self.history == History::None
+    }
+
+    /// Whether the cluster's id differs from the one that new nodes derive from its name.
+    pub(crate) fn has_moved(&self) -> bool {
+        self.cluster() != ClusterId::from_name(self.cluster_name())
+    }
+
+    pub(crate) fn set_history(&mut self, history: History) {
+        self.history = history;
     }
 
     /// Whether `target` is the local node's name or address.

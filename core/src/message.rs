@@ -247,7 +247,7 @@ pub struct JoinRequest {
     pub cluster_name: Arc<str>,
     /// The joiner's current cluster.
     pub cluster: ClusterId,
-    /// Number of live members in that cluster.
+    /// Number of live members in that cluster, or 0 if it has not been formed yet.
     pub size: u32,
     /// The joiner's [`Membership::admitted`](crate::Membership::admitted).
     pub admitted: bool,

@@ -58,6 +58,15 @@ pub enum Target {
     Address(SocketAddr),
 }
 
+impl Target {
+    pub(crate) fn address(&self) -> SocketAddr {
+        match self {
+            Self::Node(contact) => contact.address,
+            Self::Address(address) => *address,
+        }
+    }
+}
+
 /// How a packet is transported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Class {

@@ -204,12 +204,22 @@ impl Context<'_> {
             intent,
             cluster_name: self.local.cluster_name().clone(),
             cluster: self.local.cluster(),
-            size: self.size_on_wire(),
+            size: self.merge_weight(),
             admitted: self.local.is_admitted(),
             profile: self.local.profile().clone(),
         }));
         self.transmit(target, Class::Reliable, [request]);
         seq
+    }
+
+    /// Of two clusters that discovery brings together, the one with less of this moves. New nodes
+    /// have none, so that no number of them draws members out of a running cluster. One that has
+    /// moved to a cluster already counts, or the others would draw it back.
+    pub(crate) fn merge_weight(&self) -> u32 {
+        match self.local.is_forming() {
+            true => u32::from(self.local.has_moved()),
+            false => self.size_on_wire(),
+        }
     }
 
     /// The number of live members, as join messages carry it.

@@ -28,12 +28,6 @@ impl Engine {
         self.lifecycle.join(&mut self.shared.at(now), target)
     }
 
-    /// Reports a node that discovery found. It is ignored while discovery is off or a join or leave
-    /// is in progress, if it is a live member, and if it is a failed one and autoheal is off.
-    pub fn propose(&mut self, now: Instant, target: Target) {
-        self.lifecycle.propose(&mut self.shared.at(now), target);
-    }
-
     /// Reports that a packet could not be sent or a connection could not be made. Only a join acts
     /// on this; a member's state is left to the failure detector.
     pub fn handle_unreachable(&mut self, now: Instant, to: &Target, cause: &str) {
@@ -82,6 +76,7 @@ impl Engine {
         }
         self.lifecycle
             .on_refused(&mut self.shared.at(now), from, refused);
+        self.update_seed_wait(now);
     }
 
     /// Applies a grant for the current cluster, after a restart, discovery or a manual heal.
@@ -132,7 +127,7 @@ impl Engine {
             leave::notify_successors(cx);
             leave::notify_lost(cx, self.partitions.reachability().lost);
         }
-        self.reset(now);
+        self.reset(now, !grant.is_explicit());
         // The grant is the cluster's first packet. Earlier silence would look like isolation.
         self.detector.on_packet(now);
         let granted = &grant.message;
@@ -144,7 +139,8 @@ impl Engine {
             .enter(granted.cluster, granted.admission, granted.floor);
         self.start_in_cluster(now);
         self.vote(now, |election, fleet| {
-            election.on_joined(fleet, granted.quorum);
+            let found = (!grant.is_explicit()).then_some(&grant.seed.name);
+            election.on_joined(fleet, granted.quorum, found);
         });
         self.signal_membership();
         self.dissemination.begin_bootstrap(
@@ -153,6 +149,7 @@ impl Engine {
             grant.latency,
         );
         self.catch_up(now, grant, true);
+        self.update_seed_wait(now);
     }
 
     fn catch_up(&mut self, now: Instant, grant: &Grant, changed_cluster: bool) {
@@ -170,7 +167,9 @@ impl Engine {
         }
         self.lifecycle.on_grant_merged(&mut self.shared.at(now));
         self.gossip(now, self.shared.local.alive_rumor(), Some(seed), true);
-        self.vote(now, |election, fleet| election.on_admitted(fleet, seed));
+        self.vote(now, |election, fleet| {
+            election.on_admitted(fleet, seed, grant.message.quorum);
+        });
     }
 
     // ---- other nodes ----
@@ -187,8 +186,8 @@ impl Engine {
 
     pub(super) fn admit(&mut self, now: Instant, id: NodeId, applicant: &Applicant) {
         self.check_for_pause(now);
-        let quorum =
-            self.has_quorum() && self.downed().is_none() && !self.shared.roster.has_unseen();
+        let is_settled = self.has_reached_cluster() && !self.shared.roster.has_unseen();
+        let quorum = self.has_quorum() && self.downed().is_none() && is_settled;
         let cx = &mut self.shared.at(now);
         applicant.grant(cx, quorum);
         // Without autoheal, the joiner must not carry this side's rumors to another side.
@@ -374,25 +373,30 @@ impl Engine {
 
     /// Moves to a new cluster of one, and lets the application resume.
     fn go_alone(&mut self, now: Instant, change: Change) {
-        self.reset(now);
+        let stays_new = self.shared.local.is_forming() && change == Change::Removed;
+        self.reset(now, false);
         let (high, low) = (self.shared.rng.u64(..), self.shared.rng.u64(..));
         self.shared
             .local
             .withdraw(ClusterId(u128::from(high) << 64 | u128::from(low)));
         self.start_in_cluster(now);
-        self.vote(now, Election::on_alone);
+        self.update_seed_wait(now);
+        match stays_new {
+            true => self.vote(now, Election::on_evicted_early),
+            false => self.vote(now, Election::on_alone),
+        }
         self.update_quorum(now);
         self.signal_membership();
         self.shared.at(now).signal(Signal::Resume(change, true));
     }
 
-    /// Forgets the current cluster.
-    fn reset(&mut self, now: Instant) {
+    /// Forgets the current cluster. `is_discovered`: discovery found the next one.
+    fn reset(&mut self, now: Instant, is_discovered: bool) {
         self.shared.reset();
         self.detector.reset();
         self.dissemination.reset();
         self.anti_entropy.reset();
-        self.lifecycle.reset();
+        self.lifecycle.reset(now, is_discovered);
         self.partitions.reset(&mut self.shared.at(now));
         self.quorum.reset(&mut self.shared.at(now));
     }

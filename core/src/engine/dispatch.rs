@@ -213,7 +213,10 @@ impl Engine {
                 }
             }
             Message::JoinRequest(request) => self.on_join_request(now, from, *request),
-            Message::JoinGranted(granted) => self.on_join_granted(now, from, fingerprint, *granted),
+            Message::JoinGranted(granted) => {
+                self.on_join_granted(now, from, fingerprint, *granted);
+                self.update_seed_wait(now);
+            }
             Message::JoinRefused(refused) => self.on_join_refused(now, from, refused),
             Message::Compare(compare) => {
                 if self.prepare_sync(now, compare.cluster) {
@@ -423,7 +426,7 @@ impl Engine {
         self.shared.outbox.sweep(now);
         self.detector.sweep(&mut self.shared.at(now));
         self.dissemination.sweep(now);
-        self.lifecycle.sweep(&self.shared.at(now));
+        self.sweep_formation(now);
         self.sweep_sides(now);
         self.shared.roster.sweep(now);
         self.shared

@@ -43,6 +43,7 @@ impl Engine {
             let (quorum, mut cx, evidence) = engine.quorum_at(now);
             quorum.resume_down_by_vote(&mut cx, evidence);
         }
+        engine.update_certainty();
         engine
     }
 
@@ -128,8 +129,9 @@ impl Engine {
     /// The voter set, and why the node has no quorum if it has none.
     pub fn quorum_status(&self) -> QuorumStatus {
         let shared = &self.shared;
+        let awaited = self.lifecycle.awaited_seeds();
         self.quorum
-            .status(&shared.config, &shared.roster, shared.local.id())
+            .status(&shared.config, &shared.roster, shared.local.id(), awaited)
     }
 
     /// Reports that the driver may have been paused for [`Config::suspicion_min`]. The node has no
@@ -162,6 +164,7 @@ impl Engine {
             reach: self.partitions.reachability(),
             suspects: self.detector.suspect_count(),
             catching_up: self.lifecycle.is_catching_up(),
+            awaits_seeds: self.lifecycle.awaits_seeds(),
         };
         (&mut self.quorum, cx, evidence)
     }
@@ -178,12 +181,16 @@ impl Engine {
             self.lifecycle
                 .on_handed_over(&mut self.shared.at(now), self.quorum.is_resigning());
         }
+        if let Some(election) = self.quorum.election() {
+            self.shared.local.set_history(election.history());
+        }
         while let Some((id, life)) = self.quorum.take_removal() {
             self.announce_removal(now, id, life);
         }
     }
 
     pub(super) fn recount(&mut self, now: Instant, id: NodeId) {
+        self.follow_leaver(now, id);
         self.vote(now, |election, fleet| election.on_member_changed(fleet, id));
     }
 

@@ -58,7 +58,7 @@ impl Applicant {
                 .filter(|_| automatic)
                 .map(|admission| Refusal::Removed { admission });
         }
-        let ours = (cx.size_on_wire(), Reverse(cx.local.cluster()));
+        let ours = (cx.merge_weight(), Reverse(cx.local.cluster()));
         let is_smaller = ours < (request.size, Reverse(request.cluster));
         match request.intent {
             Intent::Discovered if cx.local.is_withdrawn() => Some(Refusal::Withdrawn),

@@ -11,20 +11,27 @@
 //! 2. The old cluster is left only after the new one has granted the join and the application has
 //!    prepared, so a refusal changes nothing.
 //! 3. Only the answer to a pending request can move the node to another cluster.
+//! 4. One value says whether the node may answer for its cluster (`certainty`).
 
 mod admit;
 mod catch_up;
+mod certainty;
+mod discovery;
 mod join;
 pub(crate) mod leave;
 mod name_check;
+mod seed_faults;
+mod seed_wait;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::context::{Context, Timer};
+use crate::hazard::Hazard;
 use crate::member::{Fingerprint, State};
+use crate::members::Roster;
 use crate::message::{
     Contact, Intent, JoinGranted, JoinRefused, JoinRequest, Message, Refusal, SeqNo,
 };
@@ -34,19 +41,24 @@ use crate::time::Instant;
 pub(crate) use admit::Applicant;
 use admit::Conditions;
 use catch_up::CatchUp;
+use certainty::Certainty;
+pub(crate) use certainty::Support;
+pub use certainty::Uncertainty;
+use discovery::Discovery;
+pub use discovery::SeedFault;
 use join::Joining;
 pub use leave::Departure;
 use leave::Leaving;
 use name_check::NameChecks;
 
-/// Maximum number of pending join requests on behalf of discovery.
-const PROPOSALS_MAX: usize = 64;
+/// A seed that discovery has not named for this long is taken to be no longer listed.
+const LISTED_FOR: Duration = Duration::from_secs(60);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Lifecycle {
     phase: Phase,
-    /// The send times of pending join requests on behalf of discovery.
-    proposals: BTreeMap<SeqNo, Instant>,
+    discovery: Discovery,
+    certainty: Certainty,
     name_checks: NameChecks,
 }
 
@@ -74,6 +86,13 @@ pub(crate) struct Grant {
     deadline: Option<Instant>,
 }
 
+impl Grant {
+    /// Whether an operator or the application asked for it.
+    pub(crate) fn is_explicit(&self) -> bool {
+        self.deadline.is_some()
+    }
+}
+
 /// The change that the application has prepared for.
 #[derive(Debug)]
 pub(crate) enum Prepared {
@@ -82,14 +101,24 @@ pub(crate) enum Prepared {
 }
 
 impl Lifecycle {
-    /// Forgets the requests that concern the current cluster.
-    pub(crate) fn reset(&mut self) {
-        *self = Self::default();
+    pub(crate) fn new(now: Instant, has_discovery: bool) -> Self {
+        Self {
+            phase: Phase::Idle,
+            discovery: Discovery::new(now, has_discovery),
+            certainty: Certainty::default(),
+            name_checks: NameChecks::default(),
+        }
     }
 
-    pub(crate) fn sweep(&mut self, cx: &Context<'_>) {
-        self.proposals
-            .retain(|_, sent| cx.now.since(*sent) < cx.config.join_timeout);
+    /// Forgets what concerns the current cluster. `is_discovered`: discovery found the next one.
+    pub(crate) fn reset(&mut self, now: Instant, is_discovered: bool) {
+        (self.phase, self.certainty, self.name_checks) = Default::default();
+        self.discovery.reset(now, is_discovered);
+    }
+
+    pub(crate) fn sweep(&mut self, cx: &mut Context<'_>, support: Support) {
+        self.discovery.sweep(cx, matches!(self.phase, Phase::Idle));
+        self.certainty.sweep(cx, support);
     }
 
     /// Extends a join's deadline by a local pause.
@@ -156,18 +185,8 @@ impl Lifecycle {
         Ok(())
     }
 
-    /// Asks a discovered node for admission, if that can lead anywhere.
-    pub(crate) fn propose(&mut self, cx: &mut Context<'_>, target: Target) {
-        let ready =
-            cx.local.has_discovery() && self.is_idle() && self.proposals.len() < PROPOSALS_MAX;
-        let is_new = || !cx.local.is(&target) && !is_member(cx, &target);
-        if ready && is_new() && (cx.config.autoheal || !is_failed(cx, &target)) {
-            let seq = cx.request_join(target, Intent::Discovered);
-            self.proposals.insert(seq, cx.now);
-        }
-    }
-
     pub(crate) fn on_unreachable(&mut self, cx: &mut Context<'_>, to: &Target, cause: &str) {
+        self.discovery.on_unreachable(cx, to);
         self.step_join(cx, |joining, cx| joining.on_unreachable(cx, to, cause));
     }
 
@@ -217,7 +236,7 @@ impl Lifecycle {
             cx.stats.unbelieved += 1;
             return None;
         };
-        let proposed = self.proposals.remove(&message.seq).is_some();
+        let proposal = self.discovery.take(message.seq);
         let grant = Grant {
             deadline: self.explicit_deadline(message.seq),
             message,
@@ -225,13 +244,16 @@ impl Lifecycle {
             latency: cx.now.since(request.sent),
             fingerprint,
         };
-        let explicit = grant.deadline.is_some();
+        let (explicit, is_idle) = (grant.is_explicit(), self.is_idle());
+        if proposal.is_some_and(|asked| !self.discovery.on_granted(cx, asked, &grant, is_idle)) {
+            return None;
+        }
         // Sides that removed each other are separate clusters, although they share an id.
         let removed = cx.roster.tombstone(from.id()).is_some() && !cx.roster.is_present(from.id());
         if grant.message.cluster == cx.local.cluster() && !(removed && explicit) {
             return (explicit || !stays_apart(cx, from.id())).then_some(grant);
         }
-        if explicit || (proposed && cx.local.has_discovery() && self.is_idle()) {
+        if explicit || (proposal.is_some() && cx.local.has_discovery() && is_idle) {
             self.phase = Phase::PreparingJoin(Box::new(grant));
             cx.timers.stop(Timer::Join);
             cx.signal(Signal::Prepare(Change::Join));
@@ -254,7 +276,9 @@ impl Lifecycle {
         refused: JoinRefused,
     ) {
         let JoinRefused { seq, refusal } = refused;
-        self.proposals.remove(&seq);
+        if let Some(asked) = self.discovery.take(seq) {
+            self.discovery.on_refused(cx.now, asked, from, &refusal);
+        }
         let explicit = self.explicit_deadline(seq).is_some();
         if explicit {
             self.step_join(cx, |joining, cx| joining.on_refused(cx, from, &refusal));
@@ -281,6 +305,56 @@ impl Lifecycle {
             .is_none()
     }
 
+    // ---- seeds ----
+
+    /// Records a seed that discovery named, and asks it for admission.
+    pub(crate) fn propose(&mut self, cx: &mut Context<'_>, target: Target) {
+        if self.discovery.on_listed(cx, &target) && self.is_idle() {
+            self.discovery.ask(cx, target, true);
+        }
+    }
+
+    pub(crate) fn set_discovery_due(&mut self, due: Instant) {
+        self.discovery.wait.set_discovery_due(due);
+    }
+
+    pub(crate) fn on_seed_fault(&mut self, now: Instant, seed: SocketAddr, fault: SeedFault) {
+        self.discovery.on_fault(now, seed, fault);
+    }
+
+    /// Whether a new node must not help to form a cluster yet.
+    pub(crate) fn awaits_seeds(&self) -> bool {
+        self.discovery.wait.is_waiting()
+    }
+
+    /// The seeds that it waits for, if it does. Empty while it waits for discovery alone.
+    pub(crate) fn awaited_seeds(&self) -> Option<Vec<SocketAddr>> {
+        self.awaits_seeds().then(|| self.discovery.wait.awaited())
+    }
+
+    /// Updates [`Self::awaits_seeds`], and returns whether the wait has just ended.
+    pub(crate) fn ends_seed_wait(&mut self, cx: &Context<'_>, needed: usize) -> bool {
+        self.discovery.wait.update(cx, needed)
+    }
+
+    pub(crate) fn hazards(&self) -> impl Iterator<Item = Hazard> {
+        self.discovery.hazards()
+    }
+
+    // ---- certainty ----
+
+    pub(crate) fn uncertainty(&self) -> Option<Uncertainty> {
+        self.certainty.uncertainty()
+    }
+
+    /// Updates [`Self::uncertainty`], and returns whether it changed.
+    pub(crate) fn assess(&mut self, roster: &Roster, support: Support, is_isolated: bool) -> bool {
+        let (before, is_catching_up) = (self.uncertainty(), self.is_catching_up());
+        self.certainty
+            .assess(roster, support, is_catching_up, is_isolated);
+        self.uncertainty() != before
+    }
+
     // ---- catching up ----
 
     /// Whether a large member list is being fetched. Any other sync would fetch the same records.
@@ -296,8 +370,9 @@ impl Lifecycle {
         changed_cluster: bool,
         now: Instant,
     ) -> bool {
-        let begins = grant.deadline.is_some() || self.is_idle();
+        let begins = grant.is_explicit() || self.is_idle();
         if begins {
+            self.certainty.on_granted(grant.message.quorum);
             self.phase = Phase::CatchingUp(Box::new(CatchUp::new(grant, changed_cluster, now)));
         }
         begins
@@ -334,6 +409,10 @@ impl Lifecycle {
     }
 
     pub(crate) fn on_member_added(&mut self, cx: &mut Context<'_>, id: NodeId) {
+        if let Some(member) = cx.roster.member(id).filter(|_| cx.local.is_forming()) {
+            self.discovery
+                .on_member_added(cx.now, member.profile.address);
+        }
         match &mut self.phase {
             Phase::CatchingUp(catch_up) => catch_up.on_member_added(cx),
             Phase::Joining(joining) if joining.awaited() == Some(id) => self.end_join(cx, Ok(())),
@@ -443,8 +522,9 @@ impl Lifecycle {
         let joins_instead =
             refusal == Refusal::SmallerCluster && request.intent == Intent::Discovered;
         applicant.refuse(cx, refusal);
-        if joins_instead {
-            self.propose(cx, Target::Node(applicant.contact));
+        if joins_instead && self.is_idle() {
+            let target = Target::Node(applicant.contact);
+            self.discovery.ask(cx, target, false);
         }
         None
     }
@@ -522,9 +602,9 @@ impl Lifecycle {
     }
 
     #[cfg(feature = "sim")]
-    pub(crate) fn limits(&self) -> [crate::limit::Limit; 2] {
-        let proposals = ("proposals", self.proposals.len(), PROPOSALS_MAX);
-        [proposals, self.name_checks.limit()]
+    pub(crate) fn limits(&self) -> [crate::limit::Limit; 3] {
+        let [proposals, seeds] = self.discovery.limits();
+        [proposals, seeds, self.name_checks.limit()]
     }
 }
 
@@ -542,21 +622,26 @@ fn is_member(cx: &Context<'_>, target: &Target) -> bool {
     }
 }
 
-/// Whether the target is a failed member, or was one before the restart and has not been seen since.
-fn is_failed(cx: &Context<'_>, target: &Target) -> bool {
-    let members = cx
-        .roster
-        .members()
-        .map(|(id, member)| (id, member.standing, member.profile.address));
+/// Whether discovery may ask the target for admission.
+fn is_joinable(cx: &Context<'_>, target: &Target) -> bool {
+    let is_failed = || missing(cx, target) == Some(State::Failed);
+    !cx.local.is(target) && !is_member(cx, target) && (cx.config.autoheal || !is_failed())
+}
+
+/// The last known state of the target, if it is a failed member or one unseen since the restart.
+fn missing(cx: &Context<'_>, target: &Target) -> Option<State> {
+    if cx.roster.missing() == 0 {
+        return None;
+    }
+    let failed = cx.roster.members().filter(|(_, member)| member.is_failed());
+    let failed = failed.map(|(id, member)| (id, State::Failed, member.profile.address));
     let unseen = cx.roster.unseen().filter_map(|id| {
         let entry = cx.roster.acquaintance(id)?;
-        Some((id, entry.standing, entry.address))
+        Some((id, entry.standing.state, entry.address))
     });
-    let mut failed = members
-        .chain(unseen)
-        .filter(|(_, standing, _)| standing.state == State::Failed);
-    failed.any(|(id, _, at)| match target {
+    let found = failed.chain(unseen).filter(|&(id, _, at)| match target {
         Target::Node(contact) => id == contact.id(),
         Target::Address(address) => at == *address,
-    })
+    });
+    found.map(|(_, state, _)| state).max()
 }

@@ -3,9 +3,13 @@ use crate::context::fixture::{CLUSTER, Fixture, contact, id, profile};
 use crate::member::{Admission, Incarnation, Instance};
 use crate::message::ClusterId;
 
+fn idle() -> Lifecycle {
+    Lifecycle::new(Instant::ORIGIN, false)
+}
+
 /// A lone node that has asked node 1 to admit it, and the request's sequence number.
 fn joining() -> (Fixture, Lifecycle, SeqNo) {
-    let (mut node, mut lifecycle) = (Fixture::new(1), Lifecycle::default());
+    let (mut node, mut lifecycle) = (Fixture::new(1), idle());
     lifecycle
         .join(&mut node.cx(), Target::Node(contact(1)))
         .unwrap();
@@ -70,7 +74,7 @@ fn a_join_blocks_other_commands_until_it_times_out() {
 #[test]
 fn a_name_is_in_use_only_if_its_holder_answers() {
     for answers in [true, false] {
-        let (mut node, mut lifecycle) = (Fixture::new(2), Lifecycle::default());
+        let (mut node, mut lifecycle) = (Fixture::new(2), idle());
         let mut request = request(1);
         let namesake = std::sync::Arc::make_mut(&mut request.profile);
         (namesake.instance, namesake.address) = (Instance::new(2, 2), contact(9).address);
@@ -89,7 +93,7 @@ fn a_name_is_in_use_only_if_its_holder_answers() {
 
 #[test]
 fn a_node_that_is_down_admits_only_known_members() {
-    let (mut node, mut lifecycle) = (Fixture::new(2), Lifecycle::default());
+    let (mut node, mut lifecycle) = (Fixture::new(2), idle());
     let admits = [1, 5].map(|n| {
         lifecycle
             .on_join_request(&mut node.cx(), &contact(n), request(n), true)
@@ -100,7 +104,7 @@ fn a_node_that_is_down_admits_only_known_members() {
 
 #[test]
 fn a_leave_waits_for_acks_and_then_for_the_vote() {
-    let (mut node, mut lifecycle) = (Fixture::new(3), Lifecycle::default());
+    let (mut node, mut lifecycle) = (Fixture::new(3), idle());
     lifecycle.begin_leave(&mut node.cx(), Departure::Leave, &[id(1), id(2)]);
     for n in [1, 2] {
         assert_eq!(lifecycle.leave_outcome(&node.cx(), Duration::ZERO), None);

@@ -18,10 +18,12 @@ mod guard;
 mod sides;
 mod split_brain;
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::config::{Config, QuorumRule, SplitBrain};
 use crate::context::{Context, Timer};
+use crate::lifecycle::Support;
 use crate::member::Life;
 use crate::members::Roster;
 use crate::message::Contact;
@@ -51,6 +53,8 @@ pub(crate) struct Evidence<'a> {
     pub(crate) slowed_and_unanswered: bool,
     /// The roster is still filling after a join.
     pub(crate) catching_up: bool,
+    /// A new node has not heard from all of its seeds.
+    pub(crate) awaits_seeds: bool,
 }
 
 impl Evidence<'_> {
@@ -64,6 +68,8 @@ impl Evidence<'_> {
             roster: cx.roster,
             isolated: self.reach.isolated,
             catching_up: self.catching_up,
+            awaits_seeds: self.awaits_seeds,
+            has_discovery: cx.local.has_discovery(),
             restarting: cx.roster.has_unseen(),
             slowdown: cx.overload.factor(),
             busy: cx.overload.is_busy(),
@@ -120,9 +126,28 @@ impl Quorum {
         self.held && self.down().is_none() && by_vote.is_none_or(|rule| rule.keeps())
     }
 
-    pub(crate) fn status(&self, config: &Config, roster: &Roster, me: NodeId) -> QuorumStatus {
+    /// How much the cluster supports the local member list, whatever the quorum rule.
+    /// `is_learning`: the node has not reached its cluster yet.
+    pub(crate) fn support(&self, roster: &Roster, me: NodeId, is_learning: bool) -> Support {
+        let by_vote = self
+            .election()
+            .and_then(|it| it.support(roster, me, is_learning));
+        by_vote.unwrap_or_else(|| match roster.present() > roster.missing() {
+            true => Support::Confirmed,
+            false => Support::Unconfirmed,
+        })
+    }
+
+    /// `awaited`: the seeds that a new node waits for, if it does.
+    pub(crate) fn status(
+        &self,
+        config: &Config,
+        roster: &Roster,
+        me: NodeId,
+        awaited: Option<Vec<SocketAddr>>,
+    ) -> QuorumStatus {
         let (rule, election) = (config.quorum, self.election());
-        let status = election.map(|election| election.status(config, roster, me));
+        let status = election.map(|election| election.status(config, roster, me, awaited));
         let mut status = status.unwrap_or_default();
         if !self.is_voting() || matches!(rule, QuorumRule::Static(_)) {
             let counted = match rule {
@@ -136,10 +161,8 @@ impl Quorum {
             (status.margin, status.is_spare) = (None, false);
         }
         status.is_spare |= rule == QuorumRule::None && config.split_brain == SplitBrain::Off;
-        let by_vote = status
-            .reason
-            .take()
-            .filter(|_| rule == QuorumRule::Majority);
+        let by_vote = status.awaited.clone();
+        let by_vote = by_vote.filter(|_| rule == QuorumRule::Majority);
         status.reason = match by_vote {
             _ if self.held => None,
             None | Some(NoQuorum::Unconfirmed(_)) if self.guard.withholds() => {
@@ -297,6 +320,7 @@ mod tests {
             suspects: 0,
             slowed_and_unanswered: false,
             catching_up: false,
+            awaits_seeds: false,
         }
     }
 

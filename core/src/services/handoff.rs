@@ -18,7 +18,8 @@ const FANOUT: usize = 3;
 /// The time to the next round doubles between these bounds.
 const RETRY_MIN: Duration = Duration::from_millis(25);
 const RETRY_MAX: Duration = Duration::from_millis(800);
-/// Confirmations by stopping peers after which the whole cluster is taken to be stopping.
+/// Confirmations by stopping peers after which the whole cluster is taken to be stopping, unless a
+/// peer that was asked is silent.
 const STOPPING_MAX: usize = 8;
 
 #[derive(Debug)]
@@ -76,8 +77,9 @@ impl Handoff {
     /// Whether there is no point in asking further.
     pub(super) fn is_finished(&self, cx: &Context) -> bool {
         let complete = self.receipts.values().filter(|it| it.is_complete());
+        let is_silent = |peer: &NodeId| cx.peers.contains(*peer) && !self.has_receipt(*peer);
         self.is_confirmed()
-            || complete.count() >= STOPPING_MAX
+            || (complete.count() >= STOPPING_MAX && !self.receipts.keys().any(is_silent))
             || cx.peers.iter().all(|peer| self.has_receipt(peer.id))
     }
 
@@ -99,6 +101,9 @@ impl Handoff {
         peers.rotate_left(start);
         peers.truncate(if self.asked == 0 { 1 } else { FANOUT });
         self.asked += peers.len();
+        for &peer in &peers {
+            self.receipts.entry(peer).or_default();
+        }
         self.retry_at = cx.now.instant + self.retry;
         self.retry = (self.retry * 2).min(RETRY_MAX);
         peers

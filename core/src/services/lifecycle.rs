@@ -3,12 +3,15 @@
 use std::fmt;
 use std::time::Duration;
 
+use crate::engine::Uncertainty;
+
 /// A node's phase. It returns from `Ready` to an earlier one when it moves to another cluster, or
 /// first meets a member that holds keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Phase {
-    /// The node has not had quorum yet, so it cannot tell whether the cluster has keys.
+    /// The node has not reached its cluster or had quorum yet, so it cannot tell whether the cluster
+    /// has keys.
     #[default]
     Starting,
     /// The node is fetching the cluster's keys.
@@ -27,6 +30,9 @@ pub enum Phase {
 pub struct Lifecycle {
     /// The phase.
     pub phase: Phase,
+    /// Why the node cannot tell who its cluster's members are, if it cannot. Only the driver knows
+    /// this, so [`Services::lifecycle`](super::Services::lifecycle) leaves it `None`.
+    pub uncertainty: Option<Uncertainty>,
     /// Whether the node has obtained the cluster's keys, so that a key which it lacks does not exist.
     pub is_synchronized: bool,
     /// Keys that the fetch in progress has received.
@@ -50,6 +56,8 @@ pub struct Outstanding {
     pub events: u64,
     /// Queries that this node is asking or answering.
     pub queries: usize,
+    /// Whether this node has events of any sender, or could report them as missed.
+    pub holds_events: bool,
     /// Whether a member that keeps running has confirmed the current handoff.
     pub is_replicated: bool,
     /// Whether this node has keys, and no member, running or stopping, has confirmed that handoff.

@@ -126,10 +126,16 @@ impl Services {
     /// The node is in another cluster now. Its user events are dropped and its key-value state is
     /// kept, to merge with that cluster's. Set the new members next.
     pub fn change_cluster(&mut self, now: Now) {
+        self.enter_first_cluster(now);
+        self.events = Events::new(now.instant);
+    }
+
+    /// Like [`Services::change_cluster`] for a new node that has found the cluster which it was
+    /// waiting for. It keeps its user events, so that the members receive them.
+    pub fn enter_first_cluster(&mut self, now: Now) {
         self.cx.unsent.clear();
         self.set_peers(now, [], false);
         self.readiness = Readiness::default();
-        self.events = Events::new(now.instant);
         self.repair = None;
     }
 
@@ -158,6 +164,7 @@ impl Services {
         let out_of_sync = unconfirmed.filter(|span| *span >= limit);
         Lifecycle {
             phase,
+            uncertainty: None,
             is_synchronized,
             keys_received,
             bytes_received,
@@ -212,6 +219,7 @@ impl Services {
             writes: self.kv.unreplicated(),
             events: self.events.unreplicated(),
             queries: self.queries.in_progress(&self.cx),
+            holds_events: !self.events.is_empty(),
             is_replicated: handoff.is_some_and(Handoff::is_confirmed),
             is_only_copy: self.kv.usage().keys > 0 && !handoff.is_some_and(Handoff::has_copy),
             is_handing_off: handoff.is_some_and(|handoff| !handoff.is_finished(&self.cx)),

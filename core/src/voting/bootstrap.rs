@@ -11,10 +11,13 @@ const UNRESOLVED: &str = "unresolved-";
 
 /// What a node that has never been in a cluster waits for before it has quorum. Joining a member
 /// that has quorum always ends the wait.
+///
+/// With discovery, the node also waits for its seeds to answer, and forms no cluster if any of them
+/// has one: see [`Engine::propose`](crate::Engine::propose).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Bootstrap {
-    /// No wait: the node has quorum as a cluster of one. Nodes that start apart each have quorum
+    /// No other node: it has quorum as a cluster of one. Nodes that start apart each have quorum
     /// until they meet.
     #[default]
     Alone,
@@ -22,6 +25,9 @@ pub enum Bootstrap {
     Seeds(Vec<Seed>),
     /// A majority of this many nodes, the node itself included.
     Expect(u32),
+    /// A cluster that another node formed. The node never proposes the first voter set, but it counts
+    /// towards the condition of one that does.
+    JoinOnly,
 }
 
 /// An entry of [`Bootstrap::Seeds`].
@@ -55,6 +61,7 @@ impl Bootstrap {
     pub(super) fn needed(&self) -> usize {
         match self {
             Self::Expect(nodes) => *nodes as usize / 2 + 1,
+            Self::JoinOnly => usize::MAX,
             _ => self.seeds().len() / 2 + 1,
         }
     }

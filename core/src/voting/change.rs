@@ -1,17 +1,22 @@
 //! Whether this node wants another voter set, who votes on it, and when they have decided.
 
+use std::time::Duration;
+
 use super::bootstrap::Bootstrap;
 use super::disks::Disks;
 use super::fleet::Fleet;
 use super::record::{Basis, VoteRecord};
 use super::removals::Removals;
-use super::round::Answers;
+use super::round::{Answers, Round};
 use super::selection;
 use super::tally::Tally;
 use super::voters::{Seats, VOTERS_MAX, Version, Voter, VoterSet};
 use crate::config::SplitBrain;
 use crate::member::State;
 use crate::name::NodeId;
+
+/// After this many times `suspicion_max`, the first vote stops waiting for members that do not answer.
+const SILENT_TIMEOUTS: u32 = 3;
 
 pub(super) struct Change<'a> {
     pub(super) fleet: Fleet<'a>,
@@ -24,6 +29,10 @@ pub(super) struct Change<'a> {
     pub(super) rival: Option<Version>,
     /// The node is about to join another cluster.
     pub(super) resigning: bool,
+    /// The node must take no part in the vote on a first set.
+    pub(super) abstains: bool,
+    /// For how long the node has wanted a vote.
+    pub(super) waited: Duration,
     /// A vote is needed even if the voters stay the same.
     pub(super) renewing: bool,
 }
@@ -120,7 +129,12 @@ impl Change<'_> {
             Basis::Joined => return None,
             Basis::Members if fleet.restarting || fleet.catching_up => return None,
             Basis::Members => selection::founders(fleet).iter().map(Voter::id).collect(),
-            Basis::Bootstrap => self.met().map(|(id, _)| id).take(VOTERS_MAX).collect(),
+            Basis::Bootstrap => {
+                let counted = self.met().map(|(id, _)| id);
+                let others = self.weights().filter(|&(_, weight)| weight == 0);
+                let all = counted.chain(others.map(|(id, _)| id));
+                all.take(VOTERS_MAX).collect()
+            }
         };
         let mut possible = Answers::default();
         for &id in electorate.iter().filter(|&&id| fleet.may_answer(id)) {
@@ -130,7 +144,33 @@ impl Change<'_> {
             .then_some(electorate)
     }
 
-    pub(super) fn is_decided(&self, electorate: &[NodeId], answers: &Answers) -> bool {
+    /// Whether a round has the answers for its next step.
+    pub(super) fn may_advance(&self, electorate: &[NodeId], round: &Round) -> bool {
+        self.is_decided(electorate, round.answers())
+            && (!round.is_open() || !self.needs_promises(round.answers()))
+    }
+
+    /// Whether a voter that left is to be voted out although the others can spare it, and the rest have
+    /// yet to show that they can write. A failing disk is noticed only at a write.
+    fn needs_promises(&self, answers: &Answers) -> bool {
+        let (fleet, config) = (self.fleet, self.fleet.config);
+        let Some(set) = self.record.set() else {
+            return false;
+        };
+        let has_left = |voter: &Voter| fleet.state(voter.id()) == Some(State::Left);
+        let is_optional = !self.renewing
+            && self.removals.is_empty()
+            && set.voters.iter().any(has_left)
+            && set.serves(self.healthy(set), config);
+        let can_write = |voter: &Voter| match set.seat(voter.id()) {
+            Some(_) => answers.contains(voter.id()),
+            None => true,
+        };
+        let wanted = is_optional.then(|| self.wanted(0)).flatten();
+        wanted.is_some_and(|wanted| !wanted.serves(wanted.seats(can_write), config))
+    }
+
+    fn is_decided(&self, electorate: &[NodeId], answers: &Answers) -> bool {
         let tie = self.fleet.config.quorum_tie;
         let answered = electorate
             .iter()
@@ -146,23 +186,38 @@ impl Change<'_> {
             }
             Basis::Bootstrap => {
                 // A majority of a full electorate speaks for the nodes beyond it.
-                let sampled = electorate.len() == VOTERS_MAX && answered * 2 > VOTERS_MAX;
+                let is_sample = electorate.len() == VOTERS_MAX && answered * 2 > VOTERS_MAX;
+                let counts_all = is_sample && self.met().nth(VOTERS_MAX - 1).is_some();
                 let counted = self
                     .met()
-                    .filter(|&(id, _)| sampled || answers.contains(id));
+                    .filter(|&(id, _)| counts_all || answers.contains(id));
                 counted.map(|(_, weight)| weight).sum::<usize>() >= self.bootstrap.needed()
+                    && (is_sample || self.has_heard_all(electorate, answers))
+                    && !self.abstains
             }
         }
     }
 
+    /// Whether every member that can answer has said that it knows of no cluster.
+    fn has_heard_all(&self, electorate: &[NodeId], answers: &Answers) -> bool {
+        let fleet = self.fleet;
+        let is_heard =
+            |&id: &NodeId| answers.contains(id) || !fleet.may_answer(id) || self.disks.fails(id);
+        electorate.iter().all(is_heard)
+            || self.waited >= fleet.config.suspicion_max * SILENT_TIMEOUTS
+    }
+
     /// The live members that count towards the bootstrap condition, with their weights.
     fn met(&self) -> impl Iterator<Item = (NodeId, usize)> {
+        self.weights().filter(|&(_, weight)| weight > 0)
+    }
+
+    fn weights(&self) -> impl Iterator<Item = (NodeId, usize)> {
         let present = self
             .fleet
             .roster
             .by_id()
             .filter(|(_, member)| member.is_present());
-        let weighted = present.map(|(id, member)| (id, self.bootstrap.weight(&member.profile)));
-        weighted.filter(|&(_, weight)| weight > 0)
+        present.map(|(id, member)| (id, self.bootstrap.weight(&member.profile)))
     }
 }

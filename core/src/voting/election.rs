@@ -2,11 +2,13 @@
 //! parts of this module. After every input the engine calls [`Election::settle`].
 
 mod departures;
+mod founding;
 mod histories;
 mod leases;
 mod paxos;
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,12 +16,13 @@ use super::bootstrap::Bootstrap;
 use super::change::Change;
 use super::confirm::Inquiry;
 use super::disks::Disks;
+use super::disputes::{Disputes, Rules};
 use super::fleet::{Fleet, cannot_vote};
 use super::leaving::Leaving;
 use super::message::{Body, Sender, Vote, VotePacket};
 use super::outbox::Outbox;
 use super::proposer::Proposer;
-use super::record::{Basis, VoteRecord};
+use super::record::{Basis, Origin, VoteRecord};
 use super::removals::Removals;
 use super::renewal::Renewal;
 use super::spread::Spread;
@@ -27,10 +30,11 @@ use super::status::{NoQuorum, QuorumStatus};
 use super::tally::Tally;
 use super::voters::{Seats, Version, Voter, VoterSet};
 use crate::config::{Config, QuorumRule, SplitBrain};
+use crate::hazard::Hazard;
 use crate::member::{Life, State};
 use crate::members::Roster;
 use crate::message::Contact;
-use crate::name::NodeId;
+use crate::name::{NodeId, NodeName};
 use crate::time::Instant;
 use leases::Leases;
 
@@ -38,6 +42,8 @@ use leases::Leases;
 pub(crate) struct Election {
     record: VoteRecord,
     bootstrap: Bootstrap,
+    /// The node started new, with a bootstrap condition that it meets by itself.
+    may_start_alone: bool,
     rng: fastrand::Rng,
     tally: Tally,
     outcome: Outcome,
@@ -54,6 +60,7 @@ pub(crate) struct Election {
     disks: Disks,
     /// The greatest version of another history that this node has refused to adopt.
     rival: Option<Version>,
+    disputes: Disputes,
     removals: Removals,
     leaving: Option<Leaving>,
     resigning: bool,
@@ -97,11 +104,7 @@ impl Election {
         is_new: bool,
         seed: u64,
     ) -> Self {
-        let has_voted = |record: &VoteRecord| {
-            record.promised().round > 0
-                || record.version().epoch > 0
-                || record.ledger().has_tokens()
-        };
+        let has_voted = |record: &VoteRecord| record.promised().round > 0 || record.has_acted();
         let mut blank = VoteRecord::new(fleet.local.life.incarnation, Basis::Bootstrap);
         if !is_new {
             // The data directory was last written by a release without voting.
@@ -114,6 +117,7 @@ impl Election {
             leases: Leases::new(fleet.now, &record),
             record,
             bootstrap: bootstrap.normalized(),
+            may_start_alone: false,
             rng: fastrand::Rng::with_seed(seed),
             tally: Tally::default(),
             outcome: Outcome::default(),
@@ -126,18 +130,19 @@ impl Election {
             non_voting: BTreeSet::new(),
             disks: Disks::default(),
             rival: None,
+            disputes: Disputes::default(),
             removals: Removals::default(),
             leaving: None,
             resigning: false,
             joiner_due: fleet.now,
         };
+        election.forget_founding();
         let suffices = election.bootstrap.weight(fleet.local) >= election.bootstrap.needed();
-        match is_new && suffices && !has_voted(&election.record) {
-            true => election.on_alone(fleet),
-            false => election.on_basis_changed(fleet),
-        }
-        election.leases.may_stand_alone =
-            is_new && matches!(election.bootstrap, Bootstrap::Expect(..=1));
+        election.may_start_alone = is_new && suffices && !has_voted(&election.record);
+        election.on_basis_changed(fleet);
+        election.leases.may_stand_alone = is_new
+            && election.has_voters()
+            && matches!(election.bootstrap, Bootstrap::Expect(..=1));
         election
     }
 
@@ -203,7 +208,20 @@ impl Election {
         Some(set.voters[seat].life)
     }
 
-    pub(crate) fn status(&self, config: &Config, roster: &Roster, me: NodeId) -> QuorumStatus {
+    pub(crate) fn hazards(&self, fleet: Fleet<'_>) -> impl Iterator<Item = Hazard> {
+        let too_old = self.non_voting.iter().find_map(|&id| fleet.name(id));
+        let disputes = self.disputes.hazards(fleet);
+        disputes.chain(too_old.map(Hazard::VotingSuspended))
+    }
+
+    /// `awaited`: the seeds that a new node waits for, if it does.
+    pub(crate) fn status(
+        &self,
+        config: &Config,
+        roster: &Roster,
+        me: NodeId,
+        awaited: Option<Vec<SocketAddr>>,
+    ) -> QuorumStatus {
         let mut status = QuorumStatus {
             set: self.record.set().cloned(),
             missing: self.outcome.missing,
@@ -217,11 +235,13 @@ impl Election {
                 || others.any(|id| roster.is_healthy(id) && !self.disks.fails(id));
             status.assess(config, me, has_heir);
         }
-        status.reason = match self.record.basis() {
+        status.awaited = match self.record.basis() {
             _ if self.outcome.majority => None,
             Basis::Members => None,
-            Basis::Bootstrap => Some(NoQuorum::bootstrap(&self.bootstrap, roster)),
-            Basis::Joined => Some(NoQuorum::NoVoterSet),
+            Basis::Bootstrap if self.record.origin() != Origin::Joined => {
+                Some(NoQuorum::bootstrap(&self.bootstrap, roster, awaited))
+            }
+            Basis::Bootstrap | Basis::Joined => Some(NoQuorum::NoVoterSet),
             Basis::Voters(_) if self.outcome.doubtful => {
                 Some(NoQuorum::Unconfirmed(status.unreachable()))
             }
@@ -262,6 +282,11 @@ impl Election {
 
     // ---- membership ----
 
+    /// The node was evicted before it had a cluster.
+    pub(crate) fn on_evicted_early(&mut self, fleet: Fleet<'_>) {
+        self.restart(fleet, Basis::Bootstrap, false);
+    }
+
     /// The node is a cluster of one.
     pub(crate) fn on_alone(&mut self, fleet: Fleet<'_>) {
         let version = Version::default().found(fleet.now, self.rng.u64(..));
@@ -270,8 +295,12 @@ impl Election {
         self.restart(fleet, Basis::Voters(Arc::new(set)), true);
     }
 
-    /// The node moved to another cluster, through a member that has `quorum` or not.
-    pub(crate) fn on_joined(&mut self, fleet: Fleet<'_>, quorum: bool) {
+    /// The node moved to another cluster, through a member that has `quorum` or not. `found` is that
+    /// member if discovery moved the node.
+    pub(crate) fn on_joined(&mut self, fleet: Fleet<'_>, quorum: bool, found: Option<&NodeName>) {
+        if let Some(seed) = found.filter(|_| self.record.has_acted()) {
+            self.disputes.on_other_history(fleet.now, seed);
+        }
         // The members there may be waiting for the same bootstrap condition, and unable to propose.
         // Only the majority rule makes their quorum evidence of a voter set.
         let has_set = quorum && fleet.config.quorum == QuorumRule::Majority;
@@ -292,8 +321,11 @@ impl Election {
         self.on_basis_changed(fleet);
     }
 
-    /// Compares voter sets with the member that admitted this node.
-    pub(crate) fn on_admitted(&mut self, fleet: Fleet<'_>, by: NodeId) {
+    /// Compares voter sets with the member that admitted this node, which has `quorum` or not.
+    pub(crate) fn on_admitted(&mut self, fleet: Fleet<'_>, by: NodeId, quorum: bool) {
+        if quorum && Self::proves_history(fleet, by) {
+            self.on_history_found();
+        }
         self.query(fleet, vec![by]);
     }
 
@@ -401,6 +433,7 @@ impl Election {
     /// Periodic work; sends nothing once the neighbours agree.
     pub(crate) fn on_sweep(&mut self, fleet: Fleet<'_>, neighbours: Option<&[NodeId]>) {
         self.store_ledger_if_changed();
+        self.disputes.sweep(fleet);
         if self.disks.merge(fleet, &Default::default()) {
             self.on_disks_changed(fleet);
         }
@@ -418,6 +451,7 @@ impl Election {
 
     /// Delivers the node's messages to itself, and updates the outcome.
     pub(crate) fn settle(&mut self, fleet: Fleet<'_>) {
+        self.found_alone(fleet);
         loop {
             while let Some((me, packet)) = self.outbox.pop_own(fleet.me()) {
                 self.on_vote(fleet, &me, packet);
@@ -500,6 +534,9 @@ impl Election {
             return;
         }
         let (Vote { sender, body }, before) = (packet.vote, self.record.version());
+        if let Some(rules) = packet.rules {
+            self.disputes.on_rules(fleet, from.id(), rules);
+        }
         let handover = packet.handover.as_ref();
         self.on_version(fleet, from, sender, &body, handover);
         if let Body::Chosen(set) = &body
@@ -532,9 +569,15 @@ impl Election {
             Body::Lease(message) => self.on_lease(fleet, from, sender, *message),
             Body::Query(nonce) => Some(Body::Status(Some(nonce))),
             Body::Fetch => self.offer(sender).map(Body::Chosen),
+            // A member is still waiting for its seeds.
+            Body::Status(None) if agrees && self.is_bootstrapping() => {
+                self.proposer.restart_wait(fleet);
+                None
+            }
             Body::Status(_) => None,
             Body::Chosen(_) => Some(Body::Status(None)),
             _ if !agrees => Some(Body::Status(None)),
+            Body::Prepare(_) | Body::Accept(_) if self.abstains(fleet) => Some(Body::Status(None)),
             body => self.on_paxos(fleet, from.id(), sender, body),
         };
         reply
@@ -605,6 +648,8 @@ impl Election {
             removals: &self.removals,
             rival: self.rival,
             resigning: self.resigning,
+            abstains: self.abstains(fleet),
+            waited: self.proposer.waited(fleet.now),
             renewing: self.renewal != Renewal::Unneeded || self.needs_tokens(fleet),
         }
     }
@@ -639,11 +684,13 @@ impl Election {
         if self.non_voting.is_empty() {
             let sender = self.sender(fleet);
             let handover = body.hands_over().then(|| self.handover(fleet));
+            let vote = Vote { sender, body };
             self.outbox.push(
                 to.clone(),
                 VotePacket {
                     cluster: fleet.cluster,
-                    vote: Vote { sender, body },
+                    rules: vote.states_rules().then(|| Rules::of(fleet.config)),
+                    vote,
                     disks: self.disks.reports().clone(),
                     handover,
                 },

@@ -5,7 +5,7 @@ use crate::config::{Config, QuorumTie};
 use crate::member::{Member, Profile, State};
 use crate::members::Roster;
 use crate::message::ClusterTag;
-use crate::name::NodeId;
+use crate::name::{NodeId, NodeName};
 use crate::services::{is_at_least, is_current_release};
 use crate::time::Instant;
 
@@ -20,6 +20,9 @@ pub(crate) struct Fleet<'a> {
     pub(crate) isolated: bool,
     /// The roster is still filling after a join.
     pub(crate) catching_up: bool,
+    /// A new node has not heard from all of its seeds.
+    pub(crate) awaits_seeds: bool,
+    pub(crate) has_discovery: bool,
     /// Stored members have been neither seen nor declared failed since the restart.
     pub(crate) restarting: bool,
     /// By how much overload stretches retry intervals.
@@ -85,9 +88,11 @@ impl Fleet<'_> {
     }
 
     pub(super) fn is_reaped(&self, id: NodeId) -> bool {
-        self.roster
-            .acquaintance(id)
-            .is_some_and(|entry| entry.forgotten)
+        self.roster.is_reaped(id)
+    }
+
+    pub(super) fn name(&self, id: NodeId) -> Option<NodeName> {
+        Some(self.roster.member(id)?.profile.name.clone())
     }
 
     /// Whether a request may be answered. A leaving member stays to vote itself out.

@@ -113,6 +113,7 @@ fn packet(sender: Sender, body: Body) -> VotePacket {
         vote: Vote { sender, body },
         disks: Default::default(),
         handover: None,
+        rules: None,
     }
 }
 

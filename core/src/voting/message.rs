@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::amendment::Amendment;
 use super::disks::DiskReports;
+use super::disputes::Rules;
 use super::lease::{Handover, LeaseMessage};
 use super::record::{Ballot, Proposal};
 use super::voters::{Version, VoterSet};
@@ -22,6 +23,8 @@ pub struct VotePacket {
     pub(crate) disks: DiskReports,
     /// Follows the reports in an acceptance and with a chosen set. Version 0.1.1 ignores it.
     pub(crate) handover: Option<Handover>,
+    /// Follows the reports in a query and in a status. Since 0.1.3.
+    pub(crate) rules: Option<Rules>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,6 +85,11 @@ impl From<LeaseMessage> for Body {
 }
 
 impl Vote {
+    /// Whether the sender's [`Rules`] may follow.
+    pub(crate) fn states_rules(&self) -> bool {
+        matches!(self.body, Body::Query(_) | Body::Status(_))
+    }
+
     /// The versions of the voters that the message lists.
     pub(crate) fn lives(&self) -> impl Iterator<Item = crate::member::Life> {
         let voters = match &self.body {

@@ -16,6 +16,7 @@
 //! 5. A set that may have been replaced unnoticed gives quorum for a bounded time (`renewal`).
 //! 6. A node's version never falls, and a history without quorum displaces none that has it.
 //! 7. A voter is left out of the count without a vote only where an operator asserted that (`tally`).
+//! 8. New nodes form no first set beside one that they can reach (`election::founding`).
 //!
 //! An idle cluster sends no voting messages. Sources: Jajodia and Mutchler, "Dynamic Voting";
 //! Lamport, "Paxos Made Simple".
@@ -28,6 +29,7 @@ mod bootstrap;
 mod change;
 mod confirm;
 mod disks;
+mod disputes;
 mod election;
 mod fleet;
 #[cfg(test)]
@@ -57,6 +59,7 @@ pub use lease::{
     Candidacy, CandidacyState, ELECTIONS_MAX, ElectionError, ElectionName, ElectionNameError,
     Elections, LEASE_DEFAULT, LEASE_MAX, LEASE_MIN, Leader, TOKEN_FLOOR_MAX, WaitReason,
 };
+pub(crate) use message::Vote;
 pub use message::VotePacket;
 pub use record::VoteRecord;
 pub use removals::Removal;

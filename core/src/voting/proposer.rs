@@ -93,6 +93,19 @@ impl Proposer {
         (self.review, self.growth, self.urgent) = (None, None, false);
     }
 
+    /// For how long the node has wanted a vote.
+    pub(super) fn waited(&self, now: Instant) -> Duration {
+        self.review
+            .map_or(Duration::ZERO, |(since, _)| now.since(since))
+    }
+
+    /// Restarts that time, because another node is not ready to vote.
+    pub(super) fn restart_wait(&mut self, fleet: Fleet<'_>) {
+        if let Some((since, _)) = &mut self.review {
+            *since = fleet.now;
+        }
+    }
+
     /// Whether a vote that removes no unhealthy voter should still wait for more joins.
     pub(super) fn defers_growth(&mut self, fleet: Fleet<'_>, voters: usize) -> bool {
         if voters < GROWTH_VOTERS_MIN {
@@ -196,5 +209,13 @@ impl Attempt {
             self.round.request(),
             self.electorate.iter().copied().filter(silent).collect(),
         )
+    }
+
+    /// Adds nodes to the electorate, up to its limit. Returns whether any is new.
+    pub(super) fn extend(&mut self, mut nodes: Vec<NodeId>) -> bool {
+        nodes.retain(|id| !self.electorate.contains(id));
+        nodes.truncate(VOTERS_MAX.saturating_sub(self.electorate.len()));
+        self.electorate.extend(&nodes);
+        !nodes.is_empty()
     }
 }

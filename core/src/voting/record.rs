@@ -26,6 +26,27 @@ pub struct VoteRecord {
         skip_serializing_if = "Ledger::is_unknown"
     )]
     ledger: Ledger,
+    #[serde(default, skip_serializing_if = "Origin::is_unknown")]
+    origin: Origin,
+}
+
+/// How a node came by its history. Since 0.1.3.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Origin {
+    /// It has heard of no other node's set, or an earlier release wrote the record.
+    #[default]
+    Unknown,
+    /// It voted on the first set, with discovery enabled, and still has the seeds of that time.
+    Founded,
+    /// It heard of a set that existed, or formed one at an operator's command or with other seeds.
+    Joined,
+}
+
+impl Origin {
+    fn is_unknown(&self) -> bool {
+        *self == Self::Unknown
+    }
 }
 
 /// What a node counts quorum against.
@@ -67,7 +88,16 @@ impl VoteRecord {
             promised: Ballot::default(),
             accepted: None,
             ledger: Ledger::new(),
+            origin: Origin::Unknown,
         }
+    }
+
+    pub(super) fn origin(&self) -> Origin {
+        self.origin
+    }
+
+    pub(super) fn set_origin(&mut self, origin: Origin) {
+        self.origin = origin;
     }
 
     pub(super) fn basis(&self) -> &Basis {
@@ -102,6 +132,12 @@ impl VoteRecord {
         &mut self.ledger
     }
 
+    /// Identifies the history of the voter set.
+    #[cfg(feature = "sim")]
+    pub(crate) fn founded(&self) -> Option<crate::Instance> {
+        self.version().founded
+    }
+
     /// Drops what the node has stored about leases, to show that elections depend on it.
     #[cfg(feature = "sim")]
     pub(crate) fn erase_ledger(&mut self) {
@@ -131,6 +167,11 @@ impl VoteRecord {
         let accepted = self.accepted.as_ref().map(|proposal| &proposal.set);
         let mut sets = self.set().into_iter().chain(accepted);
         sets.any(|set| set.seat(id).is_some())
+    }
+
+    /// Whether the node has had a voted set, or has granted a lease alone.
+    pub(super) fn has_acted(&self) -> bool {
+        self.version().epoch > 0 || self.ledger.has_tokens()
     }
 
     /// Whether `set` seated `me` since this record was created.

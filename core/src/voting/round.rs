@@ -66,6 +66,11 @@ impl Round {
         self.ballot
     }
 
+    /// Whether the proposer is still free to choose a set, as far as it knows.
+    pub(super) fn is_open(&self) -> bool {
+        self.phase == Phase::Prepare(None)
+    }
+
     /// Who has answered the current request.
     pub(super) fn answers(&self) -> &Answers {
         &self.answers

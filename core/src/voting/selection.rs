@@ -12,6 +12,9 @@ use crate::name::NodeId;
 /// The most voters that keep their seats after a leave. A leaving node knows of concurrent leaves
 /// mainly from its neighbors, so the limit must be lower than half of those.
 const SEATS_KEPT_MAX: usize = 3;
+/// Smaller sets vote a leaver out. Voters that lost their data directories count only if all voters
+/// answer, which one that left prevents. A set of this size still has a quorum without four of them.
+const KEEPING_VOTERS_MIN: usize = 12;
 
 /// The members with the lowest ids, failed ones included. Ids are hashes, so this is a random
 /// sample on which all nodes with the same member list agree.
@@ -54,9 +57,9 @@ pub(super) fn successor(
     if strands { only_working } else { without_left }
 }
 
-/// Whether the voters that left keep their seats, so that their restart needs no vote. They do for
-/// a short while if that costs at most a quarter of the margin, and for as long as the remaining
-/// voters would be unable to vote.
+/// Whether the voters that left keep their seats, so that their restart needs no vote. In a large
+/// set they do for a short while, if that costs at most a quarter of the margin. In any set they do
+/// for as long as the remaining voters would be unable to vote.
 fn keeps_seats(change: &Change<'_>, with_left: &VoterSet, without_left: &VoterSet) -> bool {
     let (fleet, config) = (change.fleet, change.fleet.config);
     let Some(full_margin) = change.margin(without_left) else {
@@ -69,6 +72,7 @@ fn keeps_seats(change: &Change<'_>, with_left: &VoterSet, without_left: &VoterSe
         .map(|member| fleet.now.since(member.since))
         .collect();
     !fleet.age_decides(with_left)
+        && with_left.voters.len() >= KEEPING_VOTERS_MIN
         && absences.len() <= SEATS_KEPT_MAX
         && absences.iter().all(|&time| time < config.suspicion_max * 2)
         && change

@@ -1,6 +1,7 @@
 //! What an operator is told about quorum.
 
 use std::fmt;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::bootstrap::{Bootstrap, Seed};
@@ -24,6 +25,7 @@ pub struct QuorumStatus {
     /// The other members would keep quorum after a graceful stop of this node.
     pub(crate) is_spare: bool,
     pub(crate) reason: Option<NoQuorum>,
+    pub(crate) awaited: Option<NoQuorum>,
 }
 
 /// Why stopping a node now could cost the other members their quorum. `Display` also gives the remedy.
@@ -50,6 +52,11 @@ pub enum NoQuorum {
         /// The listed seeds that it has not met.
         seeds: Vec<Seed>,
     },
+    /// The node is new, and waits for discovery, or for the seeds at these addresses to say whether
+    /// they have a cluster.
+    Seeds(Vec<SocketAddr>),
+    /// The node is new and may only join: see [`Bootstrap::JoinOnly`].
+    JoinOnly,
     /// The node joined a cluster and has not received a voter set.
     NoVoterSet,
     /// These voters are unreachable, and the others are not a quorum.
@@ -131,10 +138,20 @@ impl QuorumStatus {
     pub fn reason(&self) -> Option<&NoQuorum> {
         self.reason.as_ref()
     }
+
+    /// Why the node would have no quorum under the majority rule, whichever rule it follows.
+    pub fn awaited(&self) -> Option<&NoQuorum> {
+        self.awaited.as_ref()
+    }
 }
 
 impl NoQuorum {
-    pub(super) fn bootstrap(bootstrap: &Bootstrap, roster: &Roster) -> Self {
+    /// `awaited`: the seeds that the node waits for, if it does.
+    pub(super) fn bootstrap(
+        bootstrap: &Bootstrap,
+        roster: &Roster,
+        awaited: Option<Vec<SocketAddr>>,
+    ) -> Self {
         let is_met = |seed: &Seed| {
             roster
                 .members()
@@ -150,10 +167,11 @@ impl NoQuorum {
             0 => roster.present(),
             listed => listed - seeds.len(),
         };
-        Self::Bootstrap {
-            met,
-            needed: bootstrap.needed(),
-            seeds,
+        let needed = bootstrap.needed();
+        match awaited {
+            _ if *bootstrap == Bootstrap::JoinOnly => Self::JoinOnly,
+            Some(awaited) if met >= needed => Self::Seeds(awaited),
+            _ => Self::Bootstrap { met, needed, seeds },
         }
     }
 }
@@ -170,6 +188,9 @@ impl fmt::Display for NoQuorum {
                     false => write!(f, "a majority of the seeds (met {met}, need {needed}); not met: {}", list(seeds)),
                 }
             }
+            Self::Seeds(seeds) if seeds.is_empty() => f.write_str("waiting for discovery to say whether a cluster exists"),
+            Self::Seeds(seeds) => write!(f, "waiting for these seeds, which may belong to a running cluster: {}. A silent seed is awaited for detector.suspicion_max, and one that refuses this node until it has not done so for a minute", list(seeds)),
+            Self::JoinOnly => f.write_str("waiting to join a member that has quorum: cluster.founder does not let this node form a cluster"),
             Self::NoVoterSet => write!(f, "waiting for the voter set from the other members. {WAY_OUT}"),
             Self::VotersUnreachable(names) => write!(f, "waiting for unreachable voters: {}. {WAY_OUT}", list(names)),
             Self::Unconfirmed(names) => {

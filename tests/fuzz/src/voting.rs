@@ -140,7 +140,9 @@ impl Cluster {
 fn boot(start: Start, stored: Option<VoteRecord>, now: Instant) -> Engine {
     let seed = start.name.id().0;
     let (config, bootstrap) = (Config::lan(), Bootstrap::Expect(3));
-    Engine::with_voting(config, start, stored, bootstrap, seed, now)
+    let mut engine = Engine::with_voting(config, start, stored, bootstrap, seed, now);
+    engine.set_discovery_wait(now, Duration::ZERO);
+    engine
 }
 
 fn member(index: usize) -> Arc<Profile> {

@@ -122,7 +122,7 @@ fn replay(seed: u64, out: &mut impl Write) -> std::io::Result<bool> {
     Ok(false)
 }
 
-fn quorum_trials(seed: u64) -> [(&'static str, Report); 4] {
+fn quorum_trials(seed: u64) -> [(&'static str, Report); 5] {
     let run = |trial: fn(u64, Rule) -> Report| {
         std::panic::catch_unwind(|| trial(seed, Rule::Voting)).unwrap_or_else(|_| {
             let mut report = Report::default();
@@ -134,6 +134,7 @@ fn quorum_trials(seed: u64) -> [(&'static str, Report); 4] {
         ("partitions", run(quorum::partitions)),
         ("replacements", run(quorum::replacements)),
         ("operations", run(quorum::operations)),
+        ("formation", run(|seed, _| quorum::formation(seed, None))),
         ("elections", run(|seed, _| quorum::elections(seed, None))),
     ]
 }

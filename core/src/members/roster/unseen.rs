@@ -47,6 +47,11 @@ impl Roster {
         entry.is_some_and(|entry| entry.standing.state == State::Alive) && self.is_unseen(id)
     }
 
+    /// Whether autoclean has dropped a former member.
+    pub(crate) fn is_reaped(&self, id: NodeId) -> bool {
+        self.acquaintance(id).is_some_and(|entry| entry.forgotten)
+    }
+
     /// The contact of a member, seen or unseen.
     pub(crate) fn contact_or_unseen(&self, id: NodeId) -> Option<Contact> {
         let stored = || self.acquaintance(id).filter(|_| self.is_unseen(id));

@@ -8,7 +8,7 @@ use crate::members::Roster;
 use crate::name::NodeId;
 use crate::voting::fleet::Fleet;
 use crate::voting::leaving::Leaving;
-use crate::voting::record::Basis;
+use crate::voting::record::{Basis, Origin};
 use crate::voting::renewal::Renewal;
 use crate::voting::voters::Voter;
 
@@ -115,8 +115,11 @@ impl Election {
     pub(crate) fn on_force_leave(&mut self, fleet: Fleet<'_>, id: NodeId) {
         match self.record.basis() {
             _ if self.outcome.confirmed => {}
+            Basis::Bootstrap if self.record.origin() != Origin::Joined => {}
             // The voter set may never arrive.
-            Basis::Joined => self.suspend(fleet, self.record.version().generation),
+            Basis::Bootstrap | Basis::Joined => {
+                self.suspend(fleet, self.record.version().generation);
+            }
             Basis::Voters(set) if set.seat(id).is_some() => {
                 self.tally.override_base(fleet, set);
                 self.review_soon(fleet, true);

@@ -29,8 +29,15 @@ impl Election {
             Body::Chosen(set) => (self.record.version(), set.version),
             _ => (self.record.version(), sender.version),
         };
+        let is_other = ours.founded.is_some() && theirs.founded != ours.founded;
+        if is_other && theirs.epoch > 0 && self.record.has_acted() {
+            self.disputes.on_other_history(fleet.now, &from.name);
+        }
         if theirs <= ours {
             return;
+        }
+        if theirs.founded.is_some() {
+            self.on_history_found();
         }
         let is_remnant = matches!(body, Body::Chosen(set) if self.outweighs(fleet, set));
         let is_rival = theirs.is_foreign_to(ours) && (!sender.confirmed || is_remnant);
@@ -88,6 +95,9 @@ impl Election {
         let changes_history = self.has_voters() && !same_history;
         let was_counting = self.outcome().is_none();
         let outnumbered = fleet.roster.present() > set.voters.len();
+        if self.record.version().epoch == 0 && set.version.epoch > 0 {
+            self.on_first_set(fleet, &set);
+        }
         if !self.record.adopt(set) {
             return;
         }

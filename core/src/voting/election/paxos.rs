@@ -107,8 +107,10 @@ impl Election {
         let rank = match fleet.rank(self.record.set().map(Arc::as_ref)) {
             _ if self.resigning || self.is_commanded() || self.needs_tokens_alone() => 0,
             rank if self.rival.is_some() => rank.min(RIVAL_RANK_MAX),
-            // The voters ranked before this one may not know that a vote is needed.
-            rank if pending || self.needs_tokens(fleet) => (rank + 1).ilog2() as usize,
+            // The nodes ranked before this one may not know that a vote is needed, or may only join.
+            rank if pending || self.is_bootstrapping() || self.needs_tokens(fleet) => {
+                (rank + 1).ilog2() as usize
+            }
             rank => rank,
         };
         let is_turn =
@@ -122,7 +124,10 @@ impl Election {
     /// Advances an attempt as far as its answers allow. `send`: its request is due.
     pub(super) fn drive(&mut self, fleet: Fleet<'_>, mut attempt: Attempt, send: bool) {
         let (change, mut is_proposed) = (self.change(fleet), false);
-        while change.is_decided(&attempt.electorate, attempt.round.answers()) {
+        // A member that was met during the first vote may know of a cluster, so it is asked too.
+        let current = self.is_bootstrapping().then(|| change.electorate());
+        let send = attempt.extend(current.flatten().unwrap_or_default()) || send;
+        while change.may_advance(&attempt.electorate, &attempt.round) {
             let random = attempt.round.ballot().nonce;
             let accepted = || {
                 self.record

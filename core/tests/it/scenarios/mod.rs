@@ -9,6 +9,7 @@ mod decision_log;
 mod detecting;
 mod dissemination;
 mod elections;
+mod formation;
 mod healing;
 mod hints;
 mod hostile;

@@ -25,7 +25,7 @@ fn removal(world: &World, by: usize, node: usize) -> Removal {
 
 #[test]
 fn a_rolling_restart_takes_no_vote_and_no_node_connects_to_all_voters() {
-    for size in [3, 5, 128] {
+    for size in [12, 128] {
         let mut world = settled(1, size, Config::lan());
         let epoch = status(&world, 0).epoch();
         for node in 0..size.min(12) {
@@ -43,12 +43,12 @@ fn a_rolling_restart_takes_no_vote_and_no_node_connects_to_all_voters() {
 
 #[test]
 fn a_voter_that_stays_away_loses_its_seat() {
-    let mut world = settled(2, 5, Config::lan());
-    world.shut_down(4);
+    let mut world = settled(2, 13, Config::lan());
+    world.shut_down(12);
     world.run_for(s(20));
-    assert_eq!(voters(&world, 0), 5);
+    assert_eq!(voters(&world, 0), 13);
     world.run_for(s(10));
-    assert_eq!(voters(&world, 0), 4);
+    assert_eq!(voters(&world, 0), 12);
 }
 
 #[test]

@@ -38,14 +38,14 @@ fn quick_autoclean() -> Config {
 }
 
 /// Starts a new node with discovery enabled.
-fn start_discovering(world: &mut World, node: usize, bootstrap: Bootstrap) {
+pub(super) fn start_discovering(world: &mut World, node: usize, bootstrap: Bootstrap) {
     world.nodes[node].memory.membership =
         Membership::founding(ClusterId::from_name("convoke"), Incarnation(0), true);
     world.nodes[node].bootstrap = bootstrap;
     world.start(node);
 }
 
-fn discover(world: &mut World, node: usize, seed: usize) {
+pub(super) fn discover(world: &mut World, node: usize, seed: usize) {
     let target = Target::Node(world.nodes[seed].contact());
     world.tell(node, |engine, now| engine.propose(now, target));
 }

@@ -1,6 +1,6 @@
 //! The quorum campaign: random partitions and replacements, under every split-brain policy.
 //!
-//! Each seed draws a configuration and runs four trials on it, one for each checker:
+//! Each seed draws a configuration and runs five trials on it, one for each checker:
 //!
 //! - Safety ([`partitions`]): disconnected nodes never both have quorum for longer than
 //!   [`Config::quorum_overlap_max`], nor both stay up for `stable_after` beyond that. When the
@@ -9,9 +9,12 @@
 //!   quorum.
 //! - Liveness ([`operations`]): no routine operation takes quorum from a node that keeps running,
 //!   and every node of a connected cluster gains it. This trial also checks the safety bound.
+//! - Formation ([`formation`]): new nodes form no second cluster, and none answers for a cluster
+//!   that it has not reached.
 //! - Elections ([`elections`]): fencing tokens rise, and no two nodes lead at once.
 
 mod elections;
+mod formation;
 mod operations;
 mod overlap;
 mod partition;
@@ -26,6 +29,7 @@ use crate::output::Target;
 use crate::sim::World;
 
 pub use elections::{Weakness, elections};
+pub use formation::{Haste, formation};
 pub use operations::operations;
 pub use partition::partitions;
 pub use replacement::replacements;
@@ -71,8 +75,15 @@ impl Trial {
         Self::with_policy(seed, rule, seed % 6)
     }
 
-    /// Policies 0 to 4 count voters, and 5 is a static quorum.
     fn with_policy(seed: u64, rule: Rule, policy: u64) -> Self {
+        let (mut trial, size) = Self::empty(seed, rule, policy);
+        trial.world.grow(size);
+        trial
+    }
+
+    /// A world without nodes, and the size of its cluster. Policies 0 to 4 count voters, and 5 is a
+    /// static quorum.
+    fn empty(seed: u64, rule: Rule, policy: u64) -> (Self, usize) {
         let mut rng = fastrand::Rng::with_seed(!seed);
         let nodes = if rng.u8(..16) == 0 {
             rng.u32(10..32)
@@ -105,7 +116,6 @@ impl Trial {
         };
         let mut world = World::empty(seed, config);
         world.voting = rule == Rule::Voting;
-        world.grow(nodes as usize);
         let mut trial = Self {
             only_crashes: rng.u8(..4) == 0,
             world,
@@ -113,7 +123,7 @@ impl Trial {
             report: Report::default(),
         };
         trial.log(format_args!("{nodes} nodes, {split_brain:?}, quorum {quorum:?}, tie {quorum_tie:?}, autoclean {autoclean:?}"));
-        trial
+        (trial, nodes as usize)
     }
 
     fn log(&mut self, line: impl Display) {

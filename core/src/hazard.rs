@@ -1,0 +1,93 @@
+//! Conditions under which a guarantee does not hold, and which only an operator can end.
+//!
+//! A node reports what it can observe. [`Engine::hazards`](crate::Engine::hazards) has the current
+//! list.
+
+use std::fmt;
+use std::net::SocketAddr;
+
+use crate::name::NodeName;
+
+/// A condition that needs an operator. `Display` also gives the remedy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Hazard {
+    /// Within the last hour, the node met this member of a cluster that was formed separately.
+    TwoHistories(NodeName),
+    /// Discovery lists members of the node's cluster, and also this member of another one.
+    ForeignSeed(NodeName),
+    /// Another running process has the node's name and this gossip address.
+    NameInUse(SocketAddr),
+    /// This member has another quorum rule or split-brain policy.
+    RulesDiffer(NodeName),
+    /// The cluster is large enough for two sides to reach the static quorum.
+    #[non_exhaustive]
+    StaticQuorum {
+        /// The configured number of members.
+        least: u32,
+    },
+    /// This member runs a release that cannot vote, so every node counts its own member list.
+    VotingSuspended(NodeName),
+    /// The node left its cluster, was removed or lost a name conflict, and is a cluster of one.
+    Withdrawn,
+}
+
+impl Hazard {
+    /// Every value of [`Hazard::kind`].
+    pub const KINDS: &[&str] = &[
+        "two_histories",
+        "foreign_seed",
+        "name_in_use",
+        "rules_differ",
+        "static_quorum",
+        "voting_suspended",
+        "withdrawn",
+    ];
+
+    /// The name of the variant, as in the HTTP API and the metrics.
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Self::TwoHistories(_) => "two_histories",
+            Self::ForeignSeed(_) => "foreign_seed",
+            Self::NameInUse(_) => "name_in_use",
+            Self::RulesDiffer(_) => "rules_differ",
+            Self::StaticQuorum { .. } => "static_quorum",
+            Self::VotingSuspended(_) => "voting_suspended",
+            Self::Withdrawn => "withdrawn",
+        }
+    }
+}
+
+impl fmt::Display for Hazard {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::TwoHistories(peer) => write!(
+                f,
+                "two separately formed clusters have met: this node's and that of {peer}. While both ran, each may have had quorum, leaders and its own keys. Check `convoke kv conflicts` and the work of your leaders, and set cluster.founder to prevent a repeat"
+            ),
+            Self::ForeignSeed(seed) => write!(
+                f,
+                "the seeds are in two clusters: {seed} belongs to another one, and this node stays in its own. Remove that seed or give each cluster its own cluster.name; to move this node, run `convoke cluster join {seed}`"
+            ),
+            Self::NameInUse(address) => write!(
+                f,
+                "another process at {address} has this node's name, so the two cannot be in one cluster: give each its own node.name"
+            ),
+            Self::RulesDiffer(member) => write!(
+                f,
+                "{member} has another cluster.quorum or cluster.split_brain than this node, so both sides of a partition may serve: use the same values on all members"
+            ),
+            Self::StaticQuorum { least } => write!(
+                f,
+                "the cluster has at least twice the {least} members of its static quorum, so both sides of a partition may serve: raise cluster.quorum, or set it to \"majority\""
+            ),
+            Self::VotingSuspended(member) => write!(
+                f,
+                "{member} runs version 0.1.0, which cannot vote, so both sides of a partition may have quorum: upgrade or remove it"
+            ),
+            Self::Withdrawn => f.write_str(
+                "this node is no longer in its former cluster, and answers as a cluster of one: run `convoke cluster join` on it, or stop it",
+            ),
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! Whether the local member list stands for the cluster, so that the node may answer from it.
+//!
+//! A node that lists only itself may be the whole cluster, or may not have found the rest. Every
+//! interface that answers for the cluster reads one value to tell these apart. It follows the voter
+//! set and not the quorum rule, which may report quorum for any node.
+//!
+//! ```text
+//!   NotReached ─▶ certain ◀─▶ Isolated
+//!        ▲───────────┘ change of cluster
+//! ```
+
+use crate::context::Context;
+use crate::members::Roster;
+use crate::time::Instant;
+
+/// Why a node cannot tell who the members of its cluster are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Uncertainty {
+    /// The node expects or remembers a cluster, and has neither reached nor formed it since it
+    /// started.
+    #[error("this node has not reached its cluster yet")]
+    NotReached,
+    /// The node has lost contact with every member, and cannot tell that they have ended.
+    #[error("this node has lost contact with every other member")]
+    Isolated,
+    /// The split-brain policy has downed the node.
+    #[error("this node is down: cluster.split_brain downed its side of a partition")]
+    Down,
+    /// The node's protocol task has stalled or ended. The driver reports this, and the engine never.
+    #[error("this node's membership engine has stalled or stopped")]
+    Stalled,
+}
+
+impl Uncertainty {
+    /// The name of the variant, as in the HTTP API.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::NotReached => "not_reached",
+            Self::Isolated => "isolated",
+            Self::Down => "down",
+            Self::Stalled => "stalled",
+        }
+    }
+}
+
+/// How much the voters support the local member list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Support {
+    /// The node has no voter set.
+    None,
+    /// The node has a voter set, and no quorum of it has answered.
+    Unconfirmed,
+    /// A quorum of the voters has answered, but the node has yet to hear of some voters as members.
+    Partial,
+    /// A quorum of the voters is on this side, or no other voter is still a member.
+    Confirmed,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Certainty {
+    has_reached: bool,
+    is_isolated: bool,
+    /// Whether a member that has reached the cluster has admitted the node, and so given it the list.
+    has_list: bool,
+    /// Since when a node that has not reached its cluster has had a peer or a quorum.
+    contact_since: Option<Instant>,
+    /// Whether that has lasted long enough for the other running members to appear.
+    has_waited: bool,
+}
+
+impl Certainty {
+    /// The result of the last [`Self::assess`].
+    pub(super) fn uncertainty(&self) -> Option<Uncertainty> {
+        match self.has_reached {
+            true => self.is_isolated.then_some(Uncertainty::Isolated),
+            false => Some(Uncertainty::NotReached),
+        }
+    }
+
+    pub(super) fn on_granted(&mut self, has_quorum: bool) {
+        self.has_list |= has_quorum;
+    }
+
+    pub(super) fn sweep(&mut self, cx: &Context<'_>, support: Support) {
+        let has_contact = match support {
+            Support::None => false,
+            Support::Unconfirmed => cx.roster.present() > 1,
+            Support::Partial | Support::Confirmed => true,
+        };
+        self.contact_since = has_contact.then(|| self.contact_since.unwrap_or(cx.now));
+        let waited = self.contact_since.map(|since| cx.now.since(since));
+        self.has_waited = waited.is_some_and(|time| time >= cx.config.suspicion_min);
+    }
+
+    /// `is_isolated`: the failure detector hears no member, whatever the roster says.
+    pub(super) fn assess(
+        &mut self,
+        roster: &Roster,
+        support: Support,
+        is_catching_up: bool,
+        is_isolated: bool,
+    ) {
+        let is_alone = roster.present() == 1;
+        let is_confirmed =
+            support == Support::Confirmed || (support == Support::Partial && self.has_list);
+        // A voter that wins ties is a quorum by itself before it has looked for the others.
+        let is_complete = is_confirmed && !(is_alone && roster.has_unseen());
+        self.has_reached |= !is_catching_up && (is_complete || self.has_waited);
+        let may_run = || {
+            let mut members = roster.members();
+            roster.has_unseen() || members.any(|(_, it)| it.is_failed() && !it.refused)
+        };
+        self.is_isolated = !is_confirmed && (is_isolated || (is_alone && may_run()));
+    }
+}

@@ -1,0 +1,105 @@
+//! Seeds that must not be joined: members of another cluster, and processes with the local name.
+//!
+//! A node whose seeds lie in two clusters would carry keys between them, or merge them if they have
+//! the same id. So a node that has seeds in its own cluster declines the grant of another, unless:
+//!
+//! - it knows a member there, which makes that cluster a part or the successor of its own; or
+//! - it formed its cluster because its seeds reached no other, and the same seeds now have.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use super::{Grant, LISTED_FOR};
+use crate::context::Context;
+use crate::hazard::Hazard;
+use crate::local::History;
+use crate::member::Profile;
+use crate::name::NodeName;
+use crate::output::Target;
+use crate::time::Instant;
+
+/// A foreign seed is reported if it is still foreign after this time. Clusters that are merging pass
+/// through the same state.
+const REPORT_AFTER: Duration = Duration::from_secs(2);
+/// Maximum number of foreign seeds that are remembered.
+const FOREIGN_MAX: usize = 64;
+
+#[derive(Debug, Default)]
+pub(super) struct SeedFaults {
+    /// When discovery last named another member of the local cluster.
+    own_listed: Option<Instant>,
+    /// When each was first and last found in another cluster.
+    foreign: BTreeMap<NodeName, (Instant, Instant)>,
+    /// The address of a process with the local name, and when it was last found.
+    same_name: Option<(SocketAddr, Instant)>,
+}
+
+impl SeedFaults {
+    pub(super) fn on_own_seed(&mut self, now: Instant) {
+        self.own_listed = Some(now);
+    }
+
+    pub(super) fn on_same_name(&mut self, now: Instant, address: SocketAddr) {
+        let known = self.same_name.map(|(address, _)| address);
+        self.same_name = Some((known.unwrap_or(address), now));
+    }
+
+    /// Records a seed of another cluster, if the local cluster has seeds too.
+    pub(super) fn on_foreign_seed(&mut self, now: Instant, seed: &NodeName) {
+        let has_room = self.foreign.len() < FOREIGN_MAX || self.foreign.contains_key(seed);
+        if self.own_listed.is_some() && has_room {
+            self.foreign.entry(seed.clone()).or_insert((now, now)).1 = now;
+        }
+    }
+
+    /// Whether to decline a grant that discovery obtained. `is_listed`: the local node's own discovery
+    /// named the seed. `is_early`: it may not have named all seeds yet.
+    pub(super) fn declines(
+        &self,
+        cx: &Context<'_>,
+        grant: &Grant,
+        is_listed: bool,
+        is_early: bool,
+    ) -> bool {
+        let granted = &grant.message;
+        let is_bound = match cx.local.history() {
+            History::None | History::Unvoted => false,
+            History::Founded => !is_listed,
+            History::Joined => true,
+        };
+        // Clusters of one name may share an id. A lone node or a side without quorum is no cluster.
+        let is_cluster = granted.cluster != cx.local.cluster()
+            || (granted.quorum && granted.size > 1)
+            || self.foreign.contains_key(&grant.seed.name);
+        is_bound
+            && is_cluster
+            && (self.own_listed.is_some() || (is_early && cx.roster.has_unseen()))
+            && !granted.members.iter().any(|member| is_known(cx, member))
+    }
+
+    pub(super) fn sweep(&mut self, cx: &Context<'_>) {
+        let is_recent = |at: Instant| cx.now.since(at) < LISTED_FOR;
+        self.own_listed.take_if(|at| !is_recent(*at));
+        self.same_name.take_if(|(_, at)| !is_recent(*at));
+        self.foreign
+            .retain(|seed, (_, last)| is_recent(*last) && !cx.roster.is_present(seed.id()));
+    }
+
+    pub(super) fn hazards(&self) -> impl Iterator<Item = Hazard> {
+        let mut foreign = self.foreign.iter();
+        let lasting = foreign.find(|(_, (first, last))| last.since(*first) >= REPORT_AFTER);
+        let foreign = lasting.map(|(seed, _)| Hazard::ForeignSeed(seed.clone()));
+        let same_name = self.same_name.map(|(at, _)| Hazard::NameInUse(at));
+        foreign.into_iter().chain(same_name)
+    }
+}
+
+/// Whether another node is or was a member, or has taken the address of a missing one.
+fn is_known(cx: &Context<'_>, node: &Profile) -> bool {
+    let id = node.id();
+    id != cx.me
+        && (cx.roster.member(id).is_some()
+            || cx.roster.acquaintance(id).is_some()
+            || super::missing(cx, &Target::Address(node.address)).is_some())
+}

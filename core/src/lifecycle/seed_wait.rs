@@ -1,0 +1,230 @@
+//! What a new node waits for before it helps to form a cluster.
+//!
+//! New nodes are usually nearer to each other than to a running cluster, so they meet first. A node
+//! therefore waits until discovery has answered, and each seed has become a member, has turned out
+//! to be no part of the cluster, or has been silent for [`Config::suspicion_max`]. The founding vote
+//! then asks each member.
+//!
+//! A seed that refuses the node is awaited for as long as it does. One with other credentials or an
+//! unexpected name cannot say whether it has a cluster, so those count only if they are enough to be one.
+//!
+//! [`Config::suspicion_max`]: crate::Config::suspicion_max
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use super::{LISTED_FOR, SeedFault};
+use crate::context::Context;
+use crate::message::Refusal;
+use crate::output::Target;
+use crate::time::Instant;
+
+/// How long a node waits for its first seeds if the driver does not say that discovery is running.
+const DISCOVERY_WAIT: Duration = Duration::from_secs(1);
+/// How long new nodes that have met hold out for the answer of their first seed.
+const PREFERENCE_WAIT: Duration = Duration::from_secs(1);
+/// Maximum number of seeds that are tracked. Further ones are asked but not awaited.
+const SEEDS_MAX: usize = 4096;
+
+#[derive(Debug)]
+pub(super) struct SeedWait {
+    /// Until when discovery may still name its first seeds.
+    discovery_due: Instant,
+    seeds: BTreeMap<SocketAddr, Seed>,
+    is_waiting: bool,
+    /// When a seed with quorum first offered to admit the node.
+    first_offer: Option<Instant>,
+}
+
+#[derive(Debug)]
+struct Seed {
+    target: Target,
+    /// When discovery last named it.
+    listed: Instant,
+    state: State,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    Unasked,
+    /// It is a member. It has to be asked again if the local node moves to another cluster.
+    Met,
+    /// It has not answered any request since then.
+    Silent(Instant),
+    /// When it last refused to admit the local node.
+    Refused(Instant),
+    /// When a handshake with it last failed on the credentials or the name.
+    Untrusted(Instant),
+}
+
+impl SeedWait {
+    pub(super) fn new(now: Instant, has_discovery: bool) -> Self {
+        Self {
+            discovery_due: now + DISCOVERY_WAIT,
+            seeds: BTreeMap::new(),
+            is_waiting: has_discovery,
+            first_offer: None,
+        }
+    }
+
+    /// The result of the last [`Self::update`].
+    pub(super) fn is_waiting(&self) -> bool {
+        self.is_waiting
+    }
+
+    pub(super) fn awaited(&self) -> Vec<SocketAddr> {
+        let unmet = self.seeds.iter().filter(|(_, it)| it.state != State::Met);
+        unmet.map(|(&address, _)| address).collect()
+    }
+
+    pub(super) fn awaits_discovery(&self, now: Instant) -> bool {
+        now < self.discovery_due
+    }
+
+    pub(super) fn set_discovery_due(&mut self, due: Instant) {
+        self.discovery_due = due;
+    }
+
+    /// Returns whether the wait has just ended. `needed` nodes can form a cluster.
+    pub(super) fn update(&mut self, cx: &Context<'_>, needed: usize) -> bool {
+        let open = || self.seeds.values().filter(|seed| seed.is_open(cx));
+        let is_open = self.awaits_discovery(cx.now)
+            || open().any(|seed| !matches!(seed.state, State::Untrusted(_)))
+            || open().count() >= needed;
+        // A node that was evicted before it had a cluster is none by itself.
+        let is_waiting = (is_open && cx.local.has_discovery()) || cx.local.is_withdrawn();
+        std::mem::replace(&mut self.is_waiting, is_waiting) && !is_waiting
+    }
+
+    pub(super) fn on_listed(&mut self, now: Instant, target: &Target) {
+        let (address, state) = (target.address(), State::Unasked);
+        if self.seeds.len() < SEEDS_MAX || self.seeds.contains_key(&address) {
+            let (target, listed) = (target.clone(), now);
+            let new = Seed {
+                target,
+                listed,
+                state,
+            };
+            let seed = self.seeds.entry(address).or_insert(new);
+            seed.listed = now;
+            seed.forget_meeting();
+        }
+    }
+
+    pub(super) fn on_met(&mut self, address: SocketAddr) {
+        self.set(address, State::Met);
+    }
+
+    /// The local node has moved to another cluster.
+    pub(super) fn reset(&mut self, now: Instant) {
+        self.seeds.values_mut().for_each(Seed::forget_meeting);
+        self.restart(now, |_| false);
+    }
+
+    pub(super) fn on_asked(&mut self, now: Instant, address: SocketAddr) {
+        if let Some(seed) = self.seeds.get_mut(&address)
+            && seed.state == State::Unasked
+        {
+            seed.state = State::Silent(now);
+        }
+    }
+
+    pub(super) fn on_refused(&mut self, now: Instant, address: SocketAddr, refusal: &Refusal) {
+        match refusal {
+            Refusal::ClusterName { .. } | Refusal::Withdrawn => self.remove(address),
+            Refusal::Busy | Refusal::SmallerCluster => self.reopen(address),
+            _ => self.set(address, State::Refused(now)),
+        }
+    }
+
+    pub(super) fn on_fault(&mut self, now: Instant, address: SocketAddr, fault: SeedFault) {
+        match fault {
+            SeedFault::NoPeer => self.remove(address),
+            SeedFault::SameName => self.set(address, State::Refused(now)),
+            SeedFault::Mismatch => self.set(address, State::Untrusted(now)),
+            SeedFault::Busy => self.reopen(address),
+        }
+    }
+
+    /// Whether to pass over this seed's offer, because one with a lower address may still answer.
+    ///
+    /// New nodes that have met must enter the same cluster: each would bring the other along, and
+    /// two clusters with one id would merge through them.
+    pub(super) fn prefers_another(&mut self, cx: &Context<'_>, address: SocketAddr) -> bool {
+        let since = *self.first_offer.get_or_insert(cx.now);
+        let mut lower = self.seeds.range(..address).map(|(_, seed)| seed);
+        cx.roster.present() > 1
+            && cx.now.since(since) < PREFERENCE_WAIT
+            && lower.any(|seed| !seed.state.is_answer() && seed.is_open(cx))
+    }
+
+    /// The seed has answered, and has to be asked again.
+    pub(super) fn reopen(&mut self, address: SocketAddr) {
+        self.set(address, State::Unasked);
+    }
+
+    fn remove(&mut self, address: SocketAddr) {
+        self.seeds.remove(&address);
+    }
+
+    /// A new peer may be the first sign that the network has returned, so the silence of the other
+    /// seeds proves nothing any more. `is_pending` tells whether a request is on its way.
+    pub(super) fn restart(&mut self, now: Instant, is_pending: impl Fn(SocketAddr) -> bool) {
+        for (&address, seed) in &mut self.seeds {
+            seed.state = match seed.state {
+                state if state.is_answer() => state,
+                _ if is_pending(address) => State::Silent(now),
+                _ => State::Unasked,
+            };
+        }
+    }
+
+    /// Drops the seeds that need no answer any more, and returns those to ask again.
+    pub(super) fn sweep(&mut self, cx: &Context<'_>) -> Vec<Target> {
+        self.seeds.retain(|_, seed| {
+            let is_listed = seed.is_open(cx) || cx.now.since(seed.listed) < LISTED_FOR;
+            let is_useful = seed.state == State::Met || super::is_joinable(cx, &seed.target);
+            cx.local.is_forming() && is_listed && is_useful
+        });
+        let silent = self.seeds.values().filter(|it| !it.state.is_answer());
+        let open = silent.filter(|seed| seed.is_open(cx));
+        open.map(|seed| seed.target.clone()).collect()
+    }
+
+    fn set(&mut self, address: SocketAddr, state: State) {
+        if let Some(seed) = self.seeds.get_mut(&address) {
+            seed.state = state;
+        }
+    }
+
+    #[cfg(feature = "sim")]
+    pub(super) fn limit(&self) -> crate::limit::Limit {
+        ("awaited seeds", self.seeds.len(), SEEDS_MAX)
+    }
+}
+
+impl State {
+    fn is_answer(self) -> bool {
+        matches!(self, Self::Met | Self::Refused(_) | Self::Untrusted(_))
+    }
+}
+
+impl Seed {
+    fn forget_meeting(&mut self) {
+        if self.state == State::Met {
+            self.state = State::Unasked;
+        }
+    }
+
+    /// Whether the node waits for it.
+    fn is_open(&self, cx: &Context<'_>) -> bool {
+        match self.state {
+            State::Unasked => true,
+            State::Met => false,
+            // Discovery asks again for as long as it lists the seed.
+            State::Refused(at) | State::Untrusted(at) => cx.now.since(at) < LISTED_FOR,
+            State::Silent(since) => cx.now.since(since) < cx.config.suspicion_max,
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! When a node without a voter set helps to form a cluster, and how it came by the one that it has.
+//!
+//! A cluster forms once. A new node neither proposes nor accepts a first set while it waits for its
+//! seeds, and never again once it has heard of an existing set. The first vote needs the answer of
+//! every member, so one node that knows of a cluster, or is still asking, holds back all others.
+
+use super::Election;
+use crate::config::QuorumRule;
+use crate::lifecycle::Support;
+use crate::local::History;
+use crate::members::Roster;
+use crate::name::NodeId;
+use crate::services::is_at_least;
+use crate::voting::bootstrap::Bootstrap;
+use crate::voting::fleet::Fleet;
+use crate::voting::record::{Basis, Origin};
+use crate::voting::voters::VoterSet;
+
+impl Election {
+    pub(crate) fn history(&self) -> History {
+        match (self.record.basis(), self.record.origin()) {
+            (Basis::Members, _) => History::Unvoted,
+            (_, Origin::Founded) => History::Founded,
+            (_, Origin::Joined) => History::Joined,
+            (Basis::Voters(set), _) if set.version.epoch == 0 => History::Unvoted,
+            (Basis::Voters(_), _) => History::Joined,
+            _ => History::None,
+        }
+    }
+
+    /// How much the voters support the member list. `None` while voting is suspended. Only a node that
+    /// `is_learning` the list checks that it has heard of every voter.
+    pub(crate) fn support(
+        &self,
+        roster: &Roster,
+        me: NodeId,
+        is_learning: bool,
+    ) -> Option<Support> {
+        let outcome = self.outcome()?;
+        let Some(set) = self.record.set() else {
+            return Some(Support::None);
+        };
+        // A side that reaps without a quorum of the voters keeps their seats.
+        let is_gone = |id| id == me || roster.is_reaped(id) || roster.tombstone(id).is_some();
+        let is_sole =
+            || roster.cluster_size() == 1 && set.voters.iter().all(|voter| is_gone(voter.id()));
+        let is_unknown =
+            |id| roster.member(id).is_none() && roster.acquaintance(id).is_none() && !is_gone(id);
+        let lacks_voter = || set.voters.iter().any(|voter| is_unknown(voter.id()));
+        Some(match outcome.confirmed || is_sole() {
+            true if is_learning && lacks_voter() => Support::Partial,
+            true => Support::Confirmed,
+            false => Support::Unconfirmed,
+        })
+    }
+
+    /// How many nodes can form a cluster. A node that may only join does not know.
+    pub(crate) fn founders_needed(&self) -> usize {
+        match self.bootstrap {
+            Bootstrap::JoinOnly => 1,
+            _ => self.bootstrap.needed(),
+        }
+    }
+
+    /// The seeds may differ from those with which the node formed its cluster.
+    pub(crate) fn forget_founding(&mut self) {
+        if self.record.origin() == Origin::Founded {
+            self.record.set_origin(Origin::Joined);
+        }
+    }
+
+    /// The node has stopped waiting for its seeds.
+    pub(crate) fn on_seeds_answered(&mut self, fleet: Fleet<'_>) {
+        self.review_soon(fleet, false);
+    }
+
+    /// Whether the node must take no part in the vote on a first set.
+    pub(super) fn abstains(&self, fleet: Fleet<'_>) -> bool {
+        matches!(self.record.basis(), Basis::Bootstrap | Basis::Joined)
+            && (fleet.awaits_seeds || self.record.origin() == Origin::Joined)
+    }
+
+    /// Whether a grant that claims quorum shows that its sender has a voter set. Before 0.1.3, the
+    /// other rules let a new node claim quorum too.
+    pub(super) fn proves_history(fleet: Fleet<'_>, seed: NodeId) -> bool {
+        let seed = fleet.roster.member(seed);
+        fleet.config.quorum == QuorumRule::Majority
+            || seed.is_some_and(|seed| is_at_least(&seed.profile.version, (0, 1, 3)))
+    }
+
+    /// Another node has a voter set.
+    pub(super) fn on_history_found(&mut self) {
+        if self.record.version().epoch == 0 {
+            self.record.set_origin(Origin::Joined);
+        }
+    }
+
+    /// Records the origin of the node's first voted set, before it is adopted.
+    pub(super) fn on_first_set(&mut self, fleet: Fleet<'_>, set: &VoterSet) {
+        let own = self.record.accepted().map(|it| it.set.version.founded);
+        let origin = match own == Some(set.version.founded) && fleet.has_discovery {
+            true => Origin::Founded,
+            false => Origin::Joined,
+        };
+        self.record.set_origin(origin);
+    }
+
+    /// Makes a node that needs no other a cluster of one, unless it has found or may find any.
+    pub(super) fn found_alone(&mut self, fleet: Fleet<'_>) {
+        let is_due = self.may_start_alone
+            && self.is_bootstrapping()
+            && !self.abstains(fleet)
+            && self.record.promised().round == 0
+            && fleet.roster.present() == 1
+            && self.bootstrap.weight(fleet.local) >= self.bootstrap.needed();
+        if is_due {
+            self.on_alone(fleet);
+            self.leases.may_stand_alone = matches!(self.bootstrap, Bootstrap::Expect(..=1));
+        }
+    }
+}

@@ -1,0 +1,334 @@
+//! A cluster forms once, and a node that does not know its cluster says so.
+
+use std::iter::repeat;
+
+use convoke_core::config::QuorumRule;
+use convoke_core::sim::chaos::quorum::{Haste, formation};
+use convoke_core::voting::{Bootstrap, NoQuorum};
+use convoke_core::{ClusterId, Config, Engine, Hazard, SeedFault, Target, Uncertainty};
+
+use super::voting::{discover, start_discovering, voters, with_quorum};
+use super::{World, group, ms, s, settled};
+
+fn uncertainty(world: &World, node: usize) -> Option<Uncertainty> {
+    world.nodes[node].engine().uncertainty()
+}
+
+fn hazards(world: &World, node: usize) -> &[Hazard] {
+    world.nodes[node].engine().hazards()
+}
+
+fn cluster_of(world: &World, node: usize) -> ClusterId {
+    world.nodes[node].engine().membership().cluster
+}
+
+fn with_rule(quorum: QuorumRule) -> Config {
+    Config {
+        quorum,
+        ..Config::lan()
+    }
+}
+
+fn start_new(world: &mut World, count: usize, bootstrap: &Bootstrap) -> Vec<usize> {
+    let nodes: Vec<_> = (0..count).map(|_| world.add_down()).collect();
+    for &node in &nodes {
+        start_discovering(world, node, bootstrap.clone());
+    }
+    nodes
+}
+
+/// One discovery pass on each node.
+fn list(world: &mut World, nodes: &[usize], seeds: &[usize]) {
+    for &node in nodes {
+        seeds.iter().for_each(|&seed| discover(world, node, seed));
+        world.tell(node, |engine, now| engine.set_discovery_wait(now, s(0)));
+    }
+}
+
+/// Passes at the default interval.
+fn keep_listing(world: &mut World, nodes: &[usize], seeds: &[usize], passes: u32) {
+    for _ in 0..passes {
+        list(world, nodes, seeds);
+        world.run_for(s(5));
+    }
+}
+
+/// Forms a cluster by discovery, which gives it the id of its name, or by hand.
+fn form(world: &mut World, size: usize, by_discovery: bool) -> Vec<usize> {
+    if by_discovery {
+        let nodes = start_new(world, size, &Bootstrap::Expect(size as u32));
+        keep_listing(world, &nodes, &nodes, 1);
+        return nodes;
+    }
+    let nodes: Vec<_> = (0..size).map(|_| world.add()).collect();
+    for &node in &nodes[1..] {
+        world.join(node, nodes[0]).expect("the request is valid");
+    }
+    world.run_for(s(2));
+    nodes
+}
+
+#[test]
+fn the_formation_campaign_passes() {
+    // Members met during the first vote, and new nodes that move between two cluster ids.
+    let rare = [39, 57, 149, 170];
+    for seed in (0..super::chaos::seeds()).chain(rare) {
+        let report = formation(seed, None);
+        let log = report.log;
+        assert_eq!(report.violation, None, "tests/chaos --replay {seed}\n{log}");
+    }
+}
+
+#[test]
+fn each_checker_rejects_a_node_that_does_not_wait() {
+    for (haste, words) in [
+        (Haste::Forms, "second history"),
+        (Haste::Answers, "has not reached"),
+    ] {
+        let mut violations = (0..100).filter_map(|seed| formation(seed, Some(haste)).violation);
+        assert!(violations.any(|it| it.contains(words)), "{haste:?}");
+    }
+}
+
+#[test]
+fn a_first_start_waits_only_for_a_seed_that_is_missing() {
+    for missing in [0, 1] {
+        let mut world = World::new(1);
+        let nodes = start_new(&mut world, 3 - missing, &Bootstrap::Expect(3));
+        (0..missing).for_each(|_| _ = world.add_down());
+        list(&mut world, &nodes, &group(0, 3));
+        world.run_for(ms(200));
+        assert_eq!(with_quorum(&world).is_empty(), missing == 1);
+        let status = world.nodes[0].engine().quorum_status();
+        let awaited = NoQuorum::Seeds(vec![world.nodes[2].address]);
+        assert_eq!(status.reason() == Some(&awaited), missing == 1);
+        world.run_for(world.config.suspicion_max + s(3));
+        assert_eq!(with_quorum(&world), nodes);
+    }
+}
+
+#[test]
+fn a_broken_link_does_not_keep_the_only_founder_from_forming() {
+    let mut world = World::new(2);
+    start_new(&mut world, 1, &Bootstrap::Expect(3));
+    start_new(&mut world, 2, &Bootstrap::JoinOnly);
+    world.network.cut_pair(0, 2);
+    keep_listing(&mut world, &[0, 1, 2], &[0, 1, 2], 16);
+    assert_eq!(with_quorum(&world), [0, 1, 2]);
+}
+
+#[test]
+fn clusters_that_formed_behind_a_partition_merge_and_say_so_for_an_hour() {
+    for by_discovery in [true, false] {
+        let mut world = World::new(3);
+        form(&mut world, 3, by_discovery);
+        let new = start_new(&mut world, 2, &Bootstrap::Expect(3));
+        world.network.cut_into(&[group(0, 3), new.clone()]);
+        keep_listing(&mut world, &new, &group(0, 5), 4);
+        assert_eq!(with_quorum(&world), group(0, 5), "no node could know");
+        world.network.mend();
+        keep_listing(&mut world, &new, &group(0, 5), 3);
+        for node in new {
+            assert_eq!(voters(&world, node), 5);
+            assert!(matches!(hazards(&world, node), [Hazard::TwoHistories(_)]));
+        }
+        world.run_for(s(3600));
+        assert!((0..5).all(|node| hazards(&world, node).is_empty()));
+    }
+}
+
+#[test]
+fn a_node_with_seeds_in_two_clusters_stays_in_one_and_says_so() {
+    let shapes = [(3, 3), (2, 5), (5, 2), (1, 3)];
+    for (seed, (near, far)) in (0..).zip(shapes) {
+        for ways in [[false, false], [true, true], [false, true], [true, false]] {
+            let mut world = World::new(seed);
+            let clusters = [(near, ways[0]), (far, ways[1])];
+            let [a, b] = clusters.map(|(size, way)| form(&mut world, size, way));
+            let node = start_new(&mut world, 1, &Bootstrap::Expect(3))[0];
+            keep_listing(&mut world, &[node], &a[..1], 1);
+            for _ in 0..2 {
+                keep_listing(&mut world, &[node], &[b[0], a[0]], 3);
+                let size = |node: usize| world.nodes[node].engine().size();
+                assert_eq!([node, a[0], b[0]].map(size), [near + 1, near + 1, far]);
+                assert_eq!(cluster_of(&world, node), cluster_of(&world, a[0]));
+                let foreign = Hazard::ForeignSeed(world.nodes[b[0]].name.clone());
+                assert_eq!(hazards(&world, node), [foreign], "{near} {far} {ways:?}");
+                world.kill(node);
+                world.start(node);
+            }
+        }
+    }
+}
+
+#[test]
+fn new_nodes_that_have_met_enter_the_same_of_two_clusters() {
+    for seed in 0..8 {
+        let mut world = World::new(seed);
+        let [a, b] = [3, 3].map(|size| form(&mut world, size, true));
+        let new = start_new(&mut world, 2, &Bootstrap::JoinOnly);
+        keep_listing(&mut world, &new, &new, 1);
+        list(&mut world, &new[..1], &[a[0], b[0]]);
+        list(&mut world, &new[1..], &[b[0], a[0]]);
+        keep_listing(&mut world, &new, &[a[0], b[0]], 3);
+        let mut sizes = [a[0], b[0]].map(|node| world.nodes[node].engine().size());
+        sizes.sort_unstable();
+        assert_eq!(sizes, [3, 5], "seed {seed}");
+    }
+}
+
+#[test]
+fn a_founder_with_new_seeds_stays_in_its_cluster() {
+    for restarts in [false, true] {
+        let mut world = World::new(6);
+        let [a, b] = [3, 4].map(|size| form(&mut world, size, true));
+        if restarts {
+            world.kill(a[0]);
+            world.start(a[0]);
+        } else {
+            world.tell(a[0], Engine::handle_seeds_replaced);
+        }
+        keep_listing(&mut world, &a[..1], &[a[1], b[0]], 4);
+        let size = |node: usize| world.nodes[node].engine().size();
+        assert_eq!([a[0], b[0]].map(size), [3, 4]);
+        assert!(matches!(hazards(&world, a[0]), [Hazard::ForeignSeed(_)]));
+    }
+}
+
+/// Passes in which each of these seeds has a fault.
+fn keep_failing(world: &mut World, nodes: &[usize], seeds: &[usize], fault: SeedFault) {
+    for _ in 0..20 {
+        for (&node, &seed) in nodes.iter().flat_map(|node| repeat(node).zip(seeds)) {
+            let seed = Target::Address(world.nodes[seed].address);
+            world.tell(node, |engine, now| {
+                engine.propose(now, seed.clone());
+                engine.handle_seed_fault(now, &seed, fault);
+            });
+        }
+        keep_listing(world, nodes, nodes, 1);
+    }
+}
+
+#[test]
+fn a_seed_with_the_local_name_keeps_a_cluster_from_forming_while_it_runs() {
+    let mut world = World::new(4);
+    let nodes = start_new(&mut world, 1, &Bootstrap::Alone);
+    let other = world.add_down();
+    keep_failing(&mut world, &nodes, &[other], SeedFault::SameName);
+    assert_eq!(uncertainty(&world, nodes[0]), Some(Uncertainty::NotReached));
+    let hazard = Hazard::NameInUse(world.nodes[other].address);
+    assert_eq!(hazards(&world, nodes[0]), [hazard]);
+    world.run_for(s(60));
+    assert_eq!(with_quorum(&world), nodes);
+}
+
+#[test]
+fn seeds_with_other_credentials_are_awaited_if_they_may_be_a_cluster() {
+    for (strangers, forms) in [(1, true), (2, false), (3, false)] {
+        let mut world = World::new(7);
+        let nodes = start_new(&mut world, 2, &Bootstrap::Expect(3));
+        let seeds: Vec<_> = (0..strangers).map(|_| world.add_down()).collect();
+        keep_failing(&mut world, &nodes, &seeds, SeedFault::Mismatch);
+        assert_eq!(with_quorum(&world) == nodes, forms, "{strangers}");
+    }
+}
+
+#[test]
+fn a_node_that_is_evicted_before_it_has_a_cluster_does_not_become_one() {
+    for bootstrap in [Bootstrap::Alone, Bootstrap::Expect(3)] {
+        let mut world = World::new(8);
+        let nodes = start_new(&mut world, 2, &bootstrap);
+        let silent = world.add_down();
+        keep_listing(&mut world, &nodes, &[0, 1, silent], 1);
+        let name = world.nodes[1].name.clone();
+        let removed = world.tell(0, |engine, now| engine.force_leave(now, &name));
+        removed.expect("the node is a member");
+        world.run_for(s(60));
+        assert_eq!(hazards(&world, 1), [Hazard::Withdrawn]);
+        assert_eq!(uncertainty(&world, 1), Some(Uncertainty::NotReached));
+    }
+}
+
+#[test]
+fn a_lone_node_is_certain_only_if_it_knows_that_the_others_ended() {
+    type Stop = fn(&mut World, usize);
+    let ways: [(Stop, _); 3] = [
+        (World::shut_down, None),
+        (World::kill, None),
+        (World::crash, Some(Uncertainty::Isolated)),
+    ];
+    for rule in [QuorumRule::Majority, QuorumRule::None] {
+        for (stop, expected) in ways {
+            let mut world = settled(5, 2, with_rule(rule));
+            stop(&mut world, 1);
+            world.run_for(s(30));
+            assert_eq!(uncertainty(&world, 0), expected, "{rule:?}");
+            world.start(1);
+            world.run_for(s(10));
+            assert_eq!([0, 1].map(|node| uncertainty(&world, node)), [None; 2]);
+        }
+    }
+}
+
+#[test]
+fn a_minority_with_others_is_certain_and_an_isolated_node_is_not() {
+    for rejects in [false, true] {
+        let mut world = settled(6, 7, with_rule(QuorumRule::None));
+        world.network.cuts_reject = rejects;
+        world.network.cut_into(&[vec![0], vec![1, 2], group(3, 7)]);
+        world.run_for(s(40));
+        let found = [0, 1, 3].map(|node| uncertainty(&world, node));
+        assert_eq!(found, [Some(Uncertainty::Isolated), None, None]);
+    }
+}
+
+#[test]
+fn force_leave_lets_a_restarted_node_answer_without_the_members_that_it_remembers() {
+    let mut world = settled(7, 2, with_rule(QuorumRule::None));
+    (0..2).for_each(|node| world.crash(node));
+    world.start(0);
+    world.run_for(s(60));
+    assert_eq!(uncertainty(&world, 0), Some(Uncertainty::NotReached));
+    let name = world.nodes[1].name.clone();
+    world
+        .tell(0, |engine, now| engine.force_leave(now, &name))
+        .unwrap();
+    world.run_for(s(1));
+    assert_eq!(uncertainty(&world, 0), None);
+}
+
+#[test]
+fn voters_that_lose_their_disks_after_a_leave_recover_as_if_the_leaver_were_voted_out() {
+    for (size, lost) in [(3, 1), (5, 2), (7, 3), (11, 5), (12, 4)] {
+        let mut world = settled(8, size, Config::lan());
+        world.shut_down(size - 1);
+        world.run_for(s(10));
+        for node in 1..=lost {
+            world.kill(node);
+            world.forget(node, ClusterId(node as u128 + 100));
+            world.nodes[node].bootstrap = Bootstrap::JoinOnly;
+        }
+        for node in 1..=lost {
+            world.start(node);
+            world.begin_join(node, 0);
+        }
+        world.run_for(s(40));
+        assert_eq!(with_quorum(&world), group(0, size - 1), "{lost} of {size}");
+    }
+}
+
+#[test]
+fn different_rules_are_reported_until_all_members_agree() {
+    let mut world = settled(9, 3, Config::lan());
+    world.config.quorum = QuorumRule::Static(1);
+    for node in 0..3 {
+        world.shut_down(node);
+        world.start(node);
+        world.run_for(s(5));
+        let differs = |hazard: &Hazard| matches!(hazard, Hazard::RulesDiffer(_));
+        let reports = (0..3).filter(|&node| hazards(&world, node).iter().any(differs));
+        assert_eq!(reports.count(), if node < 2 { 3 } else { 0 });
+    }
+    let reported = hazards(&world, 0);
+    assert!(matches!(reported, [Hazard::StaticQuorum { least: 1, .. }]));
+}
