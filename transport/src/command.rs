@@ -34,6 +34,12 @@ pub(crate) enum Command {
     SetAutoclean(Option<Duration>, Reply<()>),
     /// Replace the bootstrap condition.
     SetBootstrap(Bootstrap, Reply<()>),
+    /// Wait this much longer for the first seeds before forming a cluster.
+    SetDiscoveryWait(Duration),
+    /// The operator has changed the seeds.
+    SeedsReplaced(Reply<()>),
+    /// Count the members that are unreachable and did not leave.
+    CountUnreachable(Reply<usize>),
     /// Campaign in an election, for a lease of this length.
     Campaign(ElectionName, Duration, Reply<Result<(), ElectionError>>),
     /// End a campaign, and release its lease or leave it to expire.

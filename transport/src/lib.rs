@@ -121,8 +121,8 @@ pub use convoke_core::voting::{
     Bootstrap, NoQuorum, QuorumStatus, Removal, Seed as BootstrapSeed, UnsafeStop,
 };
 pub use convoke_core::{
-    ClusterId, Config as EngineConfig, Event, Fingerprint, Host, Incarnation, Life, NodeId,
-    NodeName, Profile,
+    ClusterId, Config as EngineConfig, Event, Fingerprint, Hazard, Host, Incarnation, Life, NodeId,
+    NodeName, Profile, Uncertainty,
 };
 
 pub use address::{AddressError, Interface, InterfaceError};

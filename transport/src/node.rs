@@ -133,13 +133,15 @@ impl Node {
 
     /// The current snapshot of the membership. Never waits.
     ///
-    /// Unless the node is [`Health::Running`], this is its last view, with [`View::quorum`] false.
+    /// Unless the node is [`Health::Running`], this is its last view, with [`View::quorum`] false and
+    /// an [uncertainty](View::uncertainty).
     pub fn view(&self) -> Arc<View> {
         // In this order: a lease covers the view that was published before it.
         let is_current = self.health() == Health::Running;
         let mut view = self.0.started.published.view.load_full();
-        if view.quorum && !is_current {
-            Arc::make_mut(&mut view).quorum = false;
+        if !is_current {
+            let view = Arc::make_mut(&mut view);
+            (view.quorum, view.uncertainty) = (false, Some(crate::Uncertainty::Stalled));
         }
         view
     }

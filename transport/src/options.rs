@@ -98,7 +98,7 @@ pub struct Options {
     /// What a node that has never been in a cluster waits for before it has quorum.
     ///
     /// Default [`Bootstrap::Alone`]: every new node has quorum as a cluster of one, even if it
-    /// cannot reach the others.
+    /// cannot reach the others. With [`Options::discovery`] it first asks its seeds.
     pub bootstrap: Bootstrap,
     /// The application's callbacks for changes of cluster and for split-brain decisions. Default
     /// none.

@@ -18,7 +18,9 @@ use convoke_core::config::SplitBrain;
 use convoke_core::output::PartitionKind;
 use convoke_core::services::{Peer, release_of};
 use convoke_core::voting::QuorumStatus;
-use convoke_core::{ClusterId, Fingerprint, Incarnation, Member, NodeName, Profile, State};
+use convoke_core::{
+    ClusterId, Fingerprint, Hazard, Incarnation, Member, NodeName, Profile, State, Uncertainty,
+};
 
 use crate::view::members::Members;
 
@@ -33,6 +35,8 @@ pub struct View {
     pub(crate) fingerprint: Fingerprint,
     pub(crate) quorum: bool,
     pub(crate) quorum_status: QuorumStatus,
+    pub(crate) uncertainty: Option<Uncertainty>,
+    pub(crate) hazards: Vec<Hazard>,
     pub(crate) partition: Option<Arc<Partition>>,
     pub(crate) down: Option<Down>,
     pub(crate) size: usize,
@@ -143,6 +147,19 @@ impl View {
     /// check [`Node::health`](crate::Node::health) first.
     pub fn quorum_status(&self) -> &QuorumStatus {
         &self.quorum_status
+    }
+
+    /// Why this view may not stand for the cluster, if it may not. A node that has not found the other
+    /// members lists only itself, so check this before you conclude that a member does not exist.
+    ///
+    /// It does not depend on the quorum rule. A minority with several members is certain of its side.
+    pub fn uncertainty(&self) -> Option<Uncertainty> {
+        self.uncertainty
+    }
+
+    /// The conditions that need an operator. Each is logged when it begins.
+    pub fn hazards(&self) -> &[Hazard] {
+        &self.hazards
     }
 
     /// The partition that is in progress, if the node has detected one.

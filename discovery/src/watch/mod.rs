@@ -109,6 +109,8 @@ pub struct Counters {
     pub failures: u64,
     /// Failed attempts to register the local node.
     pub registration_failures: u64,
+    /// Successful passes whose seeds have been proposed.
+    pub proposed: u64,
 }
 
 /// A handle to a discovery loop.
@@ -229,6 +231,15 @@ impl Watch {
     /// Totals for monitoring.
     pub fn counters(&self) -> Counters {
         *self.counters.borrow()
+    }
+
+    /// Waits until [`Counters::proposed`] has reached `passes`. Never returns if the loop ends
+    /// first. Cancel safe.
+    pub async fn proposed(&self, passes: u64) {
+        let mut counters = self.counters.clone();
+        if counters.wait_for(|it| it.proposed >= passes).await.is_err() {
+            std::future::pending::<()>().await;
+        }
     }
 }
 

@@ -150,6 +150,7 @@ impl Poller {
             && (requested || *self.enabled.borrow())
         {
             self.propose_all(&found.seeds, requested).await;
+            self.counters.send_modify(|counters| counters.proposed += 1);
         }
         if enabled && self.changes.is_empty() {
             let strategy = Arc::clone(&self.strategy);

@@ -3,11 +3,12 @@
 use convoke_core::output::ForceLeaveError;
 use convoke_core::services::announced_version;
 use convoke_core::voting::Removal;
-use convoke_core::{Instant, NodeName, Target};
+use convoke_core::{Instant, NodeName, SeedFault, Target};
 
 use super::Driver;
 use crate::command::{Command, Reply};
 use crate::driver::replies::answer;
+use crate::quic::address_of;
 
 impl Driver {
     pub(super) fn on_command(&mut self, now: Instant, command: Command) {
@@ -50,6 +51,12 @@ impl Driver {
                 self.drain();
                 answer(reply, ());
             }
+            Command::SetDiscoveryWait(wait) => self.engine.set_discovery_wait(now, wait),
+            Command::SeedsReplaced(reply) => {
+                self.engine.handle_seeds_replaced(now);
+                answer(reply, ());
+            }
+            Command::CountUnreachable(reply) => answer(reply, self.engine.unreachable_members()),
             Command::Campaign(name, lease, reply) => {
                 let begun = self.engine.campaign(now, name, lease);
                 self.drain();
@@ -85,7 +92,14 @@ impl Driver {
                     Target::Node(it) => self.seeds.propose(it.address, Some(it.id()), now),
                     Target::Address(address) => self.seeds.propose(*address, None, now),
                 }
-                self.engine.propose(now, target);
+                let bound = self.shared.bound().gossip;
+                let is_foreign_family = address_of(&target).is_ipv4() != bound.is_ipv4()
+                    && !(bound.is_ipv6() && bound.ip().is_unspecified());
+                self.engine.propose(now, target.clone());
+                if is_foreign_family {
+                    self.engine
+                        .handle_seed_fault(now, &target, SeedFault::NoPeer);
+                }
             }
             Command::ListAbsent(reply) => answer(reply, self.absent.list(&self.engine)),
             Command::LearnAbsent(cluster, theirs, reply) => {

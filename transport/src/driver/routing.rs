@@ -6,7 +6,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use convoke_core::{Class, Contact, Instant, Member, NodeName, Target};
+use convoke_core::{Class, Contact, Hazard, Instant, Member, NodeName, SeedFault, Target};
 
 use super::Driver;
 use crate::quic::address_of;
@@ -49,14 +49,22 @@ impl Driver {
             return;
         }
         match result {
+            Ok(link) if link.contact().name == *self.shared.name() => {
+                self.on_same_name(now, target);
+            }
             Ok(link) => {
                 self.report_detour(target, link.contact());
                 self.on_seed_answered(now, target, &link.contact().name);
             }
             Err(error) => {
                 let cause = error.to_string();
+                if let DialError::Refused(fault, _) = error {
+                    self.engine.handle_seed_fault(now, target, fault);
+                }
                 if let DialError::Myself(_) = error {
                     self.on_seed_answered(now, target, &self.shared.name().clone());
+                    self.engine
+                        .handle_seed_fault(now, target, SeedFault::NoPeer);
                 } else if self.seeds.dialed(address_of(target), None) {
                     tracing::warn!(node = %self.shared.name(), "cannot reach seed: {cause}");
                 }
@@ -84,6 +92,14 @@ impl Driver {
             });
             self.engine.set_bootstrap(now, bootstrap);
         }
+    }
+
+    /// Another process with this node's name answered. It ignores this node's packets.
+    fn on_same_name(&mut self, now: Instant, target: &Target) {
+        let address = address_of(target);
+        self.engine
+            .handle_seed_fault(now, target, SeedFault::SameName);
+        self.on_unreachable(now, target, &Hazard::NameInUse(address).to_string());
     }
 
     fn on_seed_answered(&mut self, now: Instant, target: &Target, name: &NodeName) {

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use convoke_core::Hazard;
 use convoke_core::output::PartitionKind;
 
 use super::writer::Writer;
@@ -42,6 +43,7 @@ pub(super) fn all(node: Option<&Node>, out: &mut Writer<'_>) -> fmt::Result {
     lifecycle(&node.lifecycle(), out)?;
     membership(&view, &stats, out)?;
     quorum(&view, out)?;
+    hazards(&view, out)?;
     elections(&node.elections(), out)?;
     protocol(&stats, out)?;
     transport(&stats, out)?;
@@ -53,6 +55,11 @@ fn lifecycle(lifecycle: &Lifecycle, out: &mut Writer<'_>) -> fmt::Result {
     let is = |phase: &Phase| (phase.as_str(), u64::from(*phase == lifecycle.phase));
     let phases: Vec<_> = Phase::ALL.iter().map(is).collect();
     out.gauges("lifecycle", "1 for the node's phase", "phase", &phases)?;
+    out.gauge(
+        "uncertain",
+        "1 while the node cannot tell who the members of its cluster are",
+        lifecycle.uncertainty.is_some().into(),
+    )?;
     out.gauge(
         "kv_fetched_bytes",
         "Received by the fetch of keys that is under way",
@@ -108,6 +115,13 @@ fn membership(view: &View, stats: &NodeStats, out: &mut Writer<'_>) -> fmt::Resu
         "Hash of the live members; equal on nodes that agree",
         fingerprint,
     )
+}
+
+fn hazards(view: &View, out: &mut Writer<'_>) -> fmt::Result {
+    let has = |kind| view.hazards().iter().any(|hazard| hazard.kind() == kind);
+    let kinds = Hazard::KINDS.iter().map(|&kind| (kind, has(kind).into()));
+    let help = "1 while a condition breaks a guarantee and needs an operator";
+    out.gauges("hazard", help, "kind", &Vec::from_iter(kinds))
 }
 
 fn quorum(view: &View, out: &mut Writer<'_>) -> fmt::Result {

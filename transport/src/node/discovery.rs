@@ -8,18 +8,31 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use convoke_core::Host;
 use convoke_discovery::{Me, Seed, Strategy, Watch, WatchOptions, watch};
+use tokio::time::timeout;
 
 use super::{Node, WeakNode};
 use crate::command::Command;
 use crate::peer::{Peer, ResolveError};
 use crate::quic::input::Input;
+use crate::quic::shared::Shared;
 use crate::seeds::Target;
 use crate::seeds::status::SeedTable;
 use crate::services::lock;
 use crate::view::View;
+
+/// How long a new node that starts with discovery waits for a strategy before it may form a cluster.
+pub(super) const ATTACH_WAIT: Duration = Duration::from_secs(5);
+/// How long it then waits for the strategy's first answer. A source may fail until a first node is
+/// ready, as the DNS name of a Kubernetes Service does.
+const ANSWER_WAIT: Duration = Duration::from_secs(30);
+/// How long it then waits for seeds that do not resolve.
+const LOOKUP_WAIT: Duration = Duration::from_secs(10);
+/// How long it waits for further seeds after one that the application proposed without a strategy.
+const PROPOSAL_WAIT: Duration = Duration::from_millis(100);
 
 /// A strategy that runs on a node until the node stops. Dropping this handle does not stop it.
 #[derive(Clone)]
@@ -39,6 +52,9 @@ impl Node {
     /// # Ok(())
     /// # }
     /// ```
+    ///
+    /// A new node forms no cluster until the strategy has answered, or has failed for 30 s, and the
+    /// seeds have said that they know of none.
     ///
     /// After a leave or a removal it waits for [`Node::set_discovery`]. Also set
     /// [`Options::discovery`](crate::Options::discovery) if many nodes start together: they then
@@ -67,6 +83,7 @@ impl Node {
         let address = self.discovery_identity().address;
         strategy.set_local_address(address);
         let proposer = (self.downgrade(), strategy.clone());
+        let mut watches = lock(&self.0.watches);
         let watch = Arc::new(watch(strategy.clone(), options, move |seed| {
             let (node, strategy) = proposer.clone();
             Box::pin(async move {
@@ -78,7 +95,8 @@ impl Node {
                 }
             })
         }));
-        lock(&self.0.watches).push(Arc::downgrade(&watch));
+        watches.push(Arc::downgrade(&watch));
+        drop(watches);
         let discovery = Discovery {
             node: self.downgrade(),
             strategy,
@@ -89,6 +107,8 @@ impl Node {
             .shared
             .tasks
             .spawn(discovery.clone().follow(address, turn_on));
+        let first_answer = discovery.clone().await_answer(started.shared.clone());
+        started.shared.tasks.spawn(first_answer);
         discovery
     }
 
@@ -128,12 +148,13 @@ impl Node {
     /// # Errors
     /// If the peer's host or port cannot be resolved.
     pub async fn propose(&self, peer: &Peer) -> Result<(), ResolveError> {
-        let target = self.resolve(peer).await?;
-        self.0
-            .started
-            .shared
-            .submit(Input::Command(Command::Propose(target)))
-            .await;
+        let (target, shared) = (self.resolve(peer).await?, &self.0.started.shared);
+        let propose = Command::Propose(target);
+        shared.submit(Input::Command(propose)).await;
+        if lock(&self.0.watches).is_empty() {
+            let wait = Command::SetDiscoveryWait(PROPOSAL_WAIT);
+            shared.submit(Input::Command(wait)).await;
+        }
         Ok(())
     }
 
@@ -230,6 +251,28 @@ impl Discovery {
             Some(node) => node.peers_of(&*self.strategy, seed).await,
             None => Ok(Vec::new()),
         }
+    }
+
+    /// Keeps a new node from forming a cluster until the strategy has named its seeds.
+    async fn await_answer(self, shared: Arc<Shared>) {
+        let wait = |time| shared.submit(Input::Command(Command::SetDiscoveryWait(time)));
+        wait(ANSWER_WAIT).await;
+        if timeout(ANSWER_WAIT, self.watch.proposed(1)).await.is_err() {
+            return;
+        }
+        let resolved = async {
+            for pass in 2.. {
+                let is_name = |seed: &Target, _| {
+                    (!matches!(seed, Target::Peer(Peer::Address(_)))).then_some(())
+                };
+                if self.seeds.failures(is_name).is_empty() {
+                    break;
+                }
+                self.watch.proposed(pass).await;
+            }
+        };
+        let _ = timeout(LOOKUP_WAIT, resolved).await;
+        wait(Duration::ZERO).await;
     }
 
     async fn follow(self, mut registered: SocketAddr, turn_on: bool) {

@@ -30,6 +30,7 @@ impl Node {
     /// The node's phase and the state of its keys. Never waits.
     pub fn lifecycle(&self) -> Lifecycle {
         let mut lifecycle = self.0.started.services.lifecycle();
+        lifecycle.uncertainty = self.view().uncertainty();
         if matches!(self.health(), Health::Stopped | Health::Panicked) {
             lifecycle.phase = Phase::Stopped;
         }
@@ -119,13 +120,16 @@ impl Node {
     }
 
     /// Stores the node's state and stops it, without a drain or a leave message. The other members
-    /// declare it failed, and it keeps counting as a voter.
+    /// declare it failed, and it keeps counting as a voter. It logs the events that it abandons.
     ///
     /// Waits up to 2 s for the disk, and returns when the ports are free.
     ///
     /// Not cancel safe: if the future is dropped, the node may or may not keep running.
     pub async fn halt(&self) {
-        let services = timeout(LAST_WRITE_TIMEOUT, self.0.started.services.flush());
+        let services = timeout(LAST_WRITE_TIMEOUT, async {
+            self.0.started.services.report_undrained().await;
+            self.0.started.services.flush().await;
+        });
         let (state, keys) = tokio::join!(self.flush_within(LAST_WRITE_TIMEOUT), services);
         if matches!(state, Err(StoreError::Timeout(_))) || keys.is_err() {
             tracing::warn!(node = %self.name(), "abandoned the last write to the data directory after {LAST_WRITE_TIMEOUT:?}: check the disk");

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use convoke_core::voting::{Bootstrap, Removal};
-use convoke_core::{Departure, NodeName};
+use convoke_core::{Departure, NodeName, Uncertainty};
 use tokio::sync::oneshot;
 
 use super::{Node, answer_or_end};
@@ -13,7 +13,10 @@ use crate::error::{ForceLeaveError, JoinError, LeaveError};
 use crate::peer::Peer;
 use crate::quic::input::Input;
 use crate::seeds::{Target, TargetError};
-use crate::view::MemberState;
+use crate::view::{MemberState, View};
+
+/// How long a join waits for the voters to confirm the member list, so that the node can answer.
+const REACH_WAIT: Duration = Duration::from_secs(1);
 
 impl Node {
     /// Joins the cluster of `peer`, leaving the current cluster if there is one. The two clusters
@@ -39,6 +42,8 @@ impl Node {
         let target = self.resolve(peer).await?;
         let joined = self.change_cluster(|reply| Command::Join(target, reply));
         joined.await.ok_or(JoinError::Stopped)??;
+        let has_reached = |view: &View| view.uncertainty != Some(Uncertainty::NotReached);
+        let _ = tokio::time::timeout(REACH_WAIT, self.wait_for(has_reached)).await;
         let services = &self.0.started.services;
         services.await_keys().await;
         services.flush().await;

@@ -11,6 +11,7 @@ use futures_util::future::join_all;
 use tokio::sync::Notify;
 
 use super::{Node, WeakNode};
+use crate::command::Command;
 use crate::peer::Peer;
 use crate::seeds::Target;
 use crate::seeds::status::SeedTable;
@@ -36,6 +37,8 @@ struct State {
     targets: Vec<Target>,
     /// Whether the first quorum needs a majority of the targets.
     bootstraps: bool,
+    /// Whether the targets have changed since the last pass.
+    is_replaced: bool,
     /// Words that turned out to be the host of a member, and so no longer name a local node.
     hosts: BTreeSet<NodeName>,
     /// The member for each target, if all were running when the last pass began.
@@ -64,6 +67,7 @@ impl SeedList {
     /// Replaces the arguments of [`SeedList::new`] and starts a pass.
     pub fn replace(&self, targets: Vec<Target>, bootstraps: bool) {
         let mut state = lock(&self.state);
+        state.is_replaced |= state.targets != targets;
         (state.targets, state.bootstraps) = (targets, bootstraps);
         self.reloaded.notify_one();
     }
@@ -78,13 +82,20 @@ impl SeedList {
     }
 
     async fn peers(&self, node: &Node) -> Vec<Peer> {
-        let targets = {
+        let (targets, is_replaced) = {
             // The view is read under the lock, so that `changed` cannot miss a later one.
             let mut state = lock(&self.state);
             let running = state.targets.iter().map(|it| running_member(node, it));
             state.running = running.collect();
-            state.targets.clone()
+            (
+                state.targets.clone(),
+                std::mem::take(&mut state.is_replaced),
+            )
         };
+        if is_replaced {
+            // A stopped node has no use for the notice.
+            let _ = node.command(Command::SeedsReplaced).await;
+        }
         if targets.iter().all(|target| target.endpoint().is_none()) {
             return targets.iter().filter_map(Target::literal).collect();
         }

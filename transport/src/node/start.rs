@@ -22,6 +22,7 @@ use crate::events::Subscription;
 use crate::identity::{GOSSIP_ALPN, RPC_ALPN};
 use crate::network::metered::{Metered, Traffic};
 use crate::node::bind::{Ports, Sockets};
+use crate::node::discovery::ATTACH_WAIT;
 use crate::node::monitor::{Monitor, is_taken};
 use crate::node::{absent, credentials};
 use crate::options::Options;
@@ -127,6 +128,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
             engine.votes_stored(shared.now(), revision);
         }
     }
+    engine.set_discovery_wait(shared.now(), ATTACH_WAIT);
     checkpointer.store_votes(&mut engine, shared.now());
     let cluster_name = options.cluster_name.as_str().into();
     let (publisher, published) =

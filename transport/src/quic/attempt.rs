@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 use std::time::Duration;
 
 use convoke_core::dial_policy::{DIAL_TIMEOUT, LAST_TRY_DIVISOR, RETRANSMIT_AFTER};
-use convoke_core::{Contact, Target};
+use convoke_core::{Contact, SeedFault, Target};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use quinn::{ClientConfig, Connecting, Connection, ConnectionError, VarInt};
 use thiserror::Error;
@@ -18,6 +18,7 @@ use thiserror::Error;
 use crate::address::Candidates;
 use crate::identity::server_name;
 use crate::quic::checker::PeerChecker;
+use crate::quic::errors::Refused;
 use crate::quic::link::{Close, Link};
 use crate::quic::peers::{Admitted, Port};
 use crate::quic::shared::Shared;
@@ -38,6 +39,9 @@ pub(crate) enum DialError {
     /// The reason starts with the address.
     #[error("{0}")]
     Failed(String),
+    /// A node answered, and the handshake failed. The reason starts with the address.
+    #[error("{1}")]
+    Refused(SeedFault, String),
 }
 
 /// The kind of packets that wait for an attempt, which decides how long it may take.
@@ -134,7 +138,12 @@ impl Attempt {
                     // reveals why it refuses.
                     self.probe_policy.on_try(true);
                 }
-                Err(DialError::Failed(format!("{address} {cause}")))
+                let reason = format!("{address} {cause}");
+                Err(match errors::kind(&error) {
+                    Refused::Busy => DialError::Refused(SeedFault::Busy, reason),
+                    Refused::Protocol | Refused::Otherwise => DialError::Failed(reason),
+                    _ => DialError::Refused(SeedFault::Mismatch, reason),
+                })
             }
             None => Err(self.unreachable(
                 address,
@@ -220,7 +229,7 @@ impl Attempt {
             .admit(connection, Port::Gossip)
             .map_err(|refusal| {
                 self.shared.log_limited(address, || refusal.clone());
-                DialError::Failed(format!("{address} {refusal}"))
+                DialError::Refused(SeedFault::Mismatch, format!("{address} {refusal}"))
             })?;
         let name = connection.peer().clone();
         let close = |why: Close, reason: &str| {
@@ -233,9 +242,8 @@ impl Attempt {
                 Close::OtherNode,
                 &format!("{meant} was dialed, and {name} answered"),
             );
-            return Err(DialError::Failed(format!(
-                "{address} is another node ({name}), not {meant}"
-            )));
+            let reason = format!("{address} is another node ({name}), not {meant}");
+            return Err(DialError::Refused(SeedFault::Mismatch, reason));
         }
         if self.shared.identity.is_own(&connection) {
             close(Close::OtherNode, "this is the node itself");

@@ -14,6 +14,7 @@ use super::error::ServiceError;
 use super::handle::Handle;
 use super::lock;
 use super::task::Task;
+use crate::command::Command;
 
 /// How long a read waits for the cluster's keys.
 const READ_WAIT: Duration = Duration::from_secs(15);
@@ -31,6 +32,8 @@ pub(super) struct Status {
     pub(super) work: Outstanding,
     /// Whether the cluster has other members, reachable or not.
     pub(super) has_members: bool,
+    /// Whether it may have members that this node does not know.
+    pub(super) is_uncertain: bool,
 }
 
 /// The work that a [drain](crate::Node::drain) could not finish in time.
@@ -47,6 +50,8 @@ pub struct Abandoned {
     pub calls: u64,
     /// Whether no member confirmed that it holds this node's copy of the other keys and events.
     pub is_copy_unconfirmed: bool,
+    /// The unreachable members that may lack them, if no member that keeps running has them.
+    pub unreachable: usize,
 }
 
 /// No other member has confirmed that it holds this node's keys and events.
@@ -131,9 +136,35 @@ impl Handle {
 
     /// Hands off before the node moves to another cluster.
     pub(crate) async fn before_change(&self) {
-        if let Err(error @ Unreplicated::Timeout(_)) = self.confirm_replicated(CHANGE_WAIT).await {
-            tracing::warn!(node = %self.links.shared.name(), "the cluster may miss this node's latest writes and events: {error}");
+        let error = match self.confirm_replicated(CHANGE_WAIT).await {
+            Err(error @ Unreplicated::Timeout(_)) => error,
+            Err(error @ Unreplicated::NoMember) if self.count_unreachable().await > 0 => error,
+            _ => return,
+        };
+        tracing::warn!(node = %self.links.shared.name(), "abandoned the handoff, so the cluster may miss the latest writes and events: {error}");
+    }
+
+    /// Logs the events that may end with a node that stops without a drain.
+    pub(crate) async fn report_undrained(&self) {
+        if self.drained.initialized() {
+            return;
         }
+        let Ok(work) = self.run(|task| task.machine.outstanding()).await else {
+            return;
+        };
+        let view = self.links.view();
+        let is_owed = work.events > 0 && (view.size() > 1 || view.uncertainty.is_some());
+        if is_owed || (work.holds_events && self.count_unreachable().await > 0) {
+            lock(&self.links.stats).abandoned += work.events.max(1);
+            tracing::warn!(node = %self.links.shared.name(), "the stop without a drain abandoned events that other members may not have received");
+        }
+    }
+
+    /// Zero if the engine does not answer.
+    async fn count_unreachable(&self) -> usize {
+        let count = self.links.shared.command(Command::CountUnreachable);
+        let count = timeout(BEGIN_WAIT, count).await;
+        count.ok().flatten().unwrap_or(0)
     }
 
     /// Accepts the node's own work until `handover` completes, or the handoff needs the remaining time.
@@ -169,7 +200,14 @@ impl Handle {
         };
         let finished = async { tokio::join!(self.wait_for(is_finished), self.links.calls.wait()) };
         let _ = timeout_at(deadline, finished).await;
-        let abandoned = self.links.status.borrow().abandoned(self.links.calls.len());
+        let status = self.links.status.borrow().clone();
+        let mut abandoned = status.abandoned(self.links.calls.len());
+        // A copy on a member that is stopping too reaches nobody who is cut off.
+        if !status.work.is_replicated {
+            abandoned.unreachable = self.count_unreachable().await;
+            abandoned.is_copy_unconfirmed |=
+                abandoned.unreachable > 0 || (status.is_uncertain && status.work.holds_events);
+        }
         if abandoned != Abandoned::default() {
             let count = abandoned.writes + abandoned.events + abandoned.queries + abandoned.calls;
             lock(&self.links.stats).abandoned += count.max(1);
@@ -198,6 +236,7 @@ impl Status {
             queries: self.work.queries as u64,
             calls: calls as u64,
             is_copy_unconfirmed: self.work.is_handing_off || self.work.is_only_copy,
+            unreachable: 0,
         }
     }
 }
@@ -216,6 +255,9 @@ impl fmt::Display for Abandoned {
             false => write!(f, "abandoned work ({})", counts.join(", "))?,
             true if self.is_copy_unconfirmed => f.write_str("abandoned its handoff")?,
             true => f.write_str("abandoned nothing")?,
+        }
+        if self.unreachable > 0 {
+            write!(f, " with {} of its members unreachable", self.unreachable)?;
         }
         if self.is_copy_unconfirmed || self.writes > 0 {
             f.write_str(

@@ -13,7 +13,7 @@ use convoke_core::services::{
     KvChange, Lifecycle, Message, Now, Output, Payload, Phase, Query, QueryId, QueryReply,
     QueryUpdate, Rejected, Services, UserEvent,
 };
-use convoke_core::{ClusterId, Instant, NodeName};
+use convoke_core::{ClusterId, Instant, NodeName, Uncertainty};
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::mpsc;
@@ -63,6 +63,8 @@ pub(super) struct Task {
     links: Arc<Links>,
     cluster: ClusterId,
     manual_joins: u32,
+    /// Whether the node has yet to belong to any cluster.
+    is_new: bool,
     /// The view that the machine's peer list was built from, and when the next one may be.
     members_of: Weak<View>,
     members_due: Instant,
@@ -86,6 +88,7 @@ impl Task {
             links,
             cluster: view.cluster_id(),
             manual_joins: view.manual_joins,
+            is_new: is_new(&view),
             members_of: Weak::new(),
             members_due: Instant::ORIGIN,
             outline: (false, false),
@@ -160,7 +163,9 @@ impl Task {
         if status.lifecycle.phase == Phase::Draining || self.handoff.strong_count() > 0 {
             let view = self.links.view();
             status.work = self.machine.outstanding();
+            status.is_uncertain = view.uncertainty.is_some();
             status.has_members = !view.quorum()
+                || status.is_uncertain
                 || view.count(MemberState::Failed) > 0
                 || view.serving().nth(1).is_some();
         } else {
@@ -254,7 +259,7 @@ impl Task {
         }
         let has_moved = (self.cluster, self.manual_joins) != (view.cluster_id(), view.manual_joins);
         if has_moved {
-            self.machine.change_cluster(self.now());
+            self.change_cluster();
             if self.manual_joins != view.manual_joins {
                 self.clear_kv();
             }
@@ -262,11 +267,13 @@ impl Task {
             self.disk.flush();
         }
         self.links.retire();
-        let outline = (view.quorum(), view.size() > 1);
+        self.is_new &= is_new(&view);
+        let has_reached = view.uncertainty != Some(Uncertainty::NotReached);
+        let outline = (view.quorum() && has_reached, view.size() > 1);
         if !is_due && !has_moved && outline == self.outline {
             return false;
         }
-        (self.machine).set_peers(self.now(), view.serving(), view.quorum());
+        (self.machine).set_peers(self.now(), view.serving(), outline.0);
         let interval = match self.machine.deadline() {
             Some(_) => Duration::ZERO,
             None => UNUSED_INTERVAL_PER_MEMBER.mul_f64(view.size() as f64),
@@ -274,6 +281,20 @@ impl Task {
         self.members_due = self.now().instant + interval.max(MEMBERS_INTERVAL);
         (self.members_of, self.outline) = (Arc::downgrade(&view), outline);
         true
+    }
+
+    /// A new node keeps its events for the cluster that it was looking for. Any other drops them.
+    fn change_cluster(&mut self) {
+        if self.is_new {
+            return self.machine.enter_first_cluster(self.now());
+        }
+        let was_alone = self.outline == (true, false);
+        let events = self.machine.outstanding().events;
+        if events > 0 && !was_alone {
+            lock(&self.links.stats).abandoned += events;
+            tracing::warn!(node = %self.links.shared.name(), "the change of cluster abandoned work (events: {events})");
+        }
+        self.machine.change_cluster(self.now());
     }
 
     fn on_input(&mut self, input: Input) {
@@ -364,6 +385,10 @@ impl Drop for Task {
         self.feeds.observed.close();
         self.links.clear();
     }
+}
+
+fn is_new(view: &View) -> bool {
+    view.uncertainty == Some(Uncertainty::NotReached) && view.quorum_status.epoch().is_none()
 }
 
 fn log_change(node: &NodeName, before: &Lifecycle, after: &Lifecycle) {

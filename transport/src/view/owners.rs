@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use convoke_core::Uncertainty;
 use convoke_core::services::{ZONE_TAG, owners};
 
 use super::{MemberView, View};
@@ -12,6 +13,9 @@ impl View {
     /// Nodes with equal views get equal answers. When a member joins or stops, only the keys that it
     /// gains or loses move. Owners are spread over the values of the tag `zone`. Takes time linear in
     /// the number of members for one owner, and sorts them for more.
+    ///
+    /// A node that has not found the other members owns every key here. To divide work, use
+    /// [`View::try_owners`].
     pub fn owners(&self, key: impl AsRef<[u8]>, count: usize) -> Vec<&MemberView> {
         self.owners_tagged(key, count, &BTreeMap::new())
     }
@@ -28,6 +32,22 @@ impl View {
             (member.name.id(), zone, member)
         });
         owners(key.as_ref(), count, candidates)
+    }
+
+    /// Like [`View::owners_tagged`], if this view stands for the cluster.
+    ///
+    /// # Errors
+    /// The view's [uncertainty](View::uncertainty).
+    pub fn try_owners(
+        &self,
+        key: impl AsRef<[u8]>,
+        count: usize,
+        tags: &BTreeMap<String, String>,
+    ) -> Result<Vec<&MemberView>, Uncertainty> {
+        match self.uncertainty {
+            Some(uncertainty) => Err(uncertainty),
+            None => Ok(self.owners_tagged(key, count, tags)),
+        }
     }
 
     /// The running members that have all of these tags, in no particular order.

@@ -90,6 +90,8 @@ impl Publisher {
             fingerprint: engine.fingerprint(),
             quorum: engine.has_quorum(),
             quorum_status: engine.quorum_status(),
+            uncertainty: engine.uncertainty(),
+            hazards: engine.hazards().to_vec(),
             partition: None,
             down: None,
             size: engine.size(),
@@ -189,7 +191,8 @@ impl Publisher {
             self.refresh_members(engine);
         }
         if std::mem::take(&mut self.changed) {
-            self.published.view.store(Arc::new(self.view(engine)));
+            let before = self.published.view.swap(Arc::new(self.view(engine)));
+            log_hazards(&before, engine);
             self.published
                 .discovery
                 .store(engine.membership().discovery, Ordering::Relaxed);
@@ -248,6 +251,8 @@ impl Publisher {
             fingerprint: engine.fingerprint(),
             quorum: engine.has_quorum(),
             quorum_status: engine.quorum_status(),
+            uncertainty: engine.uncertainty(),
+            hazards: engine.hazards().to_vec(),
             partition: self.partition.clone(),
             down: self.down(engine),
             size: engine.size(),
@@ -263,6 +268,15 @@ fn since(event: &Event) -> Option<Instant> {
         Event::PartitionDetected(partition) => Some(partition.since),
         Event::Downed(downed) => Some(downed.since),
         _ => None,
+    }
+}
+
+fn log_hazards(before: &View, engine: &Engine) {
+    let node = &before.local;
+    for hazard in engine.hazards() {
+        if !before.hazards.iter().any(|it| it.kind() == hazard.kind()) {
+            tracing::warn!(%node, hazard = hazard.kind(), "{hazard}");
+        }
     }
 }
 
