@@ -50,8 +50,10 @@ export function renderAlerts({ cluster, health, lifecycle }, { discovery }, memb
     health.storage && banner("This node cannot write to its disk", health.storage),
     health.keys && banner("This node's keys are out of sync", health.keys),
     lifecycle?.reason &&
-      lifecycle.phase !== "starting" &&
+      !["starting", "ready"].includes(lifecycle.phase) &&
       banner(`This node is ${lifecycle.phase}`, lifecycle.reason),
+    quorum && voting.reason && banner("This node has not reached its cluster", voting.reason),
+    ...(cluster.hazards ?? []).map(({ detail }) => banner("An operator is needed", detail)),
     down &&
       banner(
         "This node is downed",

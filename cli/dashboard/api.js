@@ -22,6 +22,7 @@
  * @property {Partition | null} partition
  * @property {{policy: string, present: number, all: number} | null} down
  * @property {{voters: number, unreachable: string[], reason: string | null}} voting
+ * @property {{kind: string, detail: string}[]} [hazards]
  *
  * @typedef {{name: string, holder: string, token: number}} Leader
  *

@@ -88,10 +88,18 @@ class Shards:
 
         with self.lock:
             name = self.agent.call("GET", "/v1/node")["name"]
-            owned = [shard for shard in SHARDS if name in owners(shard)]
-            if owned != self.owned:
-                say(f"shards {owned}")
-            self.owned = owned
+            try:
+                owned = [shard for shard in SHARDS if name in owners(shard)]
+            except urllib.error.HTTPError:
+                # The agent is out of contact, and the other members may have taken the shards.
+                self.serve([])
+                raise
+            self.serve(owned)
+
+    def serve(self, owned: list[int]) -> None:
+        if owned != self.owned:
+            say(f"shards {owned}")
+        self.owned = owned
 
     def drain(self) -> None:
         """Gives the shards to the other workers, while the agent keeps running."""

@@ -2,6 +2,7 @@
 
 mod banner;
 pub(crate) mod credentials;
+mod former_names;
 mod start;
 
 use std::path::Path;
@@ -116,6 +117,7 @@ impl Agent {
         let data_dir = settings.node.data_dir.clone();
         let data_dir = data_dir.unwrap_or_else(|| places.data_dir(&settings.node.name));
         refuse_namesake(&places, &settings.node.name, &data_dir).await?;
+        let former_names = former_names::warnings(&settings.node.name, &data_dir);
         let credentials = Credentials::prepare(settings, true)?;
         let dns = match settings.dns.address(&settings.node.name) {
             Some(address) => Some(dns::Sockets::bind(address).await?),
@@ -145,6 +147,7 @@ impl Agent {
             dns: dns.as_ref().map(|sockets| sockets.address),
             kv_total_bytes_max: Some(settings.services.kv_bytes_max),
             kv_value_bytes_max: Some(settings.services.value_bytes_max),
+            warnings: [node.warnings(), &former_names].concat(),
             ..details(&node, &data_dir, &discovery, epmd.as_deref())
         });
         let dns = dns.map(|sockets| dns::Server::start(sockets, &node, &settings.dns));
@@ -267,8 +270,10 @@ impl Agent {
         let applied =
             |key: &str| config::is_reloadable(key) && (uses_seeds || key != "cluster.static.seeds");
         info!("configuration reloaded: applied {taken}; autoclean is {autoclean}");
-        if changed.contains(&"cluster.expect") {
-            info!("applied cluster.expect; it has no effect once the cluster has formed");
+        for key in ["cluster.expect", "cluster.founder"] {
+            if changed.contains(&key) {
+                info!("applied {key}; it has no effect once the cluster has formed");
+            }
         }
         // A profile changes many numbers: it stands for them.
         let profile = changed.contains(&"detector.profile");

@@ -58,7 +58,7 @@ pub(crate) enum Command {
     /// Run a node in the foreground
     ///
     /// On SIGTERM or SIGINT the node leaves the cluster gracefully and exits. SIGHUP reloads
-    /// log.level, cluster.autoclean, cluster.expect, cluster.static.seeds and security.*; other
+    /// log.level, cluster.autoclean, cluster.expect, cluster.founder, cluster.static.seeds and security.*; other
     /// changes require a restart.
     Start(Box<StartArgs>),
     /// Stop a node gracefully, as SIGTERM does, and wait until it has exited

@@ -30,7 +30,7 @@ use self::elections::Leader;
 use self::health::Health;
 use self::lifecycle::Lifecycle;
 use self::services::PayloadFields;
-use self::voting::{SeedFailure, Voting};
+use self::voting::{Hazard, SeedFailure, Voting};
 
 /// `GET /v1/status`: the cluster as the local node sees it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -68,6 +68,9 @@ pub(crate) struct Cluster {
     /// Absent in version 0.1.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) voting: Option<Voting>,
+    /// The conditions that need an operator.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) hazards: Vec<Hazard>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -370,6 +373,7 @@ impl Cluster {
             partition: view.partition().map(Partition::of),
             down: view.down().map(Down::of),
             voting: Some(Voting::of(view, seed_failures)),
+            hazards: view.hazards().iter().map(Hazard::of).collect(),
         }
     }
 }

@@ -1,4 +1,4 @@
-# The number of nodes. A new cluster has quorum once a majority of them have met.
+# The number of nodes. A new cluster has quorum once the first pod has met a majority of them.
 replicaCount: 3
 
 image:

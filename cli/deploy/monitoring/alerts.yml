@@ -34,6 +34,21 @@ groups:
           summary: "The nodes of {{ $labels.job }} form {{ $value }} clusters"
           runbook: cli/docs/runbook.md#convokeseparateclusters
 
+      - alert: ConvokeTwoHistories
+        expr: count by (job) (convoke_hazard{kind="two_histories"} == 1)
+        labels: {severity: critical}
+        annotations:
+          summary: "Two separately formed clusters have met in {{ $labels.job }}"
+          runbook: cli/docs/runbook.md#convoketwohistories
+
+      - alert: ConvokeHazard
+        expr: count by (job, kind) (convoke_hazard{kind!="two_histories"} == 1)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} node(s) of {{ $labels.job }} report {{ $labels.kind }}"
+          runbook: cli/docs/runbook.md#convokehazard
+
       - alert: ConvokeQuorumAtRisk
         expr: |
           count by (job) (

@@ -200,6 +200,9 @@ pub(crate) struct OwnerArgs {
     /// Choose only among members with this tag (repeatable; all must match)
     #[arg(long = "tag", value_name = "K=V")]
     pub(crate) tags: Vec<Tag>,
+    /// Choose among the members that the node lists, even if it is out of contact
+    #[arg(long)]
+    pub(crate) stale: bool,
     /// Print JSON
     #[arg(long)]
     pub(crate) json: bool,

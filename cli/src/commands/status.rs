@@ -83,7 +83,7 @@ fn print(out: &mut dyn Write, status: &Status, details: &Details) -> anyhow::Res
     }
     write_discovery(&details.discovery, out)?;
     if let Some(voting) = &cluster.voting {
-        write_voting(voting, out)?;
+        write_voting(voting, cluster.quorum, out)?;
     }
     for Leader {
         name,
@@ -114,13 +114,14 @@ fn print(out: &mut dyn Write, status: &Status, details: &Details) -> anyhow::Res
     if let Some(health) = &status.health {
         write_health(health, out)?;
     }
-    for warning in &details.warnings {
+    let hazards = cluster.hazards.iter().map(|hazard| &hazard.detail);
+    for warning in hazards.chain(&details.warnings) {
         writeln!(out, "Warning:     {}", escape::line(warning))?;
     }
     Ok(())
 }
 
-fn write_voting(voting: &Voting, out: &mut dyn Write) -> io::Result<()> {
+fn write_voting(voting: &Voting, has_quorum: bool, out: &mut dyn Write) -> io::Result<()> {
     if let Some(epoch) = voting.epoch {
         write!(out, "Voters:      {} (epoch {epoch})", voting.voters)?;
         match voting.unreachable.as_slice() {
@@ -136,7 +137,8 @@ fn write_voting(voting: &Voting, out: &mut dyn Write) -> io::Result<()> {
         }
     }
     if let Some(reason) = &voting.reason {
-        writeln!(out, "No quorum:   {}", escape::line(reason))?;
+        let label = if has_quorum { "Waiting:" } else { "No quorum:" };
+        writeln!(out, "{label:12} {}", escape::line(reason))?;
         for line in voting.seed_lines() {
             writeln!(out, "             {line}")?;
         }
@@ -280,6 +282,7 @@ mod tests {
     fn status(running: &[&str], stopped: &[&str]) -> Status {
         let names = |names: &[&str]| names.iter().map(|name| name.parse().unwrap()).collect();
         let cluster = Cluster {
+            hazards: Vec::new(),
             name: "convoke".into(),
             id: "5f0c".into(),
             size: running.len(),

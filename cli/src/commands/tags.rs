@@ -45,6 +45,7 @@ pub(super) async fn owner(
 ) -> anyhow::Result<()> {
     let url = Url::new("/v1/owners", &[&args.key]);
     let url = url.with("count", [args.count]).with_tags(&args.tags);
+    let url = url.with("stale", args.stale.then_some(true));
     let owners: Vec<Owner> = wanted.client().await?.get(url.as_str()).await?;
     ensure!(
         !owners.is_empty(),

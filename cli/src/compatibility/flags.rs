@@ -78,6 +78,15 @@ const COMMANDS: &[&str] = &[
     "config import emqx.conf",
     "demo --serve --http-listen 127.0.0.1:18083",
     "simulate --nodes 8 cpu-starvation|bandwidth-starvation",
+    // Since 0.1.2.
+    "health --wait 5s --safe-to-stop",
+    "kv get key --stale",
+    "kv list --stale",
+    "kv watch --stale",
+    "leader --json --watch",
+    "leader job --json --watch",
+    "monitor --filter leader_elected,leader_ended",
+    "config import serf.json",
 ];
 
 fn error(line: &str) -> Option<ErrorKind> {
@@ -100,6 +109,13 @@ fn released_command_lines_parse() {
         for line in [format!("{node} {line}"), format!("{line} {node}"), line] {
             assert_eq!(error(&line), None, "convoke {line}");
         }
+    }
+}
+
+#[test]
+fn the_released_forms_of_lead_parse() {
+    for line in ["lead job -- true", "lead job --lease 5s -- sleep --help"] {
+        assert_eq!(error(line), None, "convoke {line}");
     }
 }
 

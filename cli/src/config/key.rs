@@ -98,6 +98,7 @@ pub(crate) fn is_reloadable(path: &str) -> bool {
         "log.level",
         "cluster.autoclean",
         "cluster.expect",
+        "cluster.founder",
         "cluster.static.seeds",
     ]
     .contains(&path)
@@ -165,10 +166,15 @@ fn cluster() -> Vec<Key> {
         key(
             "cluster.expect",
             |s| &mut s.cluster.expect,
-            "Initial cluster size. A new node has no quorum until it joins a member that has quorum, or meets a majority of this many nodes, itself included. If unset, static discovery waits for a majority of the seeds and other strategies do not wait. No effect once the cluster has formed.",
+            "Initial cluster size. A new node has no quorum until it joins a member that has quorum, or meets a majority of this many nodes, itself included. If unset, static discovery waits for a majority of the seeds and other strategies for no other node. No effect once the cluster has formed.",
         )
         .example("3")
         .within(1, 1_000_000),
+        key(
+            "cluster.founder",
+            |s| &mut s.cluster.founder,
+            "Which node may form a new cluster. The others only join one, even if they reach none of its members. Name one node, or set \"none\" on nodes that are added to a running cluster, such as those of an autoscaling group.",
+        ),
         key(
             "cluster.quorum",
             |s| &mut s.engine.quorum,

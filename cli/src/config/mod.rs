@@ -12,6 +12,7 @@ mod emqx;
 mod env;
 mod error;
 mod file;
+mod founder;
 pub(crate) mod fuzzing;
 pub(crate) mod http;
 mod import;

@@ -15,6 +15,7 @@ use convoke_discovery::{DnsOptions, DnsRecord, Iface, McastOptions};
 
 use super::addresses::{Address, NameServer};
 use super::choice::{AddressType, Discovery, OnDown, PortMapping, Profile, RecordType, SplitBrain};
+use super::founder::Founder;
 use super::http::Http;
 use super::kinds::{ApiServer, Autoclean, ClusterName, Hidden, LogLevel, Suffix, Tag};
 use super::security::Security;
@@ -69,6 +70,7 @@ pub(crate) struct Cluster {
     pub(crate) discovery_interval: Duration,
     pub(crate) autoclean: Autoclean,
     pub(crate) expect: Option<u32>,
+    pub(crate) founder: Founder,
     pub(crate) split_brain: SplitBrain,
     pub(crate) stable_after: Duration,
     pub(crate) on_down: OnDown,
@@ -185,6 +187,7 @@ impl Default for Cluster {
             discovery_interval: Duration::from_secs(5),
             autoclean: Autoclean(EngineConfig::lan().autoclean),
             expect: None,
+            founder: Founder::Any,
             split_brain: SplitBrain::Off,
             stable_after: Duration::from_secs(20),
             on_down: OnDown::Stay,
@@ -307,6 +310,7 @@ impl Settings {
     /// What a new node waits for before it has quorum.
     pub(crate) fn bootstrap(&self) -> Bootstrap {
         match (self.cluster.expect, self.cluster.discovery) {
+            _ if !self.cluster.founder.allows(&self.node.name) => Bootstrap::JoinOnly,
             (Some(nodes), _) => Bootstrap::Expect(nodes),
             (None, Discovery::Static) => Bootstrap::Seeds(
                 self.cluster

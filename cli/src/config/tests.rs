@@ -1036,6 +1036,11 @@ fn expect_takes_precedence_over_seeds_which_count_only_under_static_discovery() 
     ];
     assert_eq!(bootstrap(""), Bootstrap::Alone);
     assert_eq!(bootstrap("discovery = 'mcast'"), Bootstrap::Alone);
+    assert_eq!(bootstrap("founder = 'convoke@127.0.0.1'"), Bootstrap::Alone);
+    for founder in ["founder = 'a@h'", "founder = 'None'\nexpect = 1"] {
+        assert_eq!(bootstrap(founder), Bootstrap::JoinOnly);
+    }
+    assert!(problem("cluster.founder = 'never'").contains("\"any\", \"none\" or a node name"));
     assert_eq!(bootstrap("discovery = 'static'"), Bootstrap::Seeds(seeds));
     assert_eq!(
         bootstrap("discovery = 'static'\nexpect = 5"),

@@ -5,7 +5,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use convoke::{Health, MemberView, Node, Phase, View};
+use convoke::{MemberView, Node, View};
 use hickory_proto::op::{Query, ResponseCode};
 use tokio::time::timeout;
 
@@ -87,17 +87,11 @@ impl Responder {
         }
     }
 
-    /// `None` while the view cannot be trusted. A node that has not found its cluster yet lists only
+    /// `None` while the view cannot be trusted. A node that is out of contact lists only
     /// itself, and a load balancer would drop every other server.
     fn current(&self) -> Option<MutexGuard<'_, State>> {
         let (view, mut state, began) = (self.node.view(), self.state(), Instant::now());
-        let has_started = match self.node.lifecycle().phase {
-            Phase::Starting => false,
-            // The stop may have come while it was starting.
-            Phase::Draining => view.quorum() || state.view.is_some(),
-            _ => true,
-        };
-        if !has_started || self.node.health() != Health::Running || view.down().is_some() {
+        if view.uncertainty().is_some() {
             return None;
         }
         let is_same = state.view.as_ref().is_some_and(|it| Arc::ptr_eq(it, &view));

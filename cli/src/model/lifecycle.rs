@@ -1,6 +1,6 @@
 //! The node's phase: `lifecycle` in the status document.
 
-use convoke::{Node, Phase};
+use convoke::{Node, Phase, Uncertainty};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -8,8 +8,12 @@ use utoipa::ToSchema;
 pub(crate) struct Lifecycle {
     /// `starting`, `synchronizing`, `ready`, `draining` or `stopped`.
     pub(crate) phase: String,
-    /// What the node is waiting for; null in the phase `ready`.
+    /// What the node is waiting for; null once it is `ready` and has reached its cluster.
     pub(crate) reason: Option<String>,
+    /// Why the node cannot tell who the members are: `not_reached`, `isolated`, `down` or `stalled`.
+    /// Null while it can.
+    #[serde(default)]
+    pub(crate) uncertainty: Option<String>,
     /// The progress of the fetch of keys that is under way.
     pub(crate) keys_received: usize,
     pub(crate) bytes_received: usize,
@@ -20,9 +24,17 @@ pub(crate) struct Lifecycle {
 impl Lifecycle {
     pub(crate) fn of(node: &Node) -> Self {
         let lifecycle = node.lifecycle();
+        let is_early = matches!(lifecycle.phase, Phase::Starting | Phase::Ready);
+        let reason = match lifecycle.uncertainty {
+            Some(uncertainty @ Uncertainty::NotReached) if is_early => {
+                Some(uncertainty.to_string())
+            }
+            _ => reason(&lifecycle),
+        };
         Self {
             phase: lifecycle.phase.to_string(),
-            reason: reason(&lifecycle),
+            reason,
+            uncertainty: lifecycle.uncertainty.map(|it| it.as_str().to_owned()),
             keys_received: lifecycle.keys_received,
             bytes_received: lifecycle.bytes_received,
             keys_expected: lifecycle.keys_expected,

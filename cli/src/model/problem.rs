@@ -4,6 +4,7 @@ use std::fmt::Display;
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use convoke::Uncertainty;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -42,6 +43,16 @@ impl Problem {
 
     pub(crate) fn stopped(detail: &str) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "stopped", detail)
+    }
+}
+
+impl From<Uncertainty> for Problem {
+    fn from(uncertainty: Uncertainty) -> Self {
+        let detail = format!(
+            "cannot tell, because {uncertainty}: retry, ask another member, or add --stale \
+             (stale=true) for this node's own answer"
+        );
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, "members-unknown", detail)
     }
 }
 

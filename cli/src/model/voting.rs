@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use convoke::View;
+use convoke::{Uncertainty, View};
 use convoke_core::NodeName;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -24,7 +24,7 @@ pub(crate) struct Voting {
     /// How many further voters may be lost; null without quorum.
     #[serde(default)]
     pub(crate) margin: Option<usize>,
-    /// What the node is waiting for, and the remedy; null if the voters give it quorum.
+    /// What the node is waiting for, and the remedy; null once it has quorum and has reached its cluster.
     pub(crate) reason: Option<String>,
     pub(crate) seed_failures: Vec<SeedFailure>,
 }
@@ -37,16 +37,37 @@ pub(crate) struct SeedFailure {
     pub(crate) reason: String,
 }
 
+/// A condition that breaks a guarantee.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct Hazard {
+    /// As in the metric `convoke_hazard`.
+    pub(crate) kind: String,
+    /// What the node observed, and the remedy.
+    pub(crate) detail: String,
+}
+
+impl Hazard {
+    pub(crate) fn of(hazard: &convoke::Hazard) -> Self {
+        Self {
+            kind: hazard.kind().to_owned(),
+            detail: hazard.to_string(),
+        }
+    }
+}
+
 impl Voting {
     pub(crate) fn of(view: &View, seed_failures: Vec<SeedFailure>) -> Self {
         let status = view.quorum_status();
+        // Under the other rules a node has quorum while it still waits for its cluster.
+        let is_unreached = view.uncertainty() == Some(Uncertainty::NotReached);
+        let awaited = status.awaited().filter(|_| is_unreached);
         Self {
             epoch: status.epoch(),
             voters: status.voters().count(),
             unreachable: status.unreachable(),
             unwritable: status.unwritable(),
             margin: status.margin(),
-            reason: status.reason().map(ToString::to_string),
+            reason: status.reason().or(awaited).map(ToString::to_string),
             seed_failures,
         }
     }

@@ -31,10 +31,17 @@
     # IPv4 or IPv6, with the default ports.
     - name: CONVOKE_NODE_ADVERTISE
       value: $(POD_IP)
+    {{- if include "convoke.imageIsRecent" . }}
+    {{- if not (dig "cluster" "founder" "" .Values.config) }}
+    # Only the first pod may form a cluster, so no scale-up forms a second one.
+    - name: CONVOKE_CLUSTER_FOUNDER
+      value: {{ include "convoke.nodeName" (dict "root" . "pod" (printf "%s-0" (include "convoke.fullname" .)) "namespace" "$(POD_NAMESPACE)") }}
+    {{- end }}
     {{- if not (hasKey (.Values.config.http | default dict) "trust_loopback") }}
     # A service mesh forwards other pods' requests over loopback.
     - name: CONVOKE_HTTP_TRUST_LOOPBACK
       value: "false"
+    {{- end }}
     {{- end }}
     {{- with .Values.extraEnv }}
     {{- toYaml . | nindent 4 }}

@@ -45,6 +45,14 @@
 {{- range $tables }}{{ include "convoke.toml" . }}{{ end }}
 {{- end }}
 
+{{/*
+Whether the image knows the settings of 0.1.3. The chart passes those as variables, because the pods of the
+previous revision read the same ConfigMap, and an earlier image refuses them.
+*/}}
+{{- define "convoke.imageIsRecent" -}}
+{{- if not (regexMatch "^v?0\\.1\\.[0-2]([^0-9].*)?$" (toString .Values.image.tag)) }}true{{ end }}
+{{- end }}
+
 {{- define "convoke.scheme" -}}
 {{ dig "http" "cert" "" .Values.config | empty | ternary "http" "https" }}
 {{- end }}

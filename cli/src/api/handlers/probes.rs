@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::StatusCode;
-use convoke::ForceLeaveError;
+use convoke::{ForceLeaveError, Uncertainty};
 
 use crate::api::service::Service;
 use crate::model::health::Health;
@@ -39,7 +39,7 @@ pub(in crate::api) async fn live(State(service): State<Service>) -> Result<&'sta
 
 /// Check readiness
 #[utoipa::path(get, path = "/readyz", security(()), responses(
-    (status = 200, description = "The node has quorum and the cluster's keys, and is not stopping", body = String),
+    (status = 200, description = "The node has reached its cluster, has quorum and the cluster's keys, and is not stopping", body = String),
     (status = 503, description = "The node is not ready; `detail` gives the reason"),
 ))]
 pub(in crate::api) async fn ready(State(service): State<Service>) -> Result<&'static str, Problem> {
@@ -89,11 +89,13 @@ fn not_ready(service: &Service) -> Option<String> {
         );
     }
     if !view.quorum() {
-        let voting = Voting::of(&view, service.discovery.seed_failures());
         reasons.push("this side of the cluster has no quorum".to_owned());
+    }
+    reasons.extend(Lifecycle::of(&service.node).reason);
+    if !view.quorum() || view.uncertainty() == Some(Uncertainty::NotReached) {
+        let voting = Voting::of(&view, service.discovery.seed_failures());
         reasons.extend(voting.reason.clone());
         reasons.extend(voting.seed_lines());
     }
-    reasons.extend(Lifecycle::of(&service.node).reason);
     (!reasons.is_empty()).then(|| reasons.join("; "))
 }

@@ -45,20 +45,27 @@ pub(in crate::api) async fn update_tags(
         ("key" = String, Path, description = "May contain slashes"),
         ("count" = Option<usize>, Query, minimum = 1, description = "Number of owners; default 1"),
         ("tag" = Option<Vec<String>>, Query, description = "`key=value`; only members with all of them are eligible"),
+        ("stale" = Option<bool>, Query, description = "Choose among the members that the node lists, even if it is out of contact"),
     ),
-    responses((status = 200, description = "Fewer than `count` if too few members are eligible", body = Vec<Owner>)),
+    responses(
+        (status = 200, description = "Fewer than `count` if too few members are eligible", body = Vec<Owner>),
+        (status = 503, description = "The node cannot tell who the members are"),
+    ),
 )]
 pub(in crate::api) async fn owners(
     State(service): State<Service>,
     Segments(key): Segments<String>,
     uri: Uri,
 ) -> Answer<Vec<Owner>> {
-    let parameters = Parameters::only(&uri, &["count", "tag"])?;
+    let parameters = Parameters::only(&uri, &["count", "tag", "stale"])?;
     let count = parameters
         .one("count", str::parse)?
         .map_or(1, NonZeroUsize::get);
     let view = service.node.view();
-    let owners = view.owners_tagged(key, count, &parameters.tags()?);
+    let owners = match parameters.one("stale", str::parse)? {
+        Some(true) => view.owners_tagged(key, count, &parameters.tags()?),
+        _ => view.try_owners(key, count, &parameters.tags()?)?,
+    };
     let owners = owners.into_iter().map(|member| Owner {
         name: member.name.clone(),
         address: member.address,

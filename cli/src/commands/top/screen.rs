@@ -110,6 +110,7 @@ fn alerts(state: &State, now: Timestamp) -> Vec<String> {
             )
         }),
         quorum.map(|reason| format!("NO QUORUM: {reason}")),
+        (cluster.hazards.first()).map(|hazard| format!("WARNING: {}", hazard.detail)),
     ];
     alerts.into_iter().flatten().collect()
 }
