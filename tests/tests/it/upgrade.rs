@@ -1,8 +1,9 @@
 //! Rolling upgrades and rollbacks between a release and the current build.
 //!
 //! `TESTS_RELEASED_BINARY` is the path that `tests/released-binary` prints for a release. Without
-//! it, the tests use 0.1.1. Those in this file take either release.
+//! it, the tests use 0.1.2. Those in this file take any release.
 
+mod elections;
 mod services;
 mod voting;
 mod without_services;

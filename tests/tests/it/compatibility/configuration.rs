@@ -10,10 +10,6 @@ const FILE: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/tests/it/compatibility/configuration.toml"
 );
-const FILE_0_1_1: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/tests/it/compatibility/0.1.1/configuration.toml"
-);
 
 const CHOICES: &[(&str, &str)] = &[
     ("node.port_mapping", "conventional epmd"),
@@ -37,9 +33,10 @@ const CHOICES: &[(&str, &str)] = &[
 
 #[test]
 fn every_released_key_is_read_from_every_source() {
-    [FILE, FILE_0_1_1]
-        .into_iter()
-        .for_each(assert_keys_are_read);
+    assert_keys_are_read(FILE);
+    for release in ["0.1.1", "0.1.2"] {
+        assert_keys_are_read(&FILE.replace("compatibility/", &format!("compatibility/{release}/")));
+    }
 }
 
 fn assert_keys_are_read(path: &str) {

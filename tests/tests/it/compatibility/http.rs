@@ -37,6 +37,11 @@ fn the_routes_of_0_1_1_keep_their_status_codes_and_fields() {
     replay_session(include_str!("0.1.1/http.json"));
 }
 
+#[test]
+fn the_routes_of_0_1_2_keep_their_status_codes_and_fields() {
+    replay_session(include_str!("0.1.2/http.json"));
+}
+
 fn replay_session(session: &str) {
     let fleet = Fleet::new();
     let seed = fleet
@@ -55,9 +60,12 @@ fn replay_session(session: &str) {
     for n in 1..=3 {
         session = session.replace(&format!("${n}"), &fleet.name(n));
     }
+    let mut campaigns = Vec::new();
     for exchange in serde_json::from_str::<Vec<Exchange>>(&session).expect("valid JSON") {
         // Some fields, such as the round-trip time, are null at first.
-        eventually(&exchange.request, || replay(&node, &exchange));
+        let stream = eventually(&exchange.request, || replay(&node, &exchange));
+        // A campaign ends with its stream.
+        campaigns.extend(exchange.request.contains("/campaign").then_some(stream));
         if let Some(command) = &exchange.command {
             eventually(command, || {
                 let run = node.convoke(&command.split(' ').collect::<Vec<_>>());
@@ -83,7 +91,7 @@ fn the_event_stream_keeps_its_framing_and_fields() {
     assert_eq!(shape::check(&event, &expected), Ok(()));
 }
 
-fn replay(node: &Node, exchange: &Exchange) -> Result<(), String> {
+fn replay(node: &Node, exchange: &Exchange) -> Result<impl BufRead + use<>, String> {
     let body = exchange
         .body
         .as_ref()
@@ -93,7 +101,7 @@ fn replay(node: &Node, exchange: &Exchange) -> Result<(), String> {
     let header = header.unwrap_or("Content-Type: application/json");
     let (name, value) = header.split_once(": ").expect("a name and a value");
     let request = Request::new(&exchange.request, body).header(name, value);
-    let (head, stream) = node.api().open(&request)?;
+    let (head, mut stream) = node.api().open(&request)?;
     let expected = (exchange.status, Some(exchange.content_type.as_str()));
     if (head.status, head.header("content-type")) != expected {
         return Err(format!("expected {expected:?}: {head:?}"));
@@ -102,12 +110,12 @@ fn replay(node: &Node, exchange: &Exchange) -> Result<(), String> {
         node.convoke(&command.split(' ').collect::<Vec<_>>());
     }
     if exchange.content_type == "text/event-stream" {
-        return check_events(stream, &exchange.response);
+        return check_events(&mut stream, &exchange.response).map(|()| stream);
     }
-    let body = read_to_string(stream).map_err(|error| error.to_string())?;
+    let body = read_to_string(&mut stream).map_err(|error| error.to_string())?;
     let parsed = serde_json::from_str(&body).ok();
     let parsed = parsed.filter(|_| exchange.content_type.ends_with("json"));
-    shape::check(&parsed.unwrap_or_else(|| json!(body)), &exchange.response)
+    shape::check(&parsed.unwrap_or_else(|| json!(body)), &exchange.response).map(|()| stream)
 }
 
 /// Reads until the expected events have arrived. Keep-alive lines would defeat a read timeout alone.

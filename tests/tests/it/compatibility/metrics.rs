@@ -1,4 +1,4 @@
-//! The names, types and labels of the metrics of release 0.1.1.
+//! The names, types and labels of the metrics of releases 0.1.1 and 0.1.2.
 //!
 //! Each line of `metrics.txt` has a name, a type, and labels with their values where those are fixed.
 
@@ -7,9 +7,15 @@ use convoke_tests::http::Request;
 
 #[test]
 fn released_metrics_keep_their_names_types_and_labels() {
-    let node = Fleet::new().start(1);
+    let fleet = Fleet::new();
+    let dns = fleet.address(1).to_string();
+    let node = fleet.launch(1).env("CONVOKE_DNS_LISTEN", dns).start();
     let page = Request::get("/metrics").send(node.http_address()).body;
-    for line in include_str!("0.1.1/metrics.txt").lines() {
+    let released = [
+        include_str!("0.1.1/metrics.txt"),
+        include_str!("0.1.2/metrics.txt"),
+    ];
+    for line in released.into_iter().flat_map(str::lines) {
         let words: Vec<_> = line.split(' ').collect();
         let (name, kind) = (words[0], words[1]);
         assert!(page.contains(&format!("# TYPE {name} {kind}\n")), "{line}");

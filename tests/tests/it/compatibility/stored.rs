@@ -1,7 +1,8 @@
-//! Starts a node on files that release 0.1.1 wrote. Their keys, secrets and tokens protect nothing.
+//! Starts a node on files that releases wrote. Their keys, secrets and tokens protect nothing.
 //!
 //! `0.1.1/stored` has the data directory of one of two voters after `kill -9`, a secret file from
 //! the middle of a rotation, and a CA that issued three certificates and revoked one.
+//! `0.1.2/stored` has that of a sole voter that had reaped a member and was killed while it led.
 
 use std::fs;
 use std::process::Command;
@@ -12,19 +13,23 @@ use serde_json::{Value, json};
 use super::shape;
 use crate::security::{credentials, read};
 
-const FILES: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/tests/it/compatibility/0.1.1/stored"
-);
 const NAME: &str = "a@127.0.0.1";
 const PEER: &str = "b@127.0.0.2";
 
+fn files(release: &str) -> String {
+    let root = env!("CARGO_MANIFEST_DIR");
+    format!("{root}/tests/it/compatibility/{release}/stored")
+}
+
 /// The node runs on a host of its own, because the files have its address and its peer's.
-fn launch(fleet: &Fleet) -> Launch {
+fn launch(fleet: &Fleet, release: &str) -> Launch {
     // Git does not keep the modes.
     let script = r#"cp -R "$0"/. . && chmod -R u+w,go= ."#;
     let mut copy = Command::new("sh");
-    run(copy.args(["-c", script, FILES]).current_dir(fleet.folder())).expect_code(0);
+    run(copy
+        .args(["-c", script, &files(release)])
+        .current_dir(fleet.folder()))
+    .expect_code(0);
     let data = fleet.folder().join("data").display().to_string();
     let launch = fleet.launch_named(NAME).on(&Host::new());
     launch.env("CONVOKE_NODE_DATA_DIR", data)
@@ -55,7 +60,7 @@ fn the_released_data_directory_and_secret_file_open_whole() {
         "--tag",
         "old=1",
     ];
-    let node = launch(&fleet).args(&args).start();
+    let node = launch(&fleet, "0.1.1").args(&args).start();
 
     let view = node.view();
     assert_eq!(view.cluster.id, "1ea727c6e62b2fc1472754b7809b85dd");
@@ -68,7 +73,7 @@ fn the_released_data_directory_and_secret_file_open_whole() {
     assert_eq!(credentials(&node)["secrets"], secrets);
     assert_eq!(
         node.http_token(),
-        read(format!("{FILES}/data/http.token")).trim()
+        read(files("0.1.1") + "/data/http.token").trim()
     );
 
     let keys = json!([
@@ -86,17 +91,20 @@ fn the_released_data_directory_and_secret_file_open_whole() {
         {"key": "before/text", "value": "1"},
     ]);
     wait_for_keys(&node, "before/", &imported);
+    assert_nothing_is_set_aside(&node);
+}
 
-    for file in fs::read_dir(node.data_dir()).unwrap() {
-        let name = file.unwrap().file_name().into_string().unwrap();
-        assert!(!name.contains("damaged"), "{name}");
+fn assert_nothing_is_set_aside(node: &Node) {
+    for file in fs::read_dir(node.data_dir()).expect("the directory exists") {
+        let name = file.expect("the directory is readable").file_name();
+        assert!(!name.to_string_lossy().contains("damaged"), "{name:?}");
     }
 }
 
 #[test]
 fn the_released_ca_directory_still_issues_and_revokes() {
     let fleet = Fleet::new();
-    let launch = launch(&fleet)
+    let launch = launch(&fleet, "0.1.1")
         .env("CONVOKE_SECURITY_MODE", "pki")
         .env("CONVOKE_SECURITY_CA", "ca/ca.pem")
         .env("CONVOKE_SECURITY_CRL", "ca/crl.pem");
@@ -115,4 +123,22 @@ fn the_released_ca_directory_still_issues_and_revokes() {
         let expected = json!({"mode": "pki", "issuer": "82e288126a80aee2", "revoked": 2});
         assert_eq!(shape::check(&credentials(&node), &expected), Ok(()));
     }
+}
+
+#[test]
+fn the_released_lease_ledger_and_record_of_reaped_members_open_whole() {
+    const TOKEN: u64 = 1_806_989_201_000_001;
+    let fleet = Fleet::new();
+    let launch = launch(&fleet, "0.1.2");
+    let node = launch.args(&["--secret-file", "secret"]).start();
+    wait_for_keys(&node, "", &json!([{"key": "k", "value": "v"}]));
+    assert_eq!(node.view().cluster.id, "1c3e79c9d8620f8852bea28de1333990");
+
+    let led = node.convoke(&["lead", "job", "--", "printenv", "CONVOKE_FENCING_TOKEN"]);
+    let token: u64 = led.expect_code(0).stdout.trim().parse().unwrap();
+    assert!(token > TOKEN, "{token}");
+    let absent: Value = read(node.data_dir().join("absent.json")).parse().unwrap();
+    let reaped = json!({"absent": {"members": [{"name": "c@127.0.0.3", "admission": 1}]}});
+    assert_eq!(shape::check(&absent, &reaped), Ok(()));
+    assert_nothing_is_set_aside(&node);
 }

@@ -1,4 +1,4 @@
-//! Keys, events, queries, calls, votes and rotation between release 0.1.1 and the current build.
+//! Keys, events, queries, calls, votes and rotation between release 0.1.1 or later and the current build.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -86,7 +86,8 @@ fn each_version_leads_a_secret_rotation_of_a_mixed_cluster() {
     for leader in &nodes {
         wait_until_healthy(&nodes);
         let rotated = json(&leader.convoke(&["secret", "rotate", "--json"]));
-        if leader.name == nodes[0].name {
+        let is_old = nodes[1].convoke(&["--version"]).stdout.contains("0.1.1");
+        if leader.name == nodes[0].name && is_old {
             assert!(rotated["warnings"][0].as_str().unwrap().contains("0.1.1"));
         }
         for node in &nodes {

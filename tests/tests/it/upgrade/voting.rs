@@ -1,4 +1,4 @@
-//! Quorum with voters of release 0.1.1.
+//! Quorum with voters of release 0.1.1 or later.
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,6 +12,7 @@ use crate::voting::support::{
 };
 
 #[test]
+#[ignore = "needs TESTS_RELEASED_BINARY=$(tests/released-binary 0.1.1)"]
 fn a_campaign_is_refused_and_names_a_member_that_is_too_old() {
     let (released, fleet) = (released_binary(), Fleet::new());
     let nodes =
@@ -31,7 +32,7 @@ fn no_node_loses_quorum_during_an_upgrade_and_a_rollback() {
     let (released, fleet) = (released_binary(), Fleet::new());
     let mut nodes = start_joined((1..=3).map(|n| launch(&fleet, n, Some(&released))));
     wait_until_settled(&nodes);
-    // The second round restarts nodes without a vote, so the rollback finds outdated seats.
+    // After the second round, only the current version has written the records.
     for binary in [None, None, Some(&*released)] {
         for n in 0..nodes.len() {
             let seen = nodes.iter().map(|node| node.events().last().unwrap().seq);

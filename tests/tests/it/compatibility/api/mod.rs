@@ -18,7 +18,7 @@ use convoke_tests::{run, run_within, without_package_variables};
 use crates::Crates;
 
 /// Oldest first.
-const RELEASES: [&str; 2] = ["0.1.0", "0.1.1"];
+const RELEASES: [&str; 3] = ["0.1.0", "0.1.1", "0.1.2"];
 const CRATES: [&str; 3] = ["convoke", "convoke_core", "convoke_discovery"];
 /// From an empty `target`, the dependencies are checked first.
 const BUILD_LIMIT: Duration = Duration::from_secs(1800);
