@@ -20,6 +20,7 @@ mod elections;
 mod epmd;
 mod failure;
 mod forgetting;
+mod formation;
 mod graph;
 mod http_api;
 mod idle;

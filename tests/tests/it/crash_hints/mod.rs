@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use convoke_tests::{Fleet, Host, Launch, Node, TIMEOUT, eventually, throughout};
 
-const CONNECTIONS: &str = "convoke_crash_hint_connections";
-const HINTS: &str = "convoke_crash_hints_total";
+pub(crate) const CONNECTIONS: &str = "convoke_crash_hint_connections";
+pub(crate) const HINTS: &str = "convoke_crash_hints_total";
 
 /// A cluster in which silence alone fails nobody during a wait.
 fn cluster(launches: impl Iterator<Item = Launch>) -> Vec<Node> {
@@ -31,7 +31,7 @@ fn gossip(fleet: &Fleet, n: u8) -> SocketAddr {
 }
 
 #[track_caller]
-fn wait_for_metric(nodes: &[Node], name: &str, expected: u64) {
+pub(crate) fn wait_for_metric(nodes: &[Node], name: &str, expected: u64) {
     eventually(&format!("{name} is {expected}"), || {
         nodes.iter().try_for_each(|node| match node.metric(name)? {
             value if value == expected => Ok(()),
@@ -136,6 +136,7 @@ fn a_proxy_carries_no_hints_and_fails_nobody_when_it_stops() {
     let fleet = Fleet::new();
     let (front, back) = (gossip(&fleet, 9), gossip(&fleet, 1));
     proxy::forward_udp(front, back);
+    proxy::forward_udp((front.ip(), 5371).into(), (back.ip(), 5371).into());
     let (forwarder, forwarded) = proxy::forward_tcp(front, back);
     let addresses = [
         "--listen",
@@ -249,6 +250,7 @@ fn handlers_inherit_no_socket() {
 }
 
 #[test]
+#[ignore = "needs TESTS_RELEASED_BINARY=$(tests/released-binary 0.1.1)"]
 fn in_a_mixed_cluster_only_new_members_are_watched_and_all_learn_of_a_crash() {
     let (fleet, released) = (Fleet::new(), crate::upgrade::released_binary());
     let unused = TcpListener::bind(gossip(&fleet, 1)).unwrap();

@@ -174,6 +174,19 @@ fn the_pods_settings_follow_the_values() {
     assert!(!distrusts(
         json!({"config": {"http": {"trust_loopback": true}}})
     ));
+    let founder = |values| {
+        let agent = agent(values);
+        let mut variables = list(&agent["env"]);
+        let variable = variables.find(|it| it["name"] == "CONVOKE_CLUSTER_FOUNDER");
+        variable.map(|it| it["value"].to_string())
+    };
+    let first_pod = founder(json!({})).unwrap();
+    assert!(first_pod.contains("@shop-convoke-0."), "{first_pod}");
+    let named = json!({"config": {"cluster": {"founder": "a@h"}}});
+    assert_eq!(founder(named), None);
+    let released = json!({"image": {"tag": "0.1.2"}});
+    assert!(!distrusts(released.clone()));
+    assert_eq!(founder(released), None);
 
     for (values, seconds) in [
         (json!({}), 10),

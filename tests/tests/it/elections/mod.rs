@@ -33,7 +33,7 @@ fn start_single() -> (Fleet, Node) {
 }
 
 /// A background process whose two outputs go to one file. Dropping it kills it.
-struct Process {
+pub(crate) struct Process {
     child: Child,
     output: NamedTempFile,
 }
@@ -59,16 +59,16 @@ impl Process {
     }
 
     /// `convoke lead job` with a shell script.
-    fn lead(node: &Node, lease: &str, script: &str) -> Self {
+    pub(crate) fn lead(node: &Node, lease: &str, script: &str) -> Self {
         Self::start(&mut node.command(&["lead", "job", "--lease", lease, "--", "sh", "-c", script]))
     }
 
-    fn output(&self) -> String {
+    pub(crate) fn output(&self) -> String {
         fs::read_to_string(&self.output).expect("it prints text")
     }
 
     #[track_caller]
-    fn wait_for(&self, text: &str) {
+    pub(crate) fn wait_for(&self, text: &str) {
         eventually(&format!("it prints {text:?}"), || {
             let output = self.output();
             output.contains(text).then_some(()).ok_or(output)

@@ -29,6 +29,18 @@ tests:
   - interval: 1m
     input_series:
       - *up
+      - {series: 'convoke_hazard{kind="two_histories"}', values: '1x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeTwoHistories"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_hazard{kind="foreign_seed"}', values: '1x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeHazard"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
       - {series: 'convoke_downed', values: '1x40'}
     promql_expr_test:
       - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeDowned"}', value: 1}]}

@@ -34,9 +34,9 @@ fn a_host_of_an_earlier_cluster_joins_a_rebuilt_one() {
         node.terminate();
     }
     let mut nodes = start(&[4, 5, 6, 7, 8]);
-    let mut stale = old.remove(0);
-    stale.restart_as(|launch| with_seeds(launch, &fleet, &[4]));
-    nodes.push(stale);
+    // The same data directory. With its old seeds too, the node would stay in its own cluster.
+    drop(old);
+    nodes.push(with_seeds(keep_majority(fleet.launch(1)), &fleet, &[4]).start());
     wait("all six vote", &nodes, |status| {
         serves(status) && status.cluster.voting.voters == 6
     });
@@ -129,20 +129,23 @@ fn the_healthy_nodes_restart_beside_a_failing_disk() {
 }
 
 #[test]
-fn a_rolling_restart_takes_no_vote() {
+fn a_small_cluster_votes_each_node_out_and_in_during_a_rolling_restart() {
     let fleet = Fleet::new();
     let launch = |n| with_seeds(fleet.launch(n), &fleet, &[1, 2, 3]);
     let mut nodes = Node::start_all((1..=3).map(launch));
     wait_until_settled(&nodes);
-    let epoch = nodes[0].view().cluster.voting.epoch;
-    for node in 0..3 {
-        eventually("it may stop", || safe_to_stop(&nodes[node]));
-        nodes[node].terminate();
-        wait_until_unsafe_to_stop(&nodes[(node + 1) % 3], &nodes[node].name);
-        nodes[node].restart();
+    for _ in 0..3 {
+        eventually("it may stop", || safe_to_stop(&nodes[2]));
+        nodes[2].terminate();
+        wait("the others are the voters", &nodes[..2], |status| {
+            let voting = &status.cluster.voting;
+            serves(status) && (voting.voters, voting.margin) == (2, Some(0))
+        });
+        nodes[2].restart();
         wait_until_settled(&nodes);
+        expect_no_lapse(&nodes[..2]);
+        nodes.rotate_left(1);
     }
-    assert_eq!(nodes[0].view().cluster.voting.epoch, epoch);
     let status = nodes[0].convoke(&["cluster", "status"]).stdout;
     assert!(status.contains("Margin:      1 more"), "{status}");
 }

@@ -1,5 +1,6 @@
 //! Seeded histories: clients write, delete, and send events and queries on three real nodes that are
-//! stopped, killed, replaced on empty disks, cut off and slowed down.
+//! stopped, killed, replaced on empty disks, cut off, slowed down and joined by new ones, under each
+//! quorum rule.
 //!
 //! One node is down at a time, and the next step waits until it is ready. The checks are:
 //!
@@ -8,6 +9,8 @@
 //!    missed, on each member that listened from before it was sent until after that stop.
 //! 3. No process holds more memory than the Kubernetes manifest allows, even with a full state.
 //! 4. No query runs twice on a member.
+//! 5. A node that has not reached the cluster is not ready and names no owner, a ready one has the
+//!    keys, and no node meets a second cluster.
 //!
 //! A node cannot save a write if it loses its disk after it was killed before replication, or after
 //! it stopped while cut off from every member. So a kill with a lost disk waits for replication
@@ -31,9 +34,9 @@ use std::time::{Duration, Instant};
 use convoke_tests::{Cut, Disk, Feed, Network, Node, eventually, rounds};
 
 use self::client::{Client, PREFIX};
-use self::schedule::{NODES, Restart, Schedule, Step};
+use self::schedule::{ADDED_MAX, NODES, Restart, Schedule, Step};
 use super::{
-    Keys, Stop, delivered_or_missed, fill, form, holds, list, none_of, wait_until_ready,
+    Keys, Stop, delivered_or_missed, fill, form, holds, launch, list, none_of, wait_until_ready,
     wait_until_settled, wipe,
 };
 
@@ -77,9 +80,11 @@ fn run(seed: u64) {
     let runs = folder.path().join("runs");
     let script = r#"read -r id; echo "$id on $CONVOKE_NODE_NAME" >>"$0""#;
     let handler = format!("query:task=sh -c '{script}' {}", runs.display());
-    let (network, disks) = (Network::new(NODES as u8), [(); NODES].map(|()| Disk::new()));
+    let network = Network::new((NODES + ADDED_MAX) as u8);
+    let disks = [(); NODES].map(|()| Disk::new());
     let nodes = form(&network, NODES as u8, |n, launch| {
         let disk = &disks[usize::from(n) - 1];
+        let launch = launch.env("CONVOKE_CLUSTER_QUORUM", schedule.quorum);
         launch.on_disk(disk).args(&["--handler", &handler])
     });
     // 3,800 such entries are 96% of the default limit, and the clients add to them.
@@ -88,6 +93,7 @@ fn run(seed: u64) {
     let clients = &std::array::from_fn(client);
     let mut history = History {
         seed,
+        quorum: schedule.quorum,
         began: Instant::now(),
         listeners: nodes.iter().map(Listener::new).collect(),
         nodes,
@@ -133,6 +139,7 @@ fn repeat<'scope>(
 
 struct History<'a> {
     seed: u64,
+    quorum: &'static str,
     began: Instant,
     nodes: Vec<Node>,
     network: Network,
@@ -178,7 +185,57 @@ impl History<'_> {
                 wait_until_settled(&self.nodes);
             }
             Step::Restart(restart) => self.restart(restart),
+            Step::ScaleOut { count, late } => self.scale_out(count, late),
         }
+    }
+
+    fn scale_out(&mut self, count: usize, late: Duration) {
+        let hosts = host(NODES)..=host(NODES + count - 1);
+        self.network.cut(&Cut::between(&hosts, &(1..=NODES as u8)));
+        let launch = |n| {
+            launch(&self.network, n, *hosts.end())
+                .env("CONVOKE_CLUSTER_QUORUM", self.quorum)
+                .env("CONVOKE_CLUSTER_EXPECT", NODES.to_string())
+                // On a busy machine, starting the nodes prolongs the cut.
+                .env("CONVOKE_DETECTOR_SUSPICION_MAX", "1m")
+        };
+        let added = Node::start_all(hosts.clone().map(launch));
+        self.nodes.extend(added);
+        self.check_unreached(NODES..NODES + count, late);
+        for n in NODES..NODES + count {
+            wait_until_ready(&self.nodes[n]);
+            self.check_fill_is_readable(n);
+        }
+        wait_until_settled(&self.nodes);
+        for mut node in self.nodes.split_off(NODES) {
+            self.check_one_history(&node);
+            Stop::Sigterm.apply(&mut node);
+        }
+        wait_until_settled(&self.nodes);
+    }
+
+    /// Keeps the cut that these nodes started behind for a while, and then mends it.
+    fn check_unreached(&self, nodes: std::ops::Range<usize>, lasting: Duration) {
+        thread::sleep(lasting);
+        for node in &self.nodes[nodes] {
+            let answered = ["/readyz", "/v1/owners/shard"].into_iter();
+            let answered = answered.filter(|path| node.api().get(path).is_ok());
+            let answered = answered.map(|path| format!("{path} on {}", node.name));
+            self.expect(
+                "a node behind a cut cannot tell",
+                none_of("answers", answered),
+            );
+        }
+        self.network.mend();
+    }
+
+    fn check_one_history(&self, node: &Node) {
+        let log = node.log();
+        let reports = log.lines().filter(|line| line.contains("two_histories"));
+        self.expect(
+            "there is one history",
+            none_of("reports", reports.map(Into::into)),
+        );
     }
 
     fn restart(&mut self, restart: Restart) {
@@ -187,6 +244,7 @@ impl History<'_> {
             stop,
             loses_disk,
             cut_from,
+            late,
         } = restart;
         let is_unprotected = stop == Stop::Kill && loses_disk;
         if stop == Stop::Kill {
@@ -214,7 +272,13 @@ impl History<'_> {
         if loses_disk {
             wipe(&self.nodes[n]);
         }
+        if !late.is_zero() {
+            self.cut(n, 1..=NODES as u8);
+        }
         self.nodes[n].restart();
+        if !late.is_zero() {
+            self.check_unreached(n..n + 1, late);
+        }
         wait_until_ready(&self.nodes[n]);
         self.check_fill_is_readable(n);
         self.check_events(n, if stop == Stop::Kill { &[] } else { &events });
@@ -238,6 +302,7 @@ impl History<'_> {
             );
             self.check_memory(node.resident_peak().expect("the node is running"));
             self.check_no_event_repeats(n);
+            self.check_one_history(&self.nodes[n]);
         }
         self.expect("no query runs twice", no_repeats(runs.lines()));
         let writes = self.clients.iter().map(|it| lock(it).writes_acknowledged);

@@ -7,6 +7,8 @@ use fastrand::Rng;
 use crate::lifecycle::Stop;
 
 pub(super) const NODES: usize = 3;
+/// The most nodes that a scale-out adds.
+pub(super) const ADDED_MAX: usize = 4;
 /// Steps besides the rolling replacement.
 const OTHER_STEPS: usize = 4;
 
@@ -14,6 +16,8 @@ const OTHER_STEPS: usize = 4;
 pub(super) struct Schedule {
     /// Whether the state is near its default size limit. Every fifth seed has this.
     pub(super) is_full: bool,
+    /// The value of `cluster.quorum`. Consecutive seeds take the rules in turn.
+    pub(super) quorum: &'static str,
     pub(super) steps: Vec<Step>,
 }
 
@@ -32,6 +36,8 @@ pub(super) enum Step {
     Isolate { node: usize, lasting: Duration },
     /// Stops a node, starts it again, and waits until it is ready.
     Restart(Restart),
+    /// Starts empty nodes that reach each other before the cluster, and removes them again.
+    ScaleOut { count: usize, late: Duration },
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -41,10 +47,12 @@ pub(super) struct Restart {
     pub(super) loses_disk: bool,
     /// A peer that the node cannot reach for a second before its stop, and during it.
     pub(super) cut_from: Option<usize>,
+    /// For how long the new process reaches no member.
+    pub(super) late: Duration,
 }
 
 impl Schedule {
-    /// One rolling replacement of all nodes, with other steps before and after it.
+    /// One rolling replacement of all nodes, with a scale-out and other steps before and after it.
     pub(super) fn new(seed: u64) -> Self {
         let rng = &mut Rng::with_seed(seed);
         let is_full = seed.is_multiple_of(5);
@@ -64,13 +72,20 @@ impl Schedule {
             };
             groups.push(vec![step]);
         }
+        let (count, late) = (rng.usize(2..=ADDED_MAX), millis(rng, 0, 2000));
+        groups.push(vec![Step::ScaleOut { count, late }]);
         rng.shuffle(&mut groups);
         let mut steps = Vec::from_iter((0..NODES).map(|node| slow(rng, node, is_full)));
         for group in groups {
             steps.push(Step::Wait(millis(rng, 0, 1000)));
             steps.extend(group);
         }
-        Self { is_full, steps }
+        let quorum = ["majority", "none", "static:2"][(seed % 3) as usize];
+        Self {
+            is_full,
+            quorum,
+            steps,
+        }
     }
 }
 
@@ -82,6 +97,7 @@ fn restart(rng: &mut Rng, node: usize, loses_disk: bool) -> Restart {
         stop: stops[rng.usize(..stops.len())],
         loses_disk,
         cut_from: (rng.u8(..4) == 0).then_some(peer),
+        late: millis(rng, 0, 1500) * rng.u32(..2),
     }
 }
 

@@ -1,0 +1,114 @@
+//! A repeated name, a changed name, and seeds in two clusters.
+
+use convoke_tests::{Fleet, Launch, Network, Node, eventually};
+
+use super::{expect_unreached, form, wait_for_hazard, wait_for_value};
+use crate::voting::support::{short_timers, wait_until_settled, with_seeds};
+
+#[test]
+fn a_node_whose_seed_has_its_name_is_not_ready_and_says_why() {
+    let network = Network::new(3);
+    let seed = format!("{}:4370", Network::address(1));
+    let start = |n: u8| {
+        let launch = network.launch_named(n, "convoke@127.0.0.1");
+        let launch = launch.at_home_with_secret(&format!("host{n}"));
+        let launch = launch.args(&["--listen", "0.0.0.0", "--seed", &seed]);
+        // Host 3 needs no other node, so only the conflict keeps it from forming a cluster.
+        let expect = if n == 3 { "1" } else { "" };
+        launch.env("CONVOKE_CLUSTER_EXPECT", expect).start()
+    };
+    let nodes = [1, 2, 3].map(start);
+    eventually("the seed is ready", || nodes[0].ready());
+    for node in &nodes[1..] {
+        wait_for_hazard(node, "name_in_use", "node.name");
+    }
+    expect_unreached(&nodes[1..]);
+}
+
+#[test]
+fn new_nodes_with_another_secret_or_wrong_seed_names_form_no_second_cluster() {
+    let network = Network::new(7);
+    let _cluster = form(&network, |launch| launch);
+    let start = |hosts: [u8; 2], prefix: &str, change: fn(Launch) -> Launch| {
+        let old = (1..=3).map(|n| format!("{prefix}{}", Network::name(n)));
+        let seeds = Vec::from_iter(old.chain(hosts.map(Network::name))).join(",");
+        Node::start_all(hosts.into_iter().map(|n| {
+            let launch = short_timers(network.launch(n)).args(&["--seed", &seeds]);
+            change(launch.env("CONVOKE_CLUSTER_EXPECT", "3"))
+        }))
+    };
+    let mut new = start([4, 5], "", |launch| launch.at_home("other"));
+    new.extend(start([6, 7], "wrong-", |launch| launch));
+    // Longer than a silent seed is awaited.
+    for _ in 0..3 {
+        expect_unreached(&new);
+    }
+    for (node, cause) in [(&new[0], "secret"), (&new[2], "is another node")] {
+        let status = node.convoke(&["cluster", "status"]).stdout;
+        assert!(status.contains(cause), "{status}");
+    }
+}
+
+#[test]
+fn a_renamed_host_names_its_old_data_and_a_way_to_recover_the_keys() {
+    let fleet = Fleet::new();
+    let mut old = fleet.start(1);
+    old.convoke(&["kv", "put", "k", "v"]).expect_code(0);
+    let beside = fleet.start(2);
+    assert!(!beside.log().contains("holds the data"), "{}", beside.log());
+    old.terminate();
+
+    let mut renamed = fleet.start(3);
+    let expect_warning = |node: &Node| {
+        let status = node.convoke(&["cluster", "status"]).stdout;
+        let warning = format!("holds the data of {}", old.name);
+        assert_eq!(status.matches("holds the data").count(), 1, "{status}");
+        node.wait_for_log(&["WARN", &warning, "--listen 127.0.0.1:0 --discovery manual"]);
+    };
+    expect_warning(&renamed);
+    renamed.terminate();
+    renamed.restart();
+    expect_warning(&renamed);
+
+    old.restart_as(|it| it.args(&["--listen", "127.0.0.1:0", "--discovery", "manual"]));
+    let listed = old.convoke(&["kv", "list", "--json", "--stale"]).stdout;
+    std::fs::write(fleet.folder().join("keys.json"), listed).unwrap();
+    renamed
+        .convoke(&["kv", "import", "keys.json"])
+        .expect_code(0);
+    wait_for_value(&[renamed], "v");
+}
+
+#[test]
+fn a_node_with_seeds_in_two_clusters_stays_in_one_and_mixes_no_keys() {
+    for by_discovery in [false, true] {
+        let fleet = Fleet::new();
+        let clusters = [([1, 2], "a"), ([3, 4], "b")].map(|(hosts, value)| {
+            let seeds = if by_discovery { &hosts[..] } else { &[] };
+            let nodes = Node::start_all(
+                hosts
+                    .iter()
+                    .map(|&n| with_seeds(fleet.launch(n), &fleet, seeds)),
+            );
+            if !by_discovery {
+                Node::form_cluster(&nodes);
+            }
+            wait_until_settled(&nodes);
+            nodes[0].convoke(&["kv", "put", "k", value]).expect_code(0);
+            (nodes, value)
+        });
+        let mut node = with_seeds(short_timers(fleet.launch(5)), &fleet, &[1, 3]).start();
+        wait_for_hazard(&node, "foreign_seed", "cluster join");
+        let members = node.view().running_nodes;
+        node.kill();
+        node.restart();
+        eventually("the restarted node reports it too", || {
+            let reported = node.metric("convoke_hazard{kind=\"foreign_seed\"}")?;
+            (reported == 1).then_some(()).ok_or(node.log())
+        });
+        assert_eq!((members.len(), &node.view().running_nodes), (3, &members));
+        for (nodes, value) in &clusters {
+            wait_for_value(nodes, value);
+        }
+    }
+}
