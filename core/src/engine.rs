@@ -32,7 +32,7 @@ use crate::detector::Detector;
 use crate::dissemination::Dissemination;
 use crate::hazard::Hazard;
 use crate::lifecycle::Lifecycle;
-pub use crate::lifecycle::{Departure, SeedFault, Uncertainty};
+pub use crate::lifecycle::{Departure, SeedFault};
 use crate::local::LocalNode;
 use crate::member::{
     Admission, Fingerprint, Incarnation, Instance, Life, Member, Profile, State, tags_fit,

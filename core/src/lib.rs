@@ -130,11 +130,12 @@ pub mod services;
 pub mod sim;
 pub mod stats;
 pub mod time;
+mod uncertainty;
 pub mod voting;
 
 pub use anti_entropy::reconcile;
 pub use config::Config;
-pub use engine::{Acquaintance, Departure, Engine, SeedFault, Start, Uncertainty};
+pub use engine::{Acquaintance, Departure, Engine, SeedFault, Start};
 pub use hazard::Hazard;
 pub use id_map::IdHasher;
 pub use member::{Admission, Fingerprint, Incarnation, Instance, Life, Member, Profile, State};
@@ -144,3 +145,4 @@ pub use name::{Host, NodeId, NodeName};
 pub use output::{Class, Event, Membership, Output, Signal, Target, Transmit};
 pub use stats::Stats;
 pub use time::Instant;
+pub use uncertainty::Uncertainty;

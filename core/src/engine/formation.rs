@@ -5,11 +5,12 @@ use std::time::Duration;
 use super::{Acquaintance, Engine};
 use crate::config::QuorumRule;
 use crate::hazard::Hazard;
-use crate::lifecycle::{SeedFault, Support, Uncertainty};
+use crate::lifecycle::SeedFault;
 use crate::member::State;
 use crate::name::NodeId;
 use crate::output::Target;
 use crate::time::Instant;
+use crate::uncertainty::{Support, Uncertainty};
 use crate::voting::Election;
 
 impl Engine {

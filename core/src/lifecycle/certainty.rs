@@ -12,50 +12,7 @@
 use crate::context::Context;
 use crate::members::Roster;
 use crate::time::Instant;
-
-/// Why a node cannot tell who the members of its cluster are.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum Uncertainty {
-    /// The node expects or remembers a cluster, and has neither reached nor formed it since it
-    /// started.
-    #[error("this node has not reached its cluster yet")]
-    NotReached,
-    /// The node has lost contact with every member, and cannot tell that they have ended.
-    #[error("this node has lost contact with every other member")]
-    Isolated,
-    /// The split-brain policy has downed the node.
-    #[error("this node is down: cluster.split_brain downed its side of a partition")]
-    Down,
-    /// The node's protocol task has stalled or ended. The driver reports this, and the engine never.
-    #[error("this node's membership engine has stalled or stopped")]
-    Stalled,
-}
-
-impl Uncertainty {
-    /// The name of the variant, as in the HTTP API.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::NotReached => "not_reached",
-            Self::Isolated => "isolated",
-            Self::Down => "down",
-            Self::Stalled => "stalled",
-        }
-    }
-}
-
-/// How much the voters support the local member list.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Support {
-    /// The node has no voter set.
-    None,
-    /// The node has a voter set, and no quorum of it has answered.
-    Unconfirmed,
-    /// A quorum of the voters has answered, but the node has yet to hear of some voters as members.
-    Partial,
-    /// A quorum of the voters is on this side, or no other voter is still a member.
-    Confirmed,
-}
+use crate::uncertainty::{Support, Uncertainty};
 
 #[derive(Debug, Default)]
 pub(super) struct Certainty {

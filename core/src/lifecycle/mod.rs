@@ -38,12 +38,11 @@ use crate::message::{
 use crate::name::NodeId;
 use crate::output::{Change, Class, JoinError, LeaveError, Signal, Target};
 use crate::time::Instant;
+use crate::uncertainty::{Support, Uncertainty};
 pub(crate) use admit::Applicant;
 use admit::Conditions;
 use catch_up::CatchUp;
 use certainty::Certainty;
-pub(crate) use certainty::Support;
-pub use certainty::Uncertainty;
 use discovery::Discovery;
 pub use discovery::SeedFault;
 use join::Joining;

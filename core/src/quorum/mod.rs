@@ -23,13 +23,13 @@ use std::time::Duration;
 
 use crate::config::{Config, QuorumRule, SplitBrain};
 use crate::context::{Context, Timer};
-use crate::lifecycle::Support;
 use crate::member::Life;
 use crate::members::Roster;
 use crate::message::Contact;
 use crate::name::NodeId;
 use crate::output::{Downed, Event};
 use crate::partition::Reachability;
+use crate::uncertainty::Support;
 use crate::voting::{Election, Elections, Fleet, NoQuorum, Outcome, QuorumStatus, VotePacket};
 use census::Rule;
 use downing::Downing;

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::engine::Uncertainty;
+use crate::uncertainty::Uncertainty;
 
 /// A node's phase. It returns from `Ready` to an earlier one when it moves to another cluster, or
 /// first meets a member that holds keys.

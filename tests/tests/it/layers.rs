@@ -47,7 +47,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
         "core",
         &[
             &["config", "dial_policy", "limit", "name", "stats", "time"],
-            &["id_map", "member", "overload"],
+            &["hazard", "id_map", "member", "overload", "uncertainty"],
             &["case", "message", "services"],
             &["output", "anti_entropy::reconcile"],
             &["local", "members"],

@@ -6,11 +6,11 @@
 
 use super::Election;
 use crate::config::QuorumRule;
-use crate::lifecycle::Support;
 use crate::local::History;
 use crate::members::Roster;
 use crate::name::NodeId;
 use crate::services::is_at_least;
+use crate::uncertainty::Support;
 use crate::voting::bootstrap::Bootstrap;
 use crate::voting::fleet::Fleet;
 use crate::voting::record::{Basis, Origin};
