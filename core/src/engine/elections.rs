@@ -43,7 +43,7 @@ impl Engine {
         });
     }
 
-    /// Releases a grant whose campaign has ended, also in an earlier run of this node. Call it only
+    /// Releases a grant whose campaign has ended, also before this node restarted. Call it only
     /// when the work has certainly stopped. `token` and `key` are those of
     /// [`CandidacyState::Leading`](crate::voting::CandidacyState::Leading); with others, nothing happens.
     pub fn release(&mut self, now: Instant, name: ElectionName, token: u64, key: u64) {

@@ -47,7 +47,7 @@ impl Node {
         outcome.await.unwrap_or(Err(ElectionError::Stopped))
     }
 
-    /// Releases a grant that this node got in an earlier run, or has lost in this one, so that a
+    /// Releases a grant that this node got before its restart, or has lost since, so that a
     /// successor need not wait for it to expire. Call it only when the work has certainly stopped.
     ///
     /// `token` and `key` are those of its [`Leadership`]. With other values, or while a guard still

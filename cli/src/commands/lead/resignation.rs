@@ -50,7 +50,7 @@ impl Resignation {
         answer.is_ok_and(|answer| answer.err().is_none_or(|error| is_refusal(&error)))
     }
 
-    /// Tries until the node answers, also after its restart. Voters that restart hold the lease anew,
+    /// Tries until the node answers, also after its restart. Voters that restart extend the lease,
     /// so this goes on beyond one lease while `is_campaigning`.
     pub(super) async fn deliver(&self, lease: Duration, is_campaigning: impl Fn() -> bool) {
         let began = Instant::now();

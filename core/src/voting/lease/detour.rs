@@ -14,7 +14,7 @@ use crate::voting::fleet::Fleet;
 
 /// The part of a term that a voter has to answer a renewal.
 const ANSWER_FRACTION: u32 = 10;
-/// The number of voters that relay each renewal. They are drawn anew each time.
+/// The number of voters that relay each renewal. They are drawn again each time.
 const RELAYS_MAX: usize = 4;
 
 #[derive(Debug, Default)]

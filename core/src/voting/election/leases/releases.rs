@@ -1,4 +1,4 @@
-//! Releases that do not come straight from a campaign: relayed ones, and those of an earlier run.
+//! Releases that do not come straight from a campaign: relayed ones, and those after a restart.
 
 use std::collections::BTreeSet;
 

@@ -20,7 +20,7 @@ const SUCCESSORS_MAX: usize = 4;
 /// The time between two requests of this module, as a fraction of the gossip interval.
 const REQUESTS_PER_GOSSIP_INTERVAL: u32 = 4;
 
-/// Starts anew with each voter set.
+/// Reset for each voter set.
 #[derive(Debug, Default)]
 pub(super) struct Succession {
     pub(super) successors: Vec<Arc<VoterSet>>,
