@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
-/// A process's environment, or a made-up one.
+/// A snapshot of environment variables.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Environment {
     variables: BTreeMap<String, OsString>,
 }
 
 impl Environment {
-    /// The one of this process. Names that are not UTF-8 are nobody's we know.
+    /// The environment of this process. Variables with non-UTF-8 names are skipped: none is ours.
     pub(crate) fn of_process() -> Self {
         let named =
             std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value)));
@@ -19,7 +19,6 @@ impl Environment {
         }
     }
 
-    /// A made-up one.
     #[cfg(test)]
     pub(crate) fn of(variables: &[(&str, &str)]) -> Self {
         let owned = variables
@@ -30,7 +29,7 @@ impl Environment {
         }
     }
 
-    /// A variable that is set, not empty, and UTF-8.
+    /// The value of a variable, unless it is unset, empty or not UTF-8.
     pub(crate) fn text(&self, name: &str) -> Option<&str> {
         self.variables
             .get(name)
@@ -38,7 +37,7 @@ impl Environment {
             .filter(|value| !value.is_empty())
     }
 
-    /// A variable that is set and not empty, as a path.
+    /// The value of a variable as a path, unless it is unset or empty.
     pub(crate) fn path(&self, name: &str) -> Option<std::path::PathBuf> {
         self.variables
             .get(name)

@@ -1,4 +1,4 @@
-//! How the program ends: its exit codes, and the one place that turns errors into them.
+//! The program's exit codes, and the one place that maps errors to them.
 
 use std::error::Error;
 use std::fmt;
@@ -8,22 +8,22 @@ use std::process::ExitCode;
 use crate::config::ConfigError;
 use crate::{escape, logging};
 
-/// The exit codes. They are a contract with scripts and service managers.
+/// The exit codes. Scripts and service managers depend on these numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Code {
     /// Refused or failed; the reason is on stderr.
     Refused = 1,
-    /// The command line makes no sense.
+    /// The command line is invalid.
     Usage = 2,
-    /// No node runs here, or not the named one.
+    /// No node is running on this host, or the named one is not.
     NoNode = 3,
-    /// What was waited for did not come about in time.
+    /// A wait timed out.
     Timeout = 4,
-    /// Ctrl-C ended what would have gone on.
+    /// Ctrl-C stopped the command before it finished.
     Interrupted = 130,
     /// The node has no address yet: starting again may help.
     Temporary = 75,
-    /// The configuration or the environment is wrong: starting again will not help.
+    /// The configuration or the environment is invalid: starting again will not help.
     Configuration = 78,
     /// The node was downed by `cluster.split_brain`, with `cluster.on_down = "exit"`.
     Downed = 79,
@@ -32,7 +32,6 @@ pub(crate) enum Code {
 /// An error with its exit code. Errors of other types exit with [`Code::Refused`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Exit {
-    /// The code.
     pub(crate) code: Code,
     /// What failed, why, and what to do.
     pub(crate) message: String,
@@ -41,7 +40,6 @@ pub(crate) struct Exit {
 }
 
 impl Exit {
-    /// Ends with this code and these words.
     pub(crate) fn new(code: Code, message: impl Into<String>) -> Self {
         Self {
             code,
@@ -50,7 +48,7 @@ impl Exit {
         }
     }
 
-    /// As an error of the binary.
+    /// As [`Exit::new`], wrapped in an [`anyhow::Error`].
     pub(crate) fn error(code: Code, message: impl Into<String>) -> anyhow::Error {
         Self::new(code, message).into()
     }
@@ -96,8 +94,8 @@ impl From<ConfigError> for Exit {
     }
 }
 
-/// The exit code of a result; an error is told on stderr. A reader of our stdout that went away
-/// (`convoke members | head`) is no error.
+/// Prints the error, if any, on stderr and returns the exit code. A closed stdout, as in `convoke
+/// members | head`, is not an error.
 pub(crate) fn report(result: anyhow::Result<()>) -> ExitCode {
     let Err(error) = result else {
         return ExitCode::SUCCESS;
@@ -139,7 +137,7 @@ fn code(error: &anyhow::Error) -> Code {
         .map_or(Code::Refused, |exit| exit.code)
 }
 
-/// Only writing to stdout yields a bare [`io::Error`]: every other one has context around it.
+/// Only a write to stdout returns a bare [`io::Error`]. All other I/O errors have context added.
 fn is_of_stdout(error: &anyhow::Error) -> bool {
     error.is::<io::Error>() && error.chain().count() == 1
 }

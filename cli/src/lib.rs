@@ -1,10 +1,10 @@
-//! The program `convoke`: everything between an operator and a [`convoke::Node`].
+//! The `convoke` program: the agent, API and commands around a [`convoke::Node`].
 //!
-//! A command line (`args`) becomes either a node in the foreground (`agent`) or a question to
-//! one that runs (`client`), over HTTP on the node's control socket or TCP port (`api`).
+//! A command line (`args`) either runs a node in the foreground (`agent`) or sends a request to a
+//! running one (`client`). Requests use HTTP, on the node's control socket or TCP port (`api`).
 //!
-//! Architecture Invariant: this crate uses what the other crates make public, and nothing else;
-//! whatever it can do, a program that embeds a node can do too.
+//! Architecture Invariant: this crate uses only the public API of the other crates, so a program
+//! that embeds a node can do everything that this one can.
 
 mod agent;
 mod api;
@@ -47,9 +47,9 @@ pub use dns::LoneZone;
 
 use self::commands::lead;
 
-/// Carries out the command line of this process. The exit code is that of the contract: 0 done,
-/// 1 refused or failed, 2 usage, 3 no node, 4 timed out, 75 a temporary failure at start, 78 a
-/// configuration error at start, 79 downed by `cluster.split_brain`.
+/// Runs the command line of this process. The exit codes are: 0 success, 1 refused or failed, 2
+/// usage, 3 no node, 4 timed out, 75 a temporary failure at start, 78 a configuration error at
+/// start, 79 downed by `cluster.split_brain`.
 pub fn run() -> ExitCode {
     let _flush = logging::FlushOnExit;
     // Not a subcommand, so that it stays out of help, completions and suggestions.

@@ -1,4 +1,4 @@
-//! The program `convoke`.
+//! The entry point of the `convoke` program.
 
 use std::process::ExitCode;
 

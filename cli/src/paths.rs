@@ -1,4 +1,4 @@
-//! Where things lie on this machine when nobody says otherwise.
+//! The default locations of data, secrets and sockets on this host.
 
 use std::path::{Path, PathBuf};
 
@@ -6,14 +6,14 @@ use convoke_core::NodeName;
 
 use crate::environment::Environment;
 
-/// Where the nodes of root are registered, and those of services.
+/// The run directory of root and of system services.
 const SYSTEM_RUN_DIR: &str = "/run/convoke";
-/// Where those are that root started in a login with a run directory of its own.
+/// The run directory of root in a login session, which sets `XDG_RUNTIME_DIR`.
 const LOGIN_RUN_DIR: &str = "/run/user/0/convoke";
-/// The longest path of a Unix socket in bytes: what `sun_path` holds, less the final zero.
+/// The longest path of a Unix socket in bytes: the size of `sun_path` minus the terminating zero.
 const SOCKET_PATH_BYTES_MAX: usize = if cfg!(target_os = "linux") { 107 } else { 103 };
 
-/// The places that the user and the environment decide.
+/// The default paths, which depend on the user and the environment.
 #[derive(Clone, Debug)]
 pub(crate) struct Places {
     environment: Environment,
@@ -21,7 +21,6 @@ pub(crate) struct Places {
 }
 
 impl Places {
-    /// Those of this process.
     pub(crate) fn of_process() -> Self {
         Self {
             environment: Environment::of_process(),
@@ -29,7 +28,6 @@ impl Places {
         }
     }
 
-    /// Those of a made-up process.
     #[cfg(test)]
     pub(crate) fn of(environment: Environment, root: bool) -> Self {
         Self { environment, root }
@@ -49,7 +47,7 @@ impl Places {
         self.data_root().join(name.as_str())
     }
 
-    /// The cluster's secret.
+    /// The default file of the cluster secret.
     pub(crate) fn secret_file(&self) -> PathBuf {
         let config = self.environment.path("XDG_CONFIG_HOME");
         config
@@ -57,7 +55,7 @@ impl Places {
             .join("convoke/secret")
     }
 
-    /// Where running nodes are registered.
+    /// The directory in which running nodes register.
     pub(crate) fn run_dir(&self) -> PathBuf {
         if let Some(runtime) = self.environment.path("XDG_RUNTIME_DIR") {
             return runtime.join("convoke");
@@ -69,8 +67,8 @@ impl Places {
         }
     }
 
-    /// Where running nodes are looked for. Root, whose login may have a run directory of its own, finds the
-    /// services as well; whoever chose another directory is not shown what lies elsewhere.
+    /// The directories to search for running nodes. Root in a login session also finds system
+    /// services. A user who selected another run directory sees only the nodes in it.
     pub(crate) fn run_dirs(&self) -> Vec<PathBuf> {
         let own = self.run_dir();
         match self.root && own == Path::new(LOGIN_RUN_DIR) {

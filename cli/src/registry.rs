@@ -25,7 +25,7 @@ const ENTRIES_MAX: usize = 4096;
 /// Size limit of an entry's file.
 const ENTRY_BYTES_MAX: u64 = 64 * 1024;
 
-/// A running node.
+/// The record of a running node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Entry {
     pub(crate) name: NodeName,

@@ -108,7 +108,7 @@ async fn named(wanted: &str, running: &[Entry], places: &Places) -> anyhow::Resu
             return Err(Exit::error(Code::Usage, message));
         }
     }
-    // Started with another run directory, it is still found where nodes lie by default.
+    // A node that uses another run directory can still be found by its default data directory.
     let socket = control_socket(&name, &places.data_dir(&name), &places.run_dir());
     match liveness(&socket).await {
         Liveness::Answers => Ok(Channel::Local { name, socket }),

@@ -1,4 +1,4 @@
-//! `convoke cluster`: joins, leaves and removals. Each prints its fixed line, then the status.
+//! `convoke cluster`: joins, leaves and removals. Each prints a fixed message, then the status.
 
 use std::io::Write;
 

@@ -1,4 +1,4 @@
-//! `convoke config`: what a configuration says, before a node runs on it.
+//! `convoke config`: checks, shows or imports a configuration without starting a node.
 
 mod preflight;
 
@@ -125,12 +125,12 @@ fn import(file: &Path, out: &mut dyn Write) -> anyhow::Result<()> {
 /// The configuration that `start` would use.
 ///
 /// # Errors
-/// Everything that is wrong with it, as a configuration error.
+/// A configuration error that lists the problems.
 pub(super) fn load(args: &StartArgs) -> Result<Effective, Exit> {
     Ok(config::load(&sources(args))?)
 }
 
-/// Where the configuration of `start` comes from.
+/// The file, environment and flags from which `start` reads its configuration.
 pub(super) fn sources(args: &StartArgs) -> Sources {
     Sources {
         file: args.config.clone(),

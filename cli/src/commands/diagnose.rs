@@ -1,5 +1,5 @@
-//! `convoke diagnose`: why a node can't be reached, from the running node's standpoint; where none
-//! runs here, from this host's, by the configuration that `start` would use.
+//! `convoke diagnose`: finds out why a node cannot be reached. The local node runs the checks. If
+//! none is running, this process runs them with the configuration that `start` would use.
 
 mod all;
 
@@ -35,7 +35,7 @@ pub(super) async fn run(
             let standpoint = format!("checked from {} at {}", details.name, details.gossip);
             (ask(&client, target).await?, standpoint)
         }
-        // A node that was named is to run.
+        // There is no fallback if the user named a node.
         Err(error) if wanted.node.is_some() || !is_nobody(&error) => return Err(error),
         Err(_) => look(args, target).await?,
     };
@@ -59,7 +59,7 @@ pub(super) async fn run(
     }
 }
 
-/// Has a running node look.
+/// Asks a running node to run the checks.
 pub(super) async fn ask(client: &Client, target: &Target) -> anyhow::Result<Diagnosis> {
     let node = target.to_string();
     client.post("/v1/diagnose", &NodeRequest { node }).await
@@ -70,7 +70,7 @@ fn is_nobody(error: &anyhow::Error) -> bool {
     exit.is_some_and(|exit| exit.code == Code::NoNode)
 }
 
-/// Looks without a node.
+/// Runs the checks in this process. Also returns a phrase that says where they ran.
 async fn look(args: &DiagnoseArgs, target: &Target) -> anyhow::Result<(Diagnosis, String)> {
     let start = StartArgs {
         config: args.config.clone(),

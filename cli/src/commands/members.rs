@@ -1,4 +1,4 @@
-//! `convoke members`: a table of who is in the cluster, or who was.
+//! `convoke members`: prints a table of current and former members.
 
 use std::borrow::Cow;
 use std::io::Write;

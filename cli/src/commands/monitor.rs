@@ -109,7 +109,7 @@ impl Events {
         bail!("{name} has stopped")
     }
 
-    /// The next event; `None` when the stream has ended.
+    /// The next event, or `None` once the stream has ended.
     pub(super) async fn next(&mut self) -> anyhow::Result<Option<String>> {
         loop {
             if let Some(line) = self.lines.next() {

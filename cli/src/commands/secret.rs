@@ -1,4 +1,4 @@
-//! `convoke secret`: what the nodes of a cluster share.
+//! `convoke secret`: generates, rotates and fingerprints the cluster secret.
 
 use std::fs::OpenOptions;
 use std::io::{self, Write};

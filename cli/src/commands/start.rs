@@ -1,4 +1,4 @@
-//! `convoke start`: a node in the foreground.
+//! `convoke start`: runs a node in the foreground.
 
 use tokio::runtime::Handle;
 

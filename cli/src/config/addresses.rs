@@ -1,4 +1,4 @@
-//! Values that are addresses, and what stands for them.
+//! Configuration values that are addresses or network interfaces.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -72,7 +72,7 @@ impl Parse for Interface {
     }
 }
 
-/// Who is asked for names; port 53 where none is given.
+/// The address of a DNS server. The port defaults to 53.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct NameServer(pub(crate) SocketAddr);
 

@@ -1,4 +1,4 @@
-//! Values that are one of a few words.
+//! Configuration values that are one of a fixed set of keywords.
 
 use std::fmt;
 
@@ -8,9 +8,9 @@ use convoke_core::config::{ProbeTargets, QuorumTie};
 use super::value::{Parse, Raw};
 use crate::logging::LogFormat;
 
-/// A value that is one of a few words.
+/// An enum that is written as a keyword. Parsing ignores case, and treats `_` as `-`.
 pub(crate) trait Choice: Copy + PartialEq + 'static {
-    /// The words, and what they stand for.
+    /// Each keyword with its value.
     const WORDS: &'static [(&'static str, Self)];
 }
 
@@ -42,7 +42,7 @@ impl<T: Choice> Parse for T {
     }
 }
 
-/// The word that stands for a choice.
+/// The keyword for a value.
 pub(crate) fn word<T: Choice>(value: T) -> &'static str {
     let found = T::WORDS.iter().find(|(_, candidate)| *candidate == value);
     found
@@ -165,7 +165,7 @@ impl Choice for SecurityMode {
     const WORDS: &'static [(&'static str, Self)] = &[("secret", Self::Secret), ("pki", Self::Pki)];
 }
 
-/// Which preset of [`EngineConfig`] the single values change.
+/// The [`EngineConfig`] preset that the other detector keys override.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Profile {
     Local,
@@ -182,7 +182,6 @@ impl Choice for Profile {
 }
 
 impl Profile {
-    /// The preset.
     pub(crate) fn engine(self) -> EngineConfig {
         match self {
             Self::Local => EngineConfig::local(),

@@ -6,15 +6,12 @@ use super::key::{Key, key};
 
 const MINUTE: u64 = 60_000;
 
-/// The set of numbers that all else changes.
 pub(super) const PROFILE: &str = "detector.profile";
-/// A knob.
 pub(super) const DETECT_WITHIN: &str = "detector.detect_within";
-/// The other one.
 pub(super) const TOLERATE_PAUSE: &str = "detector.tolerate_pause";
 
-/// The profile, then the knobs, then the single values: the later win over the earlier, wherever
-/// they stand.
+/// The keys in the order in which they apply: the profile, the two targets, then the individual
+/// settings. A later key overrides an earlier one, whichever source sets it.
 pub(super) fn keys() -> Vec<Key> {
     let mut keys = vec![
         key(
@@ -41,7 +38,7 @@ pub(super) fn keys() -> Vec<Key> {
     keys
 }
 
-/// The keys whose values follow from the knobs, each with the knob that it follows from.
+/// The keys that are derived from the targets in `tuning`, each with the key of its target.
 pub(super) fn followers(tuning: Tuning) -> impl Iterator<Item = (&'static str, &'static str)> {
     let of_turns = ["detector.probe_interval", "detector.probe_timeout_max"];
     let of_verdicts = [

@@ -1,4 +1,5 @@
-//! The environment: every key has a variable, `node.name` is `CONVOKE_NODE_NAME`.
+//! Configuration from the environment. Every key has a variable: `node.name` is
+//! `CONVOKE_NODE_NAME`.
 
 use std::ffi::OsStr;
 
@@ -9,7 +10,6 @@ use super::value::{Parse, Raw};
 use super::{Assignment, Effective, emqx, service_links};
 use crate::environment::Environment;
 
-/// What every variable of ours begins with.
 const PREFIX: &str = "CONVOKE_";
 /// The variable that names the configuration file.
 pub(super) const CONFIG: &str = "CONVOKE_CONFIG";
@@ -26,11 +26,11 @@ const CLIENT: [&str; 9] = [
     "CONVOKE_ELECTION",
     "CONVOKE_FENCING_TOKEN",
 ];
-/// Turns epmd mode on.
+/// Turns on epmd mode.
 const EPMD: &str = "WITH_EPMD";
 
 impl Environment {
-    /// What the environment sets; an empty variable sets nothing.
+    /// The keys that the environment sets. An empty variable counts as unset.
     pub(super) fn assignments(&self, problems: &mut Vec<Problem>) -> Vec<Assignment> {
         let mut found = self.epmd();
         for (variable, value) in self
@@ -64,10 +64,10 @@ impl Environment {
         found
     }
 
-    /// Variables that look like ours and are not, as a mistyped one does.
+    /// Checks for unknown `CONVOKE_` variables, which are usually typos.
     ///
     /// # Errors
-    /// All of them.
+    /// One problem for each unknown variable.
     pub(crate) fn check_names(&self) -> Result<(), ConfigError> {
         let strange = self
             .variables()

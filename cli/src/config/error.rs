@@ -1,4 +1,4 @@
-//! What is wrong with a configuration: all of it at once, each with its place and its remedy.
+//! Configuration errors. They are reported together, each with its location and its fix.
 
 use std::fmt;
 
@@ -10,14 +10,13 @@ use crate::escape;
 /// How many problems are reported before checking stops.
 pub(super) const PROBLEMS_MAX: usize = 20;
 
-/// One thing that is wrong.
+/// One error or warning.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Problem {
-    /// Where it was written.
     pub(crate) origin: Origin,
-    /// The key, where one is meant.
+    /// `None` if the problem is not about one key.
     pub(crate) key: Option<String>,
-    /// What is wrong, and what would be right.
+    /// What is wrong, and how to fix it.
     pub(crate) message: String,
 }
 
@@ -43,15 +42,15 @@ impl fmt::Display for Problem {
     }
 }
 
-/// A configuration that is refused. At least one problem.
+/// An invalid configuration, with at least one problem.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ConfigError {
-    /// In the order of the sources, and of the lines of the file.
+    /// Ordered by source, and by line within the file.
     pub(crate) problems: Vec<Problem>,
 }
 
 impl ConfigError {
-    /// One problem with a source as a whole.
+    /// An error about a whole source, such as an unreadable file.
     pub(crate) fn of(origin: Origin, message: String) -> Self {
         Self {
             problems: vec![Problem {
@@ -78,9 +77,8 @@ impl fmt::Display for ConfigError {
 
 impl std::error::Error for ConfigError {}
 
-/// The candidate that was probably meant, if one is close: a third of its characters may be wrong.
-/// What both begin with up to a separator counts for nothing, so that a long table's name does
-/// not make its keys alike.
+/// The closest candidate, if at most a third of the characters differ. A common prefix that ends in
+/// a separator is ignored, so that the keys of a table with a long name do not all look similar.
 pub(crate) fn nearest<'a>(
     text: &str,
     candidates: impl Iterator<Item = &'a str>,
@@ -98,7 +96,7 @@ pub(crate) fn nearest<'a>(
         .map(|(_, candidate)| candidate)
 }
 
-/// How many bytes both begin with, up to and with a separator.
+/// The length in bytes of the longest common prefix that ends in `.` or `_`.
 fn common_tables(left: &str, right: &str) -> usize {
     let alike = left
         .bytes()

@@ -14,25 +14,23 @@ use super::value::Raw;
 use super::{Assignment, unknown_key, unknown_table};
 use crate::encoding;
 
-/// The largest file that is read, in bytes.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 /// How often the flat form may repeat a key.
 const REPEATS_MAX: usize = 8;
 
-/// The system's configuration file.
 const SYSTEM_FILE: &str = "/etc/convoke/convoke.toml";
-/// The one in the working directory.
+/// Relative to the working directory.
 const LOCAL_FILE: &str = "convoke.toml";
 
-/// A file that was read.
+/// The path and decoded text of a configuration file.
 #[derive(Debug)]
 pub(super) struct Document {
     path: PathBuf,
     text: String,
 }
 
-/// The file to use: the one that was named, by flag or environment, else one of the usual ones
-/// that exists, else none.
+/// The file to read: the one that the flag names, or else the variable, or else the first default
+/// file that exists.
 pub(super) fn locate(flag: Option<&Path>, variable: Option<&str>) -> Option<PathBuf> {
     let named = flag
         .map(Path::to_path_buf)
@@ -46,13 +44,13 @@ pub(super) fn locate(flag: Option<&Path>, variable: Option<&str>) -> Option<Path
 }
 
 impl Document {
-    /// Reads a file.
+    /// Reads and decodes a file.
     ///
     /// # Errors
-    /// When it is no regular file, can't be read, is too large, or is not text.
+    /// If it is not a regular file, cannot be read, is too large, or is not text.
     pub(super) fn open(path: &Path) -> Result<Self, ConfigError> {
         let fail = |message: String| ConfigError::of(Origin::file(path), message);
-        // Before it is opened: to open a pipe waits for a writer.
+        // Checked first, because opening a pipe blocks until it has a writer.
         let metadata = std::fs::metadata(path).map_err(|error| fail(unreadable(&error)))?;
         if !metadata.is_file() {
             return Err(fail(
@@ -68,7 +66,6 @@ impl Document {
         Ok(Self::new(path, decode(&bytes).map_err(fail)?))
     }
 
-    /// A file whose text is known.
     pub(super) fn new(path: &Path, text: String) -> Self {
         Self {
             path: path.to_path_buf(),
@@ -92,7 +89,7 @@ impl Document {
         parser(&self.text).map_err(|error| ConfigError::of(self.origin(error.at), error.message))
     }
 
-    /// What the file sets; what is wrong goes to `problems`.
+    /// The keys that the file sets. Errors are added to `problems`.
     pub(super) fn assignments(&self, problems: &mut Vec<Problem>) -> Vec<Assignment> {
         let entries = self.parse(syntax::parse).unwrap_or_else(|error| {
             problems.extend(error.problems);
@@ -157,7 +154,8 @@ fn gather_tags(entries: Vec<Entry>) -> Vec<Entry> {
     entries
 }
 
-/// What was read is limited, not the size that the file claims: files of `/proc` claim none.
+/// Reads at most one byte past the limit. The size in the metadata cannot replace this limit: it is
+/// zero for files in `/proc`.
 fn read(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?
@@ -188,7 +186,7 @@ fn unreadable(error: &io::Error) -> String {
     format!("cannot read the configuration file: {error}")
 }
 
-/// Line and column of an offset, counted from 1.
+/// The line and column of a byte offset, both counted from 1.
 fn place(text: &str, offset: usize) -> (usize, usize) {
     let before = text.get(..offset).unwrap_or(text);
     let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);

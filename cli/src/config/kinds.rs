@@ -1,4 +1,4 @@
-//! Types of values that few keys have.
+//! Value types that only one or a few keys use.
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,7 +11,6 @@ use convoke_discovery::etcd::Server;
 use super::value::{Caveat, Parse, Raw, parse_duration};
 use crate::target::{Target, local_name};
 
-/// What the nodes of a cluster call it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ClusterName(pub(crate) String);
 
@@ -33,7 +32,7 @@ impl Parse for ClusterName {
     }
 }
 
-/// After how long a failed member is forgotten; `None` keeps it.
+/// How long a failed member is kept before it is reaped. `None` keeps it forever.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Autoclean(pub(crate) Option<Duration>);
 
@@ -88,10 +87,10 @@ impl Parse for QuorumRule {
     }
 }
 
-/// Reads the name of a node that a command is about.
+/// Parses a node name on the command line.
 ///
 /// # Errors
-/// When it is no node name; says what would be right.
+/// A message with the expected form, if the text is not a node name.
 pub(crate) fn cli_name(text: &str) -> Result<NodeName, String> {
     local_name(text).map_err(|error| match text.contains('@') {
         true => error.to_string(),
@@ -99,7 +98,7 @@ pub(crate) fn cli_name(text: &str) -> Result<NodeName, String> {
     })
 }
 
-/// A label of this node, `key=value`.
+/// A tag of this node, written as `key=value`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Tag {
     pub(crate) key: String,
@@ -137,7 +136,7 @@ impl Parse for Tag {
     }
 }
 
-/// A text that is never shown.
+/// A string, such as a password, that is never printed.
 #[derive(Clone)]
 pub(crate) struct Hidden(pub(crate) String);
 
@@ -194,7 +193,7 @@ impl Parse for Server {
     }
 }
 
-/// Where an API server answers: a URL with a scheme and a host.
+/// The URL of a Kubernetes API server, with a scheme and a host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ApiServer(pub(crate) String);
 
@@ -218,7 +217,7 @@ impl Parse for ApiServer {
     }
 }
 
-/// A text that may be empty.
+/// A string that may be empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Suffix(pub(crate) String);
 
@@ -239,7 +238,7 @@ impl Parse for Suffix {
     }
 }
 
-/// What is logged: a level, or levels by module.
+/// A log filter: one level, or levels per module.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LogLevel(pub(crate) String);
 
@@ -277,10 +276,10 @@ fn log_directive(text: &str) -> String {
     format!("{}{level}", module.replace(' ', ""))
 }
 
-/// Reads a duration of the command line; a bare number counts seconds.
+/// Parses a duration on the command line. A bare number is in seconds.
 ///
 /// # Errors
-/// When it is neither.
+/// If the text is neither a duration nor a number, or is ambiguous.
 pub(crate) fn cli_duration(text: &str) -> Result<Duration, String> {
     if let Some(Caveat::Ambiguous(message)) = Duration::caveat(&Raw::Word(text.into())) {
         return Err(message);

@@ -3,23 +3,20 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-/// The source of a value, from the weakest to the strongest.
+/// The source of a value. Later variants override earlier ones.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
-    /// Nobody set it.
     Default,
-    /// It follows from something else: a key that somebody set, say.
+    /// Derived from something else, usually another key that was set.
     Follows(&'static str),
-    /// A place in the configuration file.
     File {
-        /// The file.
         path: PathBuf,
         /// Line and column, counted from 1; `None` for the file as a whole.
         place: Option<(usize, usize)>,
     },
-    /// An environment variable.
+    /// The name of an environment variable.
     Environment(String),
-    /// A flag of the command line, as it is written there.
+    /// A flag, as written on the command line.
     Flag(String),
 }
 
@@ -32,7 +29,7 @@ impl Origin {
         }
     }
 
-    /// Where a problem stands among others: sources in their order, a file by its lines.
+    /// The sort key for problems: by source, then by position in the file.
     pub(crate) fn order(&self) -> (u8, (usize, usize)) {
         match self {
             Self::Default | Self::Follows(_) => (0, (0, 0)),

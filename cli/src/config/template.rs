@@ -1,4 +1,4 @@
-//! The configuration as text: the commented template, and the effective values with their origin.
+//! Prints the configuration: the commented template, and the effective values with their origins.
 
 use std::fmt::Write;
 
@@ -19,10 +19,10 @@ const HEADER: &str = "\
 # lists are comma-separated), and command-line flags override both.
 ";
 
-/// The widest line of a comment.
+/// The maximum width of a comment line.
 const COLUMNS: usize = 96;
 
-/// A template in which every key stands, commented out.
+/// A configuration file with every key commented out.
 pub(crate) fn template() -> String {
     let mut text = HEADER.to_owned();
     let mut defaults = Settings::default();
@@ -71,8 +71,8 @@ fn wrap(doc: &str) -> Vec<String> {
     lines
 }
 
-/// One line a key: `key = value  # origin`. Where nothing is set, the value that will be used,
-/// and where none will, a comment that says so: the whole is TOML.
+/// One line per key, as `key = value  # origin`. An unset key shows the value that the node will
+/// compute. A key without any value is commented out, so that the output is valid TOML.
 pub(crate) fn show(effective: &Effective, places: &Places) -> String {
     let mut settings = effective.settings.clone();
     let line = |key: &Key| {
@@ -100,7 +100,7 @@ pub(crate) fn show(effective: &Effective, places: &Places) -> String {
         })
 }
 
-/// What an unset key comes to, as TOML; `None` where it stays unset.
+/// The value that the node computes for an unset key, as TOML. `None` if the key stays unset.
 fn computed(path: &str, settings: &Settings, places: &Places) -> Option<String> {
     let node = &settings.node;
     let listen = || match node.listen {
@@ -127,7 +127,8 @@ fn conventional(name: &NodeName, base: u16) -> Option<String> {
     at_host(name, base + name.port_offset().ok()?)
 }
 
-/// A port of the name's host; that is resolved at the start only, where it is a domain name.
+/// The host of `name` with a port. A domain name stays unresolved, because only a start resolves
+/// it.
 fn at_host(name: &NodeName, port: u16) -> Option<String> {
     let address = match name.host() {
         Host::Ip(ip) => std::net::SocketAddr::new(ip, port).to_string(),

@@ -16,7 +16,7 @@ use crate::paths::Places;
 
 const FILE: &str = "c.toml";
 
-/// What a file with this text comes to.
+/// Loads a configuration from the text of a file.
 fn from_text(text: &str) -> Result<Effective, ConfigError> {
     check(
         Path::new(FILE),
@@ -35,7 +35,7 @@ fn from_environment(variables: &[(&str, &str)]) -> Result<Effective, ConfigError
     load_from("", variables, &[])
 }
 
-/// As [`load`], with a real file.
+/// As [`load`], with `text` written to a temporary file.
 fn load_from(
     text: &str,
     variables: &[(&str, &str)],
@@ -420,7 +420,7 @@ fn single_detector_values_win_over_the_profile_wherever_they_stand() {
     );
 }
 
-/// A data centre's numbers with these knobs, in milliseconds.
+/// The `lan` profile tuned to these targets, in milliseconds.
 fn lan(detect_within: Option<u64>, tolerate_pause: Option<u64>) -> EngineConfig {
     let tuning = Tuning {
         detect_within: detect_within.map(Duration::from_millis),
@@ -835,7 +835,7 @@ fn is_assignment(line: &str) -> bool {
     })
 }
 
-/// The keys of the operator's contract.
+/// The keys that existing configuration files depend on.
 #[test]
 fn a_file_with_every_key_of_the_contract_is_read() {
     let text = r#"

@@ -1,8 +1,8 @@
-//! What a value of the configuration may look like, and how it is read and written.
+//! Parsing and printing of configuration values.
 //!
-//! A file has types, the environment and the command line have words only. Both become a [`Raw`]
-//! and are read by the type of the field they are for ([`Parse`]), so that every source takes
-//! the same values and complains in the same words.
+//! Values in a file have types, but those from the environment and the command line are only text.
+//! Both become a [`Raw`], which the type of the target field parses ([`Parse`]). Every source
+//! therefore accepts the same values and gives the same errors.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,25 +13,24 @@ use jiff::SignedDuration;
 
 use crate::target::local_name;
 
-/// A value as it was written.
+/// A value before parsing.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Raw {
-    /// A string of the file.
+    /// A string in the file.
     Text(String),
-    /// An integer of the file.
+    /// An integer in the file.
     Integer(i64),
-    /// A boolean of the file.
+    /// A boolean in the file.
     Boolean(bool),
-    /// An array of the file.
+    /// An array in the file.
     List(Vec<Raw>),
-    /// Anything, from the environment or the command line: its type is what the key wants.
+    /// Untyped text from the environment or the command line. The key decides its type.
     Word(String),
-    /// A type of TOML that no key takes.
+    /// A description of a value that no key accepts, for the error message.
     Other(&'static str),
 }
 
 impl Raw {
-    /// The text, where there is one.
     pub(crate) fn text(&self) -> Option<&str> {
         match self {
             Self::Text(text) | Self::Word(text) => Some(text),
@@ -44,7 +43,7 @@ impl Raw {
         self.text().map(|text| text.trim().to_ascii_lowercase())
     }
 
-    /// What was found, for an error.
+    /// Describes the value for an error message.
     pub(crate) fn describe(&self) -> String {
         match self {
             Self::Text(text) | Self::Word(text) => excerpt::quoted(text),
@@ -64,15 +63,15 @@ pub(crate) enum Caveat {
     Ambiguous(String),
 }
 
-/// A type that a value can have.
+/// A type that a configuration value can have.
 pub(crate) trait Parse: Sized {
-    /// What would be right, to follow "expected".
+    /// Describes the valid values. Error messages put it after "expected".
     fn expects() -> String;
-    /// Reads a value. The error adds a reason to what [`Parse::expects`] says; it may be empty.
+    /// Parses a value. The error is a reason to add to [`Parse::expects`], and may be empty.
     fn parse(raw: &Raw) -> Result<Self, String>;
-    /// Writes the value as TOML.
+    /// Formats the value as TOML.
     fn print(&self) -> String;
-    /// The value as a number that a range can bound: durations in milliseconds.
+    /// The value as a number, for range checks. Durations are in milliseconds.
     fn measure(&self) -> Option<u64> {
         None
     }
@@ -82,13 +81,14 @@ pub(crate) trait Parse: Sized {
     }
 }
 
-/// A field of the configuration: a value, a list, or one that may be unset.
+/// A field of the configuration, which may be optional. Unlike [`Parse`], it works as a trait
+/// object.
 pub(crate) trait Setting {
-    /// What would be right.
+    /// As [`Parse::expects`].
     fn expects(&self) -> String;
-    /// Takes a value; on an error the field is as it was.
+    /// Parses and stores a value. An error leaves the field unchanged.
     fn read(&mut self, raw: &Raw) -> Result<(), String>;
-    /// The value as TOML, `None` where it is unset.
+    /// The value as TOML, or `None` if it is unset.
     fn show(&self) -> Option<String>;
     /// As [`Parse::measure`].
     fn measure(&self) -> Option<u64>;
@@ -142,7 +142,7 @@ impl<T: Parse> Setting for Option<T> {
     }
 }
 
-/// The most values that a list of the configuration may have.
+/// The maximum number of entries in a list.
 pub(crate) const LIST_MAX: usize = 4096;
 
 impl<T: Parse> Parse for Vec<T> {
@@ -182,7 +182,7 @@ fn items(raw: &Raw) -> Option<Vec<Raw>> {
     }
 }
 
-/// Words with commas between them; also as a file has them, `["50ms", "250ms"]`.
+/// Splits a comma-separated list. Also accepts the array syntax of a file: `["50ms", "250ms"]`.
 fn split(words: &str) -> Vec<Raw> {
     let list = words.trim().strip_prefix('[');
     let list = list.and_then(|list| list.strip_suffix(']'));
@@ -303,7 +303,7 @@ impl Parse for Duration {
     }
 
     fn measure(&self) -> Option<u64> {
-        // What does not fit is beyond every range, and must be seen to be.
+        // Saturates, so that a huge duration fails every range check.
         Some(u64::try_from(self.as_millis()).unwrap_or(u64::MAX))
     }
 
@@ -316,8 +316,8 @@ impl Parse for Duration {
     }
 }
 
-/// Reads "200ms", "5s", "1m 30s", "1d 12h"; `None` where it is something else or negative. A day
-/// has 24 hours.
+/// Parses "200ms", "5s", "1m 30s" or "1d 12h", where a day is 24 hours. Returns `None` if the text
+/// is malformed or negative.
 pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
     let days = text.trim().split_once('d').and_then(|(days, rest)| {
         let days = Duration::from_secs(24 * 3600).checked_mul(days.trim().parse().ok()?)?;
@@ -329,20 +329,20 @@ pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
     days.or_else(|| parse_clock(text.trim()))
 }
 
-/// Hours and what is smaller.
+/// Parses a duration in hours and smaller units.
 fn parse_clock(text: &str) -> Option<Duration> {
     text.parse::<SignedDuration>()
         .ok()
         .and_then(|duration| Duration::try_from(duration).ok())
 }
 
-/// Writes a duration so that [`parse_duration`] reads it.
+/// Formats a duration so that [`parse_duration`] can read it back.
 pub(crate) fn show_duration(duration: Duration) -> String {
     SignedDuration::try_from(duration)
         .map_or_else(|_| format!("{}s", duration.as_secs()), |d| format!("{d:#}"))
 }
 
-/// Two durations, as a list.
+/// A range, written as a list of its two bounds.
 impl Parse for (Duration, Duration) {
     fn expects() -> String {
         "a list of two durations, the shorter first, such as [\"50ms\", \"250ms\"]".into()

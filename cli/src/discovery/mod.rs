@@ -1,5 +1,4 @@
-//! The discovery of a node at run time: the strategy that the configuration chose, and whether it
-//! is asked.
+//! Runs the configured discovery strategy, and lets an operator enable, disable or trigger it.
 
 mod exec;
 mod standing;
@@ -17,19 +16,18 @@ use crate::model::voting::SeedFailure;
 use crate::model::{DiscoveryState, SeedState, Trouble};
 pub(crate) use strategy::etcd_tls;
 
-/// The running discovery of a node.
 pub(crate) struct Discovery {
     node: Node,
     strategy: config::Discovery,
     asked: Arc<dyn Strategy>,
-    /// What the static strategy reads.
+    /// The seeds of the static strategy. `None` with any other strategy.
     list: Option<Arc<SeedList>>,
     attached: convoke::discovery::Discovery,
     stopping: CancellationToken,
 }
 
 impl Discovery {
-    /// Starts to ask the configured strategy, unless the node left its cluster earlier.
+    /// Starts polling the configured strategy, unless the node left its cluster earlier.
     pub(crate) fn start(node: &Node, settings: &Settings) -> Self {
         let stopping = CancellationToken::new();
         let (asked, list) = strategy::choose(node, settings, &stopping);
@@ -55,7 +53,7 @@ impl Discovery {
         }
     }
 
-    /// What it is, whether it asks, and how that goes.
+    /// The strategy, whether it is enabled, and the results of its last lookup and registration.
     pub(crate) fn state(&self) -> DiscoveryState {
         let status = self.attached.watch().status();
         let enabled = self.is_configured() && self.node.discovery_enabled();
@@ -100,15 +98,15 @@ impl Discovery {
         self.attached.watch().counters()
     }
 
-    /// Whether there is a strategy other than manual.
+    /// Whether the strategy is anything but manual.
     pub(crate) fn is_configured(&self) -> bool {
         self.strategy != config::Discovery::Manual
     }
 
-    /// Asks from now on. Returns what to tell the operator.
+    /// Resumes polling. Returns a message for the operator.
     ///
     /// # Errors
-    /// When no strategy is configured.
+    /// If no strategy is configured.
     pub(crate) async fn enable(&self) -> Result<String, String> {
         self.configured()?;
         self.node.set_discovery(true).await;
@@ -116,10 +114,10 @@ impl Discovery {
         Ok(format!("Discovery ({}) is enabled.", self.strategy))
     }
 
-    /// Asks no more.
+    /// Stops polling. Returns a message for the operator.
     ///
     /// # Errors
-    /// When no strategy is configured.
+    /// If no strategy is configured.
     pub(crate) async fn disable(&self) -> Result<String, String> {
         self.configured()?;
         self.node.set_discovery(false).await;
@@ -127,15 +125,15 @@ impl Discovery {
         Ok(format!("Discovery ({}) is disabled.", self.strategy))
     }
 
-    /// Whether the seeds of the configuration are asked.
+    /// Whether the strategy is static.
     pub(crate) fn asks_seeds(&self) -> bool {
         self.list.is_some()
     }
 
-    /// Asks once, now. Returns what to tell the operator, and what each seed is.
+    /// Runs one lookup now. Returns messages for the operator, and the state of each seed.
     ///
     /// # Errors
-    /// When no strategy is configured, it is disabled, or it failed.
+    /// If no strategy is configured, discovery is disabled, or the lookup fails.
     pub(crate) async fn run(&self) -> Result<(Vec<String>, Vec<SeedState>), String> {
         self.configured()?;
         if !self.node.discovery_enabled() {
@@ -161,7 +159,8 @@ impl Discovery {
         ))
     }
 
-    /// A leave turned discovery off: stops the loop, and says so where there is one.
+    /// Stops polling after a leave. Returns a message for the operator, if a strategy is
+    /// configured.
     pub(crate) fn stopped_by_leave(&self) -> Option<String> {
         self.attached.watch().disable();
         let strategy = self.strategy;
@@ -173,14 +172,14 @@ impl Discovery {
         })
     }
 
-    /// Takes the seeds of a configuration that was read again.
+    /// Applies the static seeds of a reloaded configuration.
     pub(crate) fn reload(&self, settings: &Settings) {
         if let Some(list) = &self.list {
             list.replace(settings.cluster.seeds.clone(), counts_seeds(settings));
         }
     }
 
-    /// Asks no more, and has the source forget this node.
+    /// Stops polling, and deregisters this node from the source.
     pub(crate) async fn end(&self) {
         self.stopping.cancel();
         self.attached.watch().shutdown().await;

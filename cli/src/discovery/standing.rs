@@ -1,4 +1,4 @@
-//! What the seeds of a run of discovery are to this node: members, or why they are none.
+//! Reports whether each discovered seed is a member, and if not, why.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,16 +12,16 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::model::{SeedStanding, SeedState};
 
-/// How long the seeds are given to become members: a round trip or a few.
+/// How long to wait for the seeds to become members. A join takes a few round trips.
 const SETTLE_WAIT: Duration = Duration::from_secs(1);
-/// Between two looks at them.
+/// How often the member list is checked during that wait.
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
-/// Of so many that did not, it is found out why.
+/// The maximum number of seeds to diagnose among those that did not become members.
 const DIAGNOSED_MAX: usize = 32;
-/// How long that may take, for all at once.
+/// The timeout of each diagnosis. They run concurrently.
 const DIAGNOSIS_LIMIT: Duration = Duration::from_secs(6);
 
-/// What the seeds are, once those that can be members are, or have had their time.
+/// The state of each seed, once all resolved seeds are members or [`SETTLE_WAIT`] has passed.
 pub(super) async fn of(node: &Node, discovery: &Discovery, seeds: &[Seed]) -> Vec<SeedState> {
     let deadline = Instant::now() + SETTLE_WAIT;
     let mut states = loop {
@@ -78,7 +78,7 @@ fn state(view: &View, unresolved: &BTreeMap<Seed, String>, seed: &Seed) -> SeedS
     }
 }
 
-/// What a seed that is no member is, by what was found on the way to it.
+/// The state of a seed that is not in the member list, from the first check that failed.
 fn judge(diagnosis: &Diagnosis) -> (SeedStanding, Option<String>) {
     if diagnosis.is_myself {
         return (SeedStanding::Member, None);

@@ -1,4 +1,4 @@
-//! The strategy that the configuration chose, built from its settings.
+//! Builds the configured discovery strategy from its settings.
 
 use std::sync::Arc;
 

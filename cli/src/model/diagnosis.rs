@@ -1,4 +1,4 @@
-//! `POST /v1/diagnose`: every step on the way to a node, and the first that fails.
+//! The response of `POST /v1/diagnose`: the result of each check, and the first that failed.
 
 use std::fmt::{self, Write};
 use std::net::SocketAddr;
@@ -18,7 +18,7 @@ pub(crate) struct Diagnosis {
     #[schema(value_type = Option<String>)]
     pub(crate) address: Option<SocketAddr>,
     pub(crate) steps: Vec<Step>,
-    /// `ok`, `member`, `myself`, or the name of the first step that fails.
+    /// `ok`, `member`, `myself`, or the name of the first check that failed.
     pub(crate) verdict: String,
     /// Its entry in the member list, if it has one.
     #[serde(default)]
@@ -31,14 +31,14 @@ pub(crate) struct Step {
     pub(crate) step: String,
     /// `ok`, `failed`, or `untested` if an earlier check failed or this one does not apply.
     pub(crate) outcome: String,
-    /// What was found.
+    /// What the check found.
     pub(crate) detail: Option<String>,
     /// How to fix it.
     pub(crate) fix: Option<String>,
 }
 
 impl Diagnosis {
-    /// What was found, with how the looking node holds the peer.
+    /// Combines the checks with the peer's entry in the local member list.
     pub(crate) fn of(found: &diagnose::Diagnosis, member: Option<Member>) -> Self {
         let verdict = match (found.is_myself, found.failed(), &member) {
             (true, _, _) => "myself",
@@ -55,7 +55,7 @@ impl Diagnosis {
         }
     }
 
-    /// The first step that fails.
+    /// The first check that failed.
     pub(crate) fn failed(&self) -> Option<&Step> {
         self.steps.iter().find(|step| step.outcome == "failed")
     }
@@ -103,7 +103,7 @@ impl Step {
     }
 }
 
-/// A line a step that was looked at, and what it comes to.
+/// One line for each check that ran, then the conclusion.
 impl fmt::Display for Diagnosis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut text = String::new();

@@ -1,4 +1,4 @@
-//! Errors of the API: problem details (RFC 9457).
+//! API errors, as problem details (RFC 9457).
 
 use std::fmt::Display;
 
@@ -12,22 +12,22 @@ use crate::escape;
 
 pub(crate) const CONTENT_TYPE: &str = "application/problem+json";
 
-/// Why a call was not carried out.
+/// Why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Problem {
-    /// Names the kind of problem for programs.
+    /// Identifies the kind of problem, for programs.
     #[serde(rename = "type")]
     pub(crate) kind: String,
-    /// The kind in words.
+    /// The kind of problem, for people.
     pub(crate) title: String,
     /// The HTTP status.
     pub(crate) status: u16,
-    /// What happened this time, and what to do.
+    /// What went wrong with this request, and what to do.
     pub(crate) detail: String,
 }
 
 impl Problem {
-    /// A problem. `slug` ends its type, such as `not-in-cluster`.
+    /// `slug` is the last part of the problem type, such as `not-in-cluster`.
     pub(crate) fn new(status: StatusCode, slug: &str, detail: impl Into<String>) -> Self {
         Self {
             kind: format!("urn:convoke:problem:{slug}"),

@@ -3,7 +3,7 @@ use convoke::{Incarnation, Life};
 use convoke_core::{Admission, Instance};
 use std::sync::Arc;
 
-/// The example of the operator's contract, with a partition.
+/// A status response, including a partition, in the form that scripts depend on.
 #[test]
 fn status_has_the_keys_of_the_contract_in_their_order() {
     let text = r#"{

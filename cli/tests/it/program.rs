@@ -1,4 +1,4 @@
-//! The program as scripts see it: what it prints, and its exit codes.
+//! The program's output and exit codes, as scripts see them.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -14,15 +14,15 @@ use tempfile::TempDir;
 /// Deadline for each awaited condition; generous because many tests run concurrently.
 const WAIT: Duration = Duration::from_secs(60);
 
-/// A seed where nobody listens: the node has discovery, and nobody to find.
+/// A seed on which nothing listens. It turns on discovery, which then finds no peer.
 const NOBODY: &str = "--seed 127.0.0.1:9";
 
-/// A user's account of its own: nothing of the machine is seen or touched.
+/// A temporary home directory, which isolates the test from the rest of the machine.
 struct Home {
     folder: TempDir,
 }
 
-/// A node that runs, and is killed with the test.
+/// A running node. Dropping it kills the process.
 struct Running {
     child: Child,
     announced: String,
@@ -54,7 +54,7 @@ impl Running {
         }
     }
 
-    /// The value of a line of the announcement.
+    /// The value of one line of the startup banner.
     fn line(&self, key: &str) -> &str {
         let line = self
             .announced
@@ -92,7 +92,7 @@ impl Home {
         self.command(line).output().expect("the program is built")
     }
 
-    /// Runs a command that must end with this code; returns stdout and stderr.
+    /// Runs a command and asserts its exit code. Returns stdout and stderr.
     fn expect(&self, code: i32, line: &str) -> (String, String) {
         let output = self.run(line);
         let (out, err) = (text(&output.stdout), text(&output.stderr));
@@ -100,7 +100,7 @@ impl Home {
         (out, err)
     }
 
-    /// Starts a node on free ports, with further arguments.
+    /// Starts a node on free ports, with extra arguments.
     fn start(&self, name: &str, arguments: &str) -> Running {
         let ports = "--listen 127.0.0.1:0 --rpc-listen 127.0.0.1:0";
         running(self.command(&format!("start --node-name {name} {ports} {arguments}")))
@@ -111,7 +111,7 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8(bytes.to_vec()).expect("the program speaks UTF-8")
 }
 
-/// Waits until the node says that it is up.
+/// Starts a node and waits until it reports that it is up.
 fn running(command: Command) -> Running {
     running_with_log(command, Stdio::null())
 }
@@ -134,7 +134,7 @@ fn running_with_log(mut command: Command, log: Stdio) -> Running {
     Running { child, announced }
 }
 
-/// One sentence: no second line, no trace of the program's insides.
+/// Asserts that an error is one line, without a panic, backtrace or debug output.
 fn assert_plain(message: &str) {
     assert_eq!(message.trim_end().lines().count(), 1, "{message}");
     assert!(message.starts_with("convoke: "), "{message}");
@@ -205,7 +205,7 @@ fn a_run_of_discovery_tells_who_was_asked_and_of_each_seed_whether_it_answers() 
     });
 }
 
-/// Reads a log until it holds all of these.
+/// Polls a log file until it contains all of `words`.
 fn await_in_log(log: &Path, words: &[&str]) -> String {
     await_text(words, || fs::read_to_string(log).expect("the log is ours"))
 }
@@ -378,7 +378,7 @@ fn events_are_shown_as_they_happen_until_the_node_ends() {
         .spawn()
         .expect("the program is built");
     let mut lines = BufReader::new(monitor.stdout.take().expect("piped")).lines();
-    // A monitor shows what happens after it has asked: b comes and goes until it is seen.
+    // A monitor shows only events after it has subscribed, so b joins and leaves until one appears.
     let (sender, seen) = std::sync::mpsc::sync_channel(64);
     let reader = std::thread::spawn(move || {
         lines.by_ref().map_while(Result::ok).for_each(|line| {
@@ -413,7 +413,7 @@ fn events_are_shown_as_they_happen_until_the_node_ends() {
     reader.join().expect("the reader ends with its pipe");
 }
 
-/// A request on a node's control socket; the whole answer, read until `enough`.
+/// Sends a request on a control socket, and reads the raw response until `enough` accepts it.
 fn http(socket: &Path, request: &str, enough: impl Fn(&str) -> bool) -> String {
     http_with_body(socket, request, "", enough)
 }

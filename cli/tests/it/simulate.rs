@@ -15,7 +15,7 @@ fn simulate(folder: &Path, line: &str) -> Output {
         .expect("the program is built")
 }
 
-/// Stdout and stderr of a command that must end with this code.
+/// Runs a command and asserts its exit code. Returns stdout and stderr.
 fn expect(code: i32, line: &str) -> (String, String) {
     let folder = tempfile::tempdir().expect("a folder for the test");
     let output = simulate(folder.path(), line);

@@ -155,7 +155,7 @@ pub(in crate::api) async fn force_leave(
     }
 }
 
-/// What to say of a removal that nobody has heard of yet.
+/// A warning for a removal that cannot propagate yet, because no other member is reachable.
 fn unheard(node: &Node) -> Option<String> {
     let view = node.view();
     let isolated = |partition: &convoke::Partition| partition.kind == PartitionKind::Isolated;

@@ -171,12 +171,12 @@ impl Figures {
         format!("{:016x}", self.trace.unwrap_or_default())
     }
 
-    /// Whether every run ended with equal views.
+    /// Whether all views were equal at the end of every run.
     pub(super) fn converged(&self) -> bool {
         self.unconverged == 0
     }
 
-    /// The mean over the runs.
+    /// Divides a sum by the number of runs.
     fn mean(&self, sum: f64) -> f64 {
         sum / self.runs.max(1) as f64
     }
