@@ -1,4 +1,4 @@
-//! Packets to bytes and back: the packet of every probe, and one that is full of news.
+//! Encoding and decoding of a ping, an ack and a packet full of rumors.
 
 use std::hint::black_box;
 

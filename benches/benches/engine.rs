@@ -1,4 +1,4 @@
-//! The engine's hot paths: what a node does for every packet and every piece of news.
+//! The engine's hot paths: the work for every packet and every update.
 
 use convoke_benches::crowd::{contact, drain, engine, flush, informed, packet, ping, renewed};
 use convoke_core::message::{Message, Rumor};
@@ -7,7 +7,7 @@ use criterion::{BatchSize, BenchmarkId, Criterion, criterion_group, criterion_ma
 
 const SIZES: [u32; 3] = [100, 10_000, 100_000];
 
-/// A ping comes, and its answer is ready to be encoded.
+/// From a decoded ping to an ack that is ready to encode.
 fn handle_ping(c: &mut Criterion) {
     let mut group = c.benchmark_group("handle a ping");
     for members in SIZES {
@@ -27,7 +27,7 @@ fn handle_ping(c: &mut Criterion) {
     group.finish();
 }
 
-/// A member's new life comes, is taken over and waits to be passed on.
+/// Applies a member's new version and queues it for gossip.
 fn accept_update(c: &mut Criterion) {
     let mut group = c.benchmark_group("accept an update");
     for members in SIZES {
@@ -55,7 +55,7 @@ fn accept_update(c: &mut Criterion) {
     group.finish();
 }
 
-/// Everything that is due when ten news have come: picked, packed, and encoded for each receiver.
+/// Selects ten pending updates, then packs and encodes them for each recipient.
 fn spread(c: &mut Criterion) {
     let informed = || informed(100);
     let sent = flush(&mut informed(), &mut Vec::new());

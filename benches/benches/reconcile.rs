@@ -1,4 +1,4 @@
-//! Comparisons of two engines, at the price of what differs.
+//! Anti-entropy between two engines, whose cost depends on the number of differences.
 
 use convoke_benches::comparison::{apart, compare, question};
 use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};

@@ -1,4 +1,4 @@
-//! Time over loopback: a round trip, a dial, a resumed one.
+//! QUIC over loopback: the time of a round trip, a full handshake and a resumed handshake.
 
 use convoke_benches::pair::Pair;
 use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
@@ -17,7 +17,7 @@ fn transport(c: &mut Criterion) {
             BatchSize::SmallInput,
         );
     });
-    // The first one brings tickets before its answer.
+    // The first connection receives its session tickets before its echo.
     let known = pair.fresh();
     drop(pair.dial(known.clone()));
     group.bench_function("resumed", |b| {

@@ -1,4 +1,4 @@
-//! Publishing one member's change to a view of many, while a reader holds the one before.
+//! Publishing one member's change to a large view, while a reader holds the previous view.
 
 use convoke::LonePublisher;
 use convoke_benches::crowd::engine;
@@ -9,7 +9,7 @@ use criterion::{BenchmarkGroup, BenchmarkId, Criterion, criterion_group, criteri
 
 const SIZES: [u32; 3] = [100, 10_000, 100_000];
 
-/// Something is new of a member that stays in the view.
+/// An update to a member that stays in the view.
 fn change(c: &mut Criterion) {
     let mut group = c.benchmark_group("publish one change");
     for members in SIZES {
@@ -20,7 +20,7 @@ fn change(c: &mut Criterion) {
     group.finish();
 }
 
-/// By turns a member is forgotten, and comes anew.
+/// Each member in turn is removed from the view and added again.
 fn come_and_go(c: &mut Criterion) {
     let mut group = c.benchmark_group("publish who comes or goes");
     for members in SIZES {
@@ -32,7 +32,8 @@ fn come_and_go(c: &mut Criterion) {
     group.finish();
 }
 
-/// Begins with all that `first` knows, and publishes what each engine says of its member, round and round.
+/// Starts from the members of `first`, then cycles through `changes`. Each publishes one member's
+/// state in one engine.
 fn measure(
     group: &mut BenchmarkGroup<'_, WallTime>,
     first: &Engine,
@@ -51,7 +52,7 @@ fn measure(
     });
 }
 
-/// What a reader pays for all members in order, as the first one after somebody came.
+/// The cost of listing the members in order, for the first reader after a join.
 fn list(c: &mut Criterion) {
     let mut group = c.benchmark_group("list all after one came");
     group.sample_size(10);

@@ -17,7 +17,7 @@ pub(crate) fn new(number: usize, address: SocketAddr, seed_nodes: Vec<String>) -
         marked_for_deletion_grace_period: Duration::from_secs(3600),
         catchup_callback: None,
         extra_liveness_predicate: None,
-        // The latest, which compresses digests.
+        // The latest version, which compresses digests.
         protocol_version: ProtocolVersion::V1,
     }
 }

@@ -1,4 +1,4 @@
-//! Two engines that compare what they hold, as two nodes do after a partition.
+//! Anti-entropy between two engines, as after a partition.
 
 use convoke_core::member::Standing;
 use convoke_core::message::{Compare, Message};
@@ -8,7 +8,7 @@ use convoke_core::{Class, Engine, Instant, NodeId, Output};
 use crate::crowd::{CLUSTER, contact, drain, engine, packet, renewed, tell};
 use crate::{life, profile};
 
-/// All that a cluster of so many members holds, in the order of ids.
+/// The state of every member in a cluster of size `members`, sorted by id.
 fn items(members: u32) -> Vec<(NodeId, Standing)> {
     let mut items: Vec<_> = (0..members)
         .map(|n| (profile(n).id(), Standing::alive(life())))
@@ -17,7 +17,7 @@ fn items(members: u32) -> Vec<(NodeId, Standing)> {
     items
 }
 
-/// Two engines that hold the same, but for so many lives that only the first knows.
+/// Two engines with the same members. The first has newer versions of `differences` of them.
 pub fn apart(members: u32, differences: u32) -> [Engine; 2] {
     let [mut one, other] = [engine(members), engine(members)];
     for n in 2..2 + differences {
@@ -27,7 +27,7 @@ pub fn apart(members: u32, differences: u32) -> [Engine; 2] {
     [one, other]
 }
 
-/// What the second of them asks first.
+/// The opening request, which the second engine sends.
 pub fn question(members: u32) -> Message {
     Message::Compare(Compare {
         cluster: CLUSTER,
@@ -35,8 +35,8 @@ pub fn question(members: u32) -> Message {
     })
 }
 
-/// The question that the second one asks the first, and all that follows. Both engines are member 0
-/// and take each other for member 1.
+/// Delivers `question` to the first engine, then passes replies back and forth until there are
+/// none. Both engines are member 0, and each sees the other as member 1.
 pub fn compare(engines: &mut [Engine; 2], question: Message) {
     let (mut to, mut asked) = (0, vec![question]);
     let other = contact(1);
@@ -48,7 +48,7 @@ pub fn compare(engines: &mut [Engine; 2], question: Message) {
     }
 }
 
-/// What belongs to the comparison. News waits for its timers, which nobody calls.
+/// The messages that the engine sends in reply. They include no gossip, because no timer is run.
 fn answers(engine: &mut Engine) -> Vec<Message> {
     let mut answers = Vec::new();
     loop {

@@ -1,4 +1,4 @@
-//! An engine in a cluster of many members, as its own inputs make it.
+//! Fixtures for an engine in a large cluster, built only through the engine's ordinary inputs.
 
 use std::hint::black_box;
 use std::sync::Arc;
@@ -14,15 +14,15 @@ use convoke_core::{
 
 use crate::{life, profile};
 
-/// The cluster.
+/// The cluster id of all fixtures.
 pub const CLUSTER: ClusterId = ClusterId(7);
-/// How many news [`informed`] has to pass on.
+/// The number of pending updates in the engine that [`informed`] returns.
 pub const NEWS: u32 = 10;
-/// News is on its way by then.
+/// The engine sends its pending updates within this time.
 const FLUSHED: Duration = Duration::from_millis(50);
 
-/// Member 0 of a cluster of so many, to whom member 1 has named all others. Time stands still: no
-/// timer has expired since.
+/// Member 0 of a cluster of size `members`, which has learned of all others from member 1. The
+/// clock has not advanced, so no timer has expired.
 pub fn engine(members: u32) -> Engine {
     let own = profile(0);
     let start = Start {
@@ -54,7 +54,7 @@ pub fn engine(members: u32) -> Engine {
     engine
 }
 
-/// Member 0 of a cluster of so many, who has told all it knew, and was just told [`NEWS`] news.
+/// As [`engine`], with all earlier updates sent and [`NEWS`] new ones pending.
 pub fn informed(members: u32) -> Engine {
     let mut engine = engine(members);
     flush(&mut engine, &mut Vec::new());
@@ -62,14 +62,14 @@ pub fn informed(members: u32) -> Engine {
     engine
 }
 
-/// What member `n` says of itself after so many refutations.
+/// The profile of member `n` after `times` refutations.
 pub fn renewed(n: u32, times: u64) -> Arc<Profile> {
     let mut profile = (*profile(n)).clone();
     profile.life.incarnation = Incarnation(profile.life.incarnation.0 + times);
     Arc::new(profile)
 }
 
-/// A probe.
+/// A direct ping.
 pub fn ping() -> Message {
     Message::Ping(Ping {
         seq: SeqNo(70_000),
@@ -79,7 +79,7 @@ pub fn ping() -> Message {
     })
 }
 
-/// A packet of twelve news: ten newcomers, a leave, a verdict.
+/// A packet of twelve rumors: ten joins, a leave and a failure.
 pub fn news() -> Packet {
     let mut rumors: Vec<Rumor> = (1..=10).map(|n| Rumor::Alive(profile(n))).collect();
     rumors.push(Rumor::Left {
@@ -103,13 +103,13 @@ pub fn news() -> Packet {
     }
 }
 
-/// Member 1 says this of a member.
+/// Delivers a member's profile to the engine, as a rumor from member 1.
 pub fn tell(engine: &mut Engine, profile: Arc<Profile>) {
     let news = packet(engine, [Message::Rumor(Rumor::Alive(profile))]);
     engine.handle_packet(Instant::ORIGIN, &contact(1), Class::Datagram, news);
 }
 
-/// A packet of somebody who holds the same members.
+/// A packet from a node with the same member list as the engine.
 pub fn packet(engine: &Engine, messages: impl Into<Messages>) -> Packet {
     Packet {
         cluster: CLUSTER.tag(),
@@ -118,7 +118,7 @@ pub fn packet(engine: &Engine, messages: impl Into<Messages>) -> Packet {
     }
 }
 
-/// Member `n` as others reach it.
+/// The name and address of member `n`.
 pub fn contact(n: u32) -> Contact {
     let profile = profile(n);
     Contact {
@@ -127,7 +127,7 @@ pub fn contact(n: u32) -> Contact {
     }
 }
 
-/// Takes all that the engine wants done. Returns when it wants to be called next.
+/// Discards all of the engine's output. Returns its next timeout.
 pub fn drain(engine: &mut Engine) -> Option<Instant> {
     loop {
         if let Output::Timeout(next) = engine.poll_output() {
@@ -136,8 +136,8 @@ pub fn drain(engine: &mut Engine) -> Option<Instant> {
     }
 }
 
-/// Lets the engine pass on what is fresh: picked, packed, and encoded for each receiver. Returns how
-/// many packets went.
+/// Runs the engine until it has sent its pending updates, and encodes each packet. Returns the
+/// number of packets.
 pub fn flush(engine: &mut Engine, buffer: &mut Vec<u8>) -> usize {
     let mut sent = 0;
     loop {

@@ -1,4 +1,5 @@
-//! QUIC as nodes speak it, over loopback: both ends in one thread, so that what it takes is of both.
+//! Two QUIC endpoints on loopback, configured like a node's. Both run on one thread, so a
+//! measurement includes the work of both.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -7,10 +8,10 @@ use convoke::{Identity, NodeName, Secret};
 use quinn::{ClientConfig, Connection, Endpoint};
 use tokio::runtime::{Builder, Runtime};
 
-/// A probe's packet has about so many bytes.
+/// A payload of about the size of a probe.
 const PROBE: &[u8] = &[7; 24];
 
-/// Two endpoints, of which one answers every datagram by the same.
+/// A client, and a server that echoes every datagram.
 #[derive(Debug)]
 pub struct Pair {
     runtime: Runtime,
@@ -21,7 +22,7 @@ pub struct Pair {
 }
 
 impl Default for Pair {
-    /// Two nodes of a cluster of their own, each at a free port.
+    /// Binds both endpoints to free ports, with a new shared secret.
     fn default() -> Self {
         let runtime = Builder::new_current_thread().enable_all().build();
         let runtime = runtime.expect("the system has what a runtime needs");
@@ -43,12 +44,12 @@ impl Default for Pair {
 }
 
 impl Pair {
-    /// A configuration that knows no session: what is dialed with it and its clones remembers them.
+    /// A client configuration with an empty session cache. Its clones share that cache.
     pub fn fresh(&self) -> ClientConfig {
         self.identity.client_config(GOSSIP_ALPN)
     }
 
-    /// Opens a connection, and has one datagram answered.
+    /// Opens a connection and completes one round trip.
     pub fn dial(&self, config: ClientConfig) -> Connection {
         let connection = self.runtime.block_on(async {
             let connecting = self
@@ -61,7 +62,7 @@ impl Pair {
         connection
     }
 
-    /// Has one datagram answered.
+    /// Sends a datagram and waits for its echo.
     pub fn round_trip(&self, connection: &Connection) {
         self.runtime.block_on(async {
             let sent = connection.send_datagram(PROBE.into());
@@ -94,7 +95,7 @@ async fn echo(endpoint: Endpoint) {
                 return;
             };
             while let Ok(datagram) = connection.read_datagram().await {
-                // It may be closed meanwhile.
+                // The connection may have closed in the meantime.
                 let _ = connection.send_datagram(datagram);
             }
         });

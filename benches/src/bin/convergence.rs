@@ -1,4 +1,4 @@
-//! The convergence bench, as a program.
+//! The convergence benchmark as a standalone program.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! Counts the instructions of the hot paths, and compares them with what was accepted.
+//! Counts the instructions of the hot paths, and compares them with the accepted counts.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,18 +8,18 @@ use std::process::{Command, ExitCode};
 use clap::{Parser, Subcommand};
 use convoke_benches::instructions::{Accepted, PATHS, Path, count};
 
-/// What was accepted, by kind of processor.
+/// The accepted counts, by CPU architecture.
 const ACCEPTED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/instructions.json");
-/// How to accept what is.
+/// The command that accepts the current counts.
 const ACCEPT: &str =
     "cargo run --profile bench --locked -p convoke-benches --bin instructions -- --accept";
 
-/// Counts the instructions of the engine's hot paths under valgrind, and fails where one takes a tenth
-/// more than was accepted.
+/// Counts the instructions of the engine's hot paths under valgrind, and fails if a count is more
+/// than 10% above the accepted one.
 #[derive(Debug, Parser)]
 #[command(name = "instructions")]
 struct Arguments {
-    /// Take the counts of now as the accepted ones, in benches/instructions.json
+    /// Accept the current counts, and write them to benches/instructions.json
     #[arg(long)]
     accept: bool,
     #[command(subcommand)]
@@ -28,10 +28,10 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Part {
-    /// What runs under valgrind: one path
+    /// Run one path; this is what valgrind executes
     #[command(hide = true)]
     Walk {
-        /// Its name
+        /// The name of the path
         path: String,
     },
 }
@@ -65,7 +65,6 @@ fn walk(path: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// The counts of all paths.
 fn counts() -> Result<BTreeMap<String, u64>, String> {
     if cfg!(debug_assertions) {
         return Err(format!("an unoptimized build is not what counts: {ACCEPT}"));
@@ -122,7 +121,7 @@ fn accept(paths: BTreeMap<String, u64>) -> Result<(), String> {
     Ok(())
 }
 
-/// All that was accepted; nothing where there is no such file.
+/// The accepted counts of all architectures. Empty if the file does not exist.
 fn accepted() -> Result<All, String> {
     let text = match fs::read_to_string(ACCEPTED) {
         Ok(text) => text,
@@ -138,7 +137,7 @@ fn compiler() -> String {
     words.unwrap_or_else(|_| "an unknown compiler".to_owned())
 }
 
-/// Whoever reads may have gone.
+/// Prints a line, and ignores a closed stdout.
 fn say(line: &str) {
     let _ = writeln!(io::stdout(), "{line}");
 }

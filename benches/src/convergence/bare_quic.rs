@@ -187,7 +187,7 @@ impl Prober {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         for (number, connection) in dialed.iter().cycle() {
             ticks.tick().await;
-            // A datagram may be lost; a connection may not.
+            // Losing a datagram is acceptable, but losing the connection is not.
             let _ = connection.send_datagram(PROBE.into());
             let answer = timeout(PROBE_TIMEOUT, connection.read_datagram()).await;
             if matches!(answer, Ok(Err(_))) {

@@ -49,7 +49,7 @@ impl Views {
         Watcher { views, observer }
     }
 
-    /// The share of all ordered pairs that are up.
+    /// The share of ordered pairs in which one node sees the other as up.
     pub(super) fn share_up(&self) -> f64 {
         let nodes = self.rows.len();
         self.up.load(Ordering::Acquire) as f64 / (nodes * (nodes - 1)) as f64

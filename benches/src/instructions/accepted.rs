@@ -1,50 +1,50 @@
-//! What is accepted, and how a count compares with it.
+//! The accepted instruction counts, and how a new count compares with them.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The part by which a path may get dearer before it is an error. The counts of one build differ by
-/// less than a hundredth between machines; a compiler's next release, or a libc that copies bytes
-/// another way, by some hundredths.
+/// The relative increase above which a count is a regression. The counts of one build differ by
+/// less than 1% between machines. A new compiler, or a libc with another `memcpy`, changes them by
+/// a few percent.
 const TOLERANCE: f64 = 0.1;
 
-/// The counts of one kind of processor.
+/// The accepted counts for one CPU architecture.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Accepted {
-    /// The compiler that they were made with.
+    /// The compiler version that produced them.
     pub compiler: String,
-    /// Instructions a turn, by path.
+    /// Instructions per iteration, by path name.
     pub paths: BTreeMap<String, u64>,
 }
 
-/// A count beside what was accepted.
+/// How a count compares with the accepted one.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Verdict {
     /// Within the tolerance.
     Kept {
-        /// The change, as a part.
+        /// The relative change.
         change: f64,
     },
-    /// Dearer than it may be.
+    /// Higher by more than the tolerance.
     Dearer {
-        /// What was accepted.
+        /// The accepted count.
         accepted: u64,
-        /// The change, as a part.
+        /// The relative change.
         change: f64,
     },
-    /// So much cheaper that it is worth keeping.
+    /// Lower by more than the tolerance, so worth accepting as the new count.
     Cheaper {
-        /// The change, as a part.
+        /// The relative change.
         change: f64,
     },
-    /// Nothing was accepted of this path.
+    /// The path has no accepted count.
     Unknown,
 }
 
 impl Accepted {
-    /// What a count of a path means.
+    /// Compares a path's count with the accepted one.
     pub fn judge(&self, path: &str, count: u64) -> Verdict {
         let Some(&accepted) = self.paths.get(path) else {
             return Verdict::Unknown;
@@ -61,7 +61,7 @@ impl Accepted {
 }
 
 impl Verdict {
-    /// Whether somebody has to look at it: a path that got dearer, or that is not known.
+    /// Whether the check fails: the path has regressed, or has no accepted count.
     pub fn is_bad(self) -> bool {
         matches!(self, Self::Dearer { .. } | Self::Unknown)
     }

@@ -1,8 +1,8 @@
-//! How many instructions the hot paths take, counted by valgrind: the same on a busy machine as on
-//! an idle one, so that a path that got dearer is seen.
+//! Counts the instructions of the hot paths with valgrind. Unlike times, the counts do not depend
+//! on the machine's load, so they show regressions reliably.
 //!
-//! Each path runs in a process of its own under `callgrind`, which counts only what one
-//! function calls. What is accepted lies in `benches/instructions.json`.
+//! Each path runs in its own process under `callgrind`, which counts only inside one marker
+//! function. The accepted counts are in `benches/instructions.json`.
 
 mod accepted;
 mod paths;

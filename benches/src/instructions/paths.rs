@@ -14,22 +14,22 @@ use crate::crowd::{contact, drain, engine, flush, informed, news, packet, ping, 
 use crate::pair::Pair;
 use crate::profile;
 
-/// Members of a cluster, where it does not matter how many.
+/// The cluster size for paths whose cost does not depend on it.
 const MEMBERS: u32 = 1000;
-/// More members than rumors fit into the queue.
+/// A cluster size that exceeds the capacity of the rumor queue.
 const CROWD: u32 = 20_000;
 
-/// Something that a node does over and over.
+/// A hot path: an operation that a node performs often.
 #[derive(Clone, Copy, Debug)]
 pub struct Path {
-    /// What.
+    /// The name in reports and in `instructions.json`.
     pub name: &'static str,
-    /// How often it is done, so that what is rare has its share.
+    /// The number of iterations, which is enough for occasional work to show in the mean.
     pub turns: u32,
     walk: fn(u32),
 }
 
-/// All paths.
+/// All measured paths.
 pub const PATHS: [Path; 16] = [
     path("decode a ping", 100, |turns| {
         decode_packet(turns, &a_ping());
@@ -73,7 +73,7 @@ pub const PATHS: [Path; 16] = [
     path("QUIC: a resumed dial and a round trip", 5, |turns| {
         let known = OnceCell::new();
         dials(turns, |pair| {
-            // Tickets come with the first answer.
+            // Session tickets arrive with the first reply.
             let config = known.get_or_init(|| pair.fresh());
             pair.dial(config.clone()).close(0u32.into(), b"");
             config.clone()
@@ -86,19 +86,19 @@ const fn path(name: &'static str, turns: u32, walk: fn(u32)) -> Path {
 }
 
 impl Path {
-    /// The path of this name.
+    /// Finds a path by its name.
     pub fn by_name(name: &str) -> Option<Self> {
         PATHS.into_iter().find(|path| path.name == name)
     }
 
-    /// Walks it.
+    /// Runs all iterations.
     pub fn walk(self) {
         (self.walk)(self.turns);
     }
 }
 
-/// What is counted: everything that is called from here. Never inlined, and by this name alone
-/// called so: the counter knows it by that.
+/// The marker function: everything that it calls is counted. Callgrind finds it by name, so it must
+/// not be inlined and no other function here may share its name.
 #[inline(never)]
 fn measured(turn: &mut dyn FnMut()) {
     turn();
@@ -126,7 +126,7 @@ fn encode_packet(turns: u32, packet: &Packet) {
 
 fn handle_ping(turns: u32) {
     let (mut engine, prober) = (engine(MEMBERS), contact(1));
-    // It looks for its neighbours first.
+    // Not measured: the first ping makes the engine look up its neighbours.
     let first = packet(&engine, [ping()]);
     engine.handle_packet(Instant::ORIGIN, &prober, Class::Datagram, first);
     drain(&mut engine);
@@ -145,7 +145,7 @@ fn accept_update(turns: u32, members: u32) {
     }
 }
 
-/// Hands one packet in, and takes what comes of it.
+/// Measures the handling of one packet, including draining the engine's output.
 fn handle(engine: &mut Engine, from: &Contact, packet: Packet) {
     let mut packet = Some(packet);
     measured(&mut || {

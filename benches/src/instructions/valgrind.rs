@@ -1,4 +1,4 @@
-//! Counting: a path runs under callgrind.
+//! Runs a path under callgrind and reads its count.
 
 use std::fs;
 use std::io;
@@ -8,41 +8,41 @@ use thiserror::Error;
 
 use super::Path;
 
-/// Counts what is called from the function of this name, and nothing else.
+/// Restricts counting to calls of the marker function.
 const MEASURED: &str = "--toggle-collect=*instructions::paths::measured*";
 
-/// Why a path was not counted.
+/// Why a path could not be counted.
 #[derive(Debug, Error)]
 pub enum CountError {
-    /// There is no valgrind, or this program can't be started again.
+    /// Valgrind could not be started, or this program's own path is unknown.
     #[error("valgrind can't be started: {0}; install it (Debian's package is valgrind)")]
     Start(#[source] io::Error),
-    /// There is no folder for what it writes.
+    /// The output directory could not be created, or the report could not be read.
     #[error("no room for what valgrind writes: {0}")]
     Room(#[source] io::Error),
-    /// The path ended with an error.
+    /// The run exited with an error.
     #[error("valgrind failed on {path:?}:\n{words}")]
     Failed {
-        /// Which.
+        /// The name of the path.
         path: &'static str,
-        /// What it said.
+        /// Valgrind's stderr.
         words: String,
     },
-    /// It ran and nothing was counted.
+    /// The run succeeded, but counted no instructions.
     #[error(
         "valgrind counted nothing of {path:?}: the function that is measured has another name in this build"
     )]
     Nothing {
-        /// Which.
+        /// The name of the path.
         path: &'static str,
     },
 }
 
-/// How many instructions one turn of a path takes. Runs this very program with the arguments
-/// `walk PATH`.
+/// The number of instructions in one iteration of a path. Runs the current executable under
+/// callgrind, with the arguments `walk PATH`.
 ///
 /// # Errors
-/// When it can't be counted: see [`CountError`].
+/// See [`CountError`].
 pub fn count(path: Path) -> Result<u64, CountError> {
     let folder = tempfile::tempdir().map_err(CountError::Room)?;
     let written = folder.path().join("callgrind.out");
@@ -67,7 +67,7 @@ pub fn count(path: Path) -> Result<u64, CountError> {
     }
 }
 
-/// The sum in what callgrind writes.
+/// The total in a callgrind report.
 fn total(report: &str) -> Option<u64> {
     let totals = report
         .lines()

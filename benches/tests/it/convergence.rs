@@ -133,7 +133,7 @@ fn who_is_killed_leaves_nothing_behind() {
             thread::sleep(Duration::from_millis(20));
         }
     };
-    // Without namespaces it ends by itself.
+    // If namespaces are unavailable, the benchmark exits by itself.
     let children = format!("/proc/{0}/task/{0}/children", child.id());
     wait_until(Box::new(|| {
         let measures = std::fs::read_to_string(&children).is_ok_and(|all| !all.is_empty());

@@ -1,4 +1,4 @@
-//! chitchat over its UDP transport: an exchange a second, and the failure detector's defaults.
+//! chitchat over its UDP transport, with one exchange per second and its default failure detector.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
