@@ -201,7 +201,7 @@ impl Node {
             .await
     }
 
-    /// Hands a command to the driver and waits for its outcome; `None` when the node has ended.
+    /// Sends a command to the driver and waits for its reply. Returns `None` if the node has ended.
     async fn command<T>(&self, command: impl FnOnce(Reply<T>) -> Command) -> Option<T> {
         let (reply, outcome) = oneshot::channel();
         self.0
@@ -213,8 +213,8 @@ impl Node {
     }
 }
 
-/// What was handed in while the driver ended may lie in its queue unread, and its reply with it: nobody
-/// answers then, or hangs up. So the end of all tasks is an answer too.
+/// A command that is sent while the driver ends can stay in the queue, with its reply channel
+/// neither used nor closed. So the wait also ends when all tasks have ended.
 async fn answer_or_end<T>(
     mut outcome: oneshot::Receiver<T>,
     end: impl Future<Output = ()>,

@@ -230,7 +230,7 @@ impl View {
 }
 
 impl MemberView {
-    /// The member as the engine holds it; `None` when an operator would not call it a member.
+    /// Converts the engine's record of a member. Returns `None` for a removed member.
     pub(crate) fn new(member: &Member, since: SystemTime) -> Option<Self> {
         let state = match member.standing.state {
             State::Alive if member.suspected => MemberState::Suspect,

@@ -1,4 +1,4 @@
-//! Whether two nodes of one secret can be of one cluster: by what the other says of itself.
+//! Checks whether two nodes that trust each other can form a cluster, using the peer's hello.
 
 use super::Check;
 use super::findings::Findings;
@@ -6,17 +6,17 @@ use super::walk::Walk;
 use crate::identity::GOSSIP_ALPN;
 use crate::quic::hello::Hello;
 
-/// Characters of what the other end says that are shown.
+/// The maximum number of characters shown of a string from the peer.
 const CHARS_MAX: usize = 100;
 
-/// What the other end says, fit for an operator's terminal.
+/// Truncates a string from the peer and removes control characters, so that it is safe to print.
 fn printable(text: &str) -> String {
     let printable = text.chars().filter(|c| !c.is_control());
     printable.take(CHARS_MAX).collect()
 }
 
 impl Walk<'_> {
-    /// Compares what it says with what is so here.
+    /// Compares the peer's hello with the local settings.
     pub(super) async fn compare(&self, heard: Option<Hello>, findings: &mut Findings) {
         let Some(heard) = heard else {
             findings.bad(
@@ -62,7 +62,8 @@ impl Walk<'_> {
     }
 
     fn is_reached(&self, heard: &Hello, findings: &mut Findings) {
-        // Behind a translation of addresses it is the other address that counts.
+        // Behind NAT, the peer tested the translated address, which says nothing about the
+        // advertised one.
         let Some(own) = self.advertised.filter(|own| *own == heard.seen_at) else {
             return;
         };
@@ -92,7 +93,7 @@ impl Walk<'_> {
     }
 }
 
-/// The other end speaks another version of the membership's protocol.
+/// Records that the peer uses another version of the gossip protocol.
 pub(super) fn other_version(theirs: &str, findings: &mut Findings) {
     let (theirs, ours) = (printable(theirs), String::from_utf8_lossy(GOSSIP_ALPN));
     findings.bad(

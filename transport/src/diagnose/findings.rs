@@ -1,4 +1,4 @@
-//! What is found on the way to a node, step by step.
+//! Collects the results of the connectivity checks.
 
 use std::net::SocketAddr;
 
@@ -7,7 +7,7 @@ use convoke_core::NodeName;
 use super::{Check, Outcome};
 use crate::quic::hello::RpcHello;
 
-/// What is found on the way.
+/// The results so far, with what the checks have learned about the peer.
 #[derive(Default)]
 pub(super) struct Findings {
     pub(super) address: Option<SocketAddr>,

@@ -1,4 +1,4 @@
-//! A handshake with whoever answers at an address, and what its end means.
+//! Attempts a QUIC handshake with an address, and classifies the result.
 
 use std::net::SocketAddr;
 
@@ -9,27 +9,27 @@ use crate::quic::as_family_of;
 use crate::quic::errors::{self, Refused};
 use crate::quic::hello;
 
-/// Versions of the membership's protocol that a stranger may turn out to speak.
+/// The gossip protocol versions that are offered to a peer that rejects the hello protocol.
 const VERSIONS: std::ops::Range<u8> = 0..32;
 
-/// What a handshake came to.
+/// The result of a handshake.
 #[derive(Debug)]
 pub(super) enum Shaken {
-    /// It is a node of this secret, and introduces itself.
+    /// The peer is a trusted node, and will send its hello on this connection.
     Hands(Connection),
-    /// It speaks QUIC, and refuses, or is refused, for this.
+    /// The handshake failed: one side rejected the other, or it timed out.
     Refused(Refused, ConnectionError),
-    /// It speaks another version of the membership's protocol.
+    /// The peer uses another version of the gossip protocol.
     Version(String),
-    /// It is a port for calls, not for gossip.
+    /// The address is a node's RPC port, not its gossip port.
     Calls,
-    /// It speaks QUIC, and nothing of ours.
+    /// The peer speaks QUIC, but none of Convoke's protocols.
     Stranger,
-    /// It can't even be begun.
+    /// The handshake could not be started.
     Undialed(String),
 }
 
-/// Shakes hands. Waits for an answer as long as QUIC does: the caller has a limit.
+/// Performs the handshake. It waits for QUIC's own timeout, so the caller sets a shorter one.
 pub(super) async fn shake(identity: &Identity, endpoint: &Endpoint, to: SocketAddr) -> Shaken {
     match offer(identity, endpoint, to, &[HELLO_ALPN.to_vec()]).await {
         Ok(connection) => Shaken::Hands(connection),
@@ -41,7 +41,7 @@ pub(super) async fn shake(identity: &Identity, endpoint: &Endpoint, to: SocketAd
     }
 }
 
-/// Asks again, with everything that there was, is and may come.
+/// Retries with RPC and with every past or future gossip version, to see which the peer selects.
 async fn what_it_speaks(identity: &Identity, endpoint: &Endpoint, to: SocketAddr) -> Shaken {
     let versions = VERSIONS.map(|n| format!("convoke/{n}").into_bytes());
     let offered: Vec<Vec<u8>> = versions.chain([RPC_ALPN.to_vec()]).collect();

@@ -169,7 +169,7 @@ pub async fn diagnose(options: &Options, peer: &Peer) -> Result<Diagnosis, Strin
     let bind = |ip: IpAddr| quinn::Endpoint::client(SocketAddr::new(ip, 0));
     let choice = options.address_policy().choose().await;
     let own = choice.ok().map(|choice| choice.listen);
-    // Whoever is configured for another host than this one still looks from here.
+    // Falls back to any address, so that a configuration for another host can be used here too.
     let endpoint = own.map_or_else(|| bind(Ipv4Addr::UNSPECIFIED.into()), bind);
     let endpoint = endpoint.or_else(|_| bind(Ipv4Addr::UNSPECIFIED.into()));
     let endpoint = endpoint.map_err(|error| format!("cannot open a UDP socket: {error}"))?;
@@ -187,7 +187,7 @@ pub async fn diagnose(options: &Options, peer: &Peer) -> Result<Diagnosis, Strin
     Ok(walk.to(peer).await)
 }
 
-/// Diagnoses the way to a peer from a running node, by its own socket.
+/// Diagnoses a peer from a running node, using that node's sockets.
 pub(crate) async fn from_node(
     shared: &Shared,
     view: &View,

@@ -1,5 +1,4 @@
-//! Whether datagrams get to a port, seen from outside QUIC: what its host says, and what a silent
-//! one means.
+//! Tests the network path to a UDP port without a handshake, to explain why QUIC got no response.
 
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, UdpSocket};
@@ -14,15 +13,15 @@ use crate::identity::Identity;
 use crate::reachability::port_check::{self, PortState};
 use crate::reachability::reset_probe::ResetProbe;
 
-/// How long a host may take to say that it is there, by refusing TCP.
+/// How long to wait for the host to accept or refuse a TCP connection. Either shows that it is up.
 const TCP_TIMEOUT: Duration = Duration::from_millis(1100);
-/// How long a process may take to answer small datagrams.
+/// How long to wait for the reply to a reset probe.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(700);
 
-/// The size of the datagrams with which QUIC begins (RFC 9000 §14.1).
+/// The minimum size of the datagrams that start a QUIC handshake (RFC 9000 §14.1).
 const INITIAL_BYTES: usize = 1200;
 
-/// What was heard of a port besides QUIC.
+/// The results of the port check, the reset probes and the TCP test.
 #[derive(Debug)]
 pub(super) struct Path {
     local: SocketAddr,
@@ -32,29 +31,29 @@ pub(super) struct Path {
     host: Host,
 }
 
-/// What the node that is meant answers, where it is asked from another port than this node's.
+/// Which reset probes the expected node answered. They are not sent from the local gossip port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ProbeReply {
     Nothing,
     Small,
-    /// Small datagrams, and such as QUIC begins with.
+    /// Both small datagrams and those of [`INITIAL_BYTES`].
     Large,
 }
 
-/// What its host does.
+/// The state of the target's host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Host {
-    /// It is this one.
+    /// The address is local.
     Own,
-    /// It answers, by TCP.
+    /// It accepted or refused a TCP connection.
     Up,
-    /// No host has that address, or no route leads there.
+    /// No host has the address, or there is no route to it.
     Unreached,
-    /// It says nothing.
+    /// It did not respond.
     Silent,
 }
 
-/// Looks at it.
+/// Runs the three tests concurrently. Reset probes need `meant`, the name of the expected node.
 pub(super) async fn look(
     local: SocketAddr,
     to: SocketAddr,
@@ -90,7 +89,7 @@ pub(super) async fn look(
 }
 
 async fn host(to: SocketAddr) -> Host {
-    // An address can be listened on only where it is one's own.
+    // Only a local address can be bound.
     let is_own = !to.ip().is_multicast() && UdpSocket::bind((to.ip(), 0)).is_ok();
     if is_own {
         return Host::Own;
@@ -107,13 +106,14 @@ async fn host(to: SocketAddr) -> Host {
 }
 
 impl Path {
-    /// Whether waiting for QUIC is over: nobody is there to speak it.
+    /// Whether a handshake cannot succeed: the port is closed, sending fails, or the host is
+    /// unreachable.
     pub(super) fn is_hopeless(&self) -> bool {
         matches!(self.state, PortState::Refused { .. } | PortState::Failed(_))
             || self.host == Host::Unreached
     }
 
-    /// What it means that QUIC's handshake was not answered.
+    /// Explains why the QUIC handshake got no response.
     pub(super) fn judge(&self) -> Outcome {
         let (to, port) = (self.to, self.to.port());
         let bad = |found: String, fix: String| Outcome::Bad { found, fix };

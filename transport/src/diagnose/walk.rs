@@ -1,4 +1,4 @@
-//! The way to a node, step by step.
+//! Runs the connectivity checks to a node, in order.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
@@ -21,30 +21,30 @@ use crate::reachability::route::RouteProblem;
 use crate::security::Mode;
 use crate::view::View;
 
-/// How long a handshake may go unanswered.
 pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(2500);
-/// What is left for it once the host has said that nobody is there: it may have been forged.
+/// The remaining wait for the handshake after an ICMP error. It is not zero, because such an error
+/// can be forged.
 const HOPELESS_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// Who looks, and with what.
+/// The local side of a diagnosis: its identity, endpoints and settings.
 pub(super) struct Walk<'a> {
     pub(super) identity: &'a Identity,
     pub(super) cluster_name: &'a str,
-    /// Where others know the looking node, if it runs.
+    /// The address that the local node advertises, if it runs.
     pub(super) advertised: Option<SocketAddr>,
-    /// Where it knows the other one, if that is a member.
+    /// The peer's address in the local member list, if it is a member.
     pub(super) known: Option<SocketAddr>,
     /// The member list of the local node, if it runs.
     pub(super) view: Option<&'a View>,
     pub(super) endpoint: &'a Endpoint,
     pub(super) rpc_endpoint: &'a Endpoint,
     pub(super) ports: &'a dyn PortMap,
-    /// Whether the looking node uses crash hints.
+    /// Whether the local node uses crash hints.
     pub(super) crash_hints: bool,
 }
 
 impl Walk<'_> {
-    /// Walks as far as it goes.
+    /// Runs the checks. Those that a failure prevents are reported as untested.
     pub(super) async fn to(&self, peer: &Peer) -> Diagnosis {
         let mut findings = self.find(peer).await;
         if let Some(to) = findings.address.filter(|_| findings.answered.is_some()) {
@@ -92,13 +92,13 @@ impl Walk<'_> {
         findings
     }
 
-    /// Where it looks from.
+    /// The IP address that the local endpoint is bound to.
     pub(super) fn local(&self) -> IpAddr {
         let local = self.endpoint.local_addr().map(|local| local.ip());
         local.unwrap_or(Ipv4Addr::UNSPECIFIED.into())
     }
 
-    /// Whether anybody answers by QUIC.
+    /// Runs the `udp` check. Returns the result of the handshake if anything responded over QUIC.
     async fn reach(
         &self,
         to: SocketAddr,
@@ -242,7 +242,7 @@ impl Walk<'_> {
         }
     }
 
-    /// Whether it is the one that is meant.
+    /// Runs the `identity` check. Returns whether the peer is the expected node.
     fn knows(
         &self,
         to: SocketAddr,

@@ -25,7 +25,7 @@ use crate::security::{
 pub(super) const RENEW_SPREAD: Duration = Duration::from_secs(2);
 /// Time between two repetitions of a warning about the certificate files.
 const WARNING_INTERVAL: Duration = Duration::from_secs(3600);
-/// Members that are asked at a time.
+/// The maximum number of members that are queried concurrently.
 pub(super) const ASKED_MAX: usize = 32;
 
 impl Node {

@@ -57,7 +57,8 @@ impl Node {
         let findings = || started.published.findings.load_full();
         let others = why::witnesses(&view, about, &findings());
         let others = self.0.rpc.why(&view, about, others, limit).await;
-        // Its own come last: something may have been found while the others were asked.
+        // The local findings are read last, to include any made while the other members were
+        // queried.
         let told = why::tell(&findings(), about, started.shared.now());
         let own = Witness {
             node: self.name().clone(),

@@ -23,7 +23,7 @@ const SENDING_TIMEOUT: Duration = Duration::from_millis(200);
 const SENDING_POLL: Duration = Duration::from_millis(2);
 /// How long a node that ends waits for its last write.
 const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the closing of connections may take to be heard.
+/// How long to wait for peers to receive the close of their connections.
 const CLOSING_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Node {

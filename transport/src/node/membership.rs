@@ -160,7 +160,7 @@ impl Node {
     /// Dropping the future does not undo the change.
     #[doc(alias = "reap")]
     pub async fn set_autoclean(&self, autoclean: Option<Duration>) {
-        // No answer means that the node has ended, and forgets nobody.
+        // No reply means that the node has ended, and so reaps no more members.
         let set = self.command(|reply| Command::SetAutoclean(autoclean, reply));
         let _ = set.await;
     }

@@ -44,13 +44,13 @@ use crate::storage::tags::StoredTags;
 use crate::storage::writer::StateWriter;
 use crate::view::publish::{Published, Publisher};
 
-/// How long the ports of remembered nodes are looked up before this one goes on with those that
-/// it remembers: a host that is gone does not delay a start.
+/// The timeout for looking up the ports of stored peers. After it, their stored ports are used, so
+/// that a dead host cannot hold up the start.
 const RECALL_TIMEOUT: Duration = Duration::from_millis(500);
-/// Look-ups at a time.
+/// The maximum number of concurrent port lookups.
 const LOOK_UPS_AT_ONCE: usize = 32;
 
-/// The parts of a node that runs.
+/// The parts of a running node.
 pub(crate) struct Started {
     pub(crate) shared: Arc<Shared>,
     pub(crate) published: Arc<Published>,
@@ -70,8 +70,8 @@ pub(crate) struct Started {
     pub(crate) may_enable_discovery: AtomicBool,
 }
 
-/// Starts a node, with a subscription from before its first word. Nothing is left running when it
-/// fails.
+/// Starts a node. The returned subscription includes its first event. After a failure, no task is
+/// left running.
 pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription), StartError> {
     options.validate()?;
     let keeper = credentials::open(&options).await?;
@@ -185,7 +185,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     Ok((started, notices))
 }
 
-/// What is remembered, with the ports that others have by now, where that is known at once.
+/// Updates the stored peers with their current ports, if those are found in [`RECALL_TIMEOUT`].
 async fn recall(mut remembered: StoredState, ports: &dyn PortMap) -> StoredState {
     let contacts = remembered.contacts.clone().into_iter().enumerate();
     let look_ups = contacts.map(|(place, contact)| async move {
@@ -201,7 +201,7 @@ async fn recall(mut remembered: StoredState, ports: &dyn PortMap) -> StoredState
     remembered
 }
 
-/// Ends the tasks of a start that did not come to its end.
+/// Aborts the tasks of a start that failed or was cancelled.
 struct Unwind(Option<Tasks>);
 
 impl Drop for Unwind {
@@ -248,8 +248,7 @@ async fn open_other_files(
     }
 }
 
-/// What is to be remembered is on the disk before the node says a word: an incarnation that was
-/// used is never used again.
+/// Writes the state before the node sends anything, so that an incarnation is never reused.
 async fn first_write(store: Store, remembered: StoredState) -> Result<Store, StartError> {
     let writing = tokio::task::spawn_blocking(move || store.write(&remembered).map(|()| store));
     Ok(writing.await.expect("writing a store does not panic")?)

@@ -12,7 +12,7 @@ use crate::options::Options;
 use crate::storage::file::StoredState;
 use crate::storage::writer::StateWriter;
 
-/// How far the written ceiling lies above the incarnation in use.
+/// How far the stored ceiling is above the current incarnation.
 pub(crate) const RESERVE: u64 = 1024;
 /// How long a change to the address book alone waits, per stored contact. A write costs time in
 /// proportion to them, so this keeps its share of the CPU and disk constant.
@@ -20,7 +20,7 @@ const BOOK_DELAY_PER_CONTACT: Duration = Duration::from_millis(100);
 const BOOK_DELAY_MIN: Duration = Duration::from_secs(5);
 const BOOK_DELAY_MAX: Duration = Duration::from_secs(300);
 
-/// What the driver knows about what is on the disk.
+/// Tracks what has been written to disk, and when the next write is due.
 #[derive(Debug)]
 pub(crate) struct Checkpointer {
     writer: StateWriter,
@@ -32,7 +32,7 @@ pub(crate) struct Checkpointer {
     written: Option<Membership>,
     /// The unstored revision of the vote record that the writer was last given.
     votes: Option<u64>,
-    /// When the address book was changed and not written yet, the moment to write it.
+    /// When to write pending changes to the address book or the tombstones.
     due: Option<Instant>,
     book_delay: Duration,
     /// The number of live members above which the address book is written after the shortest delay.
@@ -55,17 +55,18 @@ impl Checkpointer {
         }
     }
 
-    /// From now on everything goes there.
+    /// Sets the writer for all later checkpoints.
     pub(crate) fn keep(&mut self, writer: StateWriter) {
         self.writer = writer;
     }
 
-    /// The way to wait for what was handed in.
+    /// A handle for waiting until submitted writes are on disk.
     pub(crate) fn writer(&self) -> StateWriter {
         self.writer.clone()
     }
 
-    /// The membership changed: what must not be forgotten is written at once.
+    /// Writes a changed membership at once, unless only the incarnation rose and at least half of
+    /// the reserve is left.
     pub(crate) fn on_membership(&mut self, engine: &Engine, membership: &Membership) {
         let enough = self.written.as_ref().is_some_and(|written| {
             let same = Membership {
@@ -109,8 +110,8 @@ impl Checkpointer {
         }
     }
 
-    /// A member was removed: a crash must not undo that. All that comes in one batch of inputs is
-    /// written at once.
+    /// Schedules an immediate write, so that a crash cannot undo a removal. The removals in one
+    /// batch of inputs share that write.
     pub(crate) fn on_removed(&mut self, now: Instant) {
         if self.writer.is_kept() {
             self.due = Some(now);
@@ -128,7 +129,7 @@ impl Checkpointer {
         }
     }
 
-    /// Has everything written.
+    /// Submits the current state to the writer.
     pub(crate) fn write(&mut self, engine: &Engine) {
         if self.writer.is_kept() {
             let remembered = self.compose(engine);
@@ -137,7 +138,7 @@ impl Checkpointer {
         }
     }
 
-    /// What to write now.
+    /// Builds the state to store, and records it as written.
     pub(crate) fn compose(&mut self, engine: &Engine) -> StoredState {
         self.due = None;
         let used = engine.membership();

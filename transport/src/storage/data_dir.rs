@@ -99,7 +99,8 @@ pub(crate) fn has_lock(dir: &Path) -> bool {
     dir.join(LOCK).is_file()
 }
 
-/// The lock belongs to the open file: it ends with the process, however that ends.
+/// Locks the directory. The lock lasts as long as the returned file is open, so even a crash
+/// releases it.
 pub(crate) fn lock(dir: &Path) -> Result<File, StoreError> {
     let path = dir.join(LOCK);
     let mut options = OpenOptions::new();
@@ -123,7 +124,7 @@ pub(crate) fn lock(dir: &Path) -> Result<File, StoreError> {
         }
         Err(TryLockError::Error(cause)) => return Err(failed("lock", &path)(cause)),
     }
-    // The process id serves the message above only: the lock holds without it.
+    // The process id is only for the error message above. The lock does not depend on it.
     if is_pid_file(&path) {
         let _ = file
             .set_len(0)

@@ -27,20 +27,20 @@ const FILE: &str = DataFile::State.name();
 /// The limit for reading and writing alike. A member takes less than 700 bytes.
 const FILE_BYTES_MAX: u64 = 1 << 30;
 
-/// What is remembered.
+/// The state that survives a restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StoredState {
-    /// Whose data directory it is.
+    /// The node that owns the data directory.
     pub(crate) node: NodeName,
-    /// The cluster name that it was configured for.
+    /// The cluster name that the node was configured with.
     pub(crate) cluster_name: String,
-    /// The cluster, and the stay in it. The incarnation is a ceiling: none above it was used.
+    /// The cluster id and join epoch. The incarnation is a ceiling: no higher one has been used.
     pub(crate) membership: Membership,
     /// Whether discovery was stopped, by a leave or by an operator.
     pub(crate) discovery_stopped: bool,
     /// The address book.
     pub(crate) contacts: Vec<Acquaintance>,
-    /// Removals, the oldest first.
+    /// Removed members, oldest first.
     pub(crate) tombstones: Vec<(NodeId, Admission)>,
     /// `None` in a file that version 0.1.0 wrote.
     pub(crate) votes: Option<VoteRecord>,
@@ -55,7 +55,7 @@ impl StoredState {
                 wanted: name.clone(),
             });
         }
-        // A node that has always been alone has no cluster to be held to.
+        // A node that has never had a peer may change its cluster name.
         let alone = !self.membership.admitted && self.contacts.is_empty();
         if self.cluster_name != cluster && !alone {
             return Err(StoreError::OtherCluster {
@@ -68,7 +68,7 @@ impl StoredState {
     }
 }
 
-/// A data directory that this process holds.
+/// A data directory that this process has locked.
 #[derive(Debug)]
 pub(crate) struct Store {
     dir: PathBuf,
@@ -79,8 +79,8 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    /// Takes the directory (made if missing) for the node of this name, and reads what is
-    /// remembered there, if anything. A damaged file is set aside.
+    /// Locks the directory for this node, creating it if necessary, and reads any stored state. A
+    /// damaged file is set aside.
     pub(crate) fn open(
         dir: &Path,
         name: &NodeName,
@@ -143,7 +143,7 @@ impl Store {
         self.dir.join(FILE)
     }
 
-    /// Replaces what is remembered. On the disk when it returns. Blocks.
+    /// Replaces the stored state. Blocks until it is on disk.
     pub(crate) fn write(&self, remembered: &StoredState) -> Result<(), StoreError> {
         let text = to_text(remembered);
         if text.len() as u64 > FILE_BYTES_MAX {
@@ -177,8 +177,7 @@ enum Found {
     Damaged { bytes: Vec<u8>, cause: String },
 }
 
-/// The file: a frame that says how to read the rest, and the rest as text, which the checksum is
-/// taken of.
+/// The outer object of the file: a checksum, and the raw JSON text that it covers.
 #[derive(Deserialize)]
 struct Frame<'a> {
     #[serde(default)]
@@ -187,7 +186,7 @@ struct Frame<'a> {
     state: &'a RawValue,
 }
 
-/// The part of the frame that every format keeps.
+/// The only field that every version of the format has.
 #[derive(Deserialize)]
 struct Format {
     format: u32,
@@ -358,7 +357,7 @@ mod tests {
         Store::open(dir, &name("a@10.0.0.1"), "convoke")
     }
 
-    /// A directory with a good state file, and that file.
+    /// A directory with a valid state file, and the path of that file.
     fn written() -> (tempfile::TempDir, PathBuf) {
         let dir = tempfile::tempdir().unwrap();
         open(dir.path()).unwrap().0.write(&remembered()).unwrap();
@@ -434,7 +433,7 @@ mod tests {
             let mut flipped = whole.clone();
             flipped[at] ^= 1;
             fs::write(&file, &flipped).unwrap();
-            // Layout outside of what the checksum covers may change harmlessly.
+            // A change outside the checksummed text can be harmless.
             match open(dir.path()) {
                 Ok((store, None)) => assert!(store.warning.is_some(), "{at}"),
                 Ok((_, read)) => assert_eq!(read, Some(remembered()), "{at}"),

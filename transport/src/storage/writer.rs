@@ -17,10 +17,10 @@ use crate::runtime::tasks::Tasks;
 use crate::storage::file::{Store, StoredState};
 use crate::storage::health::{DataFile, DiskHealth};
 
-/// Time between two tries to write to a disk that fails.
+/// Time between retries of a failed write.
 pub(crate) const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Where states go to be written. Without a store, nowhere.
+/// Submits states for writing. Without a store, it discards them.
 #[derive(Clone, Debug)]
 pub(crate) struct StateWriter(Option<Open>);
 
@@ -126,7 +126,7 @@ struct WriteTask<T> {
 impl<T> WriteTask<T> {
     async fn run(self, mut entries: watch::Receiver<Entry>) {
         loop {
-            // A newer state is tried at once: what failed may have been mended with it.
+            // A newer state is tried without waiting for the retry, since its write may succeed.
             let next = match self.is_failing() {
                 true => timeout(RETRY_INTERVAL, entries.changed())
                     .await
@@ -247,7 +247,7 @@ mod tests {
         writer.written().await.unwrap();
         tasks.abort();
         tasks.ended().await;
-        // The lock is free once the store is dropped, and with it the newest state can be read.
+        // Dropping the store has released the lock, so the newest state can be read.
         let (_, found) = Store::open(&dir, &name, "convoke").unwrap();
         assert_eq!(found, Some(remembered(2)));
     }

@@ -1,4 +1,4 @@
-//! A publisher of views without a node around it.
+//! Publishes views without a running node.
 
 use std::sync::Arc;
 
@@ -8,8 +8,7 @@ use crate::runtime::clock::Clock;
 use crate::view::View;
 use crate::view::publish::{Published, Publisher};
 
-/// Publishes views of an engine as the driver of a node does: for benches, and not a part of the
-/// interface.
+/// Publishes an engine's views as a node's driver does. For benchmarks only: not part of the API.
 #[derive(Debug)]
 pub struct LonePublisher {
     publisher: Publisher,
@@ -18,7 +17,7 @@ pub struct LonePublisher {
 }
 
 impl LonePublisher {
-    /// Publishes all that the engine knows.
+    /// Publishes the first view, with all of the engine's members.
     pub fn new(engine: &Engine) -> Self {
         let (clock, local) = (Clock::start(), engine.profile().name.clone());
         let (publisher, published) = Publisher::new(engine, clock, "convoke".into(), local);
@@ -29,13 +28,13 @@ impl LonePublisher {
         }
     }
 
-    /// Publishes what the engine now says of one member.
+    /// Publishes a view with the engine's current state of one member.
     pub fn publish(&mut self, engine: &Engine, changed: NodeId) {
         self.publisher.on_changed(engine, changed);
         self.publisher.publish(engine, self.clock.now());
     }
 
-    /// What was published last.
+    /// The latest view.
     pub fn view(&self) -> Arc<View> {
         self.published.view.load_full()
     }

@@ -12,8 +12,8 @@ use rpds::HashTrieMapSync;
 
 use crate::view::{MemberState, MemberView};
 
-/// The most branches of a node of the trie: a change copies a node of each level, and counts one
-/// reference up for each branch in it.
+/// The branching factor of the trie. A change copies one node per level, and increments a reference
+/// count for each of its branches.
 const BRANCHES_MAX: u8 = 8;
 
 /// Members by id, and their order by name.
@@ -61,7 +61,7 @@ impl Members {
     /// All of them, sorted by name.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &MemberView> {
         let order = self.order.get().unwrap_or_else(|| {
-            // Outside of the cell, so that no reader waits while another one sorts.
+            // Sorted before the cell is locked, so that no reader waits for another's sort.
             let sorted = self.sorted();
             self.order.get_or_init(|| sorted)
         });

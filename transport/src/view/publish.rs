@@ -21,10 +21,10 @@ use crate::view::{Down, MemberView, Partition, View};
 
 /// Time between two publications of counters, and two readings of the system clock.
 const STATS_INTERVAL: std::time::Duration = std::time::Duration::from_secs(1);
-/// Room for so many events is kept from one publication to the next: what a storm took is given back.
+/// The capacity that the event buffer keeps between publications. The excess of a burst is freed.
 const EVENTS_ROOM: usize = 16;
 
-/// Where readers look. Written by the driver alone; reading it waits for nobody.
+/// The published state. Only the driver writes it, and reads never block.
 #[derive(Debug)]
 pub(crate) struct Published {
     pub(crate) view: ArcSwap<View>,
@@ -32,7 +32,7 @@ pub(crate) struct Published {
     pub(crate) changed: Notify,
     /// The engine's part of the statistics.
     pub(crate) stats: ArcSwap<NodeStats>,
-    /// What the engine found about members of late, the oldest first.
+    /// The engine's recent decision log, oldest first.
     pub(crate) findings: ArcSwap<Vec<Arc<Finding>>>,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) discovery: AtomicBool,
@@ -53,7 +53,7 @@ impl Published {
     }
 }
 
-/// The driver's side of it.
+/// The driver's handle for updating [`Published`].
 #[derive(Debug)]
 pub(crate) struct Publisher {
     published: Arc<Published>,
@@ -62,7 +62,7 @@ pub(crate) struct Publisher {
     cluster_name: Arc<str>,
     local: NodeName,
     members: Members,
-    /// It may name half of the members: views share it until it changes.
+    /// Shared between views until it changes, because it can list half of the members.
     partition: Option<Arc<Partition>>,
     changed: bool,
     is_admitted: bool,
@@ -71,12 +71,12 @@ pub(crate) struct Publisher {
     counts: EventCounts,
     seq: u64,
     stats_at: Instant,
-    /// How many findings the engine had made when they were last published.
+    /// The engine's total number of findings when they were last published.
     found: u64,
 }
 
 impl Publisher {
-    /// A publisher, and what the engine knows from the start.
+    /// Creates a publisher, and publishes the engine's initial state.
     pub(crate) fn new(
         engine: &Engine,
         clock: Clock,
@@ -136,7 +136,7 @@ impl Publisher {
         }
     }
 
-    /// What the engine says of this member has changed.
+    /// Copies a changed member from the engine into the next view.
     pub(crate) fn on_changed(&mut self, engine: &Engine, id: NodeId) {
         self.changed = true;
         let member = engine.member(id);
@@ -150,7 +150,7 @@ impl Publisher {
         }
     }
 
-    /// The partition that stands. Where it changes, the engine says that this node's own entry did.
+    /// The active partition. The engine reports a change to it as a change to the local member.
     fn partition(&self, engine: &Engine) -> Option<Arc<Partition>> {
         let partition = engine.partition()?;
         Some(Arc::new(Partition {
@@ -161,7 +161,7 @@ impl Publisher {
         }))
     }
 
-    /// Something of the whole has changed: the cluster, the quorum, the partition.
+    /// Marks a change that is not about one member: to the cluster, the quorum or the partition.
     pub(crate) fn on_whole_changed(&mut self) {
         self.changed = true;
     }
@@ -175,7 +175,7 @@ impl Publisher {
         self.is_admitted = membership.admitted;
     }
 
-    /// An event, to be told once the view shows it.
+    /// Queues an event, which is delivered after the view that reflects it.
     pub(crate) fn on_event(&mut self, event: Event) {
         self.changed = true;
         log(&self.local, &event);
@@ -183,8 +183,8 @@ impl Publisher {
         self.events.push(event);
     }
 
-    /// Publishes what has changed since the last time: the view first, so that whoever hears of an
-    /// event finds it there.
+    /// Publishes the changes since the last call. The view goes first, so that a subscriber that
+    /// receives an event finds its effect in the view.
     pub(crate) fn publish(&mut self, engine: &Engine, now: Instant) {
         let is_due = now - self.stats_at >= STATS_INTERVAL;
         if is_due && self.clock.follow(now, SystemTime::now()) {
@@ -262,7 +262,7 @@ impl Publisher {
     }
 }
 
-/// Since when what an event tells of stands.
+/// When the condition began, for events that report a lasting one.
 fn since(event: &Event) -> Option<Instant> {
     match event {
         Event::PartitionDetected(partition) => Some(partition.since),
