@@ -1,4 +1,4 @@
-//! The files in `cli/deploy/`: each is what it claims to be, and their configuration is accepted.
+//! Checks that the files in `cli/deploy/` are valid, and that a node accepts their configuration.
 
 mod chart;
 mod container;
@@ -51,7 +51,7 @@ fn documents() -> BTreeMap<String, Value> {
     by_kind
 }
 
-/// Reads a document as its kind, strictly: what the kind does not know is an error.
+/// Parses the document of one kind. Unknown fields fail the test.
 fn read<T: DeserializeOwned + Serialize>(kind: &str) -> T {
     let mut documents = documents();
     let document = documents
@@ -64,7 +64,7 @@ fn read<T: DeserializeOwned + Serialize>(kind: &str) -> T {
     read
 }
 
-/// Everything that is written is there after it was read.
+/// Asserts that every field of `written` survived parsing into `known`.
 #[track_caller]
 fn expect_known(at: &str, written: &Value, known: &Value) {
     match (written, known) {
@@ -241,7 +241,7 @@ fn the_configuration_of_the_stateful_set_is_accepted() {
 
     let check = || fleet.convoke(&["config", "check", &path.display().to_string()]);
     check().expect_code(0);
-    // So that acceptance means something.
+    // Control case: the check does reject an invalid value.
     let wrong = configured.replace("app_name = \"convoke\"", "app_name = \"no name\"");
     std::fs::write(&path, wrong).expect("the folder is writable");
     check()
@@ -263,7 +263,7 @@ fn the_configuration_of_the_stateful_set_is_accepted() {
     }
 }
 
-/// The settings of the unit's `[Service]`.
+/// The settings in the unit's `[Service]` section.
 fn service() -> Vec<(String, String)> {
     let text = text("convoke.service");
     let section = text.split("[Service]\n").nth(1).expect("it has a service");
@@ -321,7 +321,7 @@ fn systemd_never_gives_up_restarting_either_unit() {
 #[test]
 fn systemd_accepts_the_unit() {
     let folder = tempfile::tempdir().expect("the temporary folder is writable");
-    // It looks whether the program is there, which is installed nowhere here.
+    // `systemd-analyze` checks that the program exists, and it is not installed here.
     let unit = text("convoke.service").replace("/usr/local/bin/convoke", "/bin/true");
     let path = folder.path().join("convoke.service");
     std::fs::write(&path, unit).expect("a fresh folder is writable");
@@ -343,7 +343,7 @@ fn systemd_accepts_the_unit() {
     let unit = unit_of_lead().replace("/usr/bin/convoke", "/bin/true");
     std::fs::write(&lead, unit).expect("a fresh folder is writable");
     assert_eq!(complaints(verify(&lead).expect_code(0)), [""; 0]);
-    // So that silence means something.
+    // Control case: the tool does report a misspelled setting.
     let wrong = text("convoke.service")
         .replace("/usr/local/bin/convoke", "/bin/true")
         .replace("LockPersonality", "LockPersonalty");

@@ -1,5 +1,5 @@
-//! `convoke diagnose`: on the way to a node each step fails for itself, is named, and comes with
-//! its fix; a failed join says the same.
+//! `convoke diagnose`: each check can fail separately, and is reported with its fix. A failed join
+//! gives the same report.
 
 mod addresses;
 
@@ -24,7 +24,7 @@ const STEPS: [&str; 11] = [
     "rpc",
 ];
 
-/// What the JSON says.
+/// A run of the command, with its parsed JSON output.
 struct Diagnosis {
     run: Run,
     json: Value,
@@ -52,7 +52,7 @@ impl Diagnosis {
         &steps[place]
     }
 
-    /// All steps are well.
+    /// Asserts that all checks passed.
     #[track_caller]
     fn expect_well(&self, verdict: &str) {
         self.expect_well_but_for(verdict, &[]);
@@ -73,7 +73,7 @@ impl Diagnosis {
         }
     }
 
-    /// This one fails, and no other; what was found and how to mend it have these words.
+    /// Asserts that only this check failed, and that its detail and fix contain these words.
     #[track_caller]
     fn expect_failed(&self, step: &str, found: &[&str], fix: &[&str]) {
         self.run.expect_code(1).expect_complaint(&[step]);
@@ -192,7 +192,7 @@ fn another_program_at_the_port_is_told_from_a_firewall() {
     let talking = silent.try_clone().expect("a socket can be shared");
     std::thread::spawn(move || {
         while let Ok((_, from)) = talking.recv_from(&mut [0; 2000]) {
-            // Whoever asked may be gone.
+            // The sender may have closed its socket.
             let _ = talking.send_to(b"hello", from);
         }
     });
@@ -200,14 +200,14 @@ fn another_program_at_the_port_is_told_from_a_firewall() {
     Diagnosis::by(&node, &fleet.name(2)).expect_failed("udp", &found, &["ss -ulpn", "node.listen"]);
 }
 
-/// Takes connections by another protocol until it is dropped.
+/// Accepts QUIC connections with this protocol, in a background task.
 fn serve(identity: &Identity, protocol: &[u8], at: SocketAddr) -> tokio::task::JoinHandle<()> {
     let endpoint = quinn::Endpoint::server(identity.server_config(protocol), at);
     let endpoint = endpoint.expect("the fleet's own address");
     tokio::spawn(async move {
         while let Some(incoming) = endpoint.accept().await {
             tokio::spawn(async move {
-                // Held open until the other side has seen enough.
+                // Keeps the connection open until the client closes it.
                 if let Ok(connection) = incoming.await {
                     connection.closed().await;
                 }
@@ -327,7 +327,7 @@ fn a_name_that_is_in_use_is_told() {
     Diagnosis::by(&namesake, &nodes[0].name).expect_failed("admission", &[&there], &["rename"]);
 }
 
-/// Firewalls, hosts that are not there and narrow ways, on a network of hosts.
+/// Tells firewalls, missing hosts and a small MTU apart, although none of them gets a response.
 #[test]
 fn silence_is_told_from_silence() {
     let network = Network::new(3);
@@ -374,7 +374,7 @@ fn silence_is_told_from_silence() {
     firewall("udp dport 4372 accept");
     verdict(looking, &target.name, "ok").expect_well("ok");
 
-    // As one that lets in nothing but answers.
+    // Imitates a stateful firewall, which admits only replies.
     network.host(1).firewall(
         "table inet test { chain in { type filter hook input priority 0; udp dport 4371 udp sport != 4372 drop; }; }\n",
     );
@@ -440,7 +440,7 @@ fn a_node_on_loopback_is_told_that_it_reaches_nobody_else() {
 fn where_no_node_runs_the_configuration_looks() {
     let fleet = Fleet::new();
     let node = fleet.start(2);
-    // Another place of running nodes: none is found there.
+    // Uses another run directory, so that the command finds no local node.
     let ask = |arguments: &[&str]| {
         let mut command = fleet.command(arguments);
         let name = fleet.name(1);

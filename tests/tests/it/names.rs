@@ -1,16 +1,16 @@
-//! Who has a name: names taken over at new addresses, addresses taken over by new names, and two
-//! processes of one name, on real processes.
+//! Name ownership, with real processes: a name that moves to a new address, an address that a new
+//! name takes over, and two processes with the same name.
 
 use std::time::Duration;
 
 use convoke_tests::{Fleet, Launch, Node, eventually, throughout};
 
-/// The gossip address of what listens on the fleet's `n`-th address, away from its name's own.
+/// A gossip address on the fleet's `n`-th host, with a port that no node name implies.
 fn elsewhere(fleet: &Fleet, n: u8) -> String {
     format!("{}:4999", fleet.address(n))
 }
 
-/// Started there, a node has another address than its name gives it: as a pod that was rescheduled.
+/// Makes a node listen at another address than its name implies, like a rescheduled pod.
 fn moved(launch: Launch, fleet: &Fleet, n: u8) -> Launch {
     launch.env("CONVOKE_NODE_LISTEN", elsewhere(fleet, n)).env(
         "CONVOKE_NODE_RPC_LISTEN",
@@ -32,7 +32,7 @@ fn wait_until_found_at(observers: &[&Node], name: &str, address: &str) {
     });
 }
 
-/// Waits until a node goes on alone, in another cluster than this one, and says so for a while.
+/// Waits until a node has left `cluster` and is alone, then checks that it stays so for a while.
 #[track_caller]
 fn wait_until_apart(node: &Node, cluster: &str) {
     let alone = || {
@@ -59,7 +59,7 @@ fn a_name_that_crashed_comes_back_at_a_new_address_with_its_data_directory() {
     let mut members = fleet.start_cluster(4);
     let (name, cluster) = (members[3].name.clone(), members[0].view().cluster.id);
     let mut before = incarnation(&members[0], &name);
-    // At once, while the others still hold it as alive where it was; then after it was found dead.
+    // The node first moves while the others still see it as alive, then after they saw it fail.
     for (host, dead) in [(30, false), (31, true)] {
         members[3].kill();
         if dead {
@@ -92,7 +92,7 @@ fn a_name_that_crashed_is_taken_over_at_a_new_address_without_its_data_directory
     let name = members[3].name.clone();
     let before = incarnation(&members[0], &name);
 
-    // A new pod of the same name, on an empty disk: discovery brings it, and no command is given.
+    // A new pod with the same name and an empty disk joins through discovery alone.
     members[3].kill();
     let pod = launch(4).at_home_with_secret("pod");
     members[3] = moved(pod, &fleet, 30).start();
@@ -117,7 +117,7 @@ fn an_address_that_another_name_took_over_is_that_name_and_its_former_owner_come
     members.push(tenant);
     let all: Vec<&Node> = members.iter().collect();
     wait_until_found_at(&all, &members[3].name, &place);
-    // What answers there now is not the dead one.
+    // The new node at that address must not make the former one look alive.
     for member in &members {
         member.wait_for_state(&former.name, "failed");
     }
@@ -145,7 +145,8 @@ fn of_two_live_nodes_of_one_name_whose_clusters_merge_the_one_that_started_later
         }
         launch.env("CONVOKE_CLUSTER_DISCOVERY_INTERVAL", "500ms")
     };
-    // Two fleets that do not know of each other. The later twin is in the larger one.
+    // Two groups that do not know each other. The larger has the younger process with the duplicate
+    // name.
     let one = [1, 3].map(|n| found(fleet.launch(n), &[&fleet.name(1)]).start());
     Node::wait_until_one(&[&one[0], &one[1]]);
     let twin = moved(fleet.launch(3).at_home_with_secret("elsewhere"), &fleet, 30);
@@ -156,7 +157,7 @@ fn of_two_live_nodes_of_one_name_whose_clusters_merge_the_one_that_started_later
     let cluster = one[0].view().cluster.id;
     assert_eq!(twin.view().cluster.id, cluster, "discovery begins in one");
 
-    // One of them learns of the other fleet.
+    // One node learns of the other group.
     assert_eq!(four.terminate().0, Some(0));
     four.restart_as(|launch| launch.args(&["--seed", &fleet.name(1)]));
 
@@ -172,7 +173,7 @@ fn of_two_live_nodes_of_one_name_whose_clusters_merge_the_one_that_started_later
     Node::wait_until_one(&merged);
     wait_until_found_at(&merged, &one[1].name, &place);
     assert_eq!(one[1].view().cluster.id, cluster, "the first one stays");
-    // Whoever held the other one, or took it over in passing, can be asked where the two are.
+    // A node that had the younger process in its member list can report the conflict.
     let why = four.convoke(&["why", one[1].name.as_str()]);
     let told = format!("saw another process at {place} take over the name");
     assert!(why.stdout.contains(&told), "{why:#?}");
