@@ -36,19 +36,19 @@ use crate::registry::{Entry, Registry};
 use crate::signals::{Heard, Signals};
 use crate::systemd::Notifier;
 
-/// How long open answers may take once the node has ended.
+/// How long open responses may take to finish after the node has ended.
 const ANSWERS_WAIT: Duration = Duration::from_millis(500);
 /// The longest that a graceful leave may take after the drain.
 const LEAVE_WAIT: Duration = Duration::from_secs(15);
 /// How long a reload waits for the engine.
 const RELOAD_WAIT: Duration = Duration::from_secs(5);
 
-/// Runs a node until a signal ends it. The node itself runs on `thread`, all that serves it on the
-/// caller's.
+/// Runs a node until it is told to stop. The node runs on `thread`; the API, discovery and handlers
+/// run on the caller's runtime.
 ///
 /// # Errors
-/// When it can't start, with [`Code::Configuration`] where only the operator can help; or when it
-/// ended by itself.
+/// If the node cannot start, is downed, or ends unexpectedly. A failure that only the operator can
+/// fix has [`Code::Configuration`].
 pub(crate) async fn run(
     sources: &Sources,
     effective: &Effective,
@@ -57,7 +57,7 @@ pub(crate) async fn run(
     let settings = &effective.settings;
     let level = logging::start(&settings.log.level.0, settings.log.format)?;
     effective.log_warnings();
-    // Before anybody is told that this node is up: a signal that comes then must find us ready.
+    // Installed before the node reports that it is up, so that a signal sent then is handled.
     let mut signals = Signals::listen().context("cannot install signal handlers")?;
     let agent = tokio::select! {
         agent = Agent::start(settings, thread) => agent?,
@@ -88,16 +88,16 @@ pub(crate) async fn run(
     result
 }
 
-/// Why the node is to end.
+/// Why the agent stops.
 enum Ended {
     /// By a signal or `convoke stop`.
     OnRequest,
     ByItself,
-    /// By `split_brain`.
+    /// By `cluster.split_brain`.
     Downed,
 }
 
-/// A node and what belongs to it.
+/// A running node with its discovery, listeners and handlers.
 struct Agent {
     node: Node,
     discovery: Arc<Discovery>,
@@ -174,7 +174,7 @@ impl Agent {
         })
     }
 
-    /// Runs until a signal says to end.
+    /// Handles reloads until the agent has to stop.
     async fn serve(
         &self,
         sources: &Sources,
@@ -205,8 +205,9 @@ impl Agent {
         }
     }
 
-    /// Returns when this node goes down. One that was down before it was started waits for the end of
-    /// the partition: it would only be started once more.
+    /// Completes when this node is downed. A down state from before the start does not count,
+    /// because exiting would only cause another restart. Such a node waits for the partition to
+    /// end.
     async fn downed(&self) {
         let goes_down = |view: &View| view.down().is_some_and(|down| !down.resumed);
         if self.node.wait_for(goes_down).await.is_none() {
@@ -214,8 +215,8 @@ impl Agent {
         }
     }
 
-    /// Reads the configuration again, for what can change while the node runs. `running` is what
-    /// it was started with.
+    /// Reloads the configuration and applies the reloadable keys. `running` is the configuration
+    /// from the start.
     async fn reload(&self, sources: &Sources, running: &Effective, level: &LevelHandle) {
         self.api.reload_certificate();
         let changed = config::load(sources)
@@ -259,8 +260,8 @@ impl Agent {
         }
     }
 
-    /// Says what was taken over, and which changes wait for the next start. `autoclean`: as it is now, for a
-    /// flag may outrank the file.
+    /// Logs what was applied, and which changes wait for a restart. `autoclean` is the value in
+    /// effect, which is logged because a flag may override the file.
     fn tell_reloaded(&self, changed: &[&str], autoclean: &str) {
         let uses_seeds = self.discovery.asks_seeds();
         let taken = match uses_seeds {
@@ -275,7 +276,7 @@ impl Agent {
                 info!("applied {key}; it has no effect once the cluster has formed");
             }
         }
-        // A profile changes many numbers: it stands for them.
+        // A new profile changes many detector keys, so only the profile is reported.
         let profile = changed.contains(&"detector.profile");
         let implied =
             |key: &str| profile && key.starts_with("detector.") && key != "detector.profile";
@@ -312,14 +313,15 @@ impl Agent {
         if let Some(epmd) = &self.epmd {
             epmd.end();
         }
-        // Streams of events end with the journal; what is still open after that is cut off.
+        // Event streams end with the journal. Any response that is still open after that is cut
+        // off.
         let _ = tokio::time::timeout(ANSWERS_WAIT, self.journal).await;
         tokio::task::yield_now().await;
         self.api.close().await;
     }
 }
 
-/// What is said of a node that ends because it is down.
+/// The final error message of a downed node.
 fn downed(node: &Node) -> String {
     let view = node.view();
     let (present, all) = view.down().map_or((0, 0), |down| (down.present, down.all));
@@ -354,8 +356,8 @@ pub(crate) fn details(
     }
 }
 
-/// Commands find a node by its name, and would talk to one of two. Of those with one data directory the
-/// second is refused for that.
+/// Refuses a name that already runs on this host, because commands find a node by name. If the data
+/// directory is the same too, its lock refuses the start instead.
 async fn refuse_namesake(places: &Places, name: &NodeName, data_dir: &Path) -> anyhow::Result<()> {
     let data_dir = std::path::absolute(data_dir)?;
     let running = Registry::new(places.run_dir()).running().await;
@@ -373,7 +375,7 @@ async fn refuse_namesake(places: &Places, name: &NodeName, data_dir: &Path) -> a
     }
 }
 
-/// As a shell reports a process that a signal ended.
+/// Exits with the code that a shell reports for a process killed by this signal.
 fn at_once(number: i32) -> ! {
     std::process::exit(128 + number)
 }

@@ -1,4 +1,4 @@
-//! The command line.
+//! The command-line syntax.
 
 mod demo;
 mod elections;
@@ -294,7 +294,7 @@ pub(crate) enum ConfigCommand {
     },
 }
 
-/// What `start` takes. Every flag sets a key of the configuration; `--set` sets any of them.
+/// The options of `start`. Each flag sets a configuration key, and `--set` sets any key.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct StartArgs {
     /// Node name, as name@host; the host defaults to 127.0.0.1, and {hostname} is this host's name [default: convoke@127.0.0.1]

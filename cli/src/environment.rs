@@ -1,4 +1,4 @@
-//! The variables of a process, as a value that tests can make up.
+//! The environment variables of a process, as a value that tests can construct.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

@@ -114,8 +114,8 @@ pub(crate) fn report(result: anyhow::Result<()>) -> ExitCode {
     ExitCode::from(code(&error) as u8)
 }
 
-/// The chain of causes. Only a report of this program may have several lines: contexts and the
-/// errors of libraries name files and arguments, whose line breaks are escaped.
+/// Formats an error with its causes. Line breaks are kept only in this program's own root message.
+/// Elsewhere they are escaped, because contexts and library errors quote file names and arguments.
 pub(crate) fn describe(error: &anyhow::Error) -> String {
     let (root, text) = (error.root_cause(), error.root_cause().to_string());
     let is_report = root.is::<Exit>() || error.downcast_ref::<String>() == Some(&text);

@@ -1,5 +1,5 @@
-//! The JSON of the API, as types. The commands read and print these same types, so that the API
-//! and `--json` cannot drift apart. Keys and their order are a contract with scripts.
+//! The JSON types of the API. Commands read and print the same types, so the API and `--json`
+//! cannot drift apart. Scripts depend on the keys and their order.
 
 pub(crate) mod credentials;
 pub(crate) mod diagnosis;
@@ -62,7 +62,7 @@ pub(crate) struct Cluster {
     pub(crate) fingerprint: String,
     pub(crate) quorum: bool,
     pub(crate) partition: Option<Partition>,
-    /// Why the local node is down, by `cluster.split_brain`.
+    /// Set while `cluster.split_brain` keeps the local node down.
     #[serde(default)]
     pub(crate) down: Option<Down>,
     /// Absent in version 0.1.0.
@@ -106,7 +106,7 @@ pub(crate) struct Member {
     pub(crate) tags: BTreeMap<String, String>,
 }
 
-/// A member that was forgotten since the local node started.
+/// A member that was reaped since the local node started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Forgotten {
     #[schema(value_type = String)]
@@ -140,7 +140,7 @@ pub(crate) struct Details {
     #[schema(value_type = Option<String>)]
     pub(crate) dns: Option<SocketAddr>,
     pub(crate) discovery: DiscoveryState,
-    /// Its registration; null where it is not in epmd mode.
+    /// The epmd registration; null unless the node is in epmd mode.
     pub(crate) epmd: Option<EpmdState>,
     pub(crate) warnings: Vec<String>,
     /// The setting `kv.total_bytes_max`. Absent before release 0.1.2.
@@ -151,7 +151,7 @@ pub(crate) struct Details {
     pub(crate) kv_value_bytes_max: Option<usize>,
 }
 
-/// The local node's registration at the `epmd` of its host.
+/// The local node's registration with the `epmd` on its host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct EpmdState {
     pub(crate) registered: bool,
@@ -160,20 +160,20 @@ pub(crate) struct EpmdState {
     pub(crate) at: Option<SocketAddr>,
     /// Whether this process runs that epmd.
     pub(crate) embedded: bool,
-    /// Why it is not registered.
+    /// Why the node is not registered.
     pub(crate) reason: Option<String>,
 }
 
-/// The discovery of the local node.
+/// The state of the local node's discovery.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct DiscoveryState {
     pub(crate) strategy: String,
     /// The queried source; null with manual discovery.
     pub(crate) source: Option<String>,
     pub(crate) enabled: bool,
-    /// How many seeds the last pass found; null before the first, and after one that failed.
+    /// The number of seeds in the last lookup; null before the first one, and after a failure.
     pub(crate) found: Option<usize>,
-    /// Why the source does not answer.
+    /// Why lookups are failing.
     pub(crate) failing: Option<Trouble>,
     /// Why this node could not register with the source.
     pub(crate) unregistered: Option<Trouble>,
@@ -197,7 +197,7 @@ impl Trouble {
     }
 }
 
-/// `GET /v1/cluster/fingerprints`: what every running member answered.
+/// `GET /v1/cluster/fingerprints`: the response of each running member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Fingerprints {
     pub(crate) converged: bool,
@@ -219,24 +219,24 @@ pub(crate) struct NodeRequest {
     pub(crate) node: String,
 }
 
-/// The answer to an operator's command.
+/// The result of an operator's command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Done {
-    /// False where there was nothing to do, as when a node is to join itself.
+    /// False if there was nothing to do, as when a node is told to join itself.
     pub(crate) changed: bool,
     /// Additional information for the operator.
     pub(crate) notes: Vec<String>,
-    /// After a run of discovery, the seeds that it found.
+    /// The seeds that a discovery run found.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) seeds: Vec<SeedState>,
 }
 
-/// What a seed is to the local node after a run of discovery.
+/// The state of one seed after a discovery run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct SeedState {
     pub(crate) seed: String,
     pub(crate) state: SeedStanding,
-    /// Why it is no member.
+    /// Why the seed is not a member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) reason: Option<String>,
 }
@@ -246,13 +246,13 @@ pub(crate) struct SeedState {
 pub(crate) enum SeedStanding {
     /// A running member of this node's cluster, or the node itself.
     Member,
-    /// It answers, and can't be one: the reason says why.
+    /// It responds, but cannot become a member: see `reason`.
     Refused,
-    /// Nobody answers there.
+    /// Nothing responds at its address.
     Silent,
-    /// Its host or port is not known.
+    /// Its host or port cannot be resolved.
     Unresolvable,
-    /// It may become one, or there were too many to find out why it is none.
+    /// It may still become a member, or there were too many seeds to diagnose this one.
     NotAMember,
 }
 
@@ -263,7 +263,7 @@ pub(crate) struct DiscoveryRequest {
     pub(crate) action: DiscoveryAction,
 }
 
-/// What discovery is to do.
+/// The action to perform on discovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum DiscoveryAction {
@@ -272,7 +272,7 @@ pub(crate) enum DiscoveryAction {
     Run,
 }
 
-/// One event, as `/v1/events` and `monitor --json` have it.
+/// One event of `/v1/events` and `monitor --json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct EventObject {
     pub(crate) at: String,
@@ -282,7 +282,7 @@ pub(crate) struct EventObject {
     pub(crate) detail: Detail,
 }
 
-/// What an event has beyond its kind. Absent keys do not apply to it.
+/// The details of an event. Keys that do not apply to its kind are absent.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Detail {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -306,18 +306,18 @@ pub(crate) struct Detail {
     pub(crate) share: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) quorum: Option<bool>,
-    /// Of a partition, and of a node that is down: since when.
+    /// When the partition began, or when the node went down.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) since: Option<String>,
-    /// Of a failure: whether the member's port refuses, else the member is silent.
+    /// For a failure: true if the member's port was closed, false if the member was silent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) refused: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) lasted_ms: Option<u64>,
-    /// Of a partition that is healed: into how many groups the network had fallen.
+    /// For a healed partition: the number of sides that it had.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) sides: Option<usize>,
-    /// Of a node that is down: by which policy, and how many of how many were on its side.
+    /// For a downed node: the policy that downed it. `present` of `all` members were on its side.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) policy: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -346,7 +346,7 @@ pub(crate) struct Detail {
 }
 
 impl Status {
-    /// What the node sees now.
+    /// The node's current status.
     pub(crate) fn of(node: &Node, seed_failures: Vec<SeedFailure>) -> Self {
         let (health, view) = (Health::of(node), node.view());
         Self {
@@ -420,7 +420,7 @@ impl Member {
             .collect()
     }
 
-    /// A member of a view, with the round trip time to it where that is known.
+    /// `rtt` is the round-trip time to the member, if it is known.
     pub(crate) fn of(member: &MemberView, rtt: Option<Duration>) -> Self {
         Self {
             name: member.name.clone(),
@@ -436,7 +436,6 @@ impl Member {
 }
 
 impl EventObject {
-    /// A notice of the node.
     pub(crate) fn of(notice: &Notice) -> Self {
         let (event, detail) = describe(&notice.event);
         Self {
@@ -460,7 +459,7 @@ impl EventObject {
         }
     }
 
-    /// The reader missed so many events, the last of them `seq`.
+    /// Reports that the reader missed `count` events, the last of which was `seq`.
     pub(crate) fn missed(seq: u64, count: u64) -> Self {
         let detail = Detail {
             count: Some(count),
@@ -510,7 +509,7 @@ fn failed(member: &MemberEvent, refused: bool) -> Detail {
     }
 }
 
-/// A removal is about a whole stay: where it names no incarnation, none is shown.
+/// A removal can cover all incarnations of a join epoch. The event then shows no incarnation.
 fn of_removed(member: &MemberEvent) -> Detail {
     let incarnation = Some(member.life.incarnation.0).filter(|number| *number != u64::MAX);
     Detail {
@@ -557,7 +556,7 @@ fn of_downed(downed: &Downed) -> Detail {
     }
 }
 
-/// As `cluster.split_brain` has it.
+/// The policy's keyword in `cluster.split_brain`.
 fn policy(policy: SplitBrain) -> &'static str {
     match policy {
         SplitBrain::Off => "off",
@@ -576,7 +575,7 @@ fn kind(kind: PartitionKind) -> &'static str {
     }
 }
 
-/// With milliseconds, in UTC.
+/// Formats a time in UTC, with milliseconds.
 pub(crate) fn rfc3339(at: SystemTime) -> String {
     let at = Timestamp::try_from(at).unwrap_or(Timestamp::MAX);
     format!("{at:.3}")

@@ -74,7 +74,7 @@ impl Arguments {
         let mut tasks = Vec::new();
         for figure in self.figures() {
             for nodes in self.sizes(figure) {
-                // That takes ten minutes, and has no target for its cost.
+                // A large idle round takes ten minutes and has no cost target, so it runs once.
                 let long = self.is_large(nodes) && figure == Figure::Idle;
                 for round in 0..if long { 1 } else { self.rounds } {
                     let engines = self.subjects().filter(|&engine| {
@@ -162,7 +162,7 @@ impl Arguments {
             engine,
             figure,
             nodes,
-            // Its nodes connect by themselves.
+            // Bare QUIC nodes connect by themselves.
             at_once: if engine == Engine::BareQuic {
                 nodes
             } else {

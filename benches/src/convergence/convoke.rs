@@ -66,7 +66,7 @@ impl Subject for Convoke {
     }
 }
 
-/// `n<number>@<address>`.
+/// The name `n<number>@<address>`.
 fn name(number: usize, address: IpAddr) -> NodeName {
     let name = format!("n{number}@{address}").parse();
     name.expect("a node name by its form")

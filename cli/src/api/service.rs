@@ -18,7 +18,7 @@ use crate::events::journal::Journal;
 use crate::model::Details;
 use crate::model::credentials::Rotation;
 
-/// One node and its companions, as seen by the API. Clones share all state.
+/// A node with its journal and discovery, as the API sees them. Clones share all state.
 #[derive(Clone)]
 pub(crate) struct Service {
     pub(super) node: Node,

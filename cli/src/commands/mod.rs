@@ -1,4 +1,4 @@
-//! The commands: each reads, asks a node where it needs one, and prints.
+//! The subcommands. Each reads its arguments, calls a node if it needs one, and prints the result.
 
 mod ca;
 mod cluster;
@@ -42,10 +42,10 @@ use crate::exit::{Code, Exit};
 /// How long the exit of a node waits for the threads of each runtime.
 const THREADS_WAIT: Duration = Duration::from_secs(1);
 
-/// Carries a command line out.
+/// Runs a parsed command line.
 ///
 /// # Errors
-/// Why it failed, with its exit code.
+/// If the command fails. The error determines the exit code.
 pub(crate) fn run(cli: Cli) -> anyhow::Result<()> {
     let out = &mut io::stdout().lock();
     cli.remote.check(&cli.command)?;
@@ -100,7 +100,7 @@ pub(crate) fn run(cli: Cli) -> anyhow::Result<()> {
     }
 }
 
-/// Which node a command is to talk to.
+/// The node that the global flags select.
 #[derive(Clone, Debug)]
 struct Wanted {
     node: Option<String>,
@@ -127,8 +127,9 @@ impl Wanted {
     }
 }
 
-/// A thread for the node alone: no answer to a command, however long, holds up its probes. One is enough even
-/// for a thousand who join at once (`convoke simulate join-storm`); a second one would be woken for nothing.
+/// A dedicated thread for the node, so that a slow API response cannot delay its probes. One thread
+/// handles even 1,000 simultaneous joins (`convoke simulate join-storm`); a second would only add
+/// wake-ups.
 fn thread_of_node() -> anyhow::Result<Runtime> {
     runtime::Builder::new_multi_thread()
         .worker_threads(1)
@@ -152,7 +153,7 @@ fn one_thread() -> anyhow::Result<Runtime> {
         .context("cannot start the async runtime")
 }
 
-/// JSON with a line feed at its end.
+/// Prints a value as indented JSON, with a final line feed.
 fn print_json<T: serde::Serialize>(out: &mut dyn Write, value: &T) -> anyhow::Result<()> {
     let text = serde_json::to_string_pretty(value).context("cannot write JSON")?;
     Ok(writeln!(out, "{}", escape::json(&text))?)

@@ -1,4 +1,4 @@
-//! `convoke cluster status`, and the waiting for it.
+//! `convoke cluster status`, including its `--wait-size` and `--wait-converged` options.
 
 use std::io::{self, Write};
 use std::time::Duration;
@@ -16,9 +16,9 @@ use crate::model::health::Health;
 use crate::model::voting::Voting;
 use crate::model::{Details, DiscoveryState, Fingerprints, Status, Trouble};
 
-/// Between two looks while waiting.
+/// The polling interval while waiting.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
-/// How many nodes an error names at the most.
+/// The maximum number of nodes named in an error message.
 const NAMED_MAX: usize = 8;
 
 pub(super) async fn run(
@@ -37,7 +37,7 @@ pub(super) async fn run(
     print(out, &status, &details)
 }
 
-/// The line that every command on the cluster ends with. Its form is a contract.
+/// The last line of every `cluster` command. Scripts depend on its format.
 pub(super) fn line(status: &Status) -> String {
     let running = join(&status.running_nodes);
     let stopped = join(&status.stopped_nodes);
@@ -195,19 +195,19 @@ fn write_discovery(discovery: &DiscoveryState, out: &mut dyn Write) -> io::Resul
     Ok(())
 }
 
-/// What was seen when it was last looked.
+/// The result of the last poll, for the timeout's error message.
 #[derive(Debug, Default)]
 struct Seen {
     size: Option<usize>,
     differing: Option<Fingerprints>,
 }
 
-/// Returns when what is waited for was seen.
+/// Polls until the requested conditions hold, or the timeout passes.
 async fn wait(args: &StatusArgs, node: &Channel) -> anyhow::Result<()> {
     let deadline = Instant::now() + args.timeout;
     let mut seen = Seen::default();
     loop {
-        // A look that is under way at the deadline is too late.
+        // A request that is still in progress at the deadline is cancelled.
         match timeout_at(deadline, look(args, node, &mut seen)).await {
             Ok(Ok(true)) => return Ok(()),
             Ok(Ok(false)) => {}
@@ -255,7 +255,7 @@ fn too_late(args: &StatusArgs, seen: &Seen) -> anyhow::Error {
     Exit::error(Code::Timeout, message)
 }
 
-/// Who says what, those who did not answer first.
+/// Lists each member's fingerprint, starting with the members that did not respond.
 fn disagreement(answers: &Fingerprints) -> String {
     let mut nodes: Vec<_> = answers.nodes.iter().collect();
     nodes.sort_by_key(|node| node.fingerprint.is_some());

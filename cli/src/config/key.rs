@@ -1,6 +1,6 @@
-//! The keys of the configuration, in one list: the name, the field that it sets, the values that
-//! it takes and what it means. The file, the environment, `--set`, `config show`, `config
-//! default` and every error read this list, so that none can know a key that another does not.
+//! The table of configuration keys, each with its name, field, range and description. The file, the
+//! environment, `--set`, `config show`, `config default` and all errors use this one table, so they
+//! always agree on the keys.
 
 use std::sync::LazyLock;
 
@@ -12,17 +12,16 @@ pub(super) const TAGS: &str = "node.tags";
 /// A file may also set each tag as a key with this prefix.
 pub(super) const TAG_PREFIX: &str = "node.tags.";
 
-/// One key.
 pub(crate) struct Key {
     /// The dotted name, such as `cluster.static.seeds`.
     pub(crate) path: &'static str,
     /// Description shown in the template and the reference page.
     pub(crate) doc: &'static str,
-    /// What the template shows where the default is nothing, as TOML.
+    /// The TOML value that the template shows if the key has no default.
     pub(crate) example: &'static str,
-    /// The least and the most, as [`super::value::Parse::measure`] counts.
+    /// The inclusive range, in the unit of [`super::value::Parse::measure`].
     pub(crate) within: Option<(u64, u64)>,
-    /// The field.
+    /// Selects the field that the key sets.
     pub(crate) field: fn(&mut Settings) -> &mut dyn Setting,
 }
 
@@ -39,12 +38,12 @@ impl Key {
             .expect("every key lies in a table: the list is tested")
     }
 
-    /// The example for a key without a default.
+    /// Sets the example, for a key without a default.
     pub(super) const fn example(self, example: &'static str) -> Self {
         Self { example, ..self }
     }
 
-    /// The range.
+    /// Sets the inclusive range.
     pub(super) const fn within(self, least: u64, most: u64) -> Self {
         Self {
             within: Some((least, most)),
@@ -53,7 +52,7 @@ impl Key {
     }
 }
 
-/// A key without range or example.
+/// A key without a range or an example.
 pub(super) const fn key(
     path: &'static str,
     field: fn(&mut Settings) -> &mut dyn Setting,
@@ -87,7 +86,7 @@ pub(crate) fn all() -> &'static [Key] {
     &KEYS
 }
 
-/// The key of this name.
+/// Finds a key by its dotted name.
 pub(crate) fn find(path: &str) -> Option<&'static Key> {
     all().iter().find(|key| key.path == path)
 }

@@ -1,8 +1,9 @@
-//! Configuration: defaults, then the file, then the environment, then flags; the last word holds.
+//! Loads the configuration: defaults, then the file, the environment and the flags. A later source
+//! overrides an earlier one.
 //!
-//! Each source yields assignments of raw values to known keys. All are read and checked, the
-//! overruled ones too, so that a mistake does not hide behind a flag. Whatever is wrong is
-//! collected with its place; nothing starts on a configuration with a problem.
+//! Each source assigns raw values to known keys. Overridden values are checked too, so that a flag
+//! cannot hide a mistake. All problems are collected with their locations, and any one of them
+//! prevents a start.
 
 mod addresses;
 mod choice;
@@ -49,7 +50,7 @@ use file::Document;
 use key::Key;
 use value::Caveat;
 
-/// One value for one key.
+/// A value that one source gives to a key.
 #[derive(Clone)]
 struct Assignment {
     key: &'static Key,
@@ -57,32 +58,30 @@ struct Assignment {
     origin: Origin,
 }
 
-/// A flag of the command line that sets a key.
+/// A command-line flag that sets a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Flag {
     /// The key's dotted name.
     pub(crate) key: String,
-    /// The value; lists by comma.
+    /// The value. List items are separated by commas.
     pub(crate) value: String,
     /// The flag, as the user wrote it.
     pub(crate) flag: String,
 }
 
-/// Where a configuration comes from.
+/// The inputs of [`load`].
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sources {
     /// The file that `--config` names.
     pub(crate) file: Option<PathBuf>,
-    /// The environment.
     pub(crate) environment: Environment,
-    /// Flags, in their order.
+    /// In command-line order.
     pub(crate) flags: Vec<Flag>,
 }
 
-/// A configuration that is complete and checked.
+/// A complete, validated configuration.
 #[derive(Clone, Debug)]
 pub(crate) struct Effective {
-    /// The values.
     pub(crate) settings: Settings,
     /// The file that was read, if any.
     pub(crate) file: Option<PathBuf>,
@@ -112,10 +111,10 @@ impl Effective {
     }
 }
 
-/// Reads every source and puts them together.
+/// Reads, merges and validates all sources.
 ///
 /// # Errors
-/// Everything that is wrong with any source.
+/// The problems in all sources.
 pub(crate) fn load(sources: &Sources) -> Result<Effective, ConfigError> {
     let file = file::locate(
         sources.file.as_deref(),
@@ -139,10 +138,10 @@ pub(crate) fn load(sources: &Sources) -> Result<Effective, ConfigError> {
     Ok(effective)
 }
 
-/// What flags alone come to: neither a file nor the environment has a say.
+/// Builds a configuration from flags alone, ignoring the file and the environment.
 ///
 /// # Errors
-/// Everything that is wrong with them.
+/// The problems in the flags.
 pub(crate) fn from_flags(flags: &[Flag]) -> Result<Effective, ConfigError> {
     let mut problems = Vec::new();
     let assignments = flags
@@ -160,7 +159,7 @@ pub(crate) fn paths() -> impl Iterator<Item = &'static str> {
 /// Checks a file as if it were the only source.
 ///
 /// # Errors
-/// Everything that is wrong with it.
+/// The problems in the file.
 pub(crate) fn check_file(path: &Path) -> Result<Effective, ConfigError> {
     check(path, &Document::open(path)?)
 }
@@ -183,7 +182,7 @@ fn finish(
         ambiguities: Vec::new(),
         origins: BTreeMap::new(),
     };
-    // The profile sets what single values then change, so it comes first, from whichever source.
+    // The profile is applied first, whichever source sets it, because other keys override it.
     let (profile, others): (Vec<_>, Vec<_>) = assignments
         .iter()
         .cloned()
@@ -193,7 +192,7 @@ fn finish(
     effective.apply(others.clone(), &mut problems);
     if problems.is_empty() {
         problems.extend(effective.tune().err());
-        // Single values win over what follows from the knobs.
+        // Applied again, so that explicit values override those derived from the targets.
         effective.apply(others, &mut problems);
         effective.note_knobs();
     }
@@ -251,7 +250,7 @@ impl Effective {
         }
     }
 
-    /// Lets the detector's numbers follow from the knobs.
+    /// Derives the detector's timers from `detect_within` and `tolerate_pause`.
     fn tune(&mut self) -> Result<(), Problem> {
         let (engine, tuning) = (self.settings.engine.clone(), self.settings.tuning);
         self.settings.engine = engine.tuned(tuning).map_err(|error| Problem {
@@ -265,7 +264,7 @@ impl Effective {
         Ok(())
     }
 
-    /// A knob that nobody set shows what the numbers come to.
+    /// Marks an unset target as derived if the other settings have moved it from its default.
     fn note_knobs(&mut self) {
         let (engine, default) = (&self.settings.engine, Settings::default().engine);
         let knobs = [

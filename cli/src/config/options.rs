@@ -11,7 +11,7 @@ use super::http::Listen;
 use super::{Discovery, Settings};
 
 impl Settings {
-    /// The library's options for these self.
+    /// The library's options for these settings.
     pub(crate) fn options(
         &self,
         security: Security,

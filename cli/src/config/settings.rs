@@ -1,4 +1,4 @@
-//! The configuration as the program uses it: typed, complete, with its defaults.
+//! The typed configuration that the program uses, and its defaults.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
@@ -24,8 +24,7 @@ use crate::handlers::{Limits, Program};
 use crate::logging::LogFormat;
 use crate::target::Target;
 
-/// Everything that can be configured. [`super::key::all`] names the fields and says what they
-/// mean.
+/// All settings. [`super::key::all`] has the key and description of each field.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub(crate) node: Node,
@@ -34,9 +33,9 @@ pub(crate) struct Settings {
     pub(crate) limits: convoke::security::Limits,
     /// The profile that `engine` starts from.
     pub(crate) profile: Profile,
-    /// What is asked of the detector, from which some of `engine` follows.
+    /// The detector's targets, from which some timers of `engine` are derived.
     pub(crate) tuning: Tuning,
-    /// The engine's numbers. `cluster.*` keys set some of them too.
+    /// The engine's settings, from `detector.*` and some `cluster.*` keys.
     pub(crate) engine: EngineConfig,
     pub(crate) http: Http,
     pub(crate) dns: super::dns::Dns,
@@ -246,7 +245,6 @@ impl Default for K8s {
 }
 
 impl Mcast {
-    /// As the strategy takes it.
     pub(crate) fn options(&self) -> McastOptions {
         McastOptions {
             group: self.addr,
@@ -259,7 +257,6 @@ impl Mcast {
 }
 
 impl K8s {
-    /// As the strategy takes it.
     pub(crate) fn options(&self) -> K8sOptions {
         K8sOptions {
             apiserver: self.apiserver.clone().map(|ApiServer(url)| url),
@@ -278,7 +275,7 @@ impl K8s {
 }
 
 impl Dns {
-    /// As the strategy takes it, for a node of this name; none where there is no name to ask for.
+    /// The options for a node named `own`. `None` if `cluster.dns.name` is unset.
     pub(crate) fn options(&self, own: &NodeName) -> Option<DnsOptions> {
         let app = self.app.as_deref().unwrap_or(own.local_part());
         Some(DnsOptions {
@@ -301,7 +298,7 @@ impl Settings {
             (SplitBrain::Off, _) => Policy::Off,
             (SplitBrain::KeepMajority, _) => Policy::KeepMajority,
             (SplitBrain::StaticQuorum, QuorumRule::Static(least)) => Policy::StaticQuorum(least),
-            (SplitBrain::StaticQuorum, _) => Policy::Off, // Refused when it was read.
+            (SplitBrain::StaticQuorum, _) => Policy::Off, // Validation rejects this.
             (SplitBrain::KeepOldest, _) => Policy::KeepOldest,
             (SplitBrain::DownAll, _) => Policy::DownAll,
         }
@@ -323,7 +320,7 @@ impl Settings {
         }
     }
 
-    /// The engine's numbers with what `cluster.*` keys say of them.
+    /// The engine's settings, including those that are stored in `cluster`.
     pub(crate) fn engine(&self) -> EngineConfig {
         EngineConfig {
             autoclean: self.cluster.autoclean.0,

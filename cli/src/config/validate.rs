@@ -1,4 +1,4 @@
-//! What no single value can get wrong: ranges, and values that contradict or require each other.
+//! Checks beyond parsing: ranges, and values that contradict or require each other.
 
 use convoke::StartError;
 use convoke_core::NodeName;
@@ -18,10 +18,10 @@ use super::{Effective, Settings};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Whether a value that was just read is in its key's range.
+/// Checks that a parsed value is within its key's range.
 ///
 /// # Errors
-/// A sentence with the range.
+/// A message that states the range.
 pub(super) fn range(key: &Key, field: &dyn Setting) -> Result<(), String> {
     let (Some((least, most)), Some(value)) = (key.within, field.measure()) else {
         return Ok(());
@@ -48,7 +48,7 @@ pub(super) fn show_range((least, most): (u64, u64), field: &dyn Setting) -> Stri
     format!("{} to {}", print(least), print(most))
 }
 
-/// What contradicts itself, or is missing. `effective` is otherwise right.
+/// Finds contradictory and missing settings. Each value in `effective` is valid by itself.
 pub(super) fn problems(effective: &Effective) -> Vec<Problem> {
     let mut found: Vec<_> = effective
         .settings
@@ -73,7 +73,7 @@ pub(super) fn problems(effective: &Effective) -> Vec<Problem> {
         .collect()
 }
 
-/// A key, and what is wrong with it.
+/// A key and its error message.
 type Finding = (&'static str, String);
 
 fn contradictions(settings: &Settings) -> Vec<Finding> {
@@ -171,7 +171,7 @@ fn expect(settings: &Settings) -> Option<Finding> {
     (nodes as usize > most).then_some(("cluster.expect", message))
 }
 
-/// Half of what etcd needs to know.
+/// Finds etcd settings that are incomplete or inconsistent.
 fn etcd(etcd: &Etcd) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut refuse = |key, message: &str| found.push((key, message.to_owned()));
@@ -212,7 +212,7 @@ fn etcd(etcd: &Etcd) -> Vec<Finding> {
     found
 }
 
-/// What the pods and their nodes would be called.
+/// Checks that the Kubernetes settings give valid names for the Service and the nodes.
 fn k8s(settings: &Settings) -> Option<Finding> {
     let k8s = &settings.cluster.k8s;
     let app = "cluster.k8s.app_name";
@@ -231,7 +231,7 @@ fn k8s(settings: &Settings) -> Option<Finding> {
     Some((app, offset.err()?.to_string()))
 }
 
-/// Seeds without the strategy that asks them, and the strategy without seeds.
+/// Rejects `--seed` with manual discovery, and static discovery without seeds.
 fn seeds(effective: &Effective) -> Option<Finding> {
     let cluster = &effective.settings.cluster;
     let by_flag = effective.origin("cluster.static.seeds") == Origin::Flag("--seed".into());
@@ -292,7 +292,7 @@ fn dns(settings: &Settings) -> Option<Finding> {
     Some((key, error.to_string()))
 }
 
-/// The port rule needs an offset unless every port is given, or found in another way.
+/// The node's name must give a valid port offset, unless both ports are explicit or epmd is used.
 fn names(settings: &Settings) -> Option<Finding> {
     let node = &settings.node;
     let has_port = |address: Option<Address>| address.and_then(Address::socket).is_some();

@@ -13,7 +13,7 @@ use super::counts_seeds;
 use super::exec::Exec;
 use crate::config::{self, Hidden, Settings, settings};
 
-/// Builds the configured strategy. Nothing is asked yet. A static one is also returned as a list.
+/// Builds the configured strategy without querying it. A static one is also returned as a list.
 pub(super) fn choose(
     node: &Node,
     settings: &Settings,

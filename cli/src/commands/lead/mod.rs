@@ -155,7 +155,7 @@ fn report(message: &str) {
     logging::print_error(&format!("convoke: {}\n", crate::escape::line(message)));
 }
 
-/// As a shell reports a process that a signal ended.
+/// The exit code that a shell reports for a process killed by this signal.
 fn status_after(signal: Signal) -> u8 {
     128 + signal.as_raw() as u8
 }

@@ -157,7 +157,8 @@ struct Plan {
 }
 
 impl Plan {
-    /// Renewals leave at least 0.57 leases, so one may be late by 0.32.
+    /// A quarter of the lease before the deadline. A renewal leaves at least 0.57 of the lease, so
+    /// the next one may be late by 0.32 of it.
     fn terminate_at(&self) -> Duration {
         self.deadline.saturating_sub(self.lease / 4)
     }
