@@ -43,6 +43,7 @@ fn answer(c: &mut Criterion) {
         ("members.convoke", A, 100..=128),
         ("_http._tcp.convoke", SRV, 99..=128),
         ("canary.track.tag.convoke", A, 10..=10),
+        ("canary.track.80.http_port.tag.convoke", A, 10..=10),
         ("convoke7.10.0.0.7.node.convoke", A, 1..=1),
         ("none.track.tag.convoke", A, 0..=0),
     ] {

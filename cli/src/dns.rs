@@ -1,12 +1,14 @@
 //! The DNS interface: an authoritative, read-only server for the names of the running members.
 //!
-//! `names` says which records a member has, `zone` indexes them, `message` is the wire format,
-//! `responder` answers from the node's view, and `sockets` carries the bytes.
+//! `names` says which records a member has, `zone` indexes them, `selection` covers the names that
+//! are not indexed, `message` is the wire format, `responder` answers from the node's view, and
+//! `sockets` carries the bytes.
 
 mod message;
 mod metrics;
 mod names;
 mod responder;
+mod selection;
 mod sockets;
 mod zone;
 

@@ -3,6 +3,8 @@
 //! Every change publishes a new [`View`], which shares its unchanged members with the previous one.
 //! Holding a view never blocks the node.
 
+#[cfg(test)]
+pub(crate) mod fixture;
 pub(crate) mod lone_publisher;
 mod members;
 mod owners;

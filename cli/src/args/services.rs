@@ -200,6 +200,9 @@ pub(crate) struct OwnerArgs {
     /// Choose only among members with this tag (repeatable; all must match)
     #[arg(long = "tag", value_name = "K=V")]
     pub(crate) tags: Vec<Tag>,
+    /// Choose members with the node's own tag `zone` first, and others only if those are too few
+    #[arg(long)]
+    pub(crate) prefer_local_zone: bool,
     /// Choose among the members that the node lists, even if it is out of contact
     #[arg(long)]
     pub(crate) stale: bool,

@@ -1,9 +1,10 @@
 //! `convoke tags` and `convoke owner`.
 
 use std::collections::BTreeMap;
-use std::io::Write;
+use std::io::{self, Write};
 
 use anyhow::ensure;
+use convoke::services::ZONE_TAG;
 
 use super::{Wanted, print_json};
 use crate::args::{OwnerArgs, TagsCommand};
@@ -46,7 +47,18 @@ pub(super) async fn owner(
     let url = Url::new("/v1/owners", &[&args.key]);
     let url = url.with("count", [args.count]).with_tags(&args.tags);
     let url = url.with("stale", args.stale.then_some(true));
-    let owners: Vec<Owner> = wanted.client().await?.get(url.as_str()).await?;
+    let url = url.with("prefer_local_zone", args.prefer_local_zone.then_some(true));
+    let client = wanted.client().await?;
+    let owners: Vec<Owner> = client.get(url.as_str()).await?;
+    if args.prefer_local_zone {
+        let tags: BTreeMap<String, String> = client.get("/v1/tags").await?;
+        if !tags.contains_key(ZONE_TAG) {
+            let _ = writeln!(
+                io::stderr(),
+                "convoke: warning: the node has no zone to prefer: add zone=NAME to node.tags"
+            );
+        }
+    }
     ensure!(
         !owners.is_empty(),
         "no running member has all of these tags: see `convoke members`"

@@ -8,8 +8,10 @@ use convoke_core::NodeName;
 use hickory_proto::rr::Name;
 
 const LABEL_BYTES_MAX: usize = 63;
+/// The branch that repeats `members`, `tag` and `_tcp` with a preference for the local zone.
+pub(super) const PREFERRING: &str = "prefer-local-zone";
 /// The names directly under the domain, which exist even if there is nothing below them.
-pub(super) const BRANCHES: [&str; 5] = ["leader", "members", "node", "tag", "_tcp"];
+pub(super) const BRANCHES: [&str; 6] = ["leader", "members", "node", PREFERRING, "tag", "_tcp"];
 
 /// A name under the domain, in lower case: its labels from right to left, each after its length.
 /// The names below a name therefore begin with it, and follow it in a sorted map.
@@ -27,6 +29,23 @@ impl Key {
         self.0.push(u8::try_from(label.len()).unwrap_or(u8::MAX));
         self.0.extend(label.iter().map(u8::to_ascii_lowercase));
         self
+    }
+
+    /// The labels from right to left.
+    pub(super) fn labels(&self) -> impl Iterator<Item = &[u8]> {
+        let mut rest = &self.0[..];
+        std::iter::from_fn(move || {
+            let length = *rest.split_off_first()?;
+            rest.split_off(..usize::from(length))
+        })
+    }
+
+    /// The name that this one repeats, if it asks to prefer the local zone.
+    pub(super) fn without_preference(&self) -> Option<Self> {
+        let mut labels = self.labels().peekable();
+        labels.next_if_eq(&PREFERRING.as_bytes())?;
+        matches!(*labels.peek()?, b"members" | b"tag" | b"_tcp")
+            .then(|| labels.fold(Self::default(), Self::child))
     }
 
     /// The election in `NAME.leader`.
@@ -97,7 +116,7 @@ fn under_node(labels: impl IntoIterator<Item = String>, domain: &Name) -> Option
 }
 
 /// `_http` and 80 for the tag `http_port=80`.
-fn service((key, value): (&String, &String)) -> Option<(String, u16)> {
+pub(super) fn service((key, value): (&String, &String)) -> Option<(String, u16)> {
     let key = key.to_ascii_lowercase();
     let name = key.strip_suffix("_port").filter(|name| !name.is_empty())?;
     let port = value.parse().ok().filter(|port| *port != 0)?;
@@ -107,7 +126,22 @@ fn service((key, value): (&String, &String)) -> Option<(String, u16)> {
 /// Replaces ASCII punctuation by `-`. Text in other scripts has no label, because replacing its
 /// characters would merge unrelated values.
 fn label(text: &str) -> Option<String> {
-    let is_replaced = |c: char| !c.is_ascii_alphanumeric() && c != '_';
-    (text.is_ascii() && (1..=LABEL_BYTES_MAX).contains(&text.len()))
-        .then(|| text.replace(is_replaced, "-"))
+    has_label(text).then(|| text.bytes().map(label_byte).map(char::from).collect())
+}
+
+pub(super) fn has_label(text: &str) -> bool {
+    text.is_ascii() && (1..=LABEL_BYTES_MAX).contains(&text.len())
+}
+
+/// Whether this label of a [`Key`] stands for the text. Does not allocate.
+pub(super) fn is_label_of(label: &[u8], text: &str) -> bool {
+    let bytes = text.bytes().map(|it| label_byte(it).to_ascii_lowercase());
+    label.len() == text.len() && has_label(text) && bytes.eq(label.iter().copied())
+}
+
+fn label_byte(byte: u8) -> u8 {
+    match byte.is_ascii_alphanumeric() || byte == b'_' {
+        true => byte,
+        false => b'-',
+    }
 }

@@ -97,6 +97,7 @@ impl Responder {
         let is_same = state.view.as_ref().is_some_and(|it| Arc::ptr_eq(it, &view));
         if !is_same && began >= state.next_update {
             state.zone.update(running(&view).map(MemberView::profile));
+            state.zone.set_local_zone(view.local_zone());
             let pause = (began.elapsed() * UPDATE_PAUSE_FACTOR).min(UPDATE_PAUSE_MAX);
             (state.view, state.next_update) = (Some(view), Instant::now() + pause);
         }

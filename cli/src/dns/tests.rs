@@ -7,7 +7,7 @@ use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query, ResponseCode}
 use hickory_proto::rr::{DNSClass, Name, RecordType};
 
 use super::message::Answer;
-use super::zone::RECORDS_MAX;
+use super::zone::{RECORDS_MAX, SELECTIONS_MAX};
 use super::*;
 
 fn member(name: &str, ip: &str, tags: &[(&str, &str)]) -> Arc<Profile> {
@@ -252,6 +252,123 @@ fn after_any_history_the_zone_holds_exactly_its_members() {
         zone.update([].iter());
         let gone = zone.answer(&query("role.tag.convoke", RecordType::A).queries[0]);
         assert_eq!(gone.code, ResponseCode::NXDomain, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_name_can_require_several_tags_and_prefer_the_local_zone() {
+    use RecordType::{A, AAAA, SRV};
+    let (web, port) = (("Role", "Web"), ("http_port", "80"));
+    let mut zone = zone(&[
+        member("a@h", "10.0.0.1", &[web, ("zone", "東京"), port]),
+        member("b@h", "10.0.0.1", &[("v", "1.2"), ("zone", "eu")]),
+        member("c@h", "10.0.0.3", &[web, ("v", "1.2"), port]),
+        member("d@h", "fd00::4", &[web, ("zone", "eu")]),
+    ]);
+    zone.set_local_zone(Some("東京"));
+    let (a, c) = ("1 1 80 a.h.node.convoke.", "1 1 80 c.h.node.convoke.");
+    for (name, kind, expected) in [
+        // Two members at one address do not pool their tags.
+        ("1-2.v.WEB.role.tag", A, &["10.0.0.3"][..]),
+        ("web.role.1-2.v.tag", A, &["10.0.0.3"]),
+        ("80.http_port.web.role.1-2.v.tag", A, &["10.0.0.3"]),
+        ("_http._tcp.web.role.1-2.v.tag", SRV, &[c]),
+        ("members.Prefer-Local-Zone", A, &["10.0.0.1"]),
+        ("members.prefer-local-zone", AAAA, &["fd00::4"]),
+        ("_http._tcp.prefer-local-zone", SRV, &[a]),
+        ("_http._tcp.web.role.tag.prefer-local-zone", SRV, &[a]),
+        ("_http._tcp.1-2.v.tag.prefer-local-zone", SRV, &[c]),
+        ("web.role.1-2.v.tag.prefer-local-zone", A, &["10.0.0.3"]),
+    ] {
+        let found = ask(&mut zone, &format!("{name}.convoke"), kind);
+        assert_eq!(found, expected, "{name} {kind}");
+    }
+}
+
+/// A resolver that minimizes its queries (RFC 9156) asks for every name above the one it needs.
+#[test]
+fn the_names_above_a_selection_exist() {
+    let tags = [("role", "web"), ("v", "1"), ("e", ""), ("x_port", "1")];
+    let mut zone = zone(&[member("a@h", "10.0.0.1", &tags)]);
+    for local_zone in [None, Some("a")] {
+        zone.set_local_zone(local_zone);
+        let mut code = |name: &str| zone.answer(&query(name, RecordType::TXT).queries[0]).code;
+        for domain in ["convoke", "prefer-local-zone.convoke"] {
+            for name in ["_x._tcp.1.v.web.role.tag", "_x._tcp.1.v.tag", "_x._tcp"] {
+                let mut name = &*format!("{name}.{domain}");
+                while let Some((_, parent)) = name.split_once('.') {
+                    assert_eq!(code(name), ResponseCode::NoError, "{name}");
+                    name = parent;
+                }
+            }
+            for name in [
+                "2.v.web.role.tag",
+                "e.web.role.tag",
+                "w.web.role.tag",
+                "_y._tcp.1.v.web.role.tag",
+                "1.v._x._tcp.web.role.tag",
+                "x.members",
+                "a.h.node.prefer-local-zone",
+                "members.prefer-local-zone.prefer-local-zone",
+            ] {
+                let name = format!("{name}.{domain}");
+                assert_eq!(code(&name), ResponseCode::NXDomain, "{name}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_large_selection_gives_the_same_part_as_the_index() {
+    let mut zone = web_servers(300);
+    let part = ask(&mut zone, "members.convoke", RecordType::A);
+    let name = "80.http_port.80.http_port.tag.convoke";
+    assert_eq!(ask(&mut zone, name, RecordType::A), part);
+    for n in 0..SELECTIONS_MAX {
+        let other = format!("{n}.v.80.http_port.tag.convoke");
+        assert!(ask(&mut zone, &other, RecordType::A).is_empty());
+    }
+    assert_eq!(ask(&mut zone, name, RecordType::A), part);
+    let question = &query(name, RecordType::A).queries[0];
+    assert!(zone.answer(question).is_limited);
+}
+
+#[test]
+fn after_any_history_a_selection_has_its_local_members_or_else_all() {
+    for seed in 0..20 {
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let (mut zone, mut members, mut local_zone) = (zone(&[]), BTreeMap::new(), None);
+        for _ in 0..80 {
+            let tags = ["role", "v", "zone"].map(|key| (key, ["a", "a", "b"][rng.usize(..3)]));
+            let (n, ip) = (rng.u8(..8), format!("10.0.0.{}", rng.u8(..6)));
+            let new = member(&format!("n{n}@h"), &ip, &tags[..rng.usize(2..=3)]);
+            match rng.u8(..5) {
+                0 => local_zone = [None, Some("a"), Some("b")][rng.usize(..3)],
+                1 => drop(members.remove(&n)),
+                _ => drop(members.insert(n, new)),
+            }
+            zone.update(members.values());
+            zone.set_local_zone(local_zone);
+            let with = |tags: &[(&str, &str)]| {
+                let has = |it: &Profile, &(key, value): &(&str, &str)| {
+                    it.tags.get(key).is_some_and(|found| found == value)
+                };
+                let chosen = (members.values()).filter(|it| tags.iter().all(|tag| has(it, tag)));
+                let ips = BTreeSet::from_iter(chosen.map(|it| it.address.ip().to_string()));
+                Vec::from_iter(ips)
+            };
+            for (name, tags) in [
+                ("members", &[][..]),
+                ("a.role.tag", &[("role", "a")]),
+                ("b.v.a.role.tag", &[("role", "a"), ("v", "b")]),
+            ] {
+                let mut found = |domain| ask(&mut zone, &format!("{name}.{domain}"), RecordType::A);
+                assert_eq!(found("convoke"), with(tags), "seed {seed}");
+                let local = local_zone.map(|it| with(&[tags, &[("zone", it)]].concat()));
+                let expected = local.filter(|it| !it.is_empty()).unwrap_or(with(tags));
+                assert_eq!(found("prefer-local-zone.convoke"), expected, "seed {seed}");
+            }
+        }
     }
 }
 

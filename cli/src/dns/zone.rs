@@ -1,4 +1,6 @@
 //! An index of the running members' records, so that a query does not scan the member list.
+//!
+//! A [`Selection`] does need a scan, whose result is kept until a member changes.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
@@ -7,6 +9,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use convoke::Profile;
+use convoke::services::ZONE_TAG;
 use convoke_core::{NodeId, NodeName};
 use hickory_proto::op::{Query, ResponseCode};
 use hickory_proto::rr::rdata::{NS, SOA, SRV};
@@ -14,10 +17,13 @@ use hickory_proto::rr::{Name, RData, Record, RecordType};
 
 use super::message::Answer;
 use super::names::{self, BRANCHES, Data, Key};
+use super::selection::Selection;
 use crate::config::dns::Dns;
 
 /// Records in one answer. A larger set is cut to its first ones.
 pub(super) const RECORDS_MAX: usize = 128;
+/// Results of scans that are kept. When there is no room for another, all are discarded.
+pub(super) const SELECTIONS_MAX: usize = 256;
 /// The types of a member's records, in the order that a query for ANY tries them.
 const TYPES: [RecordType; 3] = [RecordType::A, RecordType::AAAA, RecordType::SRV];
 
@@ -35,6 +41,11 @@ pub(super) struct Zone {
     members: HashMap<NodeId, Arc<Profile>>,
     /// One set for each of [`TYPES`], not all of them empty.
     sets: BTreeMap<Key, [Set; 3]>,
+    /// The value of the local member's tag `zone`.
+    local_zone: Option<String>,
+    /// The sets of the selections that were asked for; `None` if the name does not exist.
+    selections: BTreeMap<Key, Option<[Set; 3]>>,
+    has_warned_of_no_zone: bool,
     hasher: RandomState,
     queries: u64,
 }
@@ -49,6 +60,9 @@ impl Zone {
             ttl: u32::try_from(settings.ttl.as_secs()).unwrap_or(0),
             members: HashMap::new(),
             sets: BTreeMap::new(),
+            local_zone: None,
+            selections: BTreeMap::new(),
+            has_warned_of_no_zone: false,
             hasher: RandomState::new(),
             queries: 0,
         }
@@ -69,7 +83,15 @@ impl Zone {
         previous.values().for_each(|gone| self.remove(gone));
     }
 
+    pub(super) fn set_local_zone(&mut self, zone: Option<&str>) {
+        if self.local_zone.as_deref() != zone {
+            self.local_zone = zone.map(String::from);
+            self.selections.clear();
+        }
+    }
+
     fn insert(&mut self, member: &Profile) {
+        self.selections.clear();
         for (key, data) in names::records(member, &self.domain) {
             let set = &mut self.sets.entry(key).or_default()[type_index(&data)];
             *set.entry((self.hasher.hash_one(&data), data)).or_default() += 1;
@@ -77,6 +99,7 @@ impl Zone {
     }
 
     fn remove(&mut self, member: &Profile) {
+        self.selections.clear();
         for (key, data) in names::records(member, &self.domain) {
             let sets = self.sets.get_mut(&key).expect("it was inserted");
             let set = &mut sets[type_index(&data)];
@@ -122,19 +145,80 @@ impl Zone {
             answer.records.extend(data.map(|it| self.record(name, it)));
         }
         self.queries += 1;
+        let plain = key.without_preference();
+        let indexed = plain.as_ref().unwrap_or(key);
+        let sets = match self.select(key, plain.as_ref()) {
+            true => self.selections[key].as_ref(),
+            false => self.sets.get(indexed),
+        };
+        let exists = sets.is_some() || self.exists(indexed);
         // One set is enough for ANY (RFC 8482).
-        let sets = TYPES.iter().zip(self.sets.get(key).into_iter().flatten());
+        let sets = TYPES.iter().zip(sets.into_iter().flatten());
         let mut sets = sets.filter(|(kind, _)| [**kind, RecordType::ANY].contains(&wanted));
         if let Some((_, set)) = sets.find(|(_, set)| !set.is_empty()) {
             self.add(set, name, &mut answer);
         }
         if answer.records.is_empty() {
             answer.authority = Some(self.record(&self.domain, self.soa()));
-            if !self.exists(key) {
+            if !exists {
                 answer.code = ResponseCode::NXDomain;
             }
         }
         answer
+    }
+
+    /// Makes sure that `selections` has the name, or returns false if the index answers for it.
+    /// `plain` is the name without its preference, if it has one.
+    fn select(&mut self, key: &Key, plain: Option<&Key>) -> bool {
+        if self.selections.contains_key(key) {
+            return true;
+        }
+        let zone = plain.and(self.local_zone.as_ref());
+        if plain.is_some() && zone.is_none() && !self.has_warned_of_no_zone {
+            self.has_warned_of_no_zone = true;
+            tracing::warn!(
+                "a DNS query prefers the local zone, but this node has none, so answers cover all \
+                 zones: add zone=NAME to node.tags"
+            );
+        }
+        let selection = Selection::parse(plain.unwrap_or(key));
+        let Some(selection) = selection.filter(|it| zone.is_some() || !it.is_indexed()) else {
+            return false;
+        };
+        let sets = self.scan(&selection, zone);
+        if self.selections.len() >= SELECTIONS_MAX {
+            self.selections.clear();
+        }
+        self.selections.insert(key.clone(), sets);
+        true
+    }
+
+    /// Each type of record falls back by itself, so a preference never empties an answer.
+    fn scan(&self, selection: &Selection<'_>, zone: Option<&String>) -> Option<[Set; 3]> {
+        let (mut local, mut others): ([Set; 3], [Set; 3]) = Default::default();
+        let mut exists = false;
+        for member in self.members.values() {
+            let Some(records) = selection.records(member) else {
+                continue;
+            };
+            exists = true;
+            let is_local = zone.is_some() && member.tags.get(ZONE_TAG) == zone;
+            let sets = if is_local { &mut local } else { &mut others };
+            for data in records {
+                let set = &mut sets[type_index(&data)];
+                set.insert((self.hasher.hash_one(&data), data), 1);
+                // One more than an answer holds shows that it is limited.
+                if set.len() > RECORDS_MAX + 1 {
+                    set.pop_last();
+                }
+            }
+        }
+        for (local, others) in local.iter_mut().zip(others) {
+            if local.is_empty() {
+                *local = others;
+            }
+        }
+        exists.then_some(local)
     }
 
     fn add(&self, set: &Set, name: &Name, answer: &mut Answer) {

@@ -153,6 +153,34 @@ fn dig_and_haproxy_follow_a_join_a_drain_and_a_crash() {
 }
 
 #[test]
+fn dig_stays_in_the_local_zone_while_that_has_a_server() {
+    let fleet = Fleet::new();
+    let node = server(&fleet).start();
+    let mut servers = [2, 3].map(|n| web_server(&fleet, n));
+    let set = |node: &Node, tag| {
+        node.convoke(&["tags", "set", tag]).expect_code(0);
+    };
+    let expect = |name: &str, members: &[u8]| {
+        let name = format!("{name}.convoke");
+        wait_for_records(&fleet, &name, members, |n| fleet.address(n).to_string());
+    };
+    let preferring = "web.role.tag.prefer-local-zone";
+    set(&servers[0], "zone=a");
+    set(&servers[1], "zone=b");
+    expect("a.zone.web.role.tag", &[2]);
+    expect("b.zone.web.role.tag", &[3]);
+    expect(preferring, &[2, 3]);
+    node.wait_for_log(&["prefers the local zone", "node.tags"]);
+    set(&node, "zone=a");
+    expect(preferring, &[2]);
+    expect("web.role.tag", &[2, 3]);
+    servers[0].kill();
+    expect(preferring, &[3]);
+    servers[0].restart();
+    expect(preferring, &[2]);
+}
+
+#[test]
 fn the_name_of_an_election_follows_its_holder() {
     let fleet = Fleet::new();
     let first = server(&fleet).start();
@@ -254,6 +282,7 @@ fn dig_gets_servfail_until_the_node_has_found_its_cluster() {
     let seeds = ["--seed", &fleet.name(1), "--seed", &fleet.name(2)];
     let _first = server(&fleet).args(&seeds).start();
     assert!(dig(&fleet, "members.convoke").contains("SERVFAIL"));
+    assert!(dig(&fleet, "members.prefer-local-zone.convoke").contains("SERVFAIL"));
     let _second = fleet.launch(2).args(&seeds).start();
     wait_for_output(&fleet, "members.convoke", &["NOERROR", "ANSWER: 2"]);
 }

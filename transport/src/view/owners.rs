@@ -27,11 +27,7 @@ impl View {
         count: usize,
         tags: &BTreeMap<String, String>,
     ) -> Vec<&MemberView> {
-        let candidates = self.running_with(tags).map(|member| {
-            let zone = member.tags().get(ZONE_TAG).map(String::as_str);
-            (member.name.id(), zone, member)
-        });
-        owners(key.as_ref(), count, candidates)
+        rank(key.as_ref(), count, self.running_with(tags))
     }
 
     /// Like [`View::owners_tagged`], if this view stands for the cluster.
@@ -44,10 +40,54 @@ impl View {
         count: usize,
         tags: &BTreeMap<String, String>,
     ) -> Result<Vec<&MemberView>, Uncertainty> {
-        match self.uncertainty {
-            Some(uncertainty) => Err(uncertainty),
-            None => Ok(self.owners_tagged(key, count, tags)),
+        self.certain()?;
+        Ok(self.owners_tagged(key, count, tags))
+    }
+
+    /// Like [`View::owners_tagged`], with the members of the [local zone](View::local_zone) first.
+    /// Other members follow, in their usual order, if that zone has fewer than `count` that are
+    /// eligible.
+    ///
+    /// Each zone thus has its own primary owner of a key, and only nodes of one zone get equal
+    /// answers. A node without a zone has no preference. A node that has not found the other members
+    /// owns every key here; see [`View::try_owners_preferring_local_zone`].
+    pub fn owners_preferring_local_zone(
+        &self,
+        key: impl AsRef<[u8]>,
+        count: usize,
+        tags: &BTreeMap<String, String>,
+    ) -> Vec<&MemberView> {
+        let (key, zone) = (key.as_ref(), self.local_zone());
+        let is_local = |member: &&MemberView| zone.is_some() && member.zone() == zone;
+        let mut owners = rank(key, count, self.running_with(tags).filter(is_local));
+        if owners.len() < count {
+            let others = self.running_with(tags).filter(|member| !is_local(member));
+            owners.extend(rank(key, count - owners.len(), others));
         }
+        owners
+    }
+
+    /// Like [`View::owners_preferring_local_zone`], if this view stands for the cluster.
+    ///
+    /// # Errors
+    /// The view's [uncertainty](View::uncertainty).
+    pub fn try_owners_preferring_local_zone(
+        &self,
+        key: impl AsRef<[u8]>,
+        count: usize,
+        tags: &BTreeMap<String, String>,
+    ) -> Result<Vec<&MemberView>, Uncertainty> {
+        self.certain()?;
+        Ok(self.owners_preferring_local_zone(key, count, tags))
+    }
+
+    /// The [zone](MemberView::zone) of the node that produced this view.
+    pub fn local_zone(&self) -> Option<&str> {
+        self.member(&self.local)?.zone()
+    }
+
+    fn certain(&self) -> Result<(), Uncertainty> {
+        self.uncertainty.map_or(Ok(()), Err)
     }
 
     /// The running members that have all of these tags, in no particular order.
@@ -59,5 +99,80 @@ impl View {
             let has = |(key, value)| member.tags().get(key) == Some(value);
             member.state.is_running() && tags.iter().all(has)
         })
+    }
+}
+
+impl MemberView {
+    /// The member's failure zone: the value of its tag `zone`.
+    pub fn zone(&self) -> Option<&str> {
+        self.tags().get(ZONE_TAG).map(String::as_str)
+    }
+}
+
+fn rank<'a>(
+    key: &[u8],
+    count: usize,
+    members: impl Iterator<Item = &'a MemberView>,
+) -> Vec<&'a MemberView> {
+    owners(key, count, members.map(|it| (it.name.id(), it.zone(), it)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::view::fixture::History;
+
+    /// With a preference, the owners are the usual ones with the local zone moved to the front.
+    #[test]
+    fn the_local_zone_comes_first_and_nothing_else_changes() {
+        let (mut preferred, mut fallbacks, mut unzoned) = (0, 0, 0);
+        for seed in 0..40 {
+            let mut history = History::new(seed);
+            for step in 0..100 {
+                let (view, key) = (history.step(), format!("key{}", step % 7));
+                let tags = &History::eligible();
+                let zone = view
+                    .member(view.local())
+                    .and_then(|it| it.tags().get("zone"));
+                let is_local = |it: &&MemberView| zone.is_some() && it.tags().get("zone") == zone;
+                let usual = view.owners_tagged(&key, usize::MAX, tags);
+                let (local, others): (Vec<_>, Vec<_>) = usual.into_iter().partition(is_local);
+                match (zone, local.is_empty()) {
+                    (None, _) => unzoned += 1,
+                    (_, true) => fallbacks += 1,
+                    (_, false) => preferred += 1,
+                }
+                let expected = [local, others].concat();
+                for count in (0..=expected.len()).chain([usize::MAX]) {
+                    let found = view.owners_preferring_local_zone(&key, count, tags);
+                    assert_eq!(found, expected[..count.min(expected.len())], "seed {seed}");
+                    let checked = view.try_owners_preferring_local_zone(&key, count, tags);
+                    assert_eq!(checked, view.uncertainty().map_or(Ok(found), Err));
+                }
+            }
+        }
+        assert!(preferred.min(fallbacks).min(unzoned) > 100);
+    }
+
+    #[test]
+    fn a_key_moves_only_from_or_to_a_member_that_changed() {
+        let tags = &History::eligible();
+        for seed in 0..40 {
+            let mut history = History::new(seed);
+            let mut before = history.step();
+            for _ in 0..100 {
+                let after = history.step();
+                let has_changed =
+                    |it: &&MemberView| before.member(&it.name) != after.member(&it.name);
+                for key in ["a", "b", "c"] {
+                    let [old, new] =
+                        [&before, &after].map(|it| it.owners_preferring_local_zone(key, 1, tags));
+                    let may_move = before.local_zone() != after.local_zone()
+                        || old.iter().chain(&new).any(has_changed);
+                    assert!(old == new || may_move, "seed {seed}");
+                }
+                before = after;
+            }
+        }
     }
 }

@@ -6,12 +6,12 @@ use std::num::NonZeroUsize;
 use axum::Json;
 use axum::extract::State;
 use axum::http::Uri;
-use convoke::services::ZONE_TAG;
 
 use super::Answer;
 use super::extract::{Body, Segments};
 use super::parameters::Parameters;
 use crate::api::service::Service;
+use crate::model::problem::Problem;
 use crate::model::services::{Owner, TagsRequest};
 
 /// Get this node's tags
@@ -45,6 +45,7 @@ pub(in crate::api) async fn update_tags(
         ("key" = String, Path, description = "May contain slashes"),
         ("count" = Option<usize>, Query, minimum = 1, description = "Number of owners; default 1"),
         ("tag" = Option<Vec<String>>, Query, description = "`key=value`; only members with all of them are eligible"),
+        ("prefer_local_zone" = Option<bool>, Query, description = "Put the members with this node's tag `zone` first; others follow if those are too few"),
         ("stale" = Option<bool>, Query, description = "Choose among the members that the node lists, even if it is out of contact"),
     ),
     responses(
@@ -57,19 +58,23 @@ pub(in crate::api) async fn owners(
     Segments(key): Segments<String>,
     uri: Uri,
 ) -> Answer<Vec<Owner>> {
-    let parameters = Parameters::only(&uri, &["count", "tag", "stale"])?;
+    let parameters = Parameters::only(&uri, &["count", "tag", "prefer_local_zone", "stale"])?;
     let count = parameters
         .one("count", str::parse)?
         .map_or(1, NonZeroUsize::get);
     let view = service.node.view();
-    let owners = match parameters.one("stale", str::parse)? {
-        Some(true) => view.owners_tagged(key, count, &parameters.tags()?),
-        _ => view.try_owners(key, count, &parameters.tags()?)?,
+    let is_set = |name| Ok::<_, Problem>(parameters.one(name, str::parse)? == Some(true));
+    let tags = &parameters.tags()?;
+    let owners = match (is_set("prefer_local_zone")?, is_set("stale")?) {
+        (false, false) => view.try_owners(key, count, tags)?,
+        (false, true) => view.owners_tagged(key, count, tags),
+        (true, false) => view.try_owners_preferring_local_zone(key, count, tags)?,
+        (true, true) => view.owners_preferring_local_zone(key, count, tags),
     };
     let owners = owners.into_iter().map(|member| Owner {
         name: member.name.clone(),
         address: member.address,
-        zone: member.tags().get(ZONE_TAG).cloned(),
+        zone: member.zone().map(String::from),
     });
     Ok(Json(owners.collect()))
 }

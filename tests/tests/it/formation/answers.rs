@@ -23,12 +23,14 @@ fn wait_for_dns(network: &Network, code: &str) {
 }
 
 fn expect_no_owner(node: &Node, reason: &str) {
-    let refused = node.convoke(&["owner", "k"]);
-    refused
-        .expect_code(1)
-        .expect_complaint(&[reason, "--stale"]);
+    for owner in [&["owner", "k"][..], &["owner", "k", "--prefer-local-zone"]] {
+        let refused = node.convoke(owner);
+        refused
+            .expect_code(1)
+            .expect_complaint(&[reason, "--stale"]);
+        node.convoke(&[owner, &["--stale"]].concat()).expect_code(0);
+    }
     assert_eq!(node.metric("convoke_uncertain"), Ok(1));
-    node.convoke(&["owner", "k", "--stale"]).expect_code(0);
 }
 
 #[test]

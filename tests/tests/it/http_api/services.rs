@@ -76,6 +76,13 @@ fn bad_requests_and_weak_tokens_are_refused() {
             r#"{"set": {"": "x"}}"#,
         ),
         (400, "malformed", "GET", "/v1/owners/key?count=0", ""),
+        (
+            400,
+            "malformed",
+            "GET",
+            "/v1/owners/k?prefer_local_zone=a",
+            "",
+        ),
         (400, "malformed", "GET", "/v1/events?filter=call:x", ""),
         (404, "not-running", "POST", "/v1/calls/nobody/ping", ""),
     ] {

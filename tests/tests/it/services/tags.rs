@@ -45,3 +45,31 @@ fn tags_spread_survive_a_crash_and_steer_ownership() {
         .expect_code(1)
         .expect_complaint(&["no running member"]);
 }
+
+#[test]
+fn owners_prefer_the_local_zone_on_request_and_fall_back() {
+    let fleet = Fleet::new();
+    let mut nodes = cluster(&fleet, 3, |_, launch| quick(launch));
+    output(&nodes[1], &["tags", "set", "role=db", "zone=a"]);
+    output(&nodes[2], &["tags", "set", "role=db", "zone=b"]);
+    Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
+    let usual = ["owner", "k", "-n", "2", "--tag", "role=db"];
+    let preferring = [&usual[..], &["--prefer-local-zone"]].concat();
+    let assigned = output(&nodes[0], &usual);
+    let unzoned = nodes[0].convoke(&preferring);
+    unzoned.expect_code(0).expect_complaint(&["no zone"]);
+    assert_eq!(unzoned.stdout, assigned);
+
+    let [a, b] = [1, 2].map(|n| format!("{}\n", nodes[n].name));
+    for (zone, expected) in [
+        ("zone=c", assigned.clone()),
+        ("zone=a", format!("{a}{b}")),
+        ("zone=b", format!("{b}{a}")),
+    ] {
+        output(&nodes[0], &["tags", "set", zone]);
+        wait_for_output(&nodes[0], &preferring, &expected);
+        assert_eq!(output(&nodes[0], &usual), assigned);
+    }
+    nodes[2].kill();
+    wait_for_output(&nodes[0], &preferring, &a);
+}

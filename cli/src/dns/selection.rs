@@ -1,0 +1,77 @@
+//! Names that select members by several tags, or prefer the local zone.
+//!
+//! A member has too many combinations of tags to index, so these names are read as a filter.
+
+use convoke::Profile;
+
+use super::names::{self, Data, Key, has_label, is_label_of};
+
+/// What a name asks for, in the labels of its [`Key`].
+pub(super) struct Selection<'a> {
+    /// The keys and values of the tags that a member must have.
+    tags: Vec<(&'a [u8], &'a [u8])>,
+    wanted: Wanted<'a>,
+}
+
+enum Wanted<'a> {
+    Addresses,
+    /// The ports of a service, such as `_http`.
+    Service(&'a [u8]),
+    /// No records: the name is `_tcp` or a tag's key, and exists if a name below it does.
+    Parent(&'a [u8]),
+}
+
+impl<'a> Selection<'a> {
+    /// `None` for a name that does not select members.
+    pub(super) fn parse(key: &'a Key) -> Option<Self> {
+        let labels: Vec<_> = key.labels().collect();
+        let (mut tags, mut rest) = match &labels[..] {
+            [b"members"] => (Vec::new(), &[][..]),
+            rest @ [b"_tcp", _] => (Vec::new(), rest),
+            [b"tag", key, value, rest @ ..] => (vec![(*key, *value)], rest),
+            _ => return None,
+        };
+        let wanted = loop {
+            match rest {
+                [] => break Wanted::Addresses,
+                [parent] => break Wanted::Parent(parent),
+                [b"_tcp", service] => break Wanted::Service(service),
+                [b"_tcp", ..] => return None,
+                [key, value, tail @ ..] => {
+                    tags.push((*key, *value));
+                    rest = tail;
+                }
+            }
+        };
+        Some(Self { tags, wanted })
+    }
+
+    /// Whether [`names::records`] covers the name.
+    pub(super) fn is_indexed(&self) -> bool {
+        self.tags.len() <= 1 && !matches!(self.wanted, Wanted::Parent(label) if label != b"_tcp")
+    }
+
+    /// The member's records under the name, or `None` if the member does not make the name exist.
+    pub(super) fn records(&self, member: &Profile) -> Option<Vec<Data>> {
+        let has_tag = |&(key, value): &(&[u8], &[u8])| {
+            (member.tags.iter()).any(|tag| is_label_of(key, tag.0) && is_label_of(value, tag.1))
+        };
+        if !self.tags.iter().all(has_tag) {
+            return None;
+        }
+        let ip = member.address.ip().to_canonical();
+        let mut services = member.tags.iter().filter_map(names::service);
+        match self.wanted {
+            Wanted::Addresses => Some(vec![Data::Address(ip)]),
+            Wanted::Service(wanted) => {
+                let ports = services.filter(|(service, _)| service.as_bytes() == wanted);
+                let records = ports.map(|(_, port)| Data::Service(port, member.name.clone(), ip));
+                Some(Vec::from_iter(records)).filter(|records| !records.is_empty())
+            }
+            Wanted::Parent(b"_tcp") => services.next().map(|_| Vec::new()),
+            Wanted::Parent(key) => (member.tags.iter())
+                .any(|tag| is_label_of(key, tag.0) && has_label(tag.1))
+                .then(Vec::new),
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! Seeded random sequences of views, for tests of what is derived from a view.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use convoke_core::{ClusterId, Incarnation, Instance, Life, NodeName, Profile, Uncertainty};
+
+use super::members::Members;
+use super::{MemberState, MemberView, View};
+
+const MEMBERS: u8 = 10;
+
+pub(crate) struct History {
+    rng: fastrand::Rng,
+    view: View,
+}
+
+impl History {
+    pub(crate) fn new(seed: u64) -> Self {
+        let view = View {
+            cluster_name: "test".into(),
+            cluster_id: ClusterId::from_name("test"),
+            local: name(0),
+            fingerprint: Default::default(),
+            quorum: true,
+            quorum_status: Default::default(),
+            uncertainty: None,
+            hazards: Vec::new(),
+            partition: None,
+            down: None,
+            size: 0,
+            members: Members::new(),
+            manual_joins: 0,
+        };
+        let rng = fastrand::Rng::with_seed(seed);
+        Self { rng, view }
+    }
+
+    /// Tags that some of the members have.
+    pub(crate) fn eligible() -> BTreeMap<String, String> {
+        [("role".into(), "web".into())].into()
+    }
+
+    /// Changes or reaps one member, and returns the view. One view in five is uncertain.
+    pub(crate) fn step(&mut self) -> View {
+        let name = name(self.rng.u8(..MEMBERS));
+        match self.rng.u8(..10) {
+            0 => self.view.members.remove(name.id()),
+            _ => {
+                let member = self.member(name);
+                self.view.members.insert(member);
+            }
+        }
+        self.view.uncertainty = (self.rng.u8(..5) == 0).then_some(Uncertainty::Isolated);
+        self.view.clone()
+    }
+
+    /// Each attribute has few values, so that it often stays the same while another changes.
+    fn member(&mut self, name: NodeName) -> MemberView {
+        use MemberState::{Alive, Failed, Left, Suspect};
+        let rng = &mut self.rng;
+        let role = [Some("web"), Some("web"), Some("db"), None][rng.usize(..4)];
+        let zone = [Some("a"), Some("a"), Some("b"), Some("c"), None][rng.usize(..5)];
+        let tags = [("role", role), ("zone", zone)].into_iter();
+        let tags = tags.filter_map(|(key, value)| Some((key.into(), value?.into())));
+        let address = SocketAddr::from(([10, 0, 0, rng.u8(1..3)], 4370));
+        let profile = Profile {
+            name: name.clone(),
+            life: Life::ZERO,
+            instance: Instance::new(1, rng.u64(1..3)),
+            address,
+            rpc_port: address.port(),
+            version: "0.1.3".into(),
+            side: None,
+            tags: tags.collect(),
+        };
+        MemberView {
+            name,
+            address,
+            rpc_address: address,
+            state: [Alive, Alive, Alive, Suspect, Failed, Left][rng.usize(..6)],
+            incarnation: Incarnation(rng.u64(1..9)),
+            since: SystemTime::UNIX_EPOCH,
+            version: profile.version.clone(),
+            profile: Arc::new(profile),
+        }
+    }
+}
+
+fn name(n: u8) -> NodeName {
+    format!("n{n}@h").parse().expect("the name is valid")
+}
