@@ -69,7 +69,8 @@
 //! # Cargo features
 //!
 //! None is enabled by default. `dns`, `etcd`, `k8s` and `mcast` each add a strategy to
-//! [`discovery`], and `epmd` adds a client and server for the Erlang port mapper.
+//! [`discovery`], and `epmd` adds a client and server for the Erlang port mapper. `tower` adds
+//! `Node::endpoints`, a `tower::discover::Discover` of the members with given tags.
 
 mod absent;
 mod address;
@@ -135,6 +136,8 @@ pub use error::{
 pub use events::{Notice, Received, Subscription};
 pub use health::Health;
 pub use network::{Network, Udp};
+#[cfg(feature = "tower")]
+pub use node::Endpoints;
 pub use node::Node;
 pub use options::{Callbacks, Options};
 pub use peer::{Peer, ResolveError};
@@ -161,6 +164,10 @@ struct ArchitectureGuide;
 #[cfg(all(doctest, feature = "mcast"))]
 #[doc = include_str!("../docs/embedding.md")]
 struct EmbeddingGuide;
+
+#[cfg(all(doctest, feature = "tower"))]
+#[doc = include_str!("../docs/balancing.md")]
+struct BalancingGuide;
 
 #[cfg(doctest)]
 #[doc = include_str!("../docs/services.md")]

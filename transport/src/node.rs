@@ -8,6 +8,8 @@ mod check;
 mod credentials;
 pub(crate) mod discovery;
 mod elections;
+#[cfg(feature = "tower")]
+mod endpoints;
 mod inspect;
 mod lifecycle;
 mod membership;
@@ -38,6 +40,9 @@ use crate::peer::{Peer, ResolveError};
 use crate::quic::input::Input;
 use crate::rpc::RpcClient;
 use crate::view::View;
+
+#[cfg(feature = "tower")]
+pub use endpoints::Endpoints;
 
 /// The deadline of [`Node::flush`].
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);

@@ -87,3 +87,14 @@ fn the_sharded_cache_example_loses_no_key_in_two_crashes() {
         assert!(example.stdout.contains(line), "{example:#?}");
     }
 }
+
+#[test]
+fn the_balancing_example_uses_exactly_the_servers_that_are_up() {
+    let example = run(&mut Command::new(artifact("examples/balance")));
+    example.expect_code(0).expect_complaint(&[]);
+    // Each line quotes the servers that replied.
+    let used = |line| Vec::from_iter(str::split(line, '"').skip(1).step_by(2));
+    let used: Vec<_> = example.stdout.lines().map(used).collect();
+    let expected = [&["web1", "web2", "web3"][..], &["web2", "web3"], &["web3"]];
+    assert_eq!(used, expected, "{example:#?}");
+}

@@ -3,6 +3,8 @@
 
 mod calls;
 mod embedding;
+#[cfg(feature = "tower")]
+mod endpoints;
 mod kv;
 mod lifecycle;
 mod messages;
