@@ -153,7 +153,7 @@ mod tests {
     use anyhow::Context as _;
 
     #[test]
-    fn an_exit_code_survives_the_context_that_is_put_around_it() {
+    fn an_exit_code_survives_added_context() {
         let error = Err::<(), _>(Exit::error(Code::Timeout, "too late"))
             .context("waiting")
             .unwrap_err();
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_closed_pipe_of_ours_ends_quietly() {
+    fn only_a_closed_stdout_ends_quietly() {
         let closed = || io::Error::from(io::ErrorKind::BrokenPipe);
         assert!(is_closed_pipe(&closed().into()));
         let of_the_node = anyhow::Error::from(closed()).context("the node went away");
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn the_codes_are_those_of_the_contract() {
+    fn the_exit_codes_keep_their_numbers() {
         let codes = [
             Code::Refused,
             Code::Usage,

@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn off_is_off_and_nonsense_is_refused() {
+    fn off_disables_logging_and_invalid_levels_are_refused() {
         assert!(
             !filter("off")
                 .unwrap()

@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn root_finds_the_nodes_that_are_services_too() {
+    fn root_also_finds_system_services() {
         let session = [("XDG_RUNTIME_DIR", "/run/user/0")];
         let found = |variables: &[_], root| places(variables, root).run_dirs();
         let both = ["/run/user/0/convoke", "/run/convoke"].map(PathBuf::from);
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn the_secret_lies_in_the_users_configuration() {
+    fn the_secret_is_in_the_users_configuration_directory() {
         let home = ("HOME", "/home/u");
         assert_eq!(
             places(&[home], true).secret_file(),

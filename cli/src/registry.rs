@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn files_of_others_are_neither_listed_nor_touched() {
+    async fn unrelated_files_are_neither_listed_nor_touched() {
         let folder = tempfile::tempdir().unwrap();
         let registry = Registry::new(folder.path().to_path_buf());
         for (name, text) in [("x.json", "{"), ("notes.txt", "hello")] {

@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn figures_and_sizes_are_taken_in_their_order_and_once() {
+    fn figures_and_sizes_are_sorted_and_deduplicated() {
         assert_eq!(
             tasks("c --nodes 16 8 16 --figures kill,join join --processes 9 --rounds 1 --bench"),
             [
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn all_engines_have_as_many_threads() {
+    fn all_engines_get_the_same_number_of_threads() {
         let one_thread = |flags: &str| {
             let line = "c --nodes 4 --rounds 1 --subjects convoke,bare-quic,go-memberlist ";
             let given = parse(&(line.to_owned() + flags)).unwrap().tasks();
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn the_aims_bring_their_sizes_and_times() {
+    fn aims_select_their_own_sizes_and_durations() {
         let tasks = parse("c --aims --rounds 5").unwrap().tasks();
         let idle = |nodes, engine| {
             let is = |given: &&Task| {

@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_may_get_a_tenth_dearer_and_no_more() {
+    fn a_count_may_rise_by_at_most_ten_percent() {
         assert!(!judge(1100).is_bad());
         assert!(judge(1101).is_bad());
         assert_eq!(
@@ -110,14 +110,14 @@ mod tests {
     }
 
     #[test]
-    fn what_got_cheaper_is_told_and_no_error() {
+    fn a_lower_count_is_reported_but_passes() {
         assert_eq!(judge(950).to_string(), "-5.0 %");
         assert_eq!(judge(800).to_string(), "-20.0 %: cheaper, worth accepting");
         assert!(!judge(800).is_bad());
     }
 
     #[test]
-    fn a_path_of_which_nothing_was_accepted_is_an_error() {
+    fn a_path_without_an_accepted_count_fails() {
         assert!(Accepted::default().judge("new", 1).is_bad());
     }
 }

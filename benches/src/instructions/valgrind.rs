@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_sum_is_found_in_what_callgrind_writes() {
+    fn the_total_is_read_from_a_callgrind_report() {
         let report = "version: 1\nevents: Ir\nsummary: 77\n\nfn=(1) a\n1 77\n\ntotals: 77\n";
         assert_eq!(total(report), Some(77));
         assert_eq!(total("totals: \n"), None);

@@ -55,7 +55,7 @@ pub(crate) fn assert_pairs(run: &Value, pairs: u32) {
 }
 
 #[test]
-fn joins_rests_and_leaves_of_four_nodes_are_measured() {
+fn join_idle_and_leave_are_measured_on_four_nodes() {
     let Measured { runs, text, page } = measure("--nodes 4 --figures join,idle,leave");
     let sections = Vec::from_iter(runs.iter().map(|run| &run["section"]));
     assert_eq!(sections, ["Concurrent join", "Idle", "Graceful leave"]);
@@ -79,7 +79,7 @@ fn joins_rests_and_leaves_of_four_nodes_are_measured() {
 }
 
 #[test]
-fn what_quic_alone_takes_is_measured() {
+fn the_bare_quic_baseline_is_measured() {
     let runs = measure("--nodes 9 --figures idle,leave,crash --subjects bare-quic").runs;
     // It has no failure detector, so the crash is skipped.
     let [idle, leave] = &runs[..] else {
@@ -106,7 +106,7 @@ fn processes_are_nodes_too() {
 
 #[cfg(not(feature = "peers"))]
 #[test]
-fn a_peer_that_is_not_in_the_build_is_said_to_need_its_feature() {
+fn a_peer_missing_from_the_build_names_its_feature() {
     let folder = tempfile::tempdir().unwrap();
     let output = bench(folder.path(), &["--subjects", "convoke,foca"]);
     let errors = String::from_utf8_lossy(&output.stderr);
@@ -116,7 +116,7 @@ fn a_peer_that_is_not_in_the_build_is_said_to_need_its_feature() {
 }
 
 #[test]
-fn who_is_killed_leaves_nothing_behind() {
+fn a_killed_benchmark_leaves_no_files_behind() {
     let folder = tempfile::tempdir().unwrap();
     let mut child = Command::new(env!("CARGO_BIN_EXE_convergence"))
         .args(["--nodes", "3", "--figures", "idle", "--rounds", "1"])
@@ -145,7 +145,7 @@ fn who_is_killed_leaves_nothing_behind() {
 }
 
 #[test]
-fn reports_have_a_file_each_in_a_folder_that_is_there() {
+fn reports_need_distinct_files_in_an_existing_directory() {
     let folder = tempfile::tempdir().unwrap();
     for (files, words) in [
         (["--json", "a", "--html", "a"], "the same file"),
@@ -161,7 +161,7 @@ fn reports_have_a_file_each_in_a_folder_that_is_there() {
 }
 
 #[test]
-fn without_the_program_to_kill_nothing_is_begun() {
+fn a_missing_program_is_reported_before_any_round() {
     let folder = tempfile::tempdir().unwrap();
     let output = bench(
         folder.path(),

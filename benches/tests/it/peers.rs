@@ -24,37 +24,37 @@ fn check(subject: &str, figures: &[&str]) {
 }
 
 #[test]
-fn nodes_of_foca_know_who_joins_leaves_and_dies() {
+fn foca_detects_joins_leaves_and_crashes() {
     check("foca", &["join", "idle", "leave", "crash"]);
 }
 
 #[test]
-fn nodes_of_chitchat_know_who_joins_and_dies() {
+fn chitchat_detects_joins_and_crashes() {
     check("chitchat", &["join", "idle", "crash"]);
 }
 
 #[test]
-fn nodes_of_memberlist_over_quic_know_who_joins_leaves_and_dies() {
+fn memberlist_over_quic_detects_joins_leaves_and_crashes() {
     check("memberlist-quic", &["join", "idle", "leave", "crash"]);
 }
 
 #[test]
-fn nodes_of_memberlist_over_tcp_know_who_joins_leaves_and_dies() {
+fn memberlist_over_tcp_detects_joins_leaves_and_crashes() {
     check("memberlist-tcp", &["join", "idle", "leave", "crash"]);
 }
 
 #[test]
-fn nodes_of_memberlist_in_go_know_who_joins_leaves_and_dies() {
+fn go_memberlist_detects_joins_leaves_and_crashes() {
     check("go-memberlist", &["join", "idle", "leave", "crash"]);
 }
 
 #[test]
-fn nodes_of_serf_know_who_joins_leaves_and_dies() {
+fn serf_detects_joins_leaves_and_crashes() {
     check("serf", &["join", "idle", "leave", "crash"]);
 }
 
 #[test]
-fn engines_stand_side_by_side_with_ratios() {
+fn engines_are_reported_side_by_side_with_ratios() {
     let Measured { text, page, .. } = measure("--nodes 4 --subjects foca,convoke --figures join");
     assert!(text.contains("| convoke, 4 | foca, 4 |"), "{text}");
     let row = text.lines().find(|line| line.contains("All nodes know"));

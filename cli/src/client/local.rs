@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn of_several_nodes_one_must_be_named_and_the_error_lists_them() {
+    async fn several_nodes_require_a_name_and_the_error_lists_them() {
         let fleet = Fleet::of(&["b@127.0.0.1", "a@127.0.0.1"]);
         let error = fleet.find(None).await.unwrap_err();
         assert!(
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn where_no_such_node_runs_the_exit_code_says_so() {
+    async fn a_missing_node_has_its_own_exit_code() {
         assert_eq!(code(Fleet::of(&[]).find(None).await), Code::NoNode);
         let fleet = Fleet::of(&["a@127.0.0.1"]);
         assert_eq!(code(fleet.find(Some("b")).await), Code::NoNode);

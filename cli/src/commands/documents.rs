@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn a_manual_page_is_that_of_the_command() {
+    fn a_manual_page_documents_the_requested_command() {
         let page = |command: &[&str]| {
             let command: Vec<String> = command.iter().map(|word| (*word).to_owned()).collect();
             super::page(&command).map(|page| String::from_utf8(page).unwrap())

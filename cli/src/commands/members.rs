@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_has_a_line_a_member_and_no_blanks_at_line_ends() {
+    fn the_table_has_one_line_per_member_without_trailing_spaces() {
         let mut text = Vec::new();
         print(&mut text, &[member("a@h", "alive", &[("zone", "x")])]).unwrap();
         let text = String::from_utf8(text).unwrap();

@@ -88,7 +88,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
-    fn a_generated_file_is_a_secret_that_a_node_takes_and_is_never_overwritten() {
+    fn a_generated_file_is_a_valid_secret_and_is_never_overwritten() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("secret");
         generate(Some(&file), false, &mut Vec::new()).unwrap();
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fingerprint_is_the_same_wherever_the_secret_is_and_says_nothing_of_it() {
+    fn a_fingerprint_depends_only_on_the_secret_and_does_not_reveal_it() {
         let folder = tempfile::tempdir().unwrap();
         let fingerprint = |secret: &Secret, name: &str| {
             let file = folder.path().join(name);
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_printed_secret_is_one_line_and_another_each_time() {
+    fn a_printed_secret_is_valid_and_differs_each_time() {
         let print = || {
             let mut text = Vec::new();
             generate(None, false, &mut text).unwrap();

@@ -57,7 +57,7 @@ fn load_from(
 }
 
 #[test]
-fn nothing_configured_is_the_defaults() {
+fn an_empty_file_gives_the_defaults() {
     let effective = from_text("").unwrap();
     assert_eq!(effective.settings.node.name.as_str(), "convoke@127.0.0.1");
     assert_eq!(effective.settings.engine(), EngineConfig::lan());
@@ -65,7 +65,7 @@ fn nothing_configured_is_the_defaults() {
 }
 
 #[test]
-fn flags_win_over_the_environment_which_wins_over_the_file_which_wins_over_defaults() {
+fn precedence_is_flags_then_environment_then_file_then_defaults() {
     let file = "[cluster]\nname = \"file\"";
     let variables = [("CONVOKE_CLUSTER_NAME", "environment")];
     let flags = [("cluster.name", "flag")];
@@ -97,7 +97,7 @@ fn flags_win_over_the_environment_which_wins_over_the_file_which_wins_over_defau
 }
 
 #[test]
-fn an_overruled_mistake_is_still_a_mistake() {
+fn an_overridden_value_is_still_checked() {
     let error = load_from(
         "[cluster]\nautoclean = 5",
         &[("CONVOKE_CLUSTER_AUTOCLEAN", "5m")],
@@ -113,7 +113,7 @@ fn an_overruled_mistake_is_still_a_mistake() {
 }
 
 #[test]
-fn an_unknown_key_is_told_with_its_place_and_the_nearest_one() {
+fn an_unknown_key_is_reported_with_its_position_and_a_suggestion() {
     let cases = [
         (
             "[node]\nnmae = \"a@h\"",
@@ -151,7 +151,7 @@ fn an_unknown_key_is_told_with_its_place_and_the_nearest_one() {
 }
 
 #[test]
-fn a_value_of_the_wrong_type_is_told_with_its_place_and_what_would_be_right() {
+fn a_wrong_type_is_reported_with_its_position_and_the_expected_form() {
     let cases = [
         (
             "[node]\nname = 5",
@@ -201,7 +201,7 @@ fn a_value_of_the_wrong_type_is_told_with_its_place_and_what_would_be_right() {
 }
 
 #[test]
-fn a_value_out_of_range_is_told_with_the_range() {
+fn a_value_out_of_range_is_reported_with_the_range() {
     let cases = [
         (
             "[node]\ndist_listen_min = 0",
@@ -234,7 +234,7 @@ fn a_value_out_of_range_is_told_with_the_range() {
 }
 
 #[test]
-fn what_is_no_toml_is_told_with_its_place() {
+fn a_syntax_error_is_reported_with_its_position() {
     let problem = problem("[node]\nname = \"a@h\n");
     assert!(
         problem.starts_with("c.toml:2:") && problem.contains("not valid TOML"),
@@ -248,7 +248,7 @@ fn what_is_no_toml_is_told_with_its_place() {
 }
 
 #[test]
-fn every_mistake_is_told_at_once_in_the_order_of_the_file() {
+fn all_errors_are_reported_in_file_order() {
     let error =
         from_text("[log]\nformat = 1\n[cluster]\nautoheal = 2\n[node]\nname = 3").unwrap_err();
     let keys: Vec<_> = error
@@ -333,7 +333,7 @@ fn a_day_has_24_hours() {
 }
 
 #[test]
-fn words_of_the_environment_take_the_type_of_their_key() {
+fn variables_take_the_type_of_their_key() {
     let effective = from_environment(&[
         ("CONVOKE_CLUSTER_AUTOHEAL", "false"),
         ("CONVOKE_DETECTOR_FANOUT", "7"),
@@ -358,7 +358,7 @@ fn words_of_the_environment_take_the_type_of_their_key() {
 }
 
 #[test]
-fn an_unknown_variable_is_an_error_with_the_nearest_one() {
+fn an_unknown_variable_is_an_error_with_a_suggestion() {
     let error = from_environment(&[("CONVOKE_NODE_NMAE", "a@h")])
         .unwrap_err()
         .to_string();
@@ -375,7 +375,7 @@ fn an_unknown_variable_is_an_error_with_the_nearest_one() {
 }
 
 #[test]
-fn what_kubernetes_puts_into_the_environment_is_no_mistake() {
+fn kubernetes_service_variables_are_accepted() {
     let links = [
         ("CONVOKE_SERVICE_HOST", "10.0.0.1"),
         ("CONVOKE_SERVICE_PORT_HTTP", "80"),
@@ -386,7 +386,7 @@ fn what_kubernetes_puts_into_the_environment_is_no_mistake() {
 }
 
 #[test]
-fn an_unknown_key_on_the_command_line_is_an_error_with_the_nearest_one() {
+fn an_unknown_key_on_the_command_line_is_an_error_with_a_suggestion() {
     let error = load_from("", &[], &[("detector.fanuot", "3")])
         .unwrap_err()
         .to_string();
@@ -397,7 +397,7 @@ fn an_unknown_key_on_the_command_line_is_an_error_with_the_nearest_one() {
 }
 
 #[test]
-fn single_detector_values_win_over_the_profile_wherever_they_stand() {
+fn explicit_detector_values_override_the_profile_from_any_source() {
     let text = "[detector]\nsuspicion_max = \"20s\"\nprofile = \"wan\"\n";
     let engine = from_text(text).unwrap().settings.engine();
     let expected = EngineConfig {
@@ -430,7 +430,7 @@ fn lan(detect_within: Option<u64>, tolerate_pause: Option<u64>) -> EngineConfig 
 }
 
 #[test]
-fn the_detectors_numbers_follow_from_its_knobs() {
+fn detector_timers_are_derived_from_the_targets() {
     let engine = |text: &str| {
         let effective = from_text(&format!("[detector]\n{text}")).unwrap();
         effective.settings.engine()
@@ -456,7 +456,7 @@ fn the_detectors_numbers_follow_from_its_knobs() {
 }
 
 #[test]
-fn knobs_win_over_the_profile_and_single_values_over_knobs_wherever_they_stand() {
+fn targets_override_the_profile_and_explicit_values_override_targets() {
     let lines = [
         "suspicion_max = \"20s\"",
         "detect_within = \"9s\"",
@@ -486,7 +486,7 @@ fn knobs_win_over_the_profile_and_single_values_over_knobs_wherever_they_stand()
 }
 
 #[test]
-fn knobs_reckon_with_the_single_values_that_they_leave_alone() {
+fn targets_account_for_the_explicit_values_that_they_do_not_set() {
     let fast = "[detector]\ndetect_within = \"1s\"\n";
     let found = problem(fast);
     assert_eq!(
@@ -502,7 +502,7 @@ fn knobs_reckon_with_the_single_values_that_they_leave_alone() {
 }
 
 #[test]
-fn knobs_that_contradict_each_other_are_refused_with_what_is_possible() {
+fn contradictory_targets_are_refused_with_the_possible_values() {
     let knobs = "[detector]\ntolerate_pause = \"3s\"\ndetect_within = \"3s\"";
     let expected = "detector.detect_within: 3s is too short to tolerate a pause of 3s: raise detect_within to at least 3.88s, or lower tolerate_pause to at most 2.12s";
     assert_eq!(problem(knobs), format!("c.toml:3:17: {expected}"));
@@ -517,7 +517,7 @@ fn knobs_that_contradict_each_other_are_refused_with_what_is_possible() {
 }
 
 #[test]
-fn show_says_which_values_follow_from_what() {
+fn show_names_the_origin_of_derived_values() {
     let shown = |text: &str| {
         let places = Places::of(Environment::of(&[]), true);
         let shown = show(&from_text(&format!("[detector]\n{text}")).unwrap(), &places);
@@ -611,7 +611,7 @@ fn epmd_mode_is_one_variable_and_takes_names_that_the_port_rule_refuses() {
 }
 
 #[test]
-fn what_mcast_and_dns_can_not_use_is_refused_at_its_place() {
+fn invalid_mcast_and_dns_settings_are_refused_with_their_position() {
     let cases = [
         (
             "[cluster.mcast]\naddr = \"10.0.0.7\"",
@@ -671,7 +671,7 @@ fn values_that_contradict_each_other_are_refused() {
 }
 
 #[test]
-fn seeds_and_the_strategy_that_asks_them_belong_together() {
+fn static_discovery_requires_seeds() {
     let none = problem("[cluster]\ndiscovery = \"static\"");
     assert!(
         none.starts_with("cluster.static.seeds: the static strategy has no seeds"),
@@ -686,7 +686,7 @@ fn seeds_and_the_strategy_that_asks_them_belong_together() {
 }
 
 #[test]
-fn half_of_what_etcd_needs_to_know_is_refused() {
+fn incomplete_etcd_settings_are_refused() {
     let etcd = |lines: &str| format!("[cluster]\ndiscovery = \"etcd\"\n[cluster.etcd]\n{lines}");
     for (lines, key, words) in [
         ("server = []", "cluster.etcd.server", "no server"),
@@ -735,7 +735,7 @@ fn half_of_what_etcd_needs_to_know_is_refused() {
 }
 
 #[test]
-fn what_pods_would_be_named_and_where_their_api_server_is_must_be_right() {
+fn invalid_kubernetes_names_and_api_servers_are_refused() {
     let k8s = |lines: &str| format!("[cluster]\ndiscovery = \"k8s\"\n[cluster.k8s]\n{lines}");
     for (lines, expected) in [
         ("app_name = \"a b\"", "c.toml:4:12: cluster.k8s.app_name: "),
@@ -765,7 +765,7 @@ fn what_pods_would_be_named_and_where_their_api_server_is_must_be_right() {
 }
 
 #[test]
-fn a_name_of_a_cluster_is_a_word_on_one_line() {
+fn a_cluster_name_has_no_control_characters_or_surrounding_spaces() {
     for name in [" a", "a ", "a\\nb", "a\\u0007", " "] {
         let found = problem(&format!("[cluster]\nname = \"{name}\""));
         assert!(
@@ -837,7 +837,7 @@ fn is_assignment(line: &str) -> bool {
 
 /// The keys that existing configuration files depend on.
 #[test]
-fn a_file_with_every_key_of_the_contract_is_read() {
+fn a_file_with_every_original_key_is_accepted() {
     let text = r#"
         [node]
         name = "convoke@127.0.0.1"
@@ -951,7 +951,7 @@ fn show_names_every_value_with_its_origin_and_hides_passwords() {
 }
 
 #[test]
-fn keys_and_variables_are_unique_and_keys_lie_in_tables() {
+fn keys_and_variables_are_unique_and_every_key_has_a_table() {
     let keys: BTreeSet<_> = key::all().iter().map(|key| key.path).collect();
     let variables: BTreeSet<_> = key::all().iter().map(Key::variable).collect();
     assert_eq!(
@@ -969,7 +969,7 @@ fn keys_and_variables_are_unique_and_keys_lie_in_tables() {
 }
 
 #[test]
-fn a_split_brain_policy_comes_with_what_it_needs() {
+fn a_split_brain_policy_requires_its_related_settings() {
     let quorum = problem("[cluster]\nsplit_brain = \"static-quorum\"");
     assert!(
         quorum.starts_with("c.toml:2:15: cluster.split_brain: "),

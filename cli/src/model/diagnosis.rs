@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_step_that_fails_is_the_verdict_and_its_fix_the_conclusion() {
+    fn the_first_failed_check_gives_the_verdict_and_the_fix() {
         for check in Check::ALL {
             let diagnosis = Diagnosis::of(&found(Some(check)), None);
             assert_eq!(diagnosis.verdict, check.as_str());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 /// A status response, including a partition, in the form that scripts depend on.
 #[test]
-fn status_has_the_keys_of_the_contract_in_their_order() {
+fn status_keeps_its_keys_and_their_order() {
     let text = r#"{
   "cluster": {
     "name": "convoke",
@@ -54,7 +54,7 @@ fn status_has_the_keys_of_the_contract_in_their_order() {
 }
 
 #[test]
-fn moments_are_rfc_3339_in_utc_with_milliseconds() {
+fn times_are_rfc_3339_in_utc_with_milliseconds() {
     let at = SystemTime::UNIX_EPOCH + Duration::from_micros(1_782_120_000_120_999);
     assert_eq!(rfc3339(at), "2026-06-22T09:20:00.120Z");
     assert_eq!(rfc3339(SystemTime::UNIX_EPOCH), "1970-01-01T00:00:00.000Z");
@@ -142,7 +142,7 @@ fn an_event_is_an_object_on_one_line() {
 }
 
 #[test]
-fn a_partition_tells_since_when_it_stands() {
+fn a_partition_event_has_its_start_time() {
     let partition = convoke_core::output::Partition {
         kind: PartitionKind::Cut,
         unreachable: vec!["a@10.0.0.1".parse().unwrap()],

@@ -144,7 +144,7 @@ fn assert_plain(message: &str) {
 }
 
 #[test]
-fn seeds_bring_nodes_together_and_a_leave_stops_that_and_says_so() {
+fn seeds_form_a_cluster_and_a_leave_reports_that_discovery_stopped() {
     let home = Home::new();
     let first = home.start("a", NOBODY);
     let address = first.line("gossip").trim_end_matches(" (udp)");
@@ -165,7 +165,7 @@ fn seeds_bring_nodes_together_and_a_leave_stops_that_and_says_so() {
 }
 
 #[test]
-fn a_run_of_discovery_tells_who_was_asked_and_of_each_seed_whether_it_answers() {
+fn a_discovery_run_reports_its_source_and_the_state_of_each_seed() {
     let home = Home::new();
     let first = home.start("a", NOBODY);
     let address = first.line("gossip").trim_end_matches(" (udp)");
@@ -224,7 +224,7 @@ fn await_text(words: &[&str], read: impl Fn() -> String) -> String {
 }
 
 #[test]
-fn a_configuration_read_again_says_what_waits_and_a_lost_seed_is_told_once() {
+fn a_reload_logs_pending_changes_and_an_unreachable_seed_is_logged_once() {
     let home = Home::new();
     let (file, log) = (home.path("convoke.toml"), home.path("log"));
     let ports = "listen = \"127.0.0.1:0\"\nrpc_listen = \"127.0.0.1:0\"";
@@ -295,7 +295,7 @@ fn commands_take_short_names_and_addresses_and_filter_members() {
 }
 
 #[test]
-fn status_as_json_has_exactly_the_keys_of_the_contract() {
+fn status_as_json_has_exactly_the_documented_keys() {
     let home = Home::new();
     let _node = home.start("a", "");
     let (out, _) = home.expect(0, "cluster status --json");
@@ -480,7 +480,7 @@ fn the_control_socket_serves_the_api_to_its_owner_alone() {
 }
 
 #[test]
-fn a_node_of_any_data_directory_is_found_by_name_even_where_the_path_is_long() {
+fn a_node_is_found_by_name_in_any_data_directory_even_with_a_long_path() {
     let home = Home::new();
     let long = home.path(&"d".repeat(120));
     let node = home.start("a", &format!("--data-dir {}", long.display()));
@@ -519,7 +519,7 @@ fn the_service_manager_is_told_when_the_node_serves_and_when_it_stops() {
 }
 
 #[test]
-fn a_reader_that_goes_away_is_no_error() {
+fn a_closed_stdout_is_not_an_error() {
     let home = Home::new();
     let mut child = home
         .command("config default")

@@ -26,7 +26,7 @@ fn expect(code: i32, line: &str) -> (String, String) {
 }
 
 #[test]
-fn one_seed_gives_the_same_object_every_time_and_another_a_different_one() {
+fn the_json_is_reproducible_and_differs_between_seeds() {
     let line = "crash --nodes 24 --seeds 3 --json";
     let (first, err) = expect(0, line);
     assert!(err.is_empty(), "no progress where nobody looks: {err}");
@@ -66,7 +66,7 @@ fn one_seed_gives_the_same_object_every_time_and_another_a_different_one() {
 }
 
 #[test]
-fn what_is_set_is_what_is_simulated() {
+fn overrides_apply_to_the_simulation() {
     let failed = |set: &str| {
         let (out, _) = expect(0, &format!("crash --nodes 24 --json {set}"));
         let json: Value = serde_json::from_str(&out).expect("one object");
@@ -79,7 +79,7 @@ fn what_is_set_is_what_is_simulated() {
 }
 
 #[test]
-fn a_plot_is_the_same_picture_every_time() {
+fn a_plot_is_reproducible() {
     let folder = tempfile::tempdir().expect("a folder for the test");
     let draw = |name: &str| {
         let line = format!("mass-crash --nodes 24 --set share=0.2 --plot {name}");
@@ -94,7 +94,7 @@ fn a_plot_is_the_same_picture_every_time() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused_with_what_would() {
+fn invalid_arguments_are_refused_with_the_valid_form() {
     for (line, expected) in [
         ("", "SCENARIO"),
         ("crash", "--nodes"),

@@ -145,7 +145,7 @@ fn a_field_that_kubernetes_does_not_know_is_noticed() {
 }
 
 #[test]
-fn the_documents_for_kubernetes_are_what_it_knows_and_belong_together() {
+fn the_kubernetes_documents_are_valid_and_consistent() {
     let kinds: Vec<String> = documents().into_keys().collect();
     assert_eq!(
         kinds,
@@ -281,7 +281,7 @@ fn service() -> Vec<(String, String)> {
 }
 
 #[test]
-fn the_unit_tells_systemd_what_the_program_does() {
+fn the_unit_matches_the_programs_behavior() {
     let settings = service();
     let has = |key: &str, value: &str| settings.iter().any(|(k, v)| k == key && v == value);
     for (key, value) in [
@@ -352,7 +352,7 @@ fn systemd_accepts_the_unit() {
 }
 
 #[test]
-fn the_container_runs_the_program_as_nobody_special() {
+fn the_container_runs_as_an_unprivileged_user() {
     let text = text("Containerfile");
     let lines = text
         .lines()

@@ -126,7 +126,7 @@ fn identity(fleet: &Fleet, name: &str) -> Identity {
 }
 
 #[test]
-fn what_is_well_is_said_to_be() {
+fn a_healthy_peer_passes_all_checks() {
     let fleet = Fleet::new();
     let nodes = [fleet.start(1), fleet.start(2)];
     let [one, two] = &nodes;
@@ -153,7 +153,7 @@ fn what_is_well_is_said_to_be() {
 }
 
 #[test]
-fn a_name_that_is_not_known_and_one_without_a_port_are_told_apart() {
+fn an_unknown_host_and_a_name_without_a_port_are_told_apart() {
     let fleet = Fleet::new();
     let node = fleet.start(1);
     Diagnosis::by(&node, "b@no-such-host.invalid").expect_failed(
@@ -166,7 +166,7 @@ fn a_name_that_is_not_known_and_one_without_a_port_are_told_apart() {
 }
 
 #[test]
-fn a_host_where_nothing_listens_refuses_and_a_failed_join_says_the_same() {
+fn a_closed_port_is_reported_by_diagnose_and_by_a_failed_join() {
     let fleet = Fleet::new();
     let node = fleet.start(1);
     let target = fleet.name(2);
@@ -241,7 +241,7 @@ async fn other_protocols_and_other_versions_are_told_apart() {
 }
 
 #[test]
-fn another_secret_is_told_with_a_fingerprint_that_both_sides_can_show() {
+fn a_different_secret_is_reported_with_the_local_fingerprint() {
     let fleet = Fleet::new();
     let node = fleet.start(1);
     let stranger = fleet.launch(2).at_home("stranger").start();
@@ -276,7 +276,7 @@ fn another_node_at_the_address_is_named() {
 }
 
 #[test]
-fn a_member_is_looked_for_where_it_is_and_not_where_its_name_leads() {
+fn a_member_is_checked_at_its_listed_address() {
     let fleet = Fleet::new();
     let node = fleet.start(1);
     let at = format!("{}:4999", fleet.address(2));
@@ -299,7 +299,7 @@ fn a_member_is_looked_for_where_it_is_and_not_where_its_name_leads() {
 }
 
 #[test]
-fn another_cluster_name_is_told() {
+fn a_different_cluster_name_is_reported() {
     let fleet = Fleet::new();
     let node = fleet.start(1);
     let other = fleet
@@ -317,7 +317,7 @@ fn another_cluster_name_is_told() {
 }
 
 #[test]
-fn a_name_that_is_in_use_is_told() {
+fn a_name_conflict_is_reported() {
     let fleet = Fleet::new();
     let nodes = fleet.start_cluster(2);
     let at = format!("{}:4379", fleet.address(9));
@@ -428,7 +428,7 @@ fn a_blocked_rpc_port_fails_the_diagnosis_on_both_sides() {
 }
 
 #[test]
-fn a_node_on_loopback_is_told_that_it_reaches_nobody_else() {
+fn a_node_on_loopback_is_reported_as_unable_to_reach_other_hosts() {
     let host = Host::new();
     let fleet = Fleet::new();
     let node = fleet.launch_named("convoke@127.0.0.1").on(&host).start();
@@ -437,7 +437,7 @@ fn a_node_on_loopback_is_told_that_it_reaches_nobody_else() {
 }
 
 #[test]
-fn where_no_node_runs_the_configuration_looks() {
+fn without_a_local_node_the_checks_use_the_configuration() {
     let fleet = Fleet::new();
     let node = fleet.start(2);
     // Uses another run directory, so that the command finds no local node.

@@ -103,7 +103,7 @@ fn a_name_that_crashed_is_taken_over_at_a_new_address_without_its_data_directory
 }
 
 #[test]
-fn an_address_that_another_name_took_over_is_that_name_and_its_former_owner_comes_back_elsewhere() {
+fn a_new_name_can_take_an_address_and_its_former_owner_can_return_elsewhere() {
     let fleet = Fleet::new();
     let mut members = fleet.start_cluster(4);
     let mut former = members.pop().expect("four members");
@@ -136,7 +136,7 @@ fn an_address_that_another_name_took_over_is_that_name_and_its_former_owner_come
 }
 
 #[test]
-fn of_two_live_nodes_of_one_name_whose_clusters_merge_the_one_that_started_later_goes_on_alone() {
+fn a_merge_with_a_duplicate_name_leaves_the_younger_process_alone() {
     let fleet = Fleet::new();
     let found = |launch: Launch, seeds: &[&str]| {
         let mut launch = launch.args(&["--discovery", "static"]);
@@ -180,7 +180,7 @@ fn of_two_live_nodes_of_one_name_whose_clusters_merge_the_one_that_started_later
 }
 
 #[test]
-fn a_node_that_was_only_asleep_when_its_name_was_taken_over_gets_it_back() {
+fn a_paused_node_gets_its_name_back_after_a_takeover() {
     let fleet = Fleet::new();
     let members = fleet.start_cluster(4);
     let (name, cluster) = (members[3].name.clone(), members[0].view().cluster.id);

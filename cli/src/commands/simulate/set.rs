@@ -420,7 +420,7 @@ mod tests {
     }
 
     #[test]
-    fn detector_keys_need_no_table_and_the_last_one_holds() {
+    fn detector_keys_need_no_table_and_the_last_one_wins() {
         let set = [
             ("suspicion_min", "1s"),
             ("detector.suspicion_min", "2s"),
@@ -513,7 +513,7 @@ mod tests {
     }
 
     #[test]
-    fn the_baselines_take_parameters_and_no_keys_of_the_detector() {
+    fn baselines_take_parameters_but_no_detector_keys() {
         let mut args = args(ScenarioArg::Steady, &[("duration", "1m")]);
         args.protocol = ProtocolArg::Swim;
         assert!(overrides(&args).is_ok());
@@ -523,7 +523,7 @@ mod tests {
     }
 
     #[test]
-    fn every_parameter_has_its_arm() {
+    fn every_listed_parameter_is_handled() {
         for (key, _) in PARAMETERS {
             let mut params = Params::default();
             let value = match key {

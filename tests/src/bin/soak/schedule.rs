@@ -140,14 +140,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_is_a_schedule() {
+    fn a_seed_determines_the_schedule() {
         let minute = Duration::from_secs(60);
         assert_eq!(Schedule::draw(7, minute), Schedule::draw(7, minute));
         assert_ne!(Schedule::draw(7, minute), Schedule::draw(8, minute));
     }
 
     #[test]
-    fn nothing_happens_to_those_who_are_away_but_their_return() {
+    fn the_only_step_for_an_unavailable_node_is_its_return() {
         for seed in 0..200 {
             let mut away = BTreeMap::new();
             for (_, step) in Schedule::draw(seed, Duration::from_secs(600)).0 {

@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn columns_that_look_the_same_are_one_stretch() {
+    fn adjacent_columns_of_one_color_are_merged() {
         let mut cells = vec![Held::default(); COLUMNS];
         for cell in &mut cells[3..7] {
             cell.failed = 1;

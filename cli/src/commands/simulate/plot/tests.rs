@@ -73,7 +73,7 @@ fn assert_well_formed(svg: &str) {
 }
 
 #[test]
-fn a_picture_is_whole_and_has_all_panels() {
+fn a_plot_is_well_formed_and_has_all_panels() {
     let svg = drawn(LINE, &seen());
     assert_well_formed(&svg);
     for words in [
@@ -144,7 +144,7 @@ fn a_plot_of_100_000_state_changes_stays_small() {
 }
 
 #[test]
-fn a_picture_of_a_failed_run_says_that_it_failed() {
+fn the_plot_of_a_failed_run_says_that_it_failed() {
     let run = Run {
         missed: 1,
         ended: at(9000),
