@@ -247,7 +247,7 @@ impl Ground {
     /// Waits until each of these nodes has reported one heal and no other partition event. The
     /// isolation of a single member is recognized only when it returns.
     #[track_caller]
-    pub fn expect_castaway(&self, hosts: &Hosts, marks: &Marks) {
+    pub fn expect_isolation_healed(&self, hosts: &Hosts, marks: &Marks) {
         for n in hosts.clone() {
             let what = format!("{} tells that one was cut off", Network::name(n));
             eventually(&what, || {

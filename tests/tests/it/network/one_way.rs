@@ -52,7 +52,7 @@ fn play_single(what: &str, cut: &Cut, kind: &str) {
         healed.push(ground.wait_until_one(Instant::now()));
         ground.expect_none_failed_among(&others, &marks);
         ground.expect_healed(&(LAST..=LAST), &marks, kind, 2);
-        ground.expect_castaway(&others, &marks);
+        ground.expect_isolation_healed(&others, &marks);
     }
     figures::tell(&format!("{what}: the right verdict everywhere"), &noticed);
     figures::tell(&format!("{what}: nodes of a side apart"), &apart);

@@ -39,7 +39,7 @@ pub(crate) fn check_events(ground: &Ground, sides: &[Hosts], marks: &Marks) {
     for side in sides {
         ground.expect_none_failed_among(side, marks);
         if !sees_partition(side) {
-            ground.expect_castaway(side, marks);
+            ground.expect_isolation_healed(side, marks);
         } else if side.len() == 1 {
             // An isolated node cannot know how the others were divided.
             ground.expect_healed(side, marks, "isolated", 2);
