@@ -32,7 +32,7 @@ fn codec(c: &mut Criterion) {
         assert_eq!(
             decode(&bytes).as_ref(),
             Ok(&packet),
-            "what is measured works"
+            "the packet survives a round trip"
         );
         let mut group = c.benchmark_group(name);
         group.throughput(Throughput::Bytes(bytes.len() as u64));

@@ -59,7 +59,7 @@ fn accept_update(c: &mut Criterion) {
 fn spread(c: &mut Criterion) {
     let informed = || informed(100);
     let sent = flush(&mut informed(), &mut Vec::new());
-    assert!(sent > 0, "news is passed on");
+    assert!(sent > 0, "the updates are sent");
     c.bench_function("pick and encode ten news", |b| {
         let mut buffer = Vec::new();
         b.iter_batched_ref(

@@ -50,7 +50,7 @@ pub fn engine(members: u32) -> Engine {
         tell(&mut engine, profile(n));
         drain(&mut engine);
     }
-    assert_eq!(engine.size(), members as usize, "all were taken in");
+    assert_eq!(engine.size(), members as usize, "all members were added");
     engine
 }
 

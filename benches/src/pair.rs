@@ -25,7 +25,7 @@ impl Default for Pair {
     /// Binds both endpoints to free ports, with a new shared secret.
     fn default() -> Self {
         let runtime = Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.expect("the system has what a runtime needs");
+        let runtime = runtime.expect("a runtime can be built");
         let secret = Secret::generate();
         let (identity, other) = (identity(1, &secret), identity(2, &secret));
         let entered = runtime.enter();
@@ -56,7 +56,7 @@ impl Pair {
                 .client
                 .connect_with(config, self.server, &self.server_name);
             let connection = connecting.expect("the configuration is valid");
-            connection.await.expect("the server lets it in")
+            connection.await.expect("the server accepts the connection")
         });
         self.round_trip(&connection);
         connection
@@ -85,7 +85,7 @@ fn endpoint(identity: &Identity) -> Endpoint {
     let server = identity.server_config(GOSSIP_ALPN);
     let runtime = quinn::default_runtime().expect("within tokio");
     Endpoint::new(identity.endpoint_config(), Some(server), socket, runtime)
-        .expect("the socket is good")
+        .expect("the socket is usable")
 }
 
 async fn echo(endpoint: Endpoint) {

@@ -41,7 +41,10 @@ pub fn throughout(what: &str, span: Duration, mut probe: impl FnMut() -> Result<
     let began = Instant::now();
     while began.elapsed() < span {
         if let Err(reason) = probe() {
-            panic!("no longer so after {:?}: {what}: {reason}", began.elapsed());
+            panic!(
+                "stopped holding after {:?}: {what}: {reason}",
+                began.elapsed()
+            );
         }
         let remaining = span.saturating_sub(began.elapsed());
         std::thread::sleep(poll_interval(began).min(remaining));

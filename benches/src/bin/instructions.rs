@@ -67,7 +67,7 @@ fn walk(path: &str) -> Result<(), String> {
 
 fn counts() -> Result<BTreeMap<String, u64>, String> {
     if cfg!(debug_assertions) {
-        return Err(format!("an unoptimized build is not what counts: {ACCEPT}"));
+        return Err(format!("counts need an optimized build: {ACCEPT}"));
     }
     let count = |path: Path| Ok((path.name.to_owned(), count(path)?));
     let counts: Result<_, convoke_benches::instructions::CountError> =
@@ -85,7 +85,7 @@ fn check(counts: &BTreeMap<String, u64>) -> Result<(), String> {
         for (path, count) in counts {
             say(&format!("{path:<36} {count:>10} instructions"));
         }
-        say(&format!("nothing was accepted for {processor}: {ACCEPT}"));
+        say(&format!("no counts are accepted for {processor}: {ACCEPT}"));
         return Ok(());
     };
     let mut bad = Vec::new();
@@ -100,21 +100,23 @@ fn check(counts: &BTreeMap<String, u64>) -> Result<(), String> {
     if bad.is_empty() {
         return Ok(());
     }
-    let mut words = "these of the hot paths got dearer, or are new:\n".to_owned();
+    let mut words = "these hot paths have regressed or are new:\n".to_owned();
     bad.iter().for_each(|line| words += &format!("  {line}\n"));
     let compiler = compiler();
     if compiler != accepted.compiler {
         let theirs = &accepted.compiler;
-        words += &format!("accepted with {theirs}, counted with {compiler}: that may be all\n");
+        words += &format!(
+            "accepted with {theirs}, counted with {compiler}: the compiler may be the cause\n"
+        );
     }
-    Err(format!("{words}to accept what is: {ACCEPT}"))
+    Err(format!("{words}to accept the current counts: {ACCEPT}"))
 }
 
 fn accept(paths: BTreeMap<String, u64>) -> Result<(), String> {
     let mut all = accepted()?;
     let compiler = compiler();
-    let of_now = Accepted { compiler, paths };
-    all.insert(std::env::consts::ARCH.to_owned(), of_now);
+    let current = Accepted { compiler, paths };
+    all.insert(std::env::consts::ARCH.to_owned(), current);
     let text = serde_json::to_string_pretty(&all).expect("names and numbers are JSON");
     fs::write(ACCEPTED, text + "\n").map_err(|error| format!("{ACCEPTED}: {error}"))?;
     say("accepted: see benches/instructions.json");

@@ -75,14 +75,14 @@ impl fmt::Display for Verdict {
             Self::Dearer { accepted, change } => {
                 write!(
                     f,
-                    "{:+.1} %: DEARER than the accepted {accepted}",
+                    "{:+.1} %: REGRESSED from the accepted {accepted}",
                     percent(change)
                 )
             }
             Self::Cheaper { change } => {
                 write!(f, "{:+.1} %: cheaper, worth accepting", percent(change))
             }
-            Self::Unknown => f.write_str("NOT ACCEPTED so far"),
+            Self::Unknown => f.write_str("NO ACCEPTED COUNT"),
         }
     }
 }
@@ -105,7 +105,7 @@ mod tests {
         assert!(judge(1101).is_bad());
         assert_eq!(
             judge(1500).to_string(),
-            "+50.0 %: DEARER than the accepted 1000"
+            "+50.0 %: REGRESSED from the accepted 1000"
         );
     }
 

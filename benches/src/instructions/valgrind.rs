@@ -18,7 +18,7 @@ pub enum CountError {
     #[error("valgrind can't be started: {0}; install it (Debian's package is valgrind)")]
     Start(#[source] io::Error),
     /// The output directory could not be created, or the report could not be read.
-    #[error("no room for what valgrind writes: {0}")]
+    #[error("cannot use valgrind's output file: {0}")]
     Room(#[source] io::Error),
     /// The run exited with an error.
     #[error("valgrind failed on {path:?}:\n{words}")]
@@ -30,7 +30,7 @@ pub enum CountError {
     },
     /// The run succeeded, but counted no instructions.
     #[error(
-        "valgrind counted nothing of {path:?}: the function that is measured has another name in this build"
+        "valgrind counted nothing for {path:?}: the marker function has another name in this build"
     )]
     Nothing {
         /// The name of the path.

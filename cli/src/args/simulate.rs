@@ -312,7 +312,11 @@ mod tests {
                 Some(resource) => format!("{resource:?}Starvation"),
                 None => format!("{:?}", arg.scenario()),
             };
-            assert_eq!(debug, format!("{arg:?}"), "each stands for its own");
+            assert_eq!(
+                debug,
+                format!("{arg:?}"),
+                "each argument maps to its own scenario"
+            );
         }
     }
 }

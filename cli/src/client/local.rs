@@ -146,7 +146,7 @@ mod tests {
 
     fn code(result: anyhow::Result<Channel>) -> Code {
         result
-            .expect_err("no node is to be found")
+            .expect_err("no node should be found")
             .downcast_ref::<Exit>()
             .expect("an exit")
             .code

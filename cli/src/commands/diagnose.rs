@@ -29,22 +29,22 @@ pub(super) async fn run(
     let Some(target) = &args.target else {
         return all::run(&wanted.client().await?, args.json, out).await;
     };
-    let (diagnosis, standpoint) = match wanted.client().await {
+    let (diagnosis, checked_from) = match wanted.client().await {
         Ok(client) => {
             let details: Details = client.get("/v1/node").await?;
-            let standpoint = format!("checked from {} at {}", details.name, details.gossip);
-            (ask(&client, target).await?, standpoint)
+            let checked_from = format!("checked from {} at {}", details.name, details.gossip);
+            (ask(&client, target).await?, checked_from)
         }
         // There is no fallback if the user named a node.
-        Err(error) if wanted.node.is_some() || !is_nobody(&error) => return Err(error),
-        Err(_) => look(args, target).await?,
+        Err(error) if wanted.node.is_some() || !is_no_node(&error) => return Err(error),
+        Err(_) => diagnose_without_node(args, target).await?,
     };
     if args.json {
         print_json(out, &diagnosis)?;
     } else {
         let at = diagnosis.address;
         let at = at.map_or_else(String::new, |at| format!(" at {at}"));
-        let report = format!("{}{at}, {standpoint}:\n{diagnosis}", diagnosis.node);
+        let report = format!("{}{at}, {checked_from}:\n{diagnosis}", diagnosis.node);
         writeln!(out, "{}", escape::lines(&report))?;
     }
     match diagnosis.failed() {
@@ -65,13 +65,16 @@ pub(super) async fn ask(client: &Client, target: &Target) -> anyhow::Result<Diag
     client.post("/v1/diagnose", &NodeRequest { node }).await
 }
 
-fn is_nobody(error: &anyhow::Error) -> bool {
+fn is_no_node(error: &anyhow::Error) -> bool {
     let exit = error.downcast_ref::<Exit>();
     exit.is_some_and(|exit| exit.code == Code::NoNode)
 }
 
 /// Runs the checks in this process. Also returns a phrase that says where they ran.
-async fn look(args: &DiagnoseArgs, target: &Target) -> anyhow::Result<(Diagnosis, String)> {
+async fn diagnose_without_node(
+    args: &DiagnoseArgs,
+    target: &Target,
+) -> anyhow::Result<(Diagnosis, String)> {
     let start = StartArgs {
         config: args.config.clone(),
         ..StartArgs::default()
@@ -84,11 +87,11 @@ async fn look(args: &DiagnoseArgs, target: &Target) -> anyhow::Result<(Diagnosis
         .await;
     let found = check(peer.map_err(|reason| Exit::new(Code::Refused, reason.to_string()))?).await;
     let found = found.map_err(|error| anyhow!("{error}"))?;
-    let standpoint = format!(
+    let checked_from = format!(
         "checked from this host (no running node) with the configuration of {}",
         settings.node.name
     );
-    Ok((Diagnosis::of(&found, None), standpoint))
+    Ok((Diagnosis::of(&found, None), checked_from))
 }
 
 fn options(settings: &Settings) -> anyhow::Result<Options> {

@@ -52,7 +52,7 @@ fn generate(file: Option<&Path>, is_token: bool, out: &mut dyn Write) -> anyhow:
     let Some(file) = file else {
         return Ok(out.write_all(text.as_bytes())?);
     };
-    write(file, &text).map_err(|error| unwritten(file, &error))?;
+    write(file, &text).map_err(|error| write_error(file, &error))?;
     Ok(writeln!(
         out,
         "Wrote the {kind} to {} (mode 0600). Copy it to every node.",
@@ -71,7 +71,7 @@ fn write(file: &Path, text: &str) -> io::Result<()> {
     opened.sync_all()
 }
 
-fn unwritten(file: &Path, error: &io::Error) -> anyhow::Error {
+fn write_error(file: &Path, error: &io::Error) -> anyhow::Error {
     let file = file.display();
     match error.kind() {
         io::ErrorKind::AlreadyExists => anyhow!(

@@ -46,7 +46,7 @@ impl<T: Choice> Parse for T {
 pub(crate) fn word<T: Choice>(value: T) -> &'static str {
     let found = T::WORDS.iter().find(|(_, candidate)| *candidate == value);
     found
-        .expect("every variant has its word: the tables are enumerated in a test")
+        .expect("every variant has a keyword: the tables are enumerated in a test")
         .0
 }
 

@@ -40,8 +40,8 @@ pub(super) fn keys() -> Vec<Key> {
 
 /// The keys that are derived from the targets in `tuning`, each with the key of its target.
 pub(super) fn followers(tuning: Tuning) -> impl Iterator<Item = (&'static str, &'static str)> {
-    let of_turns = ["detector.probe_interval", "detector.probe_timeout_max"];
-    let of_verdicts = [
+    let probe_keys = ["detector.probe_interval", "detector.probe_timeout_max"];
+    let suspicion_keys = [
         "detector.suspicion_min",
         "detector.suspicion_max",
         "detector.silence_min",
@@ -49,10 +49,10 @@ pub(super) fn followers(tuning: Tuning) -> impl Iterator<Item = (&'static str, &
     ];
     let detect = tuning.detect_within.map(|_| DETECT_WITHIN);
     let tolerate = tuning.tolerate_pause.map(|_| TOLERATE_PAUSE);
-    let turns = of_turns.map(|key| (key, detect));
-    let verdicts = of_verdicts.map(|key| (key, tolerate.or(detect)));
-    let all = turns.into_iter().chain(verdicts);
-    all.filter_map(|(key, knob)| Some((key, knob?)))
+    let probing = probe_keys.map(|key| (key, detect));
+    let suspicion = suspicion_keys.map(|key| (key, tolerate.or(detect)));
+    let all = probing.into_iter().chain(suspicion);
+    all.filter_map(|(key, target)| Some((key, target?)))
 }
 
 macro_rules! declare_keys {

@@ -69,12 +69,12 @@ impl Environment {
     /// # Errors
     /// One problem for each unknown variable.
     pub(crate) fn check_names(&self) -> Result<(), ConfigError> {
-        let strange = self
+        let unknown_names = self
             .variables()
             .filter(|(name, value)| is_ours(name, value))
             .map(|(name, _)| name)
             .filter(|name| !key::all().iter().any(|key| key.variable() == **name));
-        let problems: Vec<Problem> = strange
+        let problems: Vec<Problem> = unknown_names
             .map(|name| unknown(name, Origin::Environment(name.clone())))
             .collect();
         match problems.is_empty() {

@@ -98,11 +98,11 @@ pub(crate) fn nearest<'a>(
 
 /// The length in bytes of the longest common prefix that ends in `.` or `_`.
 fn common_tables(left: &str, right: &str) -> usize {
-    let alike = left
+    let prefix = left
         .bytes()
         .zip(right.bytes())
         .take_while(|(left, right)| left == right);
-    let separators = alike
+    let separators = prefix
         .enumerate()
         .filter(|(_, (byte, _))| [b'.', b'_'].contains(byte));
     separators.last().map_or(0, |(index, _)| index + 1)

@@ -503,9 +503,9 @@ fn targets_account_for_the_explicit_values_that_they_do_not_set() {
 
 #[test]
 fn contradictory_targets_are_refused_with_the_possible_values() {
-    let knobs = "[detector]\ntolerate_pause = \"3s\"\ndetect_within = \"3s\"";
+    let targets = "[detector]\ntolerate_pause = \"3s\"\ndetect_within = \"3s\"";
     let expected = "detector.detect_within: 3s is too short to tolerate a pause of 3s: raise detect_within to at least 3.88s, or lower tolerate_pause to at most 2.12s";
-    assert_eq!(problem(knobs), format!("c.toml:3:17: {expected}"));
+    assert_eq!(problem(targets), format!("c.toml:3:17: {expected}"));
     let variables = [("CONVOKE_DETECTOR_DETECT_WITHIN", "3s")];
     let error = load_from("[detector]\ntolerate_pause = \"3s\"", &variables, &[]).unwrap_err();
     assert_eq!(

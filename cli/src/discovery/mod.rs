@@ -1,7 +1,7 @@
 //! Runs the configured discovery strategy, and lets an operator enable, disable or trigger it.
 
 mod exec;
-mod standing;
+mod seed_states;
 mod strategy;
 
 use std::sync::Arc;
@@ -19,7 +19,7 @@ pub(crate) use strategy::etcd_tls;
 pub(crate) struct Discovery {
     node: Node,
     strategy: config::Discovery,
-    asked: Arc<dyn Strategy>,
+    implementation: Arc<dyn Strategy>,
     /// The seeds of the static strategy. `None` with any other strategy.
     list: Option<Arc<SeedList>>,
     attached: convoke::discovery::Discovery,
@@ -30,7 +30,7 @@ impl Discovery {
     /// Starts polling the configured strategy, unless the node left its cluster earlier.
     pub(crate) fn start(node: &Node, settings: &Settings) -> Self {
         let stopping = CancellationToken::new();
-        let (asked, list) = strategy::choose(node, settings, &stopping);
+        let (implementation, list) = strategy::choose(node, settings, &stopping);
         let enabled = settings.cluster.discovery != config::Discovery::Manual;
         let interval = settings.cluster.discovery_interval;
         let mut options = WatchOptions {
@@ -42,11 +42,11 @@ impl Discovery {
             // The program's own limit comes first, and gives the better error.
             options.timeout += settings.cluster.exec.timeout;
         }
-        let attached = node.discover_with(asked.clone(), options);
+        let attached = node.discover_with(implementation.clone(), options);
         Self {
             node: node.clone(),
             strategy: settings.cluster.discovery,
-            asked,
+            implementation,
             list,
             attached,
             stopping,
@@ -69,12 +69,12 @@ impl Discovery {
         });
         DiscoveryState {
             strategy: self.strategy.to_string(),
-            source: self.is_configured().then(|| self.asked.source()),
+            source: self.is_configured().then(|| self.implementation.source()),
             enabled,
             found: found.map(|found| found.seeds.len()),
             failing,
             unregistered,
-            remark: self.asked.remark(),
+            remark: self.implementation.remark(),
         }
     }
 
@@ -151,11 +151,11 @@ impl Discovery {
         let seeds = seeds.join(", ");
         let notes = vec![
             format!("Discovery ({}) found: [{seeds}]", self.strategy),
-            format!("Source: {}", self.asked.source()),
+            format!("Source: {}", self.implementation.source()),
         ];
         Ok((
             notes,
-            standing::of(&self.node, &self.attached, &found.seeds).await,
+            seed_states::of(&self.node, &self.attached, &found.seeds).await,
         ))
     }
 

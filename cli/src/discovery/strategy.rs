@@ -45,7 +45,7 @@ fn mcast(settings: &Settings, me: &Me, node: &Node) -> Mcast {
 
 fn dns(settings: &Settings) -> Dns {
     let options = settings.cluster.dns.options(&settings.node.name);
-    Dns::new(options.expect("a strategy without a name is refused when it is read"))
+    Dns::new(options.expect("validation requires cluster.dns.name"))
 }
 
 pub(crate) fn etcd_tls(settings: &settings::Etcd) -> Option<TlsFiles> {

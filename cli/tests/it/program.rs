@@ -108,7 +108,7 @@ impl Home {
 }
 
 fn text(bytes: &[u8]) -> String {
-    String::from_utf8(bytes.to_vec()).expect("the program speaks UTF-8")
+    String::from_utf8(bytes.to_vec()).expect("the output is UTF-8")
 }
 
 /// Starts a node and waits until it reports that it is up.
@@ -127,7 +127,7 @@ fn running_with_log(mut command: Command, log: Stdio) -> Running {
     while !announced.contains("configuration ") {
         let line = lines
             .next()
-            .expect("the node says what it is")
+            .expect("the node prints its banner")
             .expect("UTF-8");
         announced += &format!("{line}\n");
     }
@@ -207,7 +207,9 @@ fn a_discovery_run_reports_its_source_and_the_state_of_each_seed() {
 
 /// Polls a log file until it contains all of `words`.
 fn await_in_log(log: &Path, words: &[&str]) -> String {
-    await_text(words, || fs::read_to_string(log).expect("the log is ours"))
+    await_text(words, || {
+        fs::read_to_string(log).expect("the log is readable")
+    })
 }
 
 /// Polls `read` until its result contains all of `words`.
@@ -394,7 +396,7 @@ fn events_are_shown_as_they_happen_until_the_node_ends() {
         }
         home.expect(0, "--node b cluster leave");
     };
-    let event: serde_json::Value = serde_json::from_str(&line).expect("an object a line");
+    let event: serde_json::Value = serde_json::from_str(&line).expect("one object per line");
     assert!(event["seq"].as_u64().is_some_and(|seq| seq > 0), "{line}");
     assert_eq!(event["node"], "b@127.0.0.1", "{line}");
     assert_eq!(first.terminate(), 0);

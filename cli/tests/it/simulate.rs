@@ -29,7 +29,7 @@ fn expect(code: i32, line: &str) -> (String, String) {
 fn the_json_is_reproducible_and_differs_between_seeds() {
     let line = "crash --nodes 24 --seeds 3 --json";
     let (first, err) = expect(0, line);
-    assert!(err.is_empty(), "no progress where nobody looks: {err}");
+    assert!(err.is_empty(), "no progress bar without a terminal: {err}");
     assert_eq!(first, expect(0, line).0);
     let json: Value = serde_json::from_str(&first).expect("one object");
     for key in [

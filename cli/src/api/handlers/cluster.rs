@@ -141,7 +141,7 @@ pub(in crate::api) async fn force_leave(
         Ok(removal) => {
             persist(&service.node, "removal").await?;
             // A running member is told directly, and does not come back.
-            let note = unheard(&service.node).filter(|_| !hears);
+            let note = unpropagated_warning(&service.node).filter(|_| !hears);
             let warning = (removal == Removal::Asserted).then(|| ASSERTION.to_owned());
             Ok(done(true, note.into_iter().chain(warning).collect()))
         }
@@ -156,7 +156,7 @@ pub(in crate::api) async fn force_leave(
 }
 
 /// A warning for a removal that cannot propagate yet, because no other member is reachable.
-fn unheard(node: &Node) -> Option<String> {
+fn unpropagated_warning(node: &Node) -> Option<String> {
     let view = node.view();
     let isolated = |partition: &convoke::Partition| partition.kind == PartitionKind::Isolated;
     let alone = view.size() == 1 || view.partition().is_some_and(isolated);

@@ -180,7 +180,7 @@ mod tests {
         assert_eq!(
             of([u64::MAX]).max(),
             Some(LONGEST),
-            "what is absurd is bounded"
+            "a huge sample is clamped"
         );
     }
 

@@ -15,7 +15,7 @@ use crate::model::{SeedStanding, SeedState};
 /// How long to wait for the seeds to become members. A join takes a few round trips.
 const SETTLE_WAIT: Duration = Duration::from_secs(1);
 /// How often the member list is checked during that wait.
-const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The maximum number of seeds to diagnose among those that did not become members.
 const DIAGNOSED_MAX: usize = 32;
 /// The timeout of each diagnosis. They run concurrently.
@@ -30,32 +30,32 @@ pub(super) async fn of(node: &Node, discovery: &Discovery, seeds: &[Seed]) -> Ve
             .iter()
             .map(|seed| state(&view, &unresolved, seed))
             .collect();
-        let waiting = states.iter().any(is_open);
+        let waiting = states.iter().any(is_undecided);
         if !waiting || Instant::now() >= deadline {
             break states;
         }
-        sleep(LOOK_INTERVAL).await;
+        sleep(POLL_INTERVAL).await;
     };
-    let open = states.iter().enumerate().filter(|(_, of)| is_open(of));
-    let open: Vec<usize> = open.map(|(at, _)| at).take(DIAGNOSED_MAX).collect();
-    let mut looking = JoinSet::new();
-    for at in open {
+    let undecided = states.iter().enumerate().filter(|(_, of)| is_undecided(of));
+    let undecided: Vec<usize> = undecided.map(|(at, _)| at).take(DIAGNOSED_MAX).collect();
+    let mut diagnoses = JoinSet::new();
+    for at in undecided {
         let (node, discovery, seed) = (node.clone(), discovery.clone(), seeds[at].clone());
         let diagnose = async move {
             let peer = discovery.peers(&seed).await.ok()?.pop()?;
             Some(node.diagnose(&peer).await)
         };
-        looking.spawn(async move { (at, timeout(DIAGNOSIS_LIMIT, diagnose).await) });
+        diagnoses.spawn(async move { (at, timeout(DIAGNOSIS_LIMIT, diagnose).await) });
     }
-    while let Some(looked) = looking.join_next().await {
-        if let Ok((at, Ok(Some(diagnosis)))) = looked {
-            (states[at].state, states[at].reason) = judge(&diagnosis);
+    while let Some(joined) = diagnoses.join_next().await {
+        if let Ok((at, Ok(Some(diagnosis)))) = joined {
+            (states[at].state, states[at].reason) = classify(&diagnosis);
         }
     }
     states
 }
 
-fn is_open(of: &SeedState) -> bool {
+fn is_undecided(of: &SeedState) -> bool {
     of.state == SeedStanding::NotAMember
 }
 
@@ -79,7 +79,7 @@ fn state(view: &View, unresolved: &BTreeMap<Seed, String>, seed: &Seed) -> SeedS
 }
 
 /// The state of a seed that is not in the member list, from the first check that failed.
-fn judge(diagnosis: &Diagnosis) -> (SeedStanding, Option<String>) {
+fn classify(diagnosis: &Diagnosis) -> (SeedStanding, Option<String>) {
     if diagnosis.is_myself {
         return (SeedStanding::Member, None);
     }
