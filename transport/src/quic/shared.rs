@@ -1,4 +1,5 @@
-//! State shared by a node's I/O tasks: endpoints, connection pool, input queue and counters.
+//! State shared by all tasks of a node: endpoints, connection pool, input queue and counters, and
+//! also the credentials, the elections and the health of the driver and the disk.
 //!
 //! It holds no membership state. After [`Shared::abort`] it no longer keeps a socket open.
 
