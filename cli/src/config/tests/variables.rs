@@ -1,0 +1,111 @@
+//! Configuration from environment variables.
+
+use convoke_core::config::QuorumRule;
+
+use super::*;
+
+#[test]
+fn lists_in_the_environment_are_separated_by_commas() {
+    let seeds = "convoke1@10.0.0.1, [::1]:4370 ,convoke2";
+    let effective = from_environment(&[("CONVOKE_CLUSTER_STATIC_SEEDS", seeds)]).unwrap();
+    let found: Vec<_> = effective
+        .settings
+        .cluster
+        .seeds
+        .iter()
+        .map(ToString::to_string)
+        .collect();
+    assert_eq!(found, ["convoke1@10.0.0.1", "[::1]:4370", "convoke2"]);
+    for list in ["1ms,2s", "[1ms, 2s]", r#"["1ms", "2s"]"#] {
+        let effective = from_environment(&[("CONVOKE_DETECTOR_RECONCILE_DELAY", list)]).unwrap();
+        assert_eq!(
+            effective.settings.engine.reconcile_delay,
+            (Duration::from_millis(1), Duration::from_secs(2))
+        );
+    }
+}
+
+#[test]
+fn variables_take_the_type_of_their_key() {
+    let effective = from_environment(&[
+        ("CONVOKE_CLUSTER_AUTOHEAL", "false"),
+        ("CONVOKE_DETECTOR_FANOUT", "7"),
+        ("CONVOKE_CLUSTER_QUORUM", "static:3"),
+        ("CONVOKE_CLUSTER_AUTOCLEAN", "never"),
+        ("CONVOKE_NODE_NAME", "convoke2"),
+        ("CONVOKE_LOG_LEVEL", ""),
+    ])
+    .unwrap();
+    let engine = effective.settings.engine();
+    assert!(!engine.autoheal);
+    assert_eq!(
+        (engine.fanout, engine.quorum, engine.autoclean),
+        (7, QuorumRule::Static(3), None)
+    );
+    assert_eq!(effective.settings.node.name.as_str(), "convoke2@127.0.0.1");
+    assert_eq!(
+        effective.origin("log.level"),
+        Origin::Default,
+        "an empty variable sets nothing"
+    );
+}
+
+#[test]
+fn an_unknown_variable_is_an_error_with_a_suggestion() {
+    let error = from_environment(&[("CONVOKE_NODE_NMAE", "a@h")])
+        .unwrap_err()
+        .to_string();
+    assert_eq!(
+        error,
+        "environment CONVOKE_NODE_NMAE: unknown variable: did you mean CONVOKE_NODE_NAME?"
+    );
+    let error = from_environment(&[("CONVOKE_DETECTOR_FANOUT", "many")])
+        .unwrap_err()
+        .to_string();
+    let expected =
+        "environment CONVOKE_DETECTOR_FANOUT: detector.fanout: expected an integer, found \"many\"";
+    assert_eq!(error, expected);
+}
+
+#[test]
+fn kubernetes_service_variables_are_accepted() {
+    let links = [
+        ("CONVOKE_SERVICE_HOST", "10.0.0.1"),
+        ("CONVOKE_SERVICE_PORT_HTTP", "80"),
+        ("CONVOKE_PORT", "tcp://10.0.0.1:80"),
+        ("CONVOKE_PORT_80_TCP_ADDR", "10.0.0.1"),
+    ];
+    from_environment(&links).unwrap();
+}
+
+#[test]
+fn epmd_mode_is_one_variable_and_takes_names_that_the_port_rule_refuses() {
+    let mapping = |variables: &[(&str, &str)]| {
+        let effective = from_environment(variables).unwrap();
+        (
+            effective.settings.node.port_mapping,
+            effective.origin("node.port_mapping").to_string(),
+        )
+    };
+    let on = (PortMapping::Epmd, "environment WITH_EPMD".to_owned());
+    let far = ("CONVOKE_NODE_NAME", "convoke1000@127.0.0.1");
+    assert_eq!(mapping(&[("WITH_EPMD", "1")]), on);
+    assert_eq!(mapping(&[("WITH_EPMD", "true"), far]), on);
+    for off in ["", "0"] {
+        let (mapping, _) = mapping(&[("WITH_EPMD", off)]);
+        assert_eq!(mapping, PortMapping::Conventional);
+    }
+    assert!(from_environment(&[far]).is_err());
+}
+
+#[test]
+fn the_names_of_variables_can_be_checked_alone() {
+    let senseless = Environment::of(&[("CONVOKE_CLUSTER_AUTOHEAL", "perhaps")]);
+    senseless.check_names().unwrap();
+    let mistyped = Environment::of(&[("CONVOKE_NODE_NMAE", "a")]);
+    let error = mistyped.check_names().unwrap_err().to_string();
+    assert!(
+        error.ends_with("did you mean CONVOKE_NODE_NAME?"),
+        "{error}"
+    );
+}
