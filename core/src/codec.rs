@@ -23,6 +23,7 @@ use postcard::ser_flavors::Flavor;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use crate::marker::MarkerPacket;
 use crate::member::{Fingerprint, Profile, Standing, State};
 pub use crate::message::limits::{ITEMS_MAX, RANGES_MAX, RECORDS_MAX, WANT_MAX};
 use crate::message::{
@@ -108,8 +109,8 @@ pub fn encode_into(packet: &Packet, out: &mut Vec<u8>) {
     }
 }
 
-/// Decodes a packet, skipping messages of unknown kinds. Voting messages are skipped too, so try
-/// [`decode_vote`] first.
+/// Decodes a packet, skipping messages of unknown kinds. Votes and markers are skipped too, so try
+/// [`decode_vote`] and [`decode_marker`] first.
 ///
 /// # Errors
 /// If the bytes are malformed or exceed a limit: see [`DecodeError`].
@@ -175,6 +176,29 @@ pub fn decode_vote(bytes: &[u8]) -> Result<Option<VotePacket>, DecodeError> {
     packet.map(Some).map_err(|fault| fault.of(kind::VOTE))
 }
 
+/// Encodes a marker packet. Its header carries no fingerprint.
+pub fn encode_marker(packet: &MarkerPacket) -> Vec<u8> {
+    let mut out = Vec::with_capacity(32);
+    put_header(packet.cluster, Fingerprint::default(), &mut out);
+    put(kind::MARKER, &packet.marker, &mut out);
+    out
+}
+
+/// Decodes a marker packet. Returns `None` for any other input, which should go to [`decode`].
+///
+/// # Errors
+/// If a marker packet is malformed.
+pub fn decode_marker(bytes: &[u8]) -> Result<Option<MarkerPacket>, DecodeError> {
+    let Some([kind::MARKER, rest @ ..]) = bytes.get(HEADER_BYTES..) else {
+        return Ok(None);
+    };
+    let cluster = decode(bytes)?.cluster;
+    let body = Reader { rest }.take::<&[u8]>();
+    let marker = body.and_then(|rest| Reader { rest }.take());
+    let marker = marker.map_err(|fault| fault.of(kind::MARKER))?;
+    Ok(Some(MarkerPacket { cluster, marker }))
+}
+
 fn put_header(cluster: ClusterTag, fingerprint: Fingerprint, out: &mut Vec<u8>) {
     out.push(WIRE_VERSION);
     out.extend_from_slice(&cluster.0.to_le_bytes());
@@ -223,6 +247,7 @@ mod kind {
     pub(super) const VERDICTS: u8 = 15;
     pub(super) const REFUTATIONS: u8 = 16;
     pub(super) const VOTE: u8 = 17;
+    pub(super) const MARKER: u8 = 18;
 }
 
 fn encode_message(message: &Message, out: &mut Vec<u8>) {

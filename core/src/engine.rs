@@ -13,6 +13,7 @@ mod elections;
 mod formation;
 #[cfg(feature = "sim")]
 mod inspect;
+mod markers;
 mod merge;
 mod partitions;
 mod reaping;

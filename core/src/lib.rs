@@ -78,6 +78,7 @@
 //! | [`config`] | Timers, limits and the `local`, `lan` and `wan` presets |
 //! | [`name`], [`member`] | Node names, member states and the precedence of updates |
 //! | [`message`], [`codec`] | Protocol messages and their wire encoding |
+//! | [`marker`] | Messages that measure how fast updates spread |
 //! | [`reconcile`] | Anti-entropy between two member lists |
 //! | [`stats`], [`case`] | Counters and the failure detector's decision log |
 //! | [`time`] | The monotonic time that the driver passes in |
@@ -116,6 +117,7 @@ mod lifecycle;
 #[cfg(feature = "sim")]
 mod limit;
 mod local;
+pub mod marker;
 pub mod member;
 mod members;
 pub mod message;

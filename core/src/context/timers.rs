@@ -39,6 +39,8 @@ pub(crate) enum Timer {
     Flush,
     /// Retransmit rumors to random neighbors.
     Gossip,
+    /// Send or retransmit markers.
+    Markers,
     /// Check that a node that just joined is receiving updates.
     Bootstrap,
     /// Start anti-entropy with a peer whose fingerprint differs.

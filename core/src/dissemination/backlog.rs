@@ -20,9 +20,9 @@ const AGREEING_MIN: usize = 3;
 const FLUSH_RUMORS_MAX: usize = 256;
 /// The reduced fanout of routine updates, and the least for declarations in a mass failure. With one
 /// successor on each of two rings, every member gets two copies over independent paths.
-const FANOUT_MIN: usize = 2;
+pub(super) const FANOUT_MIN: usize = 2;
 /// Retransmissions that a rumor with a reduced fanout skips, since fewer duplicates will arrive.
-const RETRANSMITS_SKIPPED: usize = 2;
+pub(super) const RETRANSMITS_SKIPPED: usize = 2;
 /// The urgency of the local node's own profile, and of other members'. Lower is more urgent.
 const OWN: u8 = 0;
 const JOIN: u8 = 3;

@@ -15,6 +15,7 @@ mod backlog;
 mod batch;
 mod bootstrap;
 mod churn;
+mod markers;
 mod pacing;
 mod queue;
 mod recipients;
@@ -32,6 +33,7 @@ use backlog::{Backlog, Fresh};
 use batch::Batch;
 use bootstrap::Bootstrap;
 use churn::Churn;
+use markers::Markers;
 use recipients::Recipient;
 pub(crate) use temporary::Cause;
 use temporary::TemporaryPeers;
@@ -47,6 +49,7 @@ pub(crate) struct Dissemination {
     temporary: TemporaryPeers,
     bootstrap: Bootstrap,
     churn: Churn,
+    markers: Markers,
 }
 
 /// What the engine knows about a rumor that it queues.
@@ -70,6 +73,7 @@ impl Dissemination {
             temporary: TemporaryPeers::default(),
             bootstrap: Bootstrap::none(),
             churn: Churn::default(),
+            markers: Markers::default(),
         }
     }
 
@@ -78,6 +82,7 @@ impl Dissemination {
         self.backlog.clear();
         self.temporary = TemporaryPeers::default();
         self.bootstrap = Bootstrap::none();
+        self.markers = Markers::default();
     }
 
     pub(crate) fn sweep(&mut self, now: Instant) {

@@ -372,6 +372,7 @@ impl Engine {
                 self.dissemination
                     .retransmit(cx, |peer| self.anti_entropy.agrees(peer, ours));
             }
+            Timer::Markers => self.on_markers_timer(now),
             Timer::Bootstrap => {
                 if let Some(peer) = self.dissemination.on_bootstrap_timer(cx)
                     && !self.lifecycle.is_fetching(cx)

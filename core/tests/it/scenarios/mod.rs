@@ -18,6 +18,7 @@ mod joining;
 mod leaving;
 mod links;
 mod manual_healing;
+mod markers;
 mod operating;
 mod overload;
 mod partition_kinds;
