@@ -2,7 +2,8 @@
 //!
 //! Set [`Options::network`](crate::Options::network) of several nodes to clones of one
 //! [`FaultyNetwork`], and change the faults at run time through its [`FaultHandle`]. The nodes use
-//! real UDP sockets; datagrams are dropped on the sending side. Such nodes use no TCP crash hints.
+//! real UDP sockets; datagrams are dropped on the sending side. Such nodes use no TCP crash hints,
+//! unless [`FaultyNetwork::with_crash_hints`] allows them.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt;
@@ -23,6 +24,7 @@ use crate::network::{Network, Udp};
 #[derive(Clone, Debug)]
 pub struct FaultyNetwork {
     handle: FaultHandle,
+    carries_tcp: bool,
 }
 
 /// Controls the faults of a [`FaultyNetwork`]. Changes take effect immediately.
@@ -55,9 +57,18 @@ impl FaultyNetwork {
         (
             Self {
                 handle: handle.clone(),
+                carries_tcp: false,
             },
             handle,
         )
+    }
+
+    /// Lets the nodes use TCP crash hints. No fault applies to TCP, so a node that is aborted behind
+    /// a partition gives a hint too.
+    #[must_use]
+    pub fn with_crash_hints(mut self) -> Self {
+        self.carries_tcp = true;
+        self
     }
 }
 
@@ -159,6 +170,10 @@ impl Network for FaultyNetwork {
     fn carries_knock(&self, from: SocketAddr, to: SocketAddr) -> bool {
         let faults = &self.handle.0;
         !faults.drops(from, to) && !faults.drops(to, from)
+    }
+
+    fn carries_tcp(&self) -> bool {
+        self.carries_tcp
     }
 }
 

@@ -17,6 +17,7 @@ fn the_demo_of_eight_nodes_runs_every_step() {
         "join",
         "leave",
         "crash",
+        "silent host",
         "rejoin",
         "partition",
         "heal",

@@ -17,6 +17,9 @@ use crate::paths::Places;
 /// The values of the `zone` tag, by which the dashboard groups the nodes.
 pub(super) const ZONES: [&str; 3] = ["a", "b", "c"];
 
+/// Number of members that hold a crash hint connection to each member.
+const PRIMARY_OBSERVERS: u64 = 4;
+
 pub(super) fn zone(number: u16) -> &'static str {
     ZONES[usize::from(number - 1) % ZONES.len()]
 }
@@ -61,7 +64,7 @@ impl Cluster {
         Ok(Self {
             folder,
             secret,
-            network: Arc::new(network),
+            network: Arc::new(network.with_crash_hints()),
             faults,
             participants: Vec::new(),
         })
@@ -108,7 +111,19 @@ impl Cluster {
     ) -> anyhow::Result<()> {
         let (_, participant) = participant(number, self.options(number, address)).await?;
         self.participants.push(participant);
+        self.participants.sort_by_key(Participant::number);
         Ok(())
+    }
+
+    /// Stops the nodes before their data directories are deleted. They do not leave gracefully:
+    /// voters that all leave at once may wait `leave_max` for a vote that nobody needs.
+    pub(super) async fn stop(self) {
+        for participant in &self.participants {
+            participant.node.abort();
+        }
+        for participant in &self.participants {
+            participant.node.closed().await;
+        }
     }
 
     pub(super) fn data_dir(&self, name: &NodeName) -> PathBuf {
@@ -135,6 +150,14 @@ impl Cluster {
                 .collect::<Vec<_>>()
         };
         self.faults.cut(&[sockets(left), sockets(right)]);
+    }
+
+    /// The index of the last node that has all its crash hint connections. Observers are mutual, so
+    /// its own observers have connected to it too. The first node is never chosen.
+    pub(super) fn observed(&self) -> Option<usize> {
+        let all = PRIMARY_OBSERVERS.min(self.participants.len() as u64 - 1);
+        let is_observed = |it: &Participant| it.node.stats().crash_hint_connections >= all;
+        (self.participants.iter().rposition(is_observed)).filter(|&index| index > 0)
     }
 
     /// Each node has its own loopback address and free ports, so it does not collide with a user's

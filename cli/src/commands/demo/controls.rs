@@ -98,11 +98,8 @@ impl Controls {
         try_join_all(joins).await.map(drop)
     }
 
-    /// Stops the nodes before their data directories are deleted.
     pub(super) async fn stop(self) {
-        for participant in &self.cluster.participants {
-            participant.node.halt().await;
-        }
+        self.cluster.stop().await;
     }
 
     async fn kill(&mut self, name: Option<NodeName>) -> anyhow::Result<()> {
@@ -127,7 +124,6 @@ impl Controls {
         let killed = self.killed.get(name);
         let &(number, address) = killed.with_context(|| format!("{name} was not killed"))?;
         self.cluster.start_again(number, address).await?;
-        self.cluster.participants.sort_by_key(Participant::number);
         self.killed.remove(name);
         // The node has a new RPC port.
         self.update_network();

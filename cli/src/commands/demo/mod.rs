@@ -31,6 +31,8 @@ use watch::{Known, Knows, failures, until_known};
 const NEWS_WAIT: Duration = Duration::from_secs(10);
 /// Time limit for detecting a failure, a partition or its end.
 const DETECTION_WAIT: Duration = Duration::from_secs(40);
+/// How long the crash waits for crash hint connections. Without them, probes detect it.
+const HINTS_WAIT: Duration = Duration::from_secs(10);
 /// Time limit of the whole demo with up to 16 nodes. Each further node adds [`WAIT_PER_NODE`].
 const TOTAL_WAIT: Duration = Duration::from_secs(85);
 const WAIT_PER_NODE: Duration = Duration::from_secs(1);
@@ -85,7 +87,7 @@ impl Demo<'_> {
             self.cluster.participants.len(),
             self.began.elapsed(),
         )?;
-        self.shutdown().await;
+        self.cluster.stop().await;
         Ok(())
     }
 
@@ -93,8 +95,10 @@ impl Demo<'_> {
         self.start(nodes).await?;
         self.join_storm().await?;
         self.leave().await?;
-        let (number, address) = self.crash().await?;
-        self.rejoin(number, address).await?;
+        let killed = self.crash().await?;
+        self.rejoin(killed).await?;
+        let silent = self.silence().await?;
+        self.rejoin(silent).await?;
         let size = self.cut().await?;
         self.heal(size).await?;
         self.force_leave().await
@@ -177,36 +181,57 @@ impl Demo<'_> {
             .await
     }
 
-    /// Returns the crashed node's number and address.
-    async fn crash(&mut self) -> anyhow::Result<(u16, std::net::SocketAddr)> {
-        let since = self.begin("crash");
-        let victim = self.cluster.take(self.cluster.participants.len() - 1);
-        let (name, number, address) = (
-            victim.name.clone(),
-            victim.number(),
-            victim.node.gossip_address(),
-        );
+    /// The node's sockets close, as the kernel closes those of a killed process.
+    async fn crash(&mut self) -> anyhow::Result<Participant> {
+        let deadline = self.begin("crash") + HINTS_WAIT;
+        while self.cluster.observed().is_none() && Instant::now() < deadline {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        let last = self.cluster.participants.len() - 1;
+        let victim = self.cluster.take(self.cluster.observed().unwrap_or(last));
+        let since = Instant::now();
         victim.node.abort();
-        drop(victim);
+        self.fails(&victim.name, "is killed; its host closes its ports", since)
+            .await?;
+        Ok(victim)
+    }
+
+    /// The node's packets are dropped and its sockets stay open, so only timeouts can tell.
+    async fn silence(&mut self) -> anyhow::Result<Participant> {
+        let since = self.begin("silent host");
+        let victim = self.cluster.take(1);
+        for socket in victim.sockets() {
+            self.cluster.faults.silence(socket);
+        }
+        self.fails(&victim.name, "goes silent, as in a power failure", since)
+            .await?;
+        victim.node.abort();
+        Ok(victim)
+    }
+
+    /// Waits until all nodes have declared a member failed, and no other.
+    async fn fails(&mut self, name: &NodeName, how: &str, since: Instant) -> anyhow::Result<()> {
         let dead = name.clone();
         let fails =
             move |view: &View| is(view, &dead, MemberState::Failed) && view.partition().is_none();
-        let known = self.until("crash", since, DETECTION_WAIT, fails).await?;
-        let what = format!("{name} crashes and is declared failed");
-        self.passed(what, since, known, &|_, member| *member == name)
-            .await?;
-        Ok((number, address))
+        let step = self.screen.step();
+        let known = self.until(step, since, DETECTION_WAIT, fails).await?;
+        let what = format!("{name} {how}");
+        self.passed(what, since, known, &|_, member| member == name)
+            .await
     }
 
-    async fn rejoin(&mut self, number: u16, address: std::net::SocketAddr) -> anyhow::Result<()> {
+    async fn rejoin(&mut self, stopped: Participant) -> anyhow::Result<()> {
         let since = self.begin("rejoin");
+        let (number, address) = (stopped.number(), stopped.node.gossip_address());
+        stopped.node.closed().await;
+        self.cluster.faults.heal();
         self.cluster.start_again(number, address).await?;
         let all = self.cluster.participants.len();
         let known = self
             .until("rejoin", since, NEWS_WAIT, move |view| all_alive(view, all))
             .await?;
-        let name = &self.cluster.participants[all - 1].name;
-        let what = format!("{name} restarts and rejoins automatically");
+        let what = format!("{} restarts and rejoins automatically", stopped.name);
         self.passed(what, since, known, &nobody).await
     }
 
@@ -291,14 +316,6 @@ impl Demo<'_> {
             &nobody,
         )
         .await
-    }
-
-    async fn shutdown(self) {
-        let mut leaving = JoinSet::new();
-        for participant in self.cluster.participants {
-            leaving.spawn(async move { participant.node.shutdown().await });
-        }
-        while leaving.join_next().await.is_some() {}
     }
 
     fn begin(&mut self, step: &'static str) -> Instant {

@@ -61,8 +61,8 @@ impl<'a> Screen<'a> {
         let text = format!(
             "The nodes run in this process on loopback addresses 127.77.0.1 to \
              127.77.{}.{},\n\
-             using QUIC, mutual TLS 1.3 and the default lan detector profile. The partition\n\
-             is injected at the socket layer. \"first\" and \"all\" are the times until the\n\
+             using QUIC, mutual TLS 1.3 and the default lan detector profile. Faults are\n\
+             injected at the socket layer. \"first\" and \"all\" are the times until the\n\
              first node and all affected nodes observed each change.\n",
             last[0], last[1]
         );
