@@ -3,6 +3,7 @@
 mod demo;
 mod elections;
 mod hints;
+mod measure;
 mod operate;
 mod security;
 mod services;
@@ -20,6 +21,7 @@ use crate::target::Target;
 pub(crate) use demo::DemoArgs;
 pub(crate) use elections::{LeadArgs, LeaderArgs};
 pub(crate) use hints::{print_usage_error, suggest_command};
+pub(crate) use measure::MeasureArgs;
 pub(crate) use operate::{HealthArgs, RemoteArgs, StopArgs};
 pub(crate) use security::{CaArgs, CaCommand, RotateArgs};
 pub(crate) use services::{
@@ -110,6 +112,12 @@ pub(crate) enum Command {
     /// no node is running on this host, uses the configuration that `start` would load. Exits 0 if
     /// all checks pass and 1 if one fails.
     Diagnose(DiagnoseArgs),
+    /// Measure how fast membership updates spread in the running cluster
+    ///
+    /// Gossips markers from the node, collects when each member saw them, and prints percentiles for
+    /// all members and for each zone. Markers cause no event and run no handler, and clocks need not
+    /// agree. Exits 0 if every member that was asked saw every marker, and 1 otherwise.
+    Measure(MeasureArgs),
     /// Generate, fingerprint or rotate the shared cluster secret
     #[command(subcommand)]
     Secret(SecretCommand),
@@ -124,7 +132,7 @@ pub(crate) enum Command {
     /// Validate, show or import the configuration, or print a template
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Run a demo cluster on loopback through join, crash, partition, heal and leave
+    /// Run a demo cluster on loopback through join, leave, crash, silence, partition and heal
     Demo(DemoArgs),
     /// Simulate crashes, partitions and packet loss in a large cluster, in virtual time
     Simulate(Box<SimulateArgs>),

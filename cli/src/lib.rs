@@ -16,6 +16,7 @@ mod compatibility;
 mod config;
 mod dashboard;
 mod discovery;
+mod distribution;
 mod dns;
 mod encoding;
 mod environment;

@@ -6,6 +6,7 @@ pub(crate) mod diagnosis;
 pub(crate) mod elections;
 pub(crate) mod health;
 pub(crate) mod lifecycle;
+pub(crate) mod measure;
 pub(crate) mod problem;
 pub(crate) mod services;
 pub(crate) mod voting;

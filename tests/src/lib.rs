@@ -5,7 +5,7 @@
 //! ports, and tests can run in parallel. Its [`Node`]s are real `convoke start` processes, which
 //! tests drive through the control socket and the `convoke` command.
 //!
-//! A [`Network`] connects separate hosts by a bridge that can drop packets, and [`cluster`] runs
+//! A [`Network`] connects separate hosts by a bridge that can drop or delay packets, and [`cluster`] runs
 //! twelve nodes on one. A [`Disk`] makes a node's flushes slow, hang or fail.
 //!
 //! [`server`] starts the external servers, and [`discovering`] has the steps that the tests of all
@@ -19,6 +19,7 @@ mod block;
 pub mod cluster;
 mod curl;
 mod cut;
+mod delay;
 pub mod discovering;
 mod disk;
 pub mod figures;
@@ -37,6 +38,7 @@ mod wait;
 pub use api::{Api, Feed};
 pub use curl::curl;
 pub use cut::{Cut, Hosts};
+pub use delay::Delay;
 pub use disk::Disk;
 pub use fleet::{Fleet, Launch};
 pub use host::Host;

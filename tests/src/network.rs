@@ -12,6 +12,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::cut::Cut;
+use crate::delay::Delay;
 use crate::fleet::{Fleet, Launch};
 use crate::host::Host;
 use crate::namespace::Namespace;
@@ -206,6 +207,21 @@ impl Network {
             .tc(&format!("qdisc replace dev h{n} root {queue}\n"));
         let host = self.host(n).namespace();
         host.tc(&format!("qdisc replace dev eth0 root {queue}\n"));
+    }
+
+    /// Delays the packets to and from host `n`, which is cut off once the guard is dropped. Call it
+    /// before the host's node starts. [`Self::cut`] does not apply to the host.
+    ///
+    /// # Panics
+    /// Without `python3` or `/dev/net/tun`.
+    pub fn delay(&self, n: u8, inbound: Duration, outbound: Duration) -> Delay {
+        let (near, far) = (format!("near{n}"), format!("far{n}"));
+        let delay = Delay::start(&self.bridge, [(&near, inbound), (&far, outbound)]);
+        self.bridge.ip(&format!(
+            "link add br{n} type bridge\nlink set br{n} up\nlink set h{n} master br{n}\n\
+             link set {far} master br{n} up\nlink set {near} master br0 up\n"
+        ));
+        delay
     }
 
     /// Runs `work` while other traffic saturates the link to each host: it carries 20 KB/s, and its

@@ -6,9 +6,10 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use convoke_core::marker::Marker;
 use convoke_core::output::{ForceLeaveError, JoinError, LeaveError, TagsError};
 use convoke_core::voting::{Bootstrap, ElectionError, ElectionName, Removal};
-use convoke_core::{ClusterId, Departure, NodeName, Target};
+use convoke_core::{ClusterId, Departure, Instant, NodeName, Target};
 use tokio::sync::oneshot;
 
 use crate::absent::Absentees;
@@ -62,6 +63,10 @@ pub(crate) enum Command {
     ListAbsent(Reply<Absentees>),
     /// Record the absent members that others in this cluster know, and list all.
     LearnAbsent(ClusterId, Absentees, Reply<Absentees>),
+    /// Start to gossip a marker, and report the time.
+    SendMarker(Marker, Reply<Instant>),
+    /// List the markers of a run that have arrived, with their times.
+    ListMarkers(u64, Reply<Vec<(u16, Instant)>>),
     /// Write a checkpoint. The writer reports the result.
     Persist(Reply<StateWriter>),
 }

@@ -242,6 +242,7 @@ impl Driver {
                 self.engine.handle_packet(now, &from, class, packet);
             }
             Input::Vote(from, packet) => self.engine.handle_vote(now, &from, *packet),
+            Input::Marker(from, packet) => self.engine.handle_marker(now, &from, packet),
             Input::VotesStored(revision) => self.engine.votes_stored(now, revision),
             Input::Opened(link) => {
                 self.observer.on_link(link.contact().id());

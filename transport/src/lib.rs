@@ -64,6 +64,7 @@
 //! | [`security`], [`ca`] | Secret rotation, certificates from a CA, and connection limits |
 //! | [`peer`], [`port_map`] | Resolving node names to addresses and ports |
 //! | [`diagnose`], [`why`] | Connectivity checks and the failure detector's decision log |
+//! | [`measure`] | How fast updates spread in a running cluster |
 //! | [`network`], [`faults`] | Custom sockets and fault injection for tests |
 //!
 //! # Cargo features
@@ -94,6 +95,7 @@ pub mod file_watch;
 #[doc(hidden)]
 pub mod fuzzing;
 mod health;
+pub mod measure;
 pub mod metrics;
 pub mod network;
 pub mod node;

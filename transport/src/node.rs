@@ -12,6 +12,7 @@ mod elections;
 mod endpoints;
 mod inspect;
 mod lifecycle;
+mod measure;
 mod membership;
 mod messaging;
 mod monitor;
@@ -27,7 +28,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use convoke_core::{NodeName, Target};
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
 use crate::command::{Command, Reply};
@@ -59,6 +60,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 /// | Share data | [`kv`](Node::kv), [`update_tags`](Node::update_tags), [`send_event`](Node::send_event), [`query`](Node::query), [`call`](Node::call) |
 /// | Run something on one node | [`campaign`](Node::campaign), [`leader`](Node::leader), [`observe_elections`](Node::observe_elections) |
 /// | Check the node | [`ready`](Node::ready), [`health`](Node::health), [`storage_problem`](Node::storage_problem), [`stats`](Node::stats) |
+/// | Benchmark the cluster | [`measure`](Node::measure) |
 /// | Investigate a failure | [`why`](Node::why), [`diagnose`](Node::diagnose), [`seed_failures`](Node::seed_failures) |
 /// | Stop the node | [`shutdown`](Node::shutdown), [`halt`](Node::halt), [`abort`](Node::abort) |
 #[derive(Clone)]
@@ -79,6 +81,8 @@ struct Inner {
     rpc: RpcClient,
     /// The attached discovery strategies.
     watches: Mutex<Vec<Weak<convoke_discovery::Watch>>>,
+    /// The permit for the one measurement that may run.
+    measuring: Arc<Semaphore>,
 }
 
 impl Node {
@@ -114,6 +118,7 @@ impl Node {
                 started,
                 rpc,
                 watches,
+                measuring: Arc::new(Semaphore::new(1)),
             })),
             notices,
         ))

@@ -1,11 +1,12 @@
 //! Requests between nodes, on a separate port: one request and one response per stream.
 //!
 //! Requests are answered from published snapshots and the credential files, so they never delay the driver.
-//! Only the list of absent members is read from the driver.
+//! Only absent members and markers are read from the driver.
 
 mod absent;
 mod client;
 mod credentials;
+mod markers;
 mod server;
 mod wire;
 

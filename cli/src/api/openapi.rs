@@ -7,7 +7,8 @@ use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 use utoipa::openapi::{Content, Ref, RefOr, Response};
 
 use super::handlers::{
-    cluster, credentials, elections, events, kv, members, messaging, monitoring, node, probes, tags,
+    cluster, credentials, elections, events, kv, measure, members, messaging, monitoring, node,
+    probes, tags,
 };
 use crate::model::problem::{self, Problem};
 
@@ -53,6 +54,7 @@ const COMMON_ERRORS: [(&str, &str); 5] = [
         kv::list_keys,
         kv::put_key,
         kv::watch_keys,
+        measure::measure,
         members::member,
         members::members,
         members::why,

@@ -13,7 +13,8 @@ use axum::routing::{get, post};
 
 use super::access::{PROXY_HEADERS, Policy, authorize};
 use super::handlers::{
-    cluster, credentials, elections, events, kv, members, messaging, monitoring, node, probes, tags,
+    cluster, credentials, elections, events, kv, measure, members, messaging, monitoring, node,
+    probes, tags,
 };
 use super::service::Service;
 use super::{limits, openapi};
@@ -85,6 +86,7 @@ fn guarded_routes(service: Service, extra: Router) -> Router {
         .route("/v1/elections/{election}/resign", post(elections::resign))
         .route("/v1/diagnose", post(cluster::diagnose))
         .route("/v1/cluster/fingerprints", get(cluster::fingerprints))
+        .route("/v1/cluster/measure", post(measure::measure))
         .route("/v1/cluster/join", post(cluster::join))
         .route("/v1/cluster/leave", post(cluster::leave))
         .route("/v1/cluster/force-leave", post(cluster::force_leave))

@@ -13,6 +13,7 @@ mod join;
 mod kv;
 pub(crate) mod lead;
 mod leader;
+mod measure;
 mod members;
 mod messaging;
 mod monitor;
@@ -89,6 +90,7 @@ pub(crate) fn run(cli: Cli) -> anyhow::Result<()> {
         Command::Leader(args) => one_thread()?.block_on(leader::run(&args, &wanted, out)),
         Command::Diagnose(args) => one_thread()?.block_on(diagnose::run(&args, &wanted, out)),
         Command::Why(args) => one_thread()?.block_on(why::run(&args, &wanted, out)),
+        Command::Measure(args) => one_thread()?.block_on(measure::run(&args, &wanted, out)),
         Command::Secret(command) => secret::run(&command, &wanted, out),
         Command::Ca(args) => ca::run(&args, out),
         Command::Credentials { json } => {

@@ -28,6 +28,7 @@ mod input;
 mod killed;
 mod layers;
 mod lifecycle;
+mod measure;
 mod monitoring;
 mod names;
 mod network;

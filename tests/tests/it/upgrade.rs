@@ -55,6 +55,22 @@ fn a_rolling_upgrade_and_rollback_cause_no_false_failure() {
 }
 
 #[test]
+fn measure_names_the_members_that_are_too_old_and_does_not_disturb_them() {
+    let released = released_binary();
+    let (old, new) = (Some(&*released), None);
+    let nodes = start_cluster(&Fleet::new(), &[new, old, old, new, old, new]);
+    let report = json(&nodes[0].convoke(&["measure", "--markers", "3", "--json"]));
+    let too_old = [1, 2, 4].map(|n| &nodes[n].name);
+    assert_eq!(report["too_old"], serde_json::json!(too_old));
+    assert_eq!(report["all"]["time_ms"]["samples"], 6);
+    wait_until_healthy(&nodes);
+    for node in &nodes {
+        assert_no_failure(node);
+        assert!(!node.log().contains("invalid packet"), "{}", node.log());
+    }
+}
+
+#[test]
 fn a_crashed_node_is_detected_and_returns_as_the_other_version() {
     let released = released_binary();
     let (old, new) = (Some(&*released), None);

@@ -105,6 +105,13 @@ impl Driver {
             Command::LearnAbsent(cluster, theirs, reply) => {
                 answer(reply, self.absent.learn(&self.engine, cluster, theirs));
             }
+            Command::SendMarker(marker, reply) => {
+                self.engine.send_marker(now, marker);
+                answer(reply, now);
+            }
+            Command::ListMarkers(run, reply) => {
+                answer(reply, self.engine.markers_seen(run).collect());
+            }
             Command::Persist(reply) => {
                 self.checkpointer.write(&self.engine);
                 answer(reply, self.checkpointer.writer());

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use convoke_core::output::JoinError;
-use convoke_core::{Event, Instant, NodeId, Output, Signal, Target, Transmit, codec};
+use convoke_core::{Class, Event, Instant, NodeId, Output, Signal, Target, Transmit, codec};
 
 use super::Driver;
 use crate::driver::callbacks::Call;
@@ -55,6 +55,10 @@ impl Driver {
                 vote.class(),
                 codec::encode_vote(&vote),
             );
+        }
+        while let Some((to, marker)) = self.engine.poll_marker() {
+            let bytes = codec::encode_marker(&marker);
+            self.transmit(now, Target::Node(to), Class::Datagram, bytes);
         }
         if let Some(elections) = self.engine.poll_elections() {
             self.shared.elections.send_replace(elections.into());

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use convoke_core::marker::MarkerPacket;
 use convoke_core::voting::VotePacket;
 use convoke_core::{Class, Contact, NodeId, Packet, Target};
 
@@ -24,6 +25,8 @@ pub(crate) enum Input {
     },
     /// A voting packet from this authenticated peer.
     Vote(Contact, Box<VotePacket>),
+    /// A marker from this authenticated peer.
+    Marker(Contact, MarkerPacket),
     /// This revision of the vote record is durable.
     VotesStored(u64),
     /// A new connection, whose datagrams the driver must read.

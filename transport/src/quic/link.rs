@@ -290,6 +290,9 @@ impl Link {
 
     fn decode(&self, class: Class, bytes: &[u8]) -> Result<Input, codec::DecodeError> {
         let from = self.contact.clone();
+        if let Some(marker) = codec::decode_marker(bytes)? {
+            return Ok(Input::Marker(from, marker));
+        }
         Ok(match codec::decode_vote(bytes)? {
             Some(vote) => Input::Vote(from, Box::new(vote)),
             None => {

@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::wire::{MESSAGE_BYTES_MAX, Request, Response};
-use super::{absent, credentials};
+use super::{absent, credentials, markers};
 use crate::identity::SERVICES_ALPN;
 use crate::quic::accept::authenticate;
 use crate::quic::hello;
@@ -122,6 +122,12 @@ async fn respond(
         Ok(Request::Draining) => credentials::draining(shared, &view),
         Ok(Request::Absent { known, after }) => {
             let Some(response) = absent::page(shared, &view, peer, known, after).await else {
+                return;
+            };
+            response
+        }
+        Ok(Request::Markers { run }) => {
+            let Some(response) = markers::ages(shared, &view, run).await else {
                 return;
             };
             response

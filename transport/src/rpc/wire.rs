@@ -32,6 +32,8 @@ pub(super) enum Request {
     /// The members that are not running, from the first id `after` this one. None are sent if the
     /// digest of all equals `known`. Since 0.1.2.
     Absent { known: u64, after: Option<NodeId> },
+    /// The markers of a run that the node has seen. Since 0.1.3.
+    Markers { run: u64 },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,6 +78,11 @@ pub(super) enum Response {
         page: Option<Absentees>,
         has_more: bool,
     },
+    /// The answer to [`Request::Markers`]: the index of each, and the microseconds since it arrived.
+    Markers {
+        cluster: ClusterId,
+        ages: Vec<(u16, u64)>,
+    },
 }
 
 impl Response {
@@ -88,6 +95,7 @@ impl Response {
             | Self::Rotate { cluster, .. }
             | Self::Draining { cluster, .. }
             | Self::Absent { cluster, .. }
+            | Self::Markers { cluster, .. }
             | Self::Why { cluster, .. }
             | Self::Service { cluster, .. } => Some(*cluster),
         }
@@ -142,6 +150,10 @@ pub(crate) fn fuzz_seeds() -> Vec<Vec<u8>> {
             cluster,
             page: Some(page),
             has_more: true,
+        },
+        Response::Markers {
+            cluster,
+            ages: vec![(1, 2)],
         },
     ];
     let responses = responses.iter().map(postcard::to_stdvec);

@@ -8,6 +8,7 @@ mod extract;
 mod key_listing;
 pub(super) mod kv;
 mod listing;
+pub(super) mod measure;
 pub(super) mod members;
 pub(super) mod messaging;
 pub(super) mod monitoring;

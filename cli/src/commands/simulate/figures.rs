@@ -6,8 +6,8 @@ use convoke_core::Instant;
 use convoke_core::sim::report::{Run, Scenario};
 use serde::Serialize;
 
-use super::distribution::{Distribution, Percentiles};
 use super::plan::Plan;
+use crate::distribution::{Distribution, Percentiles};
 
 /// Failed runs that are reported in detail.
 const FAULTS_MAX: usize = 20;

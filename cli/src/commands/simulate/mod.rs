@@ -3,17 +3,16 @@
 //! The simulator is `convoke_core::sim`; this module presents its results. Usage errors are
 //! reported before the first run, and failed runs only after the results have been printed.
 
-mod distribution;
 mod figures;
 mod memory;
 mod plan;
-mod plot;
-mod progress;
+pub(super) mod plot;
+pub(super) mod progress;
 mod runs;
 mod set;
 mod stop;
 mod table;
-mod words;
+pub(super) mod words;
 
 use std::io::{self, Write};
 use std::time::Instant;

@@ -12,13 +12,13 @@ const TICK: Duration = Duration::from_millis(250);
 
 /// The progress bar, which the simulation threads share.
 #[derive(Clone, Debug)]
-pub(super) struct Bar {
+pub(in crate::commands) struct Bar {
     bar: ProgressBar,
 }
 
 impl Bar {
     /// Creates a bar for this number of runs.
-    pub(super) fn new(runs: u64, title: &str) -> Self {
+    pub(in crate::commands) fn new(runs: u64, title: &str) -> Self {
         Self::on(ProgressDrawTarget::stderr(), runs, title)
     }
 
@@ -36,7 +36,7 @@ impl Bar {
     }
 
     /// A handle for one run's progress.
-    pub(super) fn run(&self) -> Lane<'_> {
+    pub(in crate::commands) fn run(&self) -> Lane<'_> {
         Lane {
             bar: &self.bar,
             steps: 0,
@@ -44,21 +44,21 @@ impl Bar {
     }
 
     /// Removes the bar from the terminal.
-    pub(super) fn clear(&self) {
+    pub(in crate::commands) fn clear(&self) {
         self.bar.finish_and_clear();
     }
 }
 
 /// One run's share of the bar. Dropping it counts the run as complete.
 #[derive(Debug)]
-pub(super) struct Lane<'a> {
+pub(in crate::commands) struct Lane<'a> {
     bar: &'a ProgressBar,
     steps: u64,
 }
 
 impl Lane<'_> {
     /// Reports the run's progress. The bar never moves back, or beyond the run's share.
-    pub(super) fn reached(&mut self, progress: Progress) {
+    pub(in crate::commands) fn reached(&mut self, progress: Progress) {
         // NaN becomes zero.
         let steps = (progress.share.clamp(0.0, 1.0) * STEPS_PER_RUN as f64) as u64;
         if steps > self.steps {

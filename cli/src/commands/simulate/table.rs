@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use convoke_core::sim::report::{Contender, Scenario};
 
-use super::distribution::Distribution;
 use super::figures::{Fault, Figures};
 use super::plan::Plan;
 use super::words::{bytes, count, counted, human_duration, number};
+use crate::distribution::Distribution;
 
 const BOLD: &str = "\x1b[1m";
 const DIM: &str = "\x1b[2m";

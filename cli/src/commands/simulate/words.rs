@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// Formats a duration with about three digits.
-pub(super) fn human_duration(duration: Duration) -> String {
+pub(in crate::commands) fn human_duration(duration: Duration) -> String {
     let seconds = duration.as_secs_f64();
     match seconds {
         _ if seconds < 0.000_999_5 => format!("{} µs", duration.as_micros()),
@@ -40,7 +40,7 @@ pub(super) fn number(number: f64) -> String {
 }
 
 /// Formats a count with thousands separators: `39,960`.
-pub(super) fn count(number: u64) -> String {
+pub(in crate::commands) fn count(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();
     for (index, digit) in digits.chars().enumerate() {
@@ -53,7 +53,7 @@ pub(super) fn count(number: u64) -> String {
 }
 
 /// A count with its noun: `1 seed`, `40 seeds`.
-pub(super) fn counted(number: u64, noun: &str) -> String {
+pub(in crate::commands) fn counted(number: u64, noun: &str) -> String {
     let plural = if number == 1 { "" } else { "s" };
     format!("{} {noun}{plural}", count(number))
 }

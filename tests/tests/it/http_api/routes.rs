@@ -26,6 +26,8 @@ fn every_documented_operation_succeeds_and_matches_its_schema() {
     api.expect(200, &post("/v1/cluster/join", &target));
     api.expect(409, &post("/v1/cluster/join", &target));
     api.expect(200, &post("/v1/diagnose", &target));
+    let measure = post("/v1/cluster/measure?markers=1", &Value::Null);
+    api.expect(200, &measure);
     api.expect(202, &post("/v1/secret/rotate", &json!({})));
     wait_for(&false, || {
         api.send(&Request::get("/v1/secret/rotation")).json()["state"] == "running"

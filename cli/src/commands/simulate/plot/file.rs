@@ -13,7 +13,7 @@ const ROOM_BYTES: usize = 1 << 20;
 
 /// A path that was writable when it was checked.
 #[derive(Debug)]
-pub(in super::super) struct Target {
+pub(in crate::commands) struct Target {
     path: PathBuf,
     /// An unnamed file that reserves the space until the plot is written.
     room: File,
@@ -24,7 +24,7 @@ impl Target {
     ///
     /// # Errors
     /// If it cannot. An unsuitable path is a usage error.
-    pub(in super::super) fn new(path: &Path) -> anyhow::Result<Self> {
+    pub(in crate::commands) fn new(path: &Path) -> anyhow::Result<Self> {
         let is_svg = path
             .extension()
             .is_some_and(|end| end.eq_ignore_ascii_case("svg"));
@@ -51,7 +51,7 @@ impl Target {
     ///
     /// # Errors
     /// If writing fails. An existing file is then unchanged.
-    pub(in super::super) fn write(self, svg: &str) -> anyhow::Result<()> {
+    pub(in crate::commands) fn write(self, svg: &str) -> anyhow::Result<()> {
         let Self { path, room } = self;
         drop(room);
         replace(&path, svg).with_context(|| format!("cannot write the plot to {}", path.display()))

@@ -6,7 +6,6 @@ use convoke_core::Instant;
 use convoke_core::sim::report::Scenario;
 use plotters::prelude::*;
 
-use super::super::distribution::Distribution;
 use super::super::figures::{Figures, Never};
 use super::super::words::{counted, human_duration};
 use super::clock::{Clock, tick};
@@ -14,6 +13,7 @@ use super::theme::{
     self, AXIS, Area, BLUE, BODY, FAINT, GRID, LEFT, RED, RIGHT, SMALL, TEXT, bold, centred,
     heading, regular, right_aligned, width,
 };
+use crate::distribution::Distribution;
 
 /// The curve's resolution on each axis. Finer steps would not be visible.
 const STEPS: f64 = 500.0;
@@ -24,11 +24,11 @@ const LOOK_EVERY: Duration = Duration::from_millis(1);
 const TOP: f64 = 1.13;
 
 /// The distribution to plot, with its labels. Per-node times are preferred to cluster-wide ones.
-pub(super) struct Subject<'a> {
-    times: &'a Distribution,
-    title: &'static str,
-    across: &'static str,
-    up: &'static str,
+pub(in crate::commands) struct Subject<'a> {
+    pub(in crate::commands) times: &'a Distribution,
+    pub(in crate::commands) title: &'static str,
+    pub(in crate::commands) across: &'static str,
+    pub(in crate::commands) up: &'static str,
 }
 
 impl<'a> Subject<'a> {
@@ -83,13 +83,13 @@ fn warn(area: &Area<'_>, words: &str) -> anyhow::Result<()> {
     Ok(area.draw_text(words, &centred(&bold(BODY, RED)), middle)?)
 }
 
-pub(super) fn draw(area: &Area<'_>, subject: &Subject<'_>, seeds: u64) -> anyhow::Result<()> {
+pub(in crate::commands) fn draw(
+    area: &Area<'_>,
+    subject: &Subject<'_>,
+    source: &str,
+) -> anyhow::Result<()> {
     let (times, max) = (subject.times, subject.times.max().unwrap_or_default());
-    let words = format!(
-        "{} from {}",
-        counted(times.len(), "sample"),
-        counted(seeds, "seed")
-    );
+    let words = format!("{} from {source}", counted(times.len(), "sample"));
     heading(area, LEFT, subject.title, &words)?;
     let (_, area) = area.split_vertically(44);
     // The axis is at least as long as the measurement's resolution.

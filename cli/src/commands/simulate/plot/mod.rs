@@ -7,12 +7,12 @@
 mod clock;
 mod file;
 mod grid;
-mod known;
+pub(in crate::commands) mod known;
 mod load;
 mod marks;
 mod states;
-mod summary;
-mod theme;
+pub(in crate::commands) mod summary;
+pub(in crate::commands) mod theme;
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ use super::plan::Plan;
 use super::table::{name, percent};
 use super::words::{count, counted};
 use clock::Clock;
-pub(super) use file::Target;
+pub(in crate::commands) use file::Target;
 use known::Subject;
 use marks::Marks;
 use theme::{Area, FAINT, SMALL, TEXT, bold, fitted, regular};
@@ -68,7 +68,7 @@ pub(super) fn svg(plan: &Plan, figures: &Figures, first: &Run) -> anyhow::Result
         let (below, foot) = rest.split_vertically(states);
         header(&head, plan)?;
         match subject {
-            Some(subject) => known::draw(&left, &subject, figures.runs)?,
+            Some(subject) => known::draw(&left, &subject, &counted(figures.runs, "seed"))?,
             None => known::nothing(&left, never)?,
         }
         let right = right.margin(0, 0, 36, 0);

@@ -1,16 +1,16 @@
 //! Panel: the table of results beside the curve.
 
-use super::super::distribution::Distribution;
 use super::super::figures::{Figures, Never};
 use super::super::words::{bytes, count, counted, human_duration, number};
 use super::theme::{
     Area, BODY, FAINT, GRID, RED, SMALL, TEXT, bold, heading, regular, right_aligned,
 };
+use crate::distribution::Distribution;
 
 use plotters::prelude::*;
 
 /// Height of a table row.
-const LINE_PIXELS: i32 = 22;
+pub(in crate::commands) const LINE_PIXELS: i32 = 22;
 /// The right edges of the three numeric columns, in pixels from the panel's right edge.
 const COLUMNS: [i32; 3] = [190, 100, 10];
 
@@ -92,7 +92,12 @@ pub(super) fn draw(area: &Area<'_>, figures: &Figures, never: Never) -> anyhow::
     line(area, y + LINE_PIXELS, &suspicions, &[])
 }
 
-fn line(area: &Area<'_>, y: i32, label: &str, numbers: &[String]) -> anyhow::Result<()> {
+pub(in crate::commands) fn line(
+    area: &Area<'_>,
+    y: i32,
+    label: &str,
+    numbers: &[String],
+) -> anyhow::Result<()> {
     let right = area.dim_in_pixel().0 as i32;
     let under = y + LINE_PIXELS / 2;
     area.draw(&PathElement::new([(0, under), (right - 10, under)], GRID))?;

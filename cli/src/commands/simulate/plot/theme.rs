@@ -10,10 +10,10 @@ use plotters::style::text_anchor::{HPos, Pos, VPos};
 pub(super) type Plane = Cartesian2d<RangedCoordf64, RangedCoordf64>;
 
 /// A region of the plot.
-pub(super) type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
+pub(in crate::commands) type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
 
-pub(super) const TEXT: RGBColor = RGBColor(0x22, 0x2b, 0x33);
-pub(super) const FAINT: RGBColor = RGBColor(0x5f, 0x6b, 0x76);
+pub(in crate::commands) const TEXT: RGBColor = RGBColor(0x22, 0x2b, 0x33);
+pub(in crate::commands) const FAINT: RGBColor = RGBColor(0x5f, 0x6b, 0x76);
 pub(super) const AXIS: RGBColor = RGBColor(0x9a, 0xa5, 0xae);
 pub(super) const SHADE: RGBColor = RGBColor(0xf4, 0xf6, 0xf7);
 pub(super) const GRID: RGBColor = RGBColor(0xe6, 0xea, 0xed);
@@ -36,9 +36,9 @@ pub(super) const LEFT: i32 = 84;
 pub(super) const RIGHT: i32 = 20;
 
 /// Font sizes, in pixels.
-pub(super) const TITLE: f64 = 22.0;
-pub(super) const HEADING: f64 = 15.0;
-pub(super) const BODY: f64 = 12.5;
+pub(in crate::commands) const TITLE: f64 = 22.0;
+pub(in crate::commands) const HEADING: f64 = 15.0;
+pub(in crate::commands) const BODY: f64 = 12.5;
 pub(super) const SMALL: f64 = 11.0;
 
 /// plotters takes a font's line height as its size.
@@ -47,12 +47,12 @@ const HEIGHT_PER_SIZE: f64 = 1.24;
 const WIDTH_PER_SIZE: f64 = 0.58;
 
 /// A left-aligned text style.
-pub(super) fn regular(size: f64, colour: RGBColor) -> TextStyle<'static> {
+pub(in crate::commands) fn regular(size: f64, colour: RGBColor) -> TextStyle<'static> {
     style(FontStyle::Normal, size, colour)
 }
 
 /// A bold, left-aligned text style.
-pub(super) fn bold(size: f64, colour: RGBColor) -> TextStyle<'static> {
+pub(in crate::commands) fn bold(size: f64, colour: RGBColor) -> TextStyle<'static> {
     style(FontStyle::Bold, size, colour)
 }
 
@@ -81,7 +81,7 @@ pub(super) fn width(text: &str, size: f64) -> i32 {
 }
 
 /// Truncates a text with an ellipsis to fit in `room` pixels.
-pub(super) fn fitted(text: &str, size: f64, room: i32) -> String {
+pub(in crate::commands) fn fitted(text: &str, size: f64, room: i32) -> String {
     if width(text, size) <= room {
         return text.to_owned();
     }
@@ -99,7 +99,12 @@ pub(super) fn between((from, to): (RGBColor, RGBColor), share: f64) -> RGBColor 
 }
 
 /// Draws a panel's title and subtitle.
-pub(super) fn heading(area: &Area<'_>, left: i32, title: &str, words: &str) -> anyhow::Result<()> {
+pub(in crate::commands) fn heading(
+    area: &Area<'_>,
+    left: i32,
+    title: &str,
+    words: &str,
+) -> anyhow::Result<()> {
     let room = area.dim_in_pixel().0 as i32 - left;
     area.draw_text(title, &bold(HEADING, TEXT), (left, 12))?;
     area.draw_text(
@@ -111,7 +116,7 @@ pub(super) fn heading(area: &Area<'_>, left: i32, title: &str, words: &str) -> a
 }
 
 /// Draws a message in place of an empty chart.
-pub(super) fn nothing(area: &Area<'_>, words: &str) -> anyhow::Result<()> {
+pub(in crate::commands) fn nothing(area: &Area<'_>, words: &str) -> anyhow::Result<()> {
     let (width, height) = area.dim_in_pixel();
     let middle = (width as i32 / 2, height as i32 / 2);
     Ok(area.draw_text(words, &centred(&regular(BODY, FAINT)), middle)?)

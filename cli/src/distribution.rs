@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// Exact to the microsecond below 131 ms, and to one part in 100,000 above.
 const DIGITS: u8 = 5;
@@ -12,7 +13,7 @@ const LONGEST: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// The samples of one measured duration.
 #[derive(Clone, Debug)]
-pub(super) struct Distribution {
+pub(crate) struct Distribution {
     /// In microseconds.
     samples: Histogram<u64>,
     /// The exact maximum, because the histogram rounds up.
@@ -31,16 +32,16 @@ impl Default for Distribution {
 
 /// The median, 99th percentile and maximum in milliseconds, and the number of samples. The times
 /// are null without a sample.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
-pub(super) struct Percentiles {
-    p50: Option<f64>,
-    p99: Option<f64>,
-    max: Option<f64>,
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct Percentiles {
+    pub(crate) p50: Option<f64>,
+    pub(crate) p99: Option<f64>,
+    pub(crate) max: Option<f64>,
     samples: u64,
 }
 
 impl Distribution {
-    pub(super) fn extend(&mut self, durations: &[Duration]) {
+    pub(crate) fn extend(&mut self, durations: &[Duration]) {
         for duration in durations.iter().map(|duration| *duration.min(&LONGEST)) {
             self.samples
                 .record(micros(duration))
@@ -50,22 +51,22 @@ impl Distribution {
     }
 
     /// The number of samples.
-    pub(super) fn len(&self) -> u64 {
+    pub(crate) fn len(&self) -> u64 {
         self.samples.len()
     }
 
     /// The duration that this fraction of the samples does not exceed.
-    pub(super) fn quantile(&self, share: f64) -> Option<Duration> {
+    pub(crate) fn quantile(&self, share: f64) -> Option<Duration> {
         let at = || Duration::from_micros(self.samples.value_at_quantile(share)).min(self.max);
         (!self.samples.is_empty()).then(at)
     }
 
-    pub(super) fn max(&self) -> Option<Duration> {
+    pub(crate) fn max(&self) -> Option<Duration> {
         (!self.samples.is_empty()).then_some(self.max)
     }
 
     /// The summary for the JSON report.
-    pub(super) fn percentiles(&self) -> Percentiles {
+    pub(crate) fn percentiles(&self) -> Percentiles {
         Percentiles {
             p50: self.quantile(0.5).map(millis),
             p99: self.quantile(0.99).map(millis),
@@ -76,7 +77,7 @@ impl Distribution {
 
     /// Like [`Self::percentiles`], with timeouts as the longest samples. A percentile that falls on
     /// one is null.
-    pub(super) fn percentiles_with(&self, timeouts: u64) -> Percentiles {
+    pub(crate) fn percentiles_with(&self, timeouts: u64) -> Percentiles {
         let (finished, samples) = (self.len() as f64, self.len() + timeouts);
         let at = |share: f64| {
             let rank = (share * samples as f64).ceil();
@@ -94,7 +95,7 @@ impl Distribution {
 
     /// The cumulative distribution: ascending durations, each with the fraction of samples that do
     /// not exceed it.
-    pub(super) fn cumulative(&self) -> impl Iterator<Item = (Duration, f64)> {
+    pub(crate) fn cumulative(&self) -> impl Iterator<Item = (Duration, f64)> {
         let all = self.samples.len() as f64;
         self.samples
             .iter_recorded()
@@ -111,7 +112,7 @@ fn micros(duration: Duration) -> u64 {
 }
 
 /// Milliseconds, with microsecond precision.
-pub(super) fn millis(duration: Duration) -> f64 {
+pub(crate) fn millis(duration: Duration) -> f64 {
     // Dividing gives exactly 4530.125 for 4530125. Multiplying by 0.001 could add a rounding error.
     micros(duration) as f64 / 1000.0
 }

@@ -1,0 +1,139 @@
+//! `convoke measure` on running clusters.
+
+use std::time::Duration;
+
+use convoke_tests::http::Request;
+use convoke_tests::{Cut, Fleet, Launch, Network, Node, eventually};
+use serde_json::{Value, json};
+
+const YEAR: i64 = 365 * 24 * 3600;
+
+fn measure(node: &Node, args: &[&str], code: i32) -> Value {
+    let run = node.convoke(&[&["measure", "--json"], args].concat());
+    run.expect_code(code).stdout.parse().expect("JSON")
+}
+
+fn number(value: &Value) -> f64 {
+    value.as_f64().unwrap_or_else(|| panic!("{value}"))
+}
+
+/// Node 2 is near, node 3 is 100 ms away each way, and node 4 only on the way there.
+#[test]
+fn a_known_delay_is_reported_within_the_stated_error_despite_skewed_clocks() {
+    const DELAY: f64 = 100.0;
+    /// The longest batching delay of an idle node. A marker takes one or two hops.
+    const BATCHING: f64 = 4.5;
+    let network = Network::new(4);
+    let delay = Duration::from_secs_f64(DELAY / 1000.0);
+    let _delays = [
+        network.delay(3, delay, delay),
+        network.delay(4, delay, Duration::ZERO),
+    ];
+    let places = [(0, "near"), (7, "near"), (YEAR, "far"), (-YEAR, "one-way")];
+    let nodes = Node::start_all((1..).zip(places).map(|(n, (offset, zone))| {
+        let launch = network.launch(n).unhurried().with_clock(offset);
+        launch.args(&["--tag", &format!("zone={zone}")])
+    }));
+    Node::form_cluster(&nodes);
+    // A busy machine adds to the true delay, so only the upper bounds may take several attempts.
+    eventually("the delay is measured", || {
+        let report = measure(&nodes[0], &["--markers", "5"], 0);
+        for member in [1, 2].map(|place| &report["members"][place]) {
+            for time in member["times_ms"].as_array().unwrap() {
+                let latest = number(time) + number(&member["error_ms"]);
+                assert!(latest >= DELAY, "{report:#}");
+            }
+        }
+        let [far, near, one_way] = [0, 1, 2].map(|place| {
+            let zone = &report["zones"][place];
+            (number(&zone["time_ms"]["p50"]), number(&zone["error_ms"]))
+        });
+        let is_within = |(time, error): (f64, f64), truth: f64| {
+            time + error >= truth && time - error <= truth + 2.0 * BATCHING
+        };
+        let holds = is_within(near, 0.0) && is_within(far, DELAY) && is_within(one_way, DELAY)
+            // The error is half a round trip, and on a symmetric path the estimate is much better.
+            && near.1 < 0.1 * DELAY
+            && far.1 < 1.1 * DELAY
+            && one_way.1 < 0.6 * DELAY
+            && (far.0 - DELAY).abs() < 0.2 * DELAY;
+        holds.then_some(()).ok_or(format!("{report:#}"))
+    });
+}
+
+#[test]
+fn members_that_are_frozen_isolated_or_leaving_are_named_with_the_reason() {
+    let network = Network::new(5);
+    let mut nodes = network.start_cluster_as(Launch::tolerating_silence);
+    nodes[2].freeze();
+    network.cut(&Cut::between(&(4..=4), &(1..=5)));
+    let request = Request::post("/v1/cluster/measure?markers=8&timeout=1s", "");
+    let (response, stream) = nodes[0].api().open(&request).unwrap();
+    assert_eq!(response.status, 200);
+    let second = nodes[0].convoke(&["measure"]);
+    second.expect_code(1).expect_complaint(&["already"]);
+    drop(stream);
+
+    let args = ["measure", "--markers", "1", "--timeout", "5s"];
+    let run = eventually("closing the stream has ended its measurement", || {
+        let run = nodes[0].convoke(&args);
+        (!run.stdout.is_empty()).then_some(run).ok_or(String::new())
+    });
+    run.expect_code(1).expect_complaint(&["2 of 4 members"]);
+    let (_, missing) = run.stdout.split_once("MISSING").unwrap();
+    for silent in &nodes[2..4] {
+        let line = missing.lines().find(|line| line.starts_with(&silent.name));
+        assert!(line.unwrap().contains("no response"), "{run:#?}");
+    }
+
+    // The frozen member is waited for, and the leaving one is not.
+    network.mend();
+    let request = Request::post("/v1/cluster/measure?markers=25&timeout=1m", "");
+    let (_, stream) = nodes[0].api().open(&request).unwrap();
+    nodes[4].signal(rustix::process::Signal::TERM);
+    nodes[0].wait_for_state(&nodes[4].name, "left");
+    nodes[2].thaw();
+    let lines = std::io::BufRead::lines(stream).map(Result::unwrap);
+    let last = lines.filter(|line| line.starts_with("data:")).last();
+    let last: Value = last.unwrap()["data:".len()..].parse().unwrap();
+    let report = &last["report"];
+    assert_eq!(report["missing"], json!([nodes[4].name]), "{last:#}");
+    let problem = &report["members"][3]["problem"];
+    assert_eq!(problem, "it left during the measurement");
+    assert_eq!(nodes[4].wait_until_ended(), Some(0));
+}
+
+#[test]
+fn a_measurement_needs_the_operator_and_causes_no_event() {
+    let fleet = Fleet::new();
+    let launch = |n| fleet.launch(n).unhurried().args(&["--tag", "zone=<a>"]);
+    let nodes = Node::start_all((1..=4).map(launch));
+    let alone = nodes[0].convoke(&["measure"]);
+    alone.expect_code(1).expect_complaint(&["no other running"]);
+    Node::form_cluster(&nodes);
+    let post = |query: &str| Request::post(&format!("/v1/cluster/measure?{query}"), "");
+    let status = |request: Request| request.send(nodes[0].http_address()).status;
+    assert_eq!(status(post("")), 401);
+    assert_eq!(status(post("").token(&nodes[0].http_read_token())), 403);
+    for query in ["markers=0", "sample=2049", "timeout=1h", "count=1"] {
+        assert_eq!(status(post(query).token(&nodes[0].http_token())), 400);
+    }
+
+    // Handlers run only for events.
+    let state = |node: &Node| (node.view().cluster.fingerprint, node.events().len());
+    let before = Vec::from_iter(nodes.iter().map(state));
+    let report = measure(&nodes[0], &["--markers", "2", "--sample", "2"], 0);
+    assert_eq!(report["eligible"], 3);
+    assert_eq!(report["all"]["time_ms"]["samples"], 4);
+    assert_eq!(report["slowest"].as_array().unwrap().len(), 2);
+
+    let file = fleet.folder().join("plot.svg").display().to_string();
+    let run = nodes[1].convoke(&["measure", "--markers", "2", "--plot", &file]);
+    run.expect_code(0).expect_complaint(&[]);
+    for words in ["to reach 3 members", "P99", "<a>", "SLOWEST", "±"] {
+        assert!(run.stdout.contains(words), "{words}: {run:#?}");
+    }
+    let svg = std::fs::read_to_string(&file).unwrap();
+    assert!(svg.contains("6 samples from 2 markers") && svg.contains("&lt;a&gt;"));
+    assert_eq!(Vec::from_iter(nodes.iter().map(state)), before);
+}
