@@ -140,7 +140,7 @@ pub use health::Health;
 pub use network::{Network, Udp};
 #[cfg(feature = "tower")]
 pub use node::Endpoints;
-pub use node::Node;
+pub use node::{HeldTags, Node};
 pub use options::{Callbacks, Options};
 pub use peer::{Peer, ResolveError};
 pub use port_map::{PortError, PortMap, PortRule};

@@ -31,6 +31,7 @@ use convoke_core::{NodeName, Target};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
+pub use self::tags::HeldTags;
 use crate::command::{Command, Reply};
 use crate::error::{StartError, StoreError};
 use crate::events::Subscription;
@@ -58,6 +59,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 /// | Join or leave a cluster | [`discover`](Node::discover), [`join`](Node::join), [`leave`](Node::leave), [`force_leave`](Node::force_leave) |
 /// | Read the membership | [`view`](Node::view), [`wait_for`](Node::wait_for), [`subscribe`](Node::subscribe) |
 /// | Share data | [`kv`](Node::kv), [`update_tags`](Node::update_tags), [`send_event`](Node::send_event), [`query`](Node::query), [`call`](Node::call) |
+/// | Advertise a service while it works | [`hold_tags`](Node::hold_tags), [`reserve_tags`](Node::reserve_tags) |
 /// | Run something on one node | [`campaign`](Node::campaign), [`leader`](Node::leader), [`observe_elections`](Node::observe_elections) |
 /// | Check the node | [`ready`](Node::ready), [`health`](Node::health), [`storage_problem`](Node::storage_problem), [`stats`](Node::stats) |
 /// | Benchmark the cluster | [`measure`](Node::measure) |

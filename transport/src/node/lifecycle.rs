@@ -54,7 +54,8 @@ impl Node {
 
     /// The first step of [`Node::shutdown`]. The node refuses new writes, events, queries and calls
     /// for good, hands its keys and events to another member, and lets queries and calls finish. It
-    /// stays a member, and still serves reads.
+    /// stays a member, and still serves reads. It withdraws its [held tags](crate::HeldTags) first, and
+    /// keeps the others.
     ///
     /// It also ends its campaigns, and waits for each [`Leadership`](crate::elections::Leadership)
     /// guard to be dropped. So that a leader can finish its work, the node's own writes, events,
@@ -66,7 +67,8 @@ impl Node {
     pub async fn drain(&self) -> Abandoned {
         let campaigns = self.0.started.campaigns.clone();
         let handover = async move { campaigns.recall(Loss::Draining).await }.shared();
-        tokio::join!(handover.clone(), self.0.started.services.drain(handover)).1
+        let services = self.0.started.services.drain(handover.clone());
+        tokio::join!(self.withdraw_held_tags(), handover, services).2
     }
 
     /// Stops the node gracefully: [drains](Node::drain) it and sends a leave message, so that the

@@ -11,7 +11,7 @@ use convoke_core::member::tags_fit;
 use convoke_core::services::announced_version;
 use convoke_core::{ClusterId, Engine, Incarnation, Instance, Membership, Start};
 use futures_util::{StreamExt, stream};
-use tokio::sync::{Mutex, mpsc};
+use tokio::sync::mpsc;
 
 use crate::crash_hints::Listener;
 use crate::driver::Driver;
@@ -24,6 +24,7 @@ use crate::network::metered::{Metered, Traffic};
 use crate::node::bind::{Ports, Sockets};
 use crate::node::discovery::ATTACH_WAIT;
 use crate::node::monitor::{Monitor, is_taken};
+use crate::node::tags::LocalTags;
 use crate::node::{absent, credentials};
 use crate::options::Options;
 use crate::port_map::PortMap;
@@ -65,7 +66,7 @@ pub(crate) struct Started {
     pub(crate) writer: StateWriter,
     pub(crate) services: services::Handle,
     pub(crate) campaigns: Arc<Campaigns>,
-    pub(crate) tags: Mutex<StoredTags>,
+    pub(crate) tags: LocalTags,
     /// Whether attaching a strategy turns discovery on: it is off only because none was announced.
     pub(crate) may_enable_discovery: AtomicBool,
 }
@@ -179,7 +180,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
         hints,
         writer,
         services,
-        tags: Mutex::new(tags),
+        tags: LocalTags::new(tags),
         may_enable_discovery: may_enable_discovery.into(),
     };
     Ok((started, notices))

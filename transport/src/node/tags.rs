@@ -1,23 +1,48 @@
-//! Changes to single tags that survive a restart.
+//! The local node's tags: plain ones, whose changes may survive a restart, and [held](HeldTags) ones.
+
+mod held;
+mod table;
 
 use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard};
 
-use convoke_core::member::TAGS_BYTES_MAX;
-use convoke_core::services::Rejected;
+use convoke_core::output;
 use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
 
+pub use self::held::HeldTags;
+use self::table::{Table, Tags, check_keys, check_size};
 use super::{Node, WeakNode, answer_or_end};
 use crate::command::Command;
 use crate::error::TagsError;
-use crate::services::ServiceError;
+use crate::services::{ServiceError, lock};
 use crate::storage::health::DataFile;
-use crate::storage::tags::{Changes, StoredTags, apply};
+use crate::storage::tags::{Changes, StoredTags};
 use crate::storage::writer::RETRY_INTERVAL;
 
-type Tags = BTreeMap<String, String>;
+/// The state behind a node's tags.
+pub(crate) struct LocalTags {
+    table: Mutex<Table>,
+    /// Locked during a write, which must not delay the withdrawal of a held tag.
+    stored: tokio::sync::Mutex<StoredTags>,
+    /// Locked from reading the table until the engine has it, so that the engine ends with the latest.
+    publishing: tokio::sync::Mutex<()>,
+    draining: CancellationToken,
+}
+
+impl LocalTags {
+    pub(super) fn new(stored: StoredTags) -> Self {
+        Self {
+            table: Table::new(stored.tags()).into(),
+            stored: stored.into(),
+            publishing: ().into(),
+            draining: CancellationToken::new(),
+        }
+    }
+}
 
 impl Node {
-    /// This node's tags.
+    /// This node's tags, including the held ones.
     pub fn tags(&self) -> BTreeMap<String, String> {
         let view = self.view();
         let own = view.member(self.name());
@@ -25,7 +50,8 @@ impl Node {
     }
 
     /// Replaces all of this node's tags and gossips them. The change is lost at a restart;
-    /// [`Node::update_tags`] makes changes that persist.
+    /// [`Node::update_tags`] makes changes that persist. Keys that a [`HeldTags`] has reserved are
+    /// not affected.
     ///
     /// Dropping the future does not undo the change.
     ///
@@ -33,8 +59,11 @@ impl Node {
     /// If the tags exceed 512 bytes, counting the key, the value and 2 bytes for each, or the node
     /// has stopped.
     pub async fn set_tags(&self, tags: BTreeMap<String, String>) -> Result<(), TagsError> {
-        let set = self.command(|reply| Command::SetTags(tags, reply)).await;
-        set.ok_or(TagsError::Stopped)?.map_err(TagsError::Cluster)
+        let set = self.tag_table().set_plain(tags);
+        set.or(Err(output::TagsError))?;
+        self.publish_tags_soon();
+        self.publish_tags().await.ok_or(TagsError::Stopped)?;
+        Ok(())
     }
 
     /// Sets each tag that is paired with a value, deletes each that is paired with `None`, and
@@ -42,7 +71,7 @@ impl Node {
     /// [`Options::tags`] after a restart. Dropping the future does not undo them.
     ///
     /// # Errors
-    /// If a key is empty or contains `=`, the tags would exceed 512 bytes, the disk fails, or the
+    /// If a key is empty, contains `=` or is held, the tags would exceed 512 bytes, the disk fails, or the
     /// node has stopped.
     ///
     /// [`Options::tags`]: crate::Options::tags
@@ -62,28 +91,67 @@ impl Node {
         outcome.unwrap_or(Err(ServiceError::Stopped))
     }
 
-    async fn store_and_set_tags(&self, changes: &Changes) -> Result<Tags, ServiceError> {
-        let is_invalid = |key: &String| key.is_empty() || key.contains('=');
-        if (changes.iter()).any(|(key, value)| value.is_some() && is_invalid(key)) {
-            return Err(ServiceError::InvalidTag);
-        }
-        let mut stored = self.0.started.tags.lock().await;
-        let (tags, next) = (apply(self.tags(), changes), stored.with(changes));
-        check_size(&tags)?;
+    /// Replaces [`Options::tags`], as a restart with these tags would: the changes of
+    /// [`Node::update_tags`] still override them. Returns all tags. Cancel safe.
+    ///
+    /// # Errors
+    /// If a changed key is held, the tags would exceed 512 bytes, or the node has stopped.
+    ///
+    /// [`Options::tags`]: crate::Options::tags
+    pub async fn set_configured_tags(
+        &self,
+        tags: BTreeMap<String, String>,
+    ) -> Result<BTreeMap<String, String>, ServiceError> {
+        let mut stored = self.0.started.tags.stored.lock().await;
+        let (next, changes) = stored.reconfigured(tags);
         check_size(&next.tags())?;
+        self.tag_table().begin_changes(&changes)?;
+        self.tag_table().finish_changes(true);
+        *stored = next;
+        self.publish_tags_soon();
+        self.publish_tags().await.ok_or(ServiceError::Stopped)
+    }
+
+    fn tag_table(&self) -> MutexGuard<'_, Table> {
+        lock(&self.0.started.tags.table)
+    }
+
+    /// Hands the current tags to the engine, which gossips them if they have changed. Returns them,
+    /// or `None` if the node has stopped.
+    async fn publish_tags(&self) -> Option<Tags> {
+        let _order = self.0.started.tags.publishing.lock().await;
+        let tags = self.tag_table().published();
+        let set = self.command(|reply| Command::SetTags(tags.clone(), reply));
+        set.await?.expect("the table's tags fit");
+        Some(tags)
+    }
+
+    /// Publishes in a task, which does not depend on the caller or its runtime.
+    fn publish_tags_soon(&self) {
+        let node = self.downgrade();
+        self.0.started.shared.tasks.spawn(async move {
+            if let Some(node) = node.upgrade() {
+                node.publish_tags().await;
+            }
+        });
+    }
+
+    async fn store_and_set_tags(&self, changes: &Changes) -> Result<Tags, ServiceError> {
+        check_keys((changes.iter()).filter_map(|(key, value)| value.as_ref().and(Some(key))))?;
+        let mut stored = self.0.started.tags.stored.lock().await;
+        let next = stored.with(changes);
+        check_size(&next.tags())?;
+        self.tag_table().begin_changes(changes)?;
         let shared = &self.0.started.shared;
         let is_retrying = shared.disk.problem_of(DataFile::Tags).is_some();
         let written = self.write_tags(next.clone()).await;
         if written.is_err() && !is_retrying {
             shared.tasks.spawn(rewrite(self.downgrade()));
         }
+        self.tag_table().finish_changes(written.is_ok());
         written?;
         *stored = next;
-        if tags != self.tags() {
-            let set = self.set_tags(tags.clone()).await;
-            set.or(Err(ServiceError::Stopped))?;
-        }
-        Ok(tags)
+        self.publish_tags().await.ok_or(ServiceError::Stopped)
     }
 
     /// The caller holds the lock of the stored tags.
@@ -103,18 +171,9 @@ async fn rewrite(node: WeakNode) {
     loop {
         tokio::time::sleep(RETRY_INTERVAL).await;
         let Some(node) = node.upgrade() else { return };
-        let stored = node.0.started.tags.lock().await;
+        let stored = node.0.started.tags.stored.lock().await;
         if node.write_tags(stored.clone()).await.is_ok() {
             return;
         }
     }
-}
-
-fn check_size(tags: &Tags) -> Result<(), Rejected> {
-    let bytes = tags.iter().map(|(key, value)| key.len() + value.len() + 2);
-    let (what, bytes, limit) = ("set of tags", bytes.sum(), TAGS_BYTES_MAX);
-    if bytes > limit {
-        return Err(Rejected::TooLarge { what, bytes, limit });
-    }
-    Ok(())
 }

@@ -74,6 +74,19 @@ impl StoredTags {
         next
     }
 
+    /// The same changes on top of other configured tags, and how [`Self::tags`] differ as a result.
+    pub(crate) fn reconfigured(&self, configured: Tags) -> (Self, Changes) {
+        let next = Self {
+            configured,
+            ..self.clone()
+        };
+        let (old, new) = (self.tags(), next.tags());
+        let keys = old.keys().chain(new.keys());
+        let changed = keys.filter(|key| old.get(*key) != new.get(*key));
+        let changes = changed.map(|key| (key.clone(), new.get(key).cloned()));
+        (next, changes.collect())
+    }
+
     /// Blocks.
     pub(crate) fn write(&self) -> Result<(), StoreError> {
         let Some(dir) = &self.dir else {

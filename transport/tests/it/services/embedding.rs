@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use convoke::discovery::{Seed, Static};
-use convoke::{Event, Node, Options, Received, Secret, ServiceError, StreamExt as _};
+use convoke::services::Rejected;
+use convoke::{Event, MemberView, Node, Options, Received, Secret, ServiceError, StreamExt as _};
 
 use super::in_time;
-use crate::common::{converged, fleet, options, until};
+use crate::common::{address, converged, fleet, options, until};
 
 #[tokio::test]
 async fn one_line_attaches_discovery_which_merges_data_and_obeys_a_leave() {
@@ -91,4 +92,49 @@ async fn equal_views_give_equal_owners() {
             "one in each zone"
         );
     }
+}
+
+#[tokio::test]
+async fn held_tags_end_with_their_guard_or_a_drain_and_are_never_stored() {
+    let (secret, dir) = (Secret::generate(), tempfile::tempdir().unwrap());
+    let stored = || Options {
+        data_dir: Some(dir.path().into()),
+        ..options("a@127.0.0.1", &secret)
+    };
+    let node = Node::start(stored()).await.unwrap();
+    let peer = Node::start(options("b@127.0.0.1", &secret)).await.unwrap();
+    peer.join(&address(&node)).await.unwrap();
+    let peer_sees = async |keys: &[&str]| {
+        let has_keys = |it: &MemberView| it.tags().keys().eq(keys);
+        let seen = peer.wait_for(|view| view.member(node.name()).is_some_and(has_keys));
+        in_time(seen).await.unwrap();
+    };
+    let first = node.hold_tags([("role", "web"), ("x", "1")]).await.unwrap();
+    let second = node.hold_tags([("role", "web")]).await.unwrap();
+    node.update_tags([("zone", Some("a"))]).await.unwrap();
+    node.set_tags(node.tags()).await.unwrap();
+    peer_sees(&["role", "x", "zone"]).await;
+
+    let refusal = |key, value: &str| node.reserve_tags([(key, value)]).unwrap_err();
+    let is_held = ServiceError::TagHeld("role".into());
+    assert_eq!(refusal("role", "db"), is_held);
+    assert_eq!(refusal("zone", "a"), ServiceError::TagSet("zone".into()));
+    assert_eq!(refusal("", ""), ServiceError::InvalidTag);
+    assert!(refusal("y", &"y".repeat(500)).to_string().contains("512"));
+    let deleted = node.update_tags([("role", None::<&str>)]).await;
+    assert_eq!(deleted, Err(is_held));
+
+    std::thread::spawn(|| drop(first));
+    peer_sees(&["role", "zone"]).await;
+    second.set_active(false);
+    peer_sees(&["zone"]).await;
+    second.set_active(true);
+    peer_sees(&["role", "zone"]).await;
+    node.drain().await;
+    in_time(second.revoked()).await;
+    peer_sees(&["zone"]).await;
+    assert_eq!(refusal("y", ""), Rejected::Draining.into());
+    node.shutdown().await;
+    let restarted = Node::start(stored()).await.unwrap();
+    assert!(restarted.tags().keys().eq(["zone"]));
 }

@@ -1,0 +1,140 @@
+//! Tags that last only as long as a guard.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::table::HolderId;
+use crate::health::Health;
+use crate::node::{Node, WeakNode};
+use crate::services::ServiceError;
+
+/// How long a drain waits for the engine to take the withdrawal.
+const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Holds tags of the local node. Dropping it withdraws them, and so does a [drain](Node::drain).
+/// They are never stored. The guard does not keep its node running.
+///
+/// Several guards may hold the same tag, which then lasts while any of them is active.
+///
+/// ```no_run
+/// # async fn example(node: &convoke::Node) -> Result<(), convoke::ServiceError> {
+/// # async fn serve() {}
+/// let _held = node.hold_tags([("role", "web"), ("http_port", "8080")]).await?;
+/// serve().await;
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Debug)]
+#[must_use = "dropping the guard withdraws the tags"]
+pub struct HeldTags {
+    node: WeakNode,
+    id: HolderId,
+}
+
+impl Node {
+    /// Adds tags to this node until the guard is dropped. Cancel safe.
+    ///
+    /// # Errors
+    /// The same as for [`Node::reserve_tags`].
+    pub async fn hold_tags<K: Into<String>, V: Into<String>>(
+        &self,
+        tags: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<HeldTags, ServiceError> {
+        let held = self.reserve_tags(tags)?;
+        held.set_active(true);
+        self.publish_tags().await.ok_or(ServiceError::Stopped)?;
+        Ok(held)
+    }
+
+    /// Like [`Node::hold_tags`], but the guard begins inactive. It reserves the keys and their share
+    /// of the 512 bytes, so that [`HeldTags::set_active`] cannot fail.
+    ///
+    /// # Errors
+    /// If a key is empty or contains `=`, is set as a plain tag, or is held with another value; if all
+    /// plain and reserved tags would exceed 512 bytes; or if the node is draining or has stopped.
+    pub fn reserve_tags<K: Into<String>, V: Into<String>>(
+        &self,
+        tags: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<HeldTags, ServiceError> {
+        if matches!(self.health(), Health::Stopped | Health::Panicked) {
+            return Err(ServiceError::Stopped);
+        }
+        let tags = (tags.into_iter()).map(|(key, value)| (key.into(), value.into()));
+        let tags = tags.collect();
+        let id = self.tag_table().reserve(tags)?;
+        let node = self.downgrade();
+        Ok(HeldTags { node, id })
+    }
+
+    /// Those of this node's tags that an active [`HeldTags`] holds.
+    pub fn held_tags(&self) -> BTreeMap<String, String> {
+        self.tag_table().held()
+    }
+
+    /// Withdraws all held tags, and refuses new ones for good.
+    pub(in crate::node) async fn withdraw_held_tags(&self) {
+        self.tag_table().drain();
+        self.0.started.tags.draining.cancel();
+        self.publish_tags_soon();
+        let _ = tokio::time::timeout(WITHDRAW_TIMEOUT, self.publish_tags()).await;
+    }
+}
+
+impl HeldTags {
+    /// Publishes the tags, or withdraws them and keeps them reserved. Never waits.
+    ///
+    /// Every change is gossiped to the whole cluster, so damp a condition that can flap.
+    pub fn set_active(&self, is_active: bool) {
+        let Some(node) = self.node.upgrade() else {
+            return;
+        };
+        if node.tag_table().set_active(self.id, is_active) {
+            node.publish_tags_soon();
+        }
+    }
+
+    /// Exchanges the guard's tags in one change. Never waits.
+    ///
+    /// # Errors
+    /// The same as for [`Node::reserve_tags`]. The guard then keeps its tags.
+    pub fn replace(&self, tags: BTreeMap<String, String>) -> Result<(), ServiceError> {
+        let node = self.node.upgrade().ok_or(ServiceError::Stopped)?;
+        node.tag_table().replace(self.id, tags)?;
+        node.publish_tags_soon();
+        Ok(())
+    }
+
+    /// Waits until the node's own [view](Node::view) shows the changes so far, or the node has stopped.
+    /// The future may outlive the guard, and then also waits for the withdrawal. Cancel safe.
+    pub fn applied(&self) -> impl Future<Output = ()> + Send + use<> {
+        let node = self.node.clone();
+        async move {
+            if let Some(node) = node.upgrade() {
+                node.publish_tags().await;
+            }
+        }
+    }
+
+    /// Waits until the node has withdrawn the tags for good, because it drains or has stopped. Cancel
+    /// safe.
+    pub fn revoked(&self) -> impl Future<Output = ()> + Send + use<> {
+        let ends = self.node.upgrade().map(|node| {
+            let started = &node.0.started;
+            (started.tags.draining.clone(), started.shared.tasks.clone())
+        });
+        async move {
+            if let Some((draining, tasks)) = ends {
+                draining.run_until_cancelled(tasks.ended()).await;
+            }
+        }
+    }
+}
+
+impl Drop for HeldTags {
+    fn drop(&mut self) {
+        if let Some(node) = self.node.upgrade() {
+            node.tag_table().remove(self.id);
+            node.publish_tags_soon();
+        }
+    }
+}

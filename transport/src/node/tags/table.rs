@@ -1,0 +1,201 @@
+//! The local node's tags, by source: the plain ones, and those of each holder.
+//!
+//! Invariant: the plain tags and the tags of all holders, active or not, fit the size limit together,
+//! no key is both plain and held, and holders agree on the value of a shared key. So activating or
+//! dropping a holder cannot fail, and a withdrawn tag is really gone.
+
+use std::collections::BTreeMap;
+
+use convoke_core::member::TAGS_BYTES_MAX;
+use convoke_core::services::Rejected;
+
+use crate::services::ServiceError;
+use crate::storage::tags::{Changes, apply};
+
+pub(super) type Tags = BTreeMap<String, String>;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct HolderId(u64);
+
+/// After an error, every method leaves the table unchanged.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Table {
+    plain: Tags,
+    /// Changes to `plain` that wait for the disk. The invariant holds with and without them.
+    pending: Changes,
+    holders: BTreeMap<HolderId, Holder>,
+    last_id: HolderId,
+    is_draining: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Holder {
+    tags: Tags,
+    is_active: bool,
+}
+
+impl Table {
+    pub(super) fn new(plain: Tags) -> Self {
+        Self {
+            plain,
+            ..Self::default()
+        }
+    }
+
+    /// The tags to gossip.
+    pub(super) fn published(&self) -> Tags {
+        self.plain.clone().into_iter().chain(self.held()).collect()
+    }
+
+    /// The tags of the active holders.
+    pub(super) fn held(&self) -> Tags {
+        let holders = self.holders.values();
+        let active = holders.filter(|holder| holder.is_active && !self.is_draining);
+        active.flat_map(|holder| holder.tags.clone()).collect()
+    }
+
+    /// Replaces the plain tags. Held keys are skipped, so that a caller who edits a copy of all tags
+    /// does not make the held ones permanent.
+    pub(super) fn set_plain(&mut self, mut tags: Tags) -> Result<(), ServiceError> {
+        tags.retain(|key, _| !self.is_held(key));
+        self.edit(|table| table.plain = tags)
+    }
+
+    /// Reserves keys and space for changes to the plain tags, until [`Self::finish_changes`].
+    pub(super) fn begin_changes(&mut self, changes: &Changes) -> Result<(), ServiceError> {
+        if let Some(key) = changes.keys().find(|key| self.is_held(key)) {
+            return Err(ServiceError::TagHeld(key.clone()));
+        }
+        self.edit(|table| table.pending = changes.clone())
+    }
+
+    pub(super) fn finish_changes(&mut self, are_applied: bool) {
+        let changes = std::mem::take(&mut self.pending);
+        if are_applied {
+            self.plain = apply(std::mem::take(&mut self.plain), &changes);
+        }
+    }
+
+    /// Adds an inactive holder.
+    pub(super) fn reserve(&mut self, tags: Tags) -> Result<HolderId, ServiceError> {
+        let id = HolderId(self.last_id.0 + 1);
+        self.replace(id, tags)?;
+        self.last_id = id;
+        Ok(id)
+    }
+
+    pub(super) fn replace(&mut self, id: HolderId, tags: Tags) -> Result<(), ServiceError> {
+        check_keys(tags.keys())?;
+        if self.is_draining {
+            return Err(Rejected::Draining.into());
+        }
+        self.edit(|table| table.holders.entry(id).or_default().tags = tags)
+    }
+
+    /// Returns whether the holder's state has changed.
+    pub(super) fn set_active(&mut self, id: HolderId, is_active: bool) -> bool {
+        let holder = self.holders.get_mut(&id);
+        holder.is_some_and(|it| std::mem::replace(&mut it.is_active, is_active) != is_active)
+    }
+
+    pub(super) fn remove(&mut self, id: HolderId) {
+        self.holders.remove(&id);
+    }
+
+    /// Withdraws all held tags for good.
+    pub(super) fn drain(&mut self) {
+        self.is_draining = true;
+    }
+
+    fn is_held(&self, key: &str) -> bool {
+        (self.holders.values()).any(|holder| holder.tags.contains_key(key))
+    }
+
+    fn edit(&mut self, edit: impl FnOnce(&mut Self)) -> Result<(), ServiceError> {
+        let mut next = self.clone();
+        edit(&mut next);
+        next.check_with(apply(next.plain.clone(), &next.pending))?;
+        next.check_with(next.plain.clone())?;
+        *self = next;
+        Ok(())
+    }
+
+    fn check_with(&self, mut plain: Tags) -> Result<(), ServiceError> {
+        let mut held = Tags::new();
+        for (key, value) in self.holders.values().flat_map(|holder| &holder.tags) {
+            if plain.contains_key(key) {
+                return Err(ServiceError::TagSet(key.clone()));
+            }
+            if held.entry(key.clone()).or_insert_with(|| value.clone()) != value {
+                return Err(ServiceError::TagHeld(key.clone()));
+            }
+        }
+        plain.extend(held);
+        Ok(check_size(&plain)?)
+    }
+}
+
+pub(super) fn check_keys<'a>(
+    mut keys: impl Iterator<Item = &'a String>,
+) -> Result<(), ServiceError> {
+    match keys.any(|key| key.is_empty() || key.contains('=')) {
+        true => Err(ServiceError::InvalidTag),
+        false => Ok(()),
+    }
+}
+
+pub(super) fn check_size(tags: &Tags) -> Result<(), Rejected> {
+    let bytes = tags.iter().map(|(key, value)| key.len() + value.len() + 2);
+    let (what, bytes, limit) = ("set of tags", bytes.sum(), TAGS_BYTES_MAX);
+    if bytes > limit {
+        return Err(Rejected::TooLarge { what, bytes, limit });
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn in_seeded_histories_the_tags_fit_and_are_those_of_their_holders() {
+        for seed in 0..200 {
+            let mut rng = fastrand::Rng::with_seed(seed);
+            let (mut table, mut holders) = (Table::default(), Vec::<(_, Tags, bool)>::new());
+            for _ in 0..100 {
+                let tag = (rng.char('a'..='f').into(), "x".repeat(rng.usize(..3) * 120));
+                let (tags, index) = (Tags::from([tag.clone()]), rng.usize(..=holders.len()));
+                match (rng.u8(..7), holders.get_mut(index)) {
+                    (0, _) => {
+                        holders.extend(table.reserve(tags.clone()).map(|id| (id, tags, false)))
+                    }
+                    (1, Some((id, _, is_active))) => {
+                        *is_active = !*is_active;
+                        assert!(table.set_active(*id, *is_active));
+                    }
+                    (2, Some(_)) => table.remove(holders.remove(index).0),
+                    (3, Some((id, held, _))) if table.replace(*id, tags.clone()).is_ok() => {
+                        *held = tags;
+                    }
+                    (4, _) => drop(table.set_plain(table.published())),
+                    (5, _) => {
+                        drop(table.begin_changes(&[(tag.0, rng.bool().then_some(tag.1))].into()))
+                    }
+                    _ => table.finish_changes(rng.bool()),
+                }
+                let published = table.published();
+                assert_eq!(check_size(&published), Ok(()), "seed {seed}");
+                for (key, value) in holders.iter().flat_map(|(_, tags, _)| tags) {
+                    let is_active = holders.iter().any(|it| it.2 && it.1.contains_key(key));
+                    assert_eq!(
+                        published.get(key),
+                        is_active.then_some(value),
+                        "seed {seed}"
+                    );
+                }
+            }
+            table.drain();
+            assert_eq!(table.published(), table.plain);
+        }
+    }
+}
