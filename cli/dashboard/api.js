@@ -26,6 +26,8 @@
  *
  * @typedef {{name: string, holder: string, token: number}} Leader
  *
+ * @typedef {{name: string, state: string, since: string, output: string, tags: Record<string, string>}} Check
+ *
  * @typedef {object} Status
  * @property {Cluster} cluster
  * @property {string} local
@@ -33,6 +35,7 @@
  * @property {{reason: string | null, storage?: string | null, keys?: string | null}} health
  * @property {{phase: string, reason: string | null}} [lifecycle]
  * @property {Leader[]} [leaders]
+ * @property {Check[]} [checks]
  *
  * @typedef {object} NodeDetails
  * @property {string} version

@@ -12,7 +12,7 @@ import { renderLatency } from "./latency.js";
 import { Live } from "./live.js";
 import { MemberMap } from "./map.js";
 import { theme, token } from "./storage.js";
-import { renderCounts, renderIdentity, renderLeaders } from "./summary.js";
+import { renderChecks, renderCounts, renderIdentity, renderLeaders } from "./summary.js";
 import { eventList } from "./timeline.js";
 
 /** Browsers limit how often a page may change its URL. */
@@ -41,6 +41,7 @@ function renderAll() {
   renderIdentity(live.status, live.node);
   renderAlerts(live.status, live.node, live.fleet.members);
   renderLeaders(live.status.leaders ?? []);
+  renderChecks(live.status.checks ?? []);
   renderDemo(live.demo);
   renderLatency(live.samples);
   render("timeline", eventList(live.events));

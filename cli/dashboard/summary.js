@@ -1,11 +1,11 @@
-// The header, the member counts, the leaders and the footer.
+// The header, the member counts, the leaders, the checks and the footer.
 
 import { commandButton } from "./commands.js";
 import { html, render } from "./dom.js";
 import { STATES } from "./fleet.js";
-import { count, icon, memberLink, printable } from "./format.js";
+import { clock, count, icon, memberLink, printable } from "./format.js";
 
-/** @import { Cluster, Leader, NodeDetails, State, Status } from "./api.js" */
+/** @import { Check, Cluster, Leader, NodeDetails, State, Status } from "./api.js" */
 
 /** @param {Status} status @param {NodeDetails} node */
 export function renderIdentity({ cluster, local, lifecycle }, { version, discovery }) {
@@ -75,4 +75,21 @@ export function renderLeaders(leaders) {
     ),
   );
   render("leaders", entries.length > 0 && html("h2", {}, "Leaders"), ...entries);
+}
+
+/** The panel is hidden while it is empty. @param {Check[]} checks */
+export function renderChecks(checks) {
+  const entries = checks.map(({ name, state, since, output, tags }) => {
+    const pairs = Object.entries(tags).map(([key, value]) => `${key}=${value}`);
+    return html(
+      "p",
+      {},
+      icon(state === "passing" ? "alive" : "failed"),
+      html("b", {}, ` ${printable(name)} `),
+      `${state} since ${clock(since)} `,
+      pairs.length > 0 && printable(`[${pairs.join(", ")}] `),
+      html("span", { class: "muted" }, printable(output)),
+    );
+  });
+  render("checks", entries.length > 0 && html("h2", {}, "Checks of this node"), ...entries);
 }

@@ -3,7 +3,8 @@
 
     worker.py http://127.0.0.1:18083 DATA_DIR/http.token
 
-Each worker owns some of 16 shards, and one of them leads. SIGTERM hands both over.
+Each worker owns some of 16 shards, and one of them leads. SIGTERM hands both over. The
+shards of a worker that crashes or freezes move too, because its tag is held by a connection.
 """
 
 import http.client
@@ -67,16 +68,32 @@ class Shards:
     def __init__(self, agent: Agent) -> None:
         self.agent = agent
         self.owned: list[int] | None = None
+        self.hold: str | None = None
         self.is_draining = False
         self.lock = threading.Lock()
+
+    def offer(self) -> None:
+        """Holds the tag that makes this worker eligible, for as long as the response is open."""
+        request = {"tags": {"worker": "on"}, "ttl_ms": 10_000, "active": False}
+        with self.agent.open("POST", "/v1/holds", request) as stream:
+            for opened in events(stream):
+                self.hold = f"/v1/holds/{opened['id']}"
+                # Fails when the hold has ended, as after a restart of the agent.
+                while True:
+                    self.renew()
+                    time.sleep(2)
+
+    def renew(self) -> None:
+        with self.lock:
+            if self.hold is not None:
+                self.agent.call("POST", self.hold, {"active": not self.is_draining})
+        # A node has no event for a change of its own tags. An error here must not end the hold.
+        with suppress(urllib.error.HTTPError):
+            self.update()
 
     def follow(self) -> None:
         # Subscribes before it reads, so that no change falls between the two.
         with self.agent.open("GET", "/v1/events") as stream:
-            # The agent may have restarted without the tag.
-            with self.lock:
-                if not self.is_draining:
-                    self.agent.call("POST", "/v1/tags", {"set": {"worker": "on"}})
             self.update()
             for _ in events(stream):
                 self.update()
@@ -103,12 +120,9 @@ class Shards:
 
     def drain(self) -> None:
         """Gives the shards to the other workers, while the agent keeps running."""
-        with self.lock:
-            self.is_draining = True
+        self.is_draining = True
         try:
-            self.agent.call("POST", "/v1/tags", {"delete": ["worker"]})
-            # A node has no event for a change of its own tags.
-            self.update()
+            self.renew()
         except FAILURES as error:
             print(f"cannot hand over the shards: {error}", file=sys.stderr)
 
@@ -161,7 +175,8 @@ def main() -> None:
     shards = Shards(agent)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
     try:
-        threading.Thread(target=repeat, args=[shards.follow], daemon=True).start()
+        for work in (shards.offer, shards.follow):
+            threading.Thread(target=repeat, args=[work], daemon=True).start()
         repeat(lambda: lead(agent))
     finally:
         shards.drain()

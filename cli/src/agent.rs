@@ -19,6 +19,7 @@ use tracing::{error, info, warn};
 
 use self::credentials::Credentials;
 use crate::api::{Api, Service};
+use crate::checks;
 use crate::config::{self, Effective, OnDown, Parse as _, Settings, Sources};
 use crate::discovery::Discovery;
 use crate::dns;
@@ -31,6 +32,7 @@ use crate::handlers;
 use crate::logging::{self, LevelHandle};
 use crate::model::Details;
 use crate::model::health::PANICKED;
+use crate::model::holds::show_tags;
 use crate::paths::Places;
 use crate::registry::{Entry, Registry};
 use crate::signals::{Heard, Signals};
@@ -59,7 +61,7 @@ pub(crate) async fn run(
     effective.log_warnings();
     // Installed before the node reports that it is up, so that a signal sent then is handled.
     let mut signals = Signals::listen().context("cannot install signal handlers")?;
-    let agent = tokio::select! {
+    let mut agent = tokio::select! {
         agent = Agent::start(settings, thread) => agent?,
         number = signals.end() => return Err(interrupted(number)),
     };
@@ -107,6 +109,7 @@ struct Agent {
     _dns: Option<dns::Server>,
     journal: JoinHandle<()>,
     handlers: handlers::configured::Handlers,
+    checks: checks::Configured,
     drain_timeout: Duration,
 }
 
@@ -153,6 +156,7 @@ impl Agent {
         let dns = dns.map(|sockets| dns::Server::start(sockets, &node, &settings.dns));
         let mut service = Service::new(node.clone(), log, discovery.clone(), epmd.clone(), details);
         service.dns = dns.as_ref().map(|server| server.metrics.clone());
+        let holders = service.holders.clone();
         let api = match Api::start(service, &settings.http, &places) {
             Ok(api) => api,
             Err(error) => {
@@ -162,6 +166,7 @@ impl Agent {
             }
         };
         Ok(Self {
+            checks: checks::Configured::start(&node, &holders, &settings.checks.0),
             node,
             discovery,
             epmd,
@@ -176,13 +181,13 @@ impl Agent {
 
     /// Handles reloads until the agent has to stop.
     async fn serve(
-        &self,
+        &mut self,
         sources: &Sources,
         running: &Effective,
         level: &LevelHandle,
         signals: &mut Signals,
     ) -> Ended {
-        let downed = self.downed();
+        let downed = Self::downed(self.node.clone());
         tokio::pin!(downed);
         let exits = running.settings.cluster.on_down == OnDown::Exit;
         loop {
@@ -208,16 +213,16 @@ impl Agent {
     /// Completes when this node is downed. A down state from before the start does not count,
     /// because exiting would only cause another restart. Such a node waits for the partition to
     /// end.
-    async fn downed(&self) {
+    async fn downed(node: Node) {
         let goes_down = |view: &View| view.down().is_some_and(|down| !down.resumed);
-        if self.node.wait_for(goes_down).await.is_none() {
+        if node.wait_for(goes_down).await.is_none() {
             std::future::pending::<()>().await;
         }
     }
 
     /// Reloads the configuration and applies the reloadable keys. `running` is the configuration
     /// from the start.
-    async fn reload(&self, sources: &Sources, running: &Effective, level: &LevelHandle) {
+    async fn reload(&mut self, sources: &Sources, running: &Effective, level: &LevelHandle) {
         self.api.reload_certificate();
         let changed = config::load(sources)
             .map_err(anyhow::Error::from)
@@ -243,7 +248,11 @@ impl Agent {
         }
     }
 
-    async fn reconfigure(&self, running: &Settings, reloaded: &Settings) {
+    async fn reconfigure(&mut self, running: &Settings, reloaded: &Settings) {
+        if (self.handlers).reload(&reloaded.handlers.0, reloaded.handler_limits) {
+            info!("applied the changed handlers");
+        }
+        self.reload_tags_and_checks(reloaded).await;
         if let Err(error) = self
             .node
             .set_security(self.credentials.security(reloaded))
@@ -257,6 +266,33 @@ impl Agent {
             || reloaded.cluster.discovery == running.cluster.discovery
         {
             self.node.set_bootstrap(reloaded.bootstrap()).await;
+        }
+    }
+
+    /// A tag may move between `node.tags` and a check in either direction, so the tags get a second
+    /// attempt after the checks.
+    async fn reload_tags_and_checks(&mut self, reloaded: &Settings) {
+        let (before, configured) = (self.node.tags(), reloaded.tags());
+        let mut applied = self.node.set_configured_tags(configured.clone()).await;
+        if self.checks.reload(&reloaded.checks.0) {
+            info!("applied the changed node.checks");
+        }
+        if applied.is_err() {
+            applied = self.node.set_configured_tags(configured.clone()).await;
+        }
+        let tags = match applied {
+            Ok(tags) => tags,
+            Err(error) => {
+                return error!("cannot apply node.tags, keeping the current ones: {error}");
+            }
+        };
+        if tags != before {
+            info!("the node's tags are now [{}]", show_tags(&tags));
+        }
+        for (key, value) in configured.iter().filter(|it| tags.get(it.0) != Some(it.1)) {
+            warn!(
+                "node.tags has {key}={value}, but `convoke tags` has overridden that key: to undo this, set it to that value"
+            );
         }
     }
 
@@ -291,6 +327,7 @@ impl Agent {
     /// finish: if it left, the rest of its side would count a smaller cluster.
     async fn end(self, is_graceful: bool) {
         let deadline = tokio::time::Instant::now() + self.drain_timeout;
+        drop(self.checks);
         if is_graceful {
             self.node.drain().await;
         }

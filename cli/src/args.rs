@@ -5,6 +5,7 @@ mod elections;
 mod hints;
 mod measure;
 mod operate;
+mod run;
 mod security;
 mod services;
 mod simulate;
@@ -23,6 +24,7 @@ pub(crate) use elections::{LeadArgs, LeaderArgs};
 pub(crate) use hints::{print_usage_error, suggest_command};
 pub(crate) use measure::MeasureArgs;
 pub(crate) use operate::{HealthArgs, RemoteArgs, StopArgs};
+pub(crate) use run::RunArgs;
 pub(crate) use security::{CaArgs, CaCommand, RotateArgs};
 pub(crate) use services::{
     CallArgs, EventArgs, KvCommand, MonitorArgs, OwnerArgs, QueryArgs, TagsCommand,
@@ -60,8 +62,8 @@ pub(crate) enum Command {
     /// Run a node in the foreground
     ///
     /// On SIGTERM or SIGINT the node leaves the cluster gracefully and exits. SIGHUP reloads
-    /// log.level, cluster.autoclean, cluster.expect, cluster.founder, cluster.static.seeds and security.*; other
-    /// changes require a restart.
+    /// node.tags, node.checks, handlers.*, log.level, cluster.autoclean, cluster.expect, cluster.founder,
+    /// cluster.static.seeds and security.*; other changes require a restart.
     Start(Box<StartArgs>),
     /// Stop a node gracefully, as SIGTERM does, and wait until it has exited
     Stop(StopArgs),
@@ -90,12 +92,19 @@ pub(crate) enum Command {
     Call(CallArgs),
     /// Print the members that own a key, by consistent hashing
     Owner(OwnerArgs),
+    /// Run a command, and give this node tags while it runs and its checks pass
+    ///
+    /// The tags are withdrawn when the command ends or a check fails, and are never stored. On SIGTERM
+    /// they are withdrawn first, and the command gets the signal after --stop-delay. The command keeps
+    /// running while the node restarts. Exits with the command's code.
+    Run(Box<RunArgs>),
     /// Run a command on one member at a time, while this node leads an election
     ///
     /// Waits until this node leads, and runs COMMAND with CONVOKE_FENCING_TOKEN set. If the lease cannot
     /// be renewed, ends the command and its descendants in time (SIGTERM, then SIGKILL) and campaigns
-    /// again. When the command exits by itself, resigns and exits with its code.
-    Lead(LeadArgs),
+    /// again. When the command exits by itself, resigns and exits with its code. With checks, campaigns
+    /// only while all of them pass, and hands over when one fails.
+    Lead(Box<LeadArgs>),
     /// Print the holder and fencing token of an election; exits 1 if it has no leader
     Leader(LeaderArgs),
     /// Show members and events live in the terminal

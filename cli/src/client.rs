@@ -19,6 +19,7 @@ use serde::de::DeserializeOwned;
 
 pub(crate) use self::channel::{Channel, NoResponse};
 use self::remote::Remote;
+pub(crate) use self::tls::Connector;
 pub(crate) use self::url::Url;
 use crate::args::RemoteArgs;
 use crate::environment::Environment;
@@ -88,9 +89,16 @@ impl Client {
         path: &str,
         body: &B,
     ) -> anyhow::Result<T> {
-        let request = Request::post(path).header(header::CONTENT_TYPE, "application/json");
-        let request = request.body(Full::from(serde_json::to_vec(body)?))?;
-        self.channel.json(request).await
+        self.channel.json(post(path, body)?).await
+    }
+
+    /// Sends JSON, and returns the unread body of the response.
+    pub(crate) async fn post_for_stream(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+    ) -> anyhow::Result<Incoming> {
+        self.channel.stream(post(path, body)?).await
     }
 
     /// Sends bytes, and parses the response as JSON.
@@ -135,6 +143,11 @@ impl Client {
         }
         self.channel.stream(request).await
     }
+}
+
+fn post(path: &str, body: &impl Serialize) -> anyhow::Result<channel::Request> {
+    let request = Request::post(path).header(header::CONTENT_TYPE, "application/json");
+    Ok(request.body(Full::from(serde_json::to_vec(body)?))?)
 }
 
 fn binary(method: Method, url: &Url, body: Vec<u8>) -> anyhow::Result<channel::Request> {

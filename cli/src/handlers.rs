@@ -67,7 +67,7 @@ impl Handler {
     }
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Limits {
     /// How long one run may take.
     pub(crate) timeout: Duration,

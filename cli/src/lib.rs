@@ -9,6 +9,7 @@
 mod agent;
 mod api;
 mod args;
+mod checks;
 mod client;
 mod commands;
 #[cfg(test)]
@@ -27,6 +28,7 @@ mod exit;
 #[doc(hidden)]
 pub mod fuzzing;
 mod handlers;
+mod holders;
 mod key_backup;
 mod logging;
 mod member_filter;

@@ -5,6 +5,7 @@ pub(crate) mod credentials;
 pub(crate) mod diagnosis;
 pub(crate) mod elections;
 pub(crate) mod health;
+pub(crate) mod holds;
 pub(crate) mod lifecycle;
 pub(crate) mod measure;
 pub(crate) mod problem;
@@ -29,6 +30,7 @@ use utoipa::ToSchema;
 
 use self::elections::Leader;
 use self::health::Health;
+use self::holds::CheckStatus;
 use self::lifecycle::Lifecycle;
 use self::services::PayloadFields;
 use self::voting::{Hazard, SeedFailure, Voting};
@@ -53,6 +55,12 @@ pub(crate) struct Status {
     /// The leaders that the node knows of without asking a voter. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) leaders: Vec<Leader>,
+    /// Those of this node's tags that a process or a check holds. Absent if there are none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) held_tags: BTreeMap<String, String>,
+    /// This node's health checks, sorted by name. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) checks: Vec<CheckStatus>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -348,7 +356,11 @@ pub(crate) struct Detail {
 
 impl Status {
     /// The node's current status.
-    pub(crate) fn of(node: &Node, seed_failures: Vec<SeedFailure>) -> Self {
+    pub(crate) fn of(
+        node: &Node,
+        seed_failures: Vec<SeedFailure>,
+        checks: Vec<CheckStatus>,
+    ) -> Self {
         let (health, view) = (Health::of(node), node.view());
         Self {
             cluster: Cluster::of(&view, seed_failures),
@@ -359,6 +371,8 @@ impl Status {
             health: Some(health),
             lifecycle: Some(Lifecycle::of(node)),
             leaders: Leader::all(&node.elections().leaders),
+            held_tags: node.held_tags(),
+            checks,
         }
     }
 }

@@ -210,3 +210,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot load its changed credential files"
           runbook: cli/docs/runbook.md#convokecredentialsnotreloading
+
+      # Also fires for a check that flaps, and so passes now and then.
+      - alert: ConvokeCheckFailing
+        expr: convoke_check_passing == 0 or increase(convoke_check_falls_total[5m]) > 2
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The check {{ $labels.check }} of {{ $labels.instance }} fails or flaps"
+          runbook: cli/docs/runbook.md#convokecheckfailing

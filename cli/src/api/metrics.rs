@@ -1,17 +1,19 @@
-//! The body of `GET /metrics`: the library's metrics, and those of discovery, HTTPS, DNS, logging and the process.
+//! The body of `GET /metrics`: the library's metrics, and those of discovery, HTTPS, DNS, checks, logging and the process.
 
 mod process;
 
 pub(crate) use convoke::metrics::CONTENT_TYPE;
 use convoke::metrics::NodeCollector;
-use prometheus_client::metrics::counter::ConstCounter;
-use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::metrics::counter::{ConstCounter, Counter};
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
 
 use super::service::Service;
 use super::tls::Tls;
 use crate::discovery::Discovery;
 use crate::logging;
+use crate::model::holds::CheckStatus;
 
 /// Does not wait for the engine, so a stalled node can still be scraped.
 pub(crate) fn render(service: &Service) -> String {
@@ -32,8 +34,36 @@ pub(crate) fn render(service: &Service) -> String {
     if let Some(dns) = &service.dns {
         dns.register(registry.sub_registry_with_prefix("convoke_dns"));
     }
+    register_checks(&mut registry, service);
     process::register(&mut registry);
     convoke::metrics::encode(&registry).expect("the agent's metrics always encode")
+}
+
+/// Checks with the same name share a series, which passes if all of them do.
+fn register_checks(registry: &mut Registry, service: &Service) {
+    registry.register(
+        "convoke_held_tags",
+        "Tags of this node that a process or a check holds",
+        ConstGauge::new(service.node.held_tags().len()),
+    );
+    let checks = service.holders.checks();
+    if checks.is_empty() {
+        return;
+    }
+    let passing = Family::<[(&str, String); 1], Gauge>::default();
+    let falls = Family::<[(&str, String); 1], Counter>::default();
+    for namesakes in checks.chunk_by(|a, b| a.name == b.name) {
+        let label = [("check", namesakes[0].name.clone())];
+        let all_pass = namesakes.iter().all(CheckStatus::is_passing);
+        passing.get_or_create(&label).set(all_pass.into());
+        (falls.get_or_create(&label)).inc_by(namesakes.iter().map(|it| it.falls).sum());
+    }
+    registry.register("convoke_check_passing", "1 if the check passes", passing);
+    registry.register(
+        "convoke_check_falls",
+        "Times that the check stopped passing",
+        falls,
+    );
 }
 
 fn register_https(registry: &mut Registry, tls: &Tls) {

@@ -7,7 +7,7 @@ use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 use utoipa::openapi::{Content, Ref, RefOr, Response};
 
 use super::handlers::{
-    cluster, credentials, elections, events, kv, measure, members, messaging, monitoring, node,
+    cluster, credentials, elections, events, holds, kv, measure, members, messaging, monitoring, node,
     probes, tags,
 };
 use crate::model::problem::{self, Problem};
@@ -48,6 +48,8 @@ const COMMON_ERRORS: [(&str, &str); 5] = [
         elections::resign,
         elections::watch_leaders,
         events::events,
+        holds::open_hold,
+        holds::update_hold,
         kv::delete_key,
         kv::get_key,
         kv::list_conflicts,

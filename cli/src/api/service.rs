@@ -15,6 +15,7 @@ use crate::dns;
 use crate::epmd::Epmd;
 use crate::events::feed::HeldQueries;
 use crate::events::journal::Journal;
+use crate::holders::Holders;
 use crate::model::Details;
 use crate::model::credentials::Rotation;
 
@@ -36,6 +37,7 @@ pub(crate) struct Service {
     pub(super) rotation: watch::Sender<Rotation>,
     pub(super) held_queries: Arc<HeldQueries>,
     pub(super) campaigns: Campaigns,
+    pub(crate) holders: Holders,
     stop: Arc<Notify>,
     changes: Arc<AtomicUsize>,
 }
@@ -50,6 +52,7 @@ impl Service {
     ) -> Self {
         Self {
             campaigns: Campaigns::new(&node),
+            holders: Holders::new(&node),
             node,
             journal,
             discovery,

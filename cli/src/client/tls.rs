@@ -22,14 +22,14 @@ use crate::escape;
 
 /// Makes TLS connections to one host.
 #[derive(Clone, Debug)]
-pub(super) struct Connector {
+pub(crate) struct Connector {
     config: Arc<ClientConfig>,
     name: ServerName<'static>,
 }
 
 impl Connector {
     /// Trusts only the certificates in `ca_file`, or without one those of the system. Blocks.
-    pub(super) fn new(host: &str, ca_file: Option<&Path>) -> anyhow::Result<Self> {
+    pub(crate) fn new(host: &str, ca_file: Option<&Path>) -> anyhow::Result<Self> {
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
         let name = name.context("the URL's host cannot be the name in a certificate")?;
         let mut roots = RootCertStore::empty();
@@ -64,9 +64,15 @@ impl Connector {
     }
 
     pub(super) async fn connect(&self, socket: TcpStream) -> anyhow::Result<TlsStream<TcpStream>> {
+        self.handshake(socket)
+            .await
+            .map_err(|error| explain(&error))
+    }
+
+    /// Like [`Self::connect`], without advice that assumes a Convoke node.
+    pub(crate) async fn handshake(&self, socket: TcpStream) -> io::Result<TlsStream<TcpStream>> {
         let connector = TlsConnector::from(self.config.clone());
-        let connected = connector.connect(self.name.clone(), socket).await;
-        connected.map_err(|error| explain(&error))
+        connector.connect(self.name.clone(), socket).await
     }
 }
 

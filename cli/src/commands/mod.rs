@@ -9,6 +9,7 @@ mod diagnose;
 mod documents;
 mod exec;
 mod health;
+mod hold;
 mod join;
 mod kv;
 pub(crate) mod lead;
@@ -19,6 +20,7 @@ mod messaging;
 mod monitor;
 mod payload;
 mod rotate;
+mod run;
 mod secret;
 mod simulate;
 mod start;
@@ -86,6 +88,7 @@ pub(crate) fn run(cli: Cli) -> anyhow::Result<()> {
         Command::Query(args) => one_thread()?.block_on(messaging::query(&args, &wanted, out)),
         Command::Call(args) => one_thread()?.block_on(messaging::call(&args, &wanted, out)),
         Command::Owner(args) => one_thread()?.block_on(tags::owner(&args, &wanted, out)),
+        Command::Run(args) => one_thread()?.block_on(run::run(&args, &wanted)),
         Command::Lead(args) => one_thread()?.block_on(lead::run(&args, &wanted)),
         Command::Leader(args) => one_thread()?.block_on(leader::run(&args, &wanted, out)),
         Command::Diagnose(args) => one_thread()?.block_on(diagnose::run(&args, &wanted, out)),
@@ -116,6 +119,15 @@ impl Wanted {
 
     async fn client(&self) -> anyhow::Result<Client> {
         Client::new(self.channel().await?).await
+    }
+
+    /// Names the node if it is local: while it restarts, another one may be the only one on the host.
+    fn pinned_to(&self, client: &Client) -> Self {
+        let is_local = matches!(client.channel(), Channel::Local { .. });
+        Self {
+            node: is_local.then(|| client.name().to_string()),
+            ..self.clone()
+        }
     }
 
     fn refuse(&self, command: &str, reason: &str) -> anyhow::Result<()> {

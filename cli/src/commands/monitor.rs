@@ -6,6 +6,7 @@ use anyhow::{Context as _, anyhow, bail};
 use http_body_util::BodyExt;
 use hyper::Method;
 use hyper::body::Incoming;
+use serde::de::DeserializeOwned;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::exec::Exec;
@@ -107,6 +108,18 @@ impl Events {
             );
         }
         bail!("{name} has stopped")
+    }
+
+    /// The next event of a stream that announces its own end.
+    pub(super) async fn next_parsed<T: DeserializeOwned>(
+        &mut self,
+        client: &Client,
+    ) -> anyhow::Result<T> {
+        let json = self.next().await?;
+        let json =
+            json.with_context(|| format!("the connection to {} was closed", client.name()))?;
+        serde_json::from_str(&json)
+            .context("cannot parse an event: use the same convoke version as the node")
     }
 
     /// The next event, or `None` once the stream has ended.

@@ -13,6 +13,7 @@ use crate::escape;
 use crate::exit::{Code, Exit};
 use crate::model::elections::Leader;
 use crate::model::health::Health;
+use crate::model::holds::show_tags;
 use crate::model::voting::Voting;
 use crate::model::{Details, DiscoveryState, Fingerprints, Status, Trouble};
 
@@ -92,6 +93,13 @@ fn print(out: &mut dyn Write, status: &Status, details: &Details) -> anyhow::Res
     } in &status.leaders
     {
         writeln!(out, "Leader:      {name}: {holder}, token {token}")?;
+    }
+    if !status.held_tags.is_empty() {
+        let tags = show_tags(&status.held_tags);
+        writeln!(out, "Held tags:   {}", escape::line(&tags))?;
+    }
+    for check in &status.checks {
+        writeln!(out, "Check:       {}", escape::line(&check.to_string()))?;
     }
     if let Some(partition) = &cluster.partition {
         let (kind, since, share) = (&partition.kind, &partition.since, partition.share * 100.0);
@@ -303,6 +311,8 @@ mod tests {
             health: None,
             lifecycle: None,
             leaders: Vec::new(),
+            held_tags: Default::default(),
+            checks: Vec::new(),
         }
     }
 

@@ -5,8 +5,9 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
+use super::checks::Drafts;
 use super::error::{ConfigError, PROBLEMS_MAX, Problem};
-use super::key::{self, TAG_PREFIX, TAGS};
+use super::key::{self, CHECK_PREFIX, CHECKS, TAG_PREFIX, TAGS};
 use super::origin::Origin;
 use super::path::expand_home;
 use super::syntax::{self, Entry, SyntaxError};
@@ -102,7 +103,7 @@ impl Document {
             raw,
             key_at,
             value_at,
-        } in gather_tags(entries)
+        } in self.gather_checks(gather_tags(entries), problems)
         {
             if problems.len() > PROBLEMS_MAX {
                 break;
@@ -126,6 +127,36 @@ impl Document {
             found.push(Assignment { key, raw, origin });
         }
         found
+    }
+
+    /// Turns the `node.checks.*` entries into one table, or reports each wrong one at its own line.
+    fn gather_checks(&self, entries: Vec<Entry>, problems: &mut Vec<Problem>) -> Vec<Entry> {
+        let (fields, mut entries): (Vec<_>, Vec<_>) = entries
+            .into_iter()
+            .partition(|entry| entry.path.starts_with(CHECK_PREFIX));
+        let (mut drafts, known) = (Drafts::default(), problems.len());
+        let field = |entry: &Entry| {
+            (
+                entry.path[CHECK_PREFIX.len()..].to_owned(),
+                entry.raw.clone(),
+            )
+        };
+        let problem = |entry: &Entry| {
+            let message = drafts.set(&field(entry).0, &entry.raw).err()?;
+            Some(Problem::of_key(
+                self.origin(entry.value_at),
+                &entry.path,
+                message,
+            ))
+        };
+        problems.extend(fields.iter().filter_map(problem).take(PROBLEMS_MAX));
+        let first = fields.first().filter(|_| problems.len() == known);
+        entries.extend(first.map(|first| Entry {
+            path: CHECKS.into(),
+            raw: Raw::Table(fields.iter().map(field).collect()),
+            ..*first
+        }));
+        entries
     }
 
     pub(super) fn origin(&self, offset: usize) -> Origin {

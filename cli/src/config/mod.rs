@@ -6,6 +6,7 @@
 //! prevents a start.
 
 mod addresses;
+pub(crate) mod checks;
 mod choice;
 mod detector;
 pub(crate) mod dns;
@@ -315,6 +316,9 @@ fn differing(left: &Settings, right: &Settings) -> Vec<&'static str> {
 }
 
 fn mismatch(expects: &str, raw: &Raw, reason: &str) -> String {
+    if matches!(raw, Raw::Table(_)) && !reason.is_empty() {
+        return reason.to_owned();
+    }
     if matches!(raw, Raw::List(_)) && !reason.is_empty() {
         return format!("{reason}: expected {expects}");
     }
@@ -363,7 +367,9 @@ fn misplaced(path: &str) -> Option<&'static str> {
 
 fn unknown_table(path: &str, origin: Origin) -> Problem {
     let tables = key::all().iter().map(|key| key.split().0);
-    let hint = nearest(&path.to_lowercase(), tables)
+    let is_checks = ["check", "checks"].contains(&path);
+    let hint = (is_checks.then_some("node.checks.NAME"))
+        .or_else(|| nearest(&path.to_lowercase(), tables))
         .map(|near| format!(": did you mean [{near}]?"))
         .unwrap_or_default();
     Problem::of_key(origin, path, format!("unknown table{hint}"))

@@ -1,5 +1,6 @@
 //! Turns the settings into the options of a node.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,6 +12,12 @@ use super::http::Listen;
 use super::{Discovery, Settings};
 
 impl Settings {
+    /// `node.tags`, by key.
+    pub(crate) fn tags(&self) -> BTreeMap<String, String> {
+        let tags = self.node.tags.iter().cloned();
+        tags.map(|tag| (tag.key, tag.value)).collect()
+    }
+
     /// The library's options for these settings.
     pub(crate) fn options(
         &self,
@@ -50,11 +57,7 @@ impl Settings {
             engine,
             services: self.services.clone(),
             bootstrap: self.bootstrap(),
-            tags: node
-                .tags
-                .iter()
-                .map(|tag| (tag.key.clone(), tag.value.clone()))
-                .collect(),
+            tags: self.tags(),
             discovery: self.cluster.discovery != Discovery::Manual,
             port_map,
             ..defaults

@@ -127,7 +127,8 @@ warning, because the node may run elsewhere. So is a certificate or data directo
 | Addresses tried per host | 32 |
 | Node name | 64 bytes before the `@`, 253 after it |
 | Cluster name | 255 bytes |
-| Tags | 512 bytes per node |
+| Tags | 512 bytes per node, including those of its checks |
+| Checks | 32 |
 | Secret file | 64 KiB, 8 secrets |
 | PEM file | 16 MiB; 64 CAs, 64 revocation lists, or a chain of 8 certificates |
 
@@ -135,7 +136,8 @@ warning, because the node may run elsewhere. So is a certificate or data directo
 
 On SIGHUP, a node re-reads its configuration and applies the keys marked as reloadable. Changes to
 other keys take effect at the next start. If the new configuration is invalid, the node logs the
-error and keeps its current settings. The secret, certificate and revocation files are also reloaded
+error and keeps its current settings. Keys that `convoke tags` has changed [override](tags.md#tags)
+`node.tags`, and [checks](checks.md#checks) and [handlers](handlers.md) that remain are not interrupted. The secret, certificate and revocation files are also reloaded
 without a signal, within 3 s of a change.
 "#;
 

@@ -14,6 +14,7 @@ use convoke_discovery::k8s::{self, K8sOptions};
 use convoke_discovery::{DnsOptions, DnsRecord, Iface, McastOptions};
 
 use super::addresses::{Address, NameServer};
+use super::checks::CheckList;
 use super::choice::{AddressType, Discovery, OnDown, PortMapping, Profile, RecordType, SplitBrain};
 use super::founder::Founder;
 use super::http::Http;
@@ -40,6 +41,7 @@ pub(crate) struct Settings {
     pub(crate) http: Http,
     pub(crate) dns: super::dns::Dns,
     pub(crate) services: ServicesConfig,
+    pub(crate) checks: CheckList,
     pub(crate) handlers: HandlerList,
     pub(crate) handler_limits: Limits,
     pub(crate) log: Log,
@@ -146,6 +148,7 @@ impl Default for Settings {
             http: Http::default(),
             dns: super::dns::Dns::default(),
             services: ServicesConfig::default(),
+            checks: CheckList::default(),
             handlers: HandlerList::default(),
             handler_limits: Limits::default(),
             log: Log {

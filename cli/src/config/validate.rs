@@ -135,7 +135,7 @@ fn contradictions(settings: &Settings) -> Vec<Finding> {
         ));
     }
     found.extend(expect(settings));
-    found.extend(tags(settings));
+    found.extend(tags(settings).or_else(|| held_tags(settings)));
     found.extend(names(settings));
     match settings.cluster.discovery {
         Discovery::Etcd => found.extend(etcd(&settings.cluster.etcd)),
@@ -255,16 +255,31 @@ fn tags(settings: &Settings) -> Option<Finding> {
         let message = format!("duplicate tag {:?}: set each tag only once", tag.key);
         return Some(("node.tags", message));
     }
-    let tags = settings
-        .node
-        .tags
-        .iter()
-        .map(|tag| (tag.key.clone(), tag.value.clone()))
-        .collect();
+    let tags = settings.tags();
     let most = convoke_core::member::TAGS_BYTES_MAX;
     let message =
         format!("tags are too large: keys and values are limited to {most} bytes in total");
     (!convoke_core::member::tags_fit(&tags)).then_some(("node.tags", message))
+}
+
+/// The tags of all checks must be able to be held at once.
+fn held_tags(settings: &Settings) -> Option<Finding> {
+    let mut all = settings.tags();
+    for check in &settings.checks.0 {
+        for (key, value) in &check.tags {
+            let conflict = match all.insert(key.clone(), value.clone()) {
+                _ if settings.node.tags.iter().any(|it| it.key == *key) => "is also in node.tags",
+                Some(other) if other != *value => "has two values in different checks",
+                _ => continue,
+            };
+            let name = &check.name;
+            let message = format!("the tag {key:?} of the check {name} {conflict}: keep one");
+            return Some(("node.checks", message));
+        }
+    }
+    let most = convoke_core::member::TAGS_BYTES_MAX;
+    let message = format!("node.tags and the tags of all checks together exceed {most} bytes");
+    (!convoke_core::member::tags_fit(&all)).then_some(("node.checks", message))
 }
 
 fn mcast(settings: &Settings) -> Option<Finding> {

@@ -24,6 +24,8 @@ pub(crate) enum Raw {
     Boolean(bool),
     /// An array in the file.
     List(Vec<Raw>),
+    /// The entries of a table whose keys the user chooses, by dotted path.
+    Table(Vec<(String, Raw)>),
     /// Untyped text from the environment or the command line. The key decides its type.
     Word(String),
     /// A description of a value that no key accepts, for the error message.
@@ -50,6 +52,7 @@ impl Raw {
             Self::Integer(number) => number.to_string(),
             Self::Boolean(value) => value.to_string(),
             Self::List(_) => "a list".into(),
+            Self::Table(_) => "a table".into(),
             Self::Other(what) => (*what).into(),
         }
     }
@@ -178,7 +181,7 @@ fn items(raw: &Raw) -> Option<Vec<Raw>> {
         Raw::List(items) => Some(items.clone()),
         Raw::Text(words) | Raw::Word(words) => Some(split(words)),
         Raw::Integer(_) => Some(vec![raw.clone()]),
-        Raw::Boolean(_) | Raw::Other(_) => None,
+        Raw::Boolean(_) | Raw::Table(_) | Raw::Other(_) => None,
     }
 }
 

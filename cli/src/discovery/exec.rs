@@ -33,6 +33,7 @@ impl Exec {
             stdin: Vec::new(),
             output_bytes_max: OUTPUT_BYTES_MAX,
             ends_at_output_limit: true,
+            quotes_stdout: false,
             timeout: self.settings.timeout,
             is_detached: false,
         };

@@ -31,12 +31,9 @@ enum Term {
 }
 
 impl EventFilter {
-    /// Everything but calls, on behalf of readers with these filters.
-    pub(crate) fn all_for<'a>(mut filters: impl Iterator<Item = &'a Self>) -> Self {
-        let leaders = filters
-            .any(Self::names_leaders)
-            .then(|| Term::Leader(WildMatch::new("*")));
-        Self([Term::All].into_iter().chain(leaders).collect())
+    /// Everything but calls.
+    pub(crate) fn all() -> Self {
+        Self(vec![Term::All])
     }
 
     pub(crate) fn membership() -> Self {
@@ -79,7 +76,7 @@ impl EventFilter {
     }
 
     /// Whether it asks for changes of leaders other than by `*`.
-    pub(super) fn names_leaders(&self) -> bool {
+    pub(crate) fn names_leaders(&self) -> bool {
         (self.0.iter()).any(|term| {
             matches!(
                 term,

@@ -1,5 +1,6 @@
 //! Runs the handlers of the configuration inside the agent.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -16,21 +17,44 @@ use crate::events::journal::Journal;
 use crate::model::EventObject;
 
 /// The agent's handlers, which may be none. Dropping it abandons their runs.
-pub(crate) struct Handlers(Option<Running>);
+pub(crate) struct Handlers {
+    node: Node,
+    journal: Journal,
+    /// Absent until there is a handler.
+    running: Option<Running>,
+}
 
 struct Running {
     dispatcher: Arc<Dispatcher>,
     /// The reader replies when it has dispatched everything that the node has delivered.
     catch_up: mpsc::Sender<oneshot::Sender<()>>,
     is_stopping: Arc<AtomicBool>,
+    /// The names of the calls that are served.
+    calls: BTreeSet<String>,
+    /// Keeps the leaders current on a member that is not a voter, if a filter names them.
+    leaders: Option<AbortOnDropHandle<()>>,
     _reader: AbortOnDropHandle<()>,
 }
 
 impl Handlers {
+    /// Applies to the events from now on. Returns whether anything has changed.
+    pub(crate) fn reload(&mut self, handlers: &[Handler], limits: Limits) -> bool {
+        match &mut self.running {
+            Some(running) => {
+                running.subscribe(&self.node, handlers);
+                running.dispatcher.reconfigure(handlers, limits)
+            }
+            None => {
+                self.launch(handlers, limits, false);
+                self.running.is_some()
+            }
+        }
+    }
+
     /// Completes when every event that the node has delivered is handled. It does not wait for
     /// detached runs that have started. Cancel safe.
     pub(crate) async fn idle(&self) {
-        let Some(running) = &self.0 else { return };
+        let Some(running) = &self.running else { return };
         loop {
             running.dispatcher.idle().await;
             // Membership events pass through the journal's task, which runs on this thread.
@@ -48,9 +72,60 @@ impl Handlers {
     /// Kills or discards the runs that [`Self::idle`] waits for, logs them, and returns their
     /// number. The agent calls it just before the node stops. Later events are still handled.
     pub(crate) fn abandon(&self) -> usize {
-        let Some(running) = &self.0 else { return 0 };
+        let Some(running) = &self.running else {
+            return 0;
+        };
         running.is_stopping.store(true, Ordering::Relaxed);
         running.dispatcher.abandon()
+    }
+
+    /// Starts the reader, unless there is no handler. `replays` begins at the node's first event.
+    fn launch(&mut self, handlers: &[Handler], limits: Limits, replays: bool) {
+        if handlers.is_empty() {
+            return;
+        }
+        let journal = self.journal.read_after(replays.then_some(0));
+        let mut items = feed::merged(&self.node, journal, EventFilter::all(), Queries::Answer);
+        let local = Local::Agent(self.node.clone());
+        let dispatcher = Arc::new(Dispatcher::new(handlers, limits, local, Box::new(log)));
+        let (catch_up, mut waiting) = mpsc::channel::<oneshot::Sender<()>>(1);
+        let (target, node) = (dispatcher.clone(), self.node.clone());
+        let mut members = serf::Members::default();
+        // The first one is the node's own join.
+        let mut own_events = Box::pin(serf::own_events(&node).skip(usize::from(!replays)));
+        let is_stopping = Arc::new(AtomicBool::new(false));
+        let stopping = is_stopping.clone();
+        let reader = tokio::spawn(async move {
+            loop {
+                tokio::select! {
+                    biased;
+                    Some(event) = own_events.next() => target.notify_serf(event),
+                    item = items.next() => {
+                        let Some(item) = item else { return };
+                        if target.has_serf() {
+                            for event in members.translate(&item.event, &node, stopping.load(Ordering::Relaxed)) {
+                                target.notify_serf(event);
+                            }
+                        } else {
+                            members = serf::Members::default();
+                        }
+                        dispatch(&target, item);
+                    }
+                    Some(caught_up) = waiting.recv() => {
+                        let _ = caught_up.send(());
+                    }
+                }
+            }
+        });
+        let running = self.running.insert(Running {
+            dispatcher,
+            catch_up,
+            is_stopping,
+            calls: BTreeSet::new(),
+            leaders: None,
+            _reader: AbortOnDropHandle::new(reader),
+        });
+        running.subscribe(&self.node, handlers);
     }
 }
 
@@ -67,53 +142,35 @@ pub(crate) fn start(
     handlers: &[Handler],
     limits: Limits,
 ) -> Handlers {
-    if handlers.is_empty() {
-        return Handlers(None);
-    }
+    let mut started = Handlers {
+        node: node.clone(),
+        journal: journal.clone(),
+        running: None,
+    };
     // From the first event, because a restarted node may have met members already.
-    let journal = journal.read_after(Some(0));
-    let filter = EventFilter::all_for(handlers.iter().map(|handler| &handler.filter));
-    let mut items = feed::merged(node, journal, filter, Queries::Answer);
-    let local = Local::Agent(node.clone());
-    let dispatcher = Arc::new(Dispatcher::new(handlers, limits, local, Box::new(log)));
-    for name in handlers.iter().flat_map(|handler| handler.filter.calls()) {
-        let (dispatcher, handler_name) = (dispatcher.clone(), name.to_owned());
-        let serve = move |call| serve_call(dispatcher.clone(), handler_name.clone(), call);
-        node.handle_calls(name, serve)
-            .expect("a filter's names are checked when it is parsed");
-    }
-    let (catch_up, mut waiting) = mpsc::channel::<oneshot::Sender<()>>(1);
-    let (target, node) = (dispatcher.clone(), node.clone());
-    let mut members = (handlers.iter().any(Handler::is_serf)).then(serf::Members::default);
-    let mut own_events = Box::pin(serf::own_events(&node));
-    let is_stopping = Arc::new(AtomicBool::new(false));
-    let stopping = is_stopping.clone();
-    let reader = tokio::spawn(async move {
-        loop {
-            tokio::select! {
-                biased;
-                Some(event) = own_events.next(), if members.is_some() => target.notify_serf(event),
-                item = items.next() => {
-                    let Some(item) = item else { return };
-                    if let Some(members) = &mut members {
-                        for event in members.translate(&item.event, &node, stopping.load(Ordering::Relaxed)) {
-                            target.notify_serf(event);
-                        }
-                    }
-                    dispatch(&target, item);
-                }
-                Some(caught_up) = waiting.recv() => {
-                    let _ = caught_up.send(());
-                }
-            }
+    started.launch(handlers, limits, true);
+    started
+}
+
+impl Running {
+    /// Serves the calls and observes the leaders that these handlers name, and no others.
+    fn subscribe(&mut self, node: &Node, handlers: &[Handler]) {
+        let names = handlers.iter().flat_map(|handler| handler.filter.calls());
+        let calls = BTreeSet::from_iter(names.map(str::to_owned));
+        for name in self.calls.difference(&calls) {
+            node.remove_call_handler(name);
         }
-    });
-    Handlers(Some(Running {
-        dispatcher,
-        catch_up,
-        is_stopping,
-        _reader: AbortOnDropHandle::new(reader),
-    }))
+        for name in calls.difference(&self.calls) {
+            let (dispatcher, handler_name) = (self.dispatcher.clone(), name.clone());
+            let serve = move |call| serve_call(dispatcher.clone(), handler_name.clone(), call);
+            node.handle_calls(name, serve)
+                .expect("a filter's names are checked when it is parsed");
+        }
+        self.calls = calls;
+        let observe = || tokio::spawn(node.observe_elections().for_each(|_| async {}));
+        let names_leaders = handlers.iter().any(|it| it.filter.names_leaders());
+        self.leaders = names_leaders.then(observe).map(AbortOnDropHandle::new);
+    }
 }
 
 fn dispatch(dispatcher: &Dispatcher, Item { event, query }: Item) {

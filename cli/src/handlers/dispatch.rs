@@ -4,7 +4,7 @@
 //! because Serf never runs two scripts at once. Queries and calls do not wait behind events.
 //! All runs share one concurrency limit, and both kinds of backlog are bounded.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use convoke::Node;
@@ -13,7 +13,6 @@ use convoke_core::NodeName;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, timeout_at};
-use tokio_util::task::AbortOnDropHandle;
 
 use super::ledger::{Ledger, Run, Ticket};
 use super::program::Input;
@@ -35,7 +34,8 @@ type Reply = Result<Vec<u8>, String>;
 /// Call [`Dispatcher::abandon`] before dropping it, so that unfinished runs are reported.
 pub(crate) struct Dispatcher {
     runner: Arc<Runner>,
-    lanes: Vec<Lane>,
+    /// Never locked by the protocol task.
+    lanes: Mutex<Vec<Lane>>,
     requests: Arc<Semaphore>,
     ledger: Ledger,
 }
@@ -47,19 +47,15 @@ pub(crate) enum Local {
     Client(Option<NodeName>),
 }
 
+#[derive(Clone)]
 struct Lane {
     handler: Arc<Handler>,
-    queue: Arc<Queue>,
-}
-
-struct Queue {
     backlog: mpsc::Sender<Ticket>,
-    _worker: AbortOnDropHandle<()>,
 }
 
 struct Runner {
     local: Local,
-    timeout: Duration,
+    limits: Mutex<Limits>,
     running: Semaphore,
     report: Report,
 }
@@ -68,35 +64,49 @@ impl Dispatcher {
     pub(crate) fn new(handlers: &[Handler], limits: Limits, local: Local, report: Report) -> Self {
         let runner = Arc::new(Runner {
             local,
-            timeout: limits.timeout,
+            limits: limits.into(),
             running: Semaphore::new(limits.concurrency),
             report,
         });
-        let queue = || {
-            let (backlog, mut tickets) = mpsc::channel(BACKLOG_MAX);
-            let runner = runner.clone();
-            let worker = tokio::spawn(async move {
-                while let Some(ticket) = tickets.recv().await {
-                    let _ = runner.run(ticket, None).await;
-                }
-            });
-            let _worker = AbortOnDropHandle::new(worker);
-            Arc::new(Queue { backlog, _worker })
-        };
-        let mut shared = None;
-        let lane = |handler: &Handler| Lane {
-            handler: Arc::new(handler.clone()),
-            queue: match handler.is_serf() {
-                true => shared.get_or_insert_with(queue).clone(),
-                false => queue(),
-            },
-        };
-        Self {
-            lanes: handlers.iter().map(lane).collect(),
+        let dispatcher = Self {
+            lanes: Mutex::default(),
             runner,
             requests: Arc::new(Semaphore::new(REQUESTS_MAX)),
             ledger: Ledger::default(),
+        };
+        dispatcher.reconfigure(handlers, limits);
+        dispatcher
+    }
+
+    /// Applies to later events. An unchanged handler keeps its queue and so its order, and a removed
+    /// one finishes the events that it has been given. Returns whether anything has changed.
+    pub(crate) fn reconfigure(&self, handlers: &[Handler], limits: Limits) -> bool {
+        let mut lanes = lock(&self.lanes);
+        let mut old = std::mem::take(&mut *lanes);
+        let is_same =
+            |lane: &Lane, handler: &Handler| lane.handler.to_string() == handler.to_string();
+        let is_unchanged = old.len() == handlers.len()
+            && (old.iter().zip(handlers)).all(|(lane, handler)| is_same(lane, handler));
+        let of_serf = old.iter().find(|lane| lane.handler.is_serf());
+        let mut shared = of_serf.map(|lane| lane.backlog.clone());
+        for handler in handlers {
+            let kept = old.iter().position(|lane| is_same(lane, handler));
+            lanes.push(kept.map_or_else(
+                || Lane {
+                    handler: Arc::new(handler.clone()),
+                    backlog: match handler.is_serf() {
+                        true => shared.get_or_insert_with(|| self.runner.queue()).clone(),
+                        false => self.runner.queue(),
+                    },
+                },
+                |index| old.remove(index),
+            ));
         }
+        self.runner.set_limits(limits) || !is_unchanged
+    }
+
+    pub(super) fn has_serf(&self) -> bool {
+        lock(&self.lanes).iter().any(|lane| lane.handler.is_serf())
     }
 
     /// Queues an event for every handler that matches. Reports of missed events run no handler.
@@ -116,7 +126,7 @@ impl Dispatcher {
         let event = Arc::new(event);
         for lane in self.matching(&event).filter(|it| has_style(&it.handler)) {
             let ticket = self.ledger.open(&lane.handler, &event);
-            if lane.queue.backlog.try_send(ticket).is_err() {
+            if lane.backlog.try_send(ticket).is_err() {
                 let reason = format!("skipped, because {BACKLOG_MAX} events are already waiting");
                 (self.runner.report)(&lane.handler, &event, Err(&reason));
             }
@@ -185,25 +195,48 @@ impl Dispatcher {
                 Err("abandoned and killed at shutdown"),
             );
         }
-        for Lane { handler, .. } in &self.lanes {
-            let is_queued = |run: &&Run| !run.has_started && Arc::ptr_eq(&run.handler, handler);
-            let mut queue = runs.iter().filter(is_queued);
-            if let Some(first) = queue.next() {
-                let more = queue.count();
-                let reason =
-                    format!("abandoned at shutdown while queued, with {more} more behind it");
-                report(handler, &first.event, Err(&reason));
-            }
+        let mut queued = Vec::from_iter(runs.iter().filter(|run| !run.has_started));
+        while let Some(first) = queued.first().copied() {
+            let same = queued.extract_if(.., |run| Arc::ptr_eq(&run.handler, &first.handler));
+            let more = same.count() - 1;
+            let reason = format!("abandoned at shutdown while queued, with {more} more behind it");
+            report(&first.handler, &first.event, Err(&reason));
         }
         runs.len()
     }
 
-    fn matching<'a>(&'a self, event: &'a EventObject) -> impl Iterator<Item = &'a Lane> {
-        (self.lanes.iter()).filter(|lane| lane.handler.filter.matches(event))
+    fn matching(&self, event: &EventObject) -> impl Iterator<Item = Lane> + use<> {
+        let lanes = lock(&self.lanes);
+        let matching = lanes
+            .iter()
+            .filter(|lane| lane.handler.filter.matches(event));
+        Vec::from_iter(matching.cloned()).into_iter()
     }
 }
 
 impl Runner {
+    /// Starts a worker, which ends when the senders are gone and its backlog is done.
+    fn queue(self: &Arc<Self>) -> mpsc::Sender<Ticket> {
+        let ((backlog, mut tickets), runner) = (mpsc::channel(BACKLOG_MAX), self.clone());
+        tokio::spawn(async move {
+            while let Some(ticket) = tickets.recv().await {
+                let _ = runner.run(ticket, None).await;
+            }
+        });
+        backlog
+    }
+
+    /// Returns whether they have changed. A lower concurrency takes effect as runs end.
+    fn set_limits(self: &Arc<Self>, limits: Limits) -> bool {
+        let old = std::mem::replace(&mut *lock(&self.limits), limits);
+        (self.running).add_permits(limits.concurrency.saturating_sub(old.concurrency));
+        for _ in limits.concurrency..old.concurrency {
+            let runner = self.clone();
+            tokio::spawn(async move { runner.running.acquire().await.map(|it| it.forget()) });
+        }
+        old != limits
+    }
+
     /// Runs a handler for a query or call.
     async fn serve(self: Arc<Self>, ticket: Ticket, deadline: Instant) -> Reply {
         if !ticket.run.handler.is_detached {
@@ -274,10 +307,11 @@ impl Runner {
         Input {
             environment,
             stdin,
-            timeout: self.timeout,
+            timeout: lock(&self.limits).timeout,
             is_detached: handler.is_detached,
             // A handler may be doing work that must not be cut short for what it prints.
             ends_at_output_limit: false,
+            quotes_stdout: false,
             output_bytes_max: if kind == CALL {
                 CALL_BYTES_MAX
             } else {
@@ -285,6 +319,10 @@ impl Runner {
             },
         }
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The result of `work`, or `None` if the deadline comes first.

@@ -1,4 +1,4 @@
-//! Runs a program once, for a handler or for discovery, under a
+//! Runs a program once, for a handler, a check or discovery, under a
 //! [supervisor](super::supervisor).
 
 use std::fmt;
@@ -17,7 +17,7 @@ use tokio::process::Command;
 use super::supervisor::{self, Job, Progress};
 
 /// A program and its arguments, split like a shell line but with no expansion.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Program {
     text: String,
     words: Vec<String>,
@@ -31,6 +31,8 @@ pub(crate) struct Input {
     pub(crate) output_bytes_max: usize,
     /// Whether that excess kills the program at once.
     pub(crate) ends_at_output_limit: bool,
+    /// Whether a failure without standard error quotes the standard output.
+    pub(crate) quotes_stdout: bool,
     pub(crate) timeout: Duration,
     pub(crate) is_detached: bool,
 }
@@ -59,6 +61,7 @@ impl Program {
             stdin: input.stdin,
             output_bytes_max: input.output_bytes_max,
             ends_at_output_limit: input.ends_at_output_limit,
+            quotes_stdout: input.quotes_stdout,
             runner: std::process::id(),
             timeout: input.timeout,
             is_detached: input.is_detached,

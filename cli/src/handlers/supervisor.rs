@@ -46,6 +46,8 @@ pub(super) struct Job {
     pub(super) output_bytes_max: usize,
     /// Whether that excess kills the program at once.
     pub(super) ends_at_output_limit: bool,
+    /// Whether a failure without standard error quotes the standard output.
+    pub(super) quotes_stdout: bool,
     /// The process id of the runner.
     pub(super) runner: u32,
     pub(super) timeout: Duration,
@@ -205,6 +207,9 @@ async fn run(
     };
     if stdout.len() > limit {
         reason = format!("{reason}; printed more than {limit} bytes");
+    }
+    if job.quotes_stdout && stderr.trim_ascii().is_empty() {
+        stderr = stdout;
     }
     match String::from_utf8_lossy(&stderr).trim() {
         "" => Err(reason),

@@ -14,10 +14,10 @@ use convoke_tests::{Fleet, Launch, Node, eventually, run, throughout};
 const WAIT: Duration = Duration::from_secs(40);
 const MANUAL: &str = include_str!("../../../cli/docs/dns.md");
 /// The conventional port of node 1.
-const PORT: u16 = 8601;
+pub(crate) const PORT: u16 = 8601;
 
 /// The manual's code block in this language.
-fn recipe(language: &str) -> &'static str {
+pub(crate) fn recipe(language: &str) -> &'static str {
     let (_, rest) = MANUAL
         .split_once(&format!("```{language}\n"))
         .expect(language);
@@ -25,7 +25,7 @@ fn recipe(language: &str) -> &'static str {
 }
 
 /// Node 1, which serves DNS.
-fn server(fleet: &Fleet) -> Launch {
+pub(crate) fn server(fleet: &Fleet) -> Launch {
     let address = fleet.address(1).to_string();
     fleet.launch(1).env("CONVOKE_DNS_LISTEN", address)
 }

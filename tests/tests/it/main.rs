@@ -22,6 +22,7 @@ mod failure;
 mod forgetting;
 mod formation;
 mod graph;
+mod held;
 mod http_api;
 mod idle;
 mod input;

@@ -179,6 +179,9 @@ impl From<ServiceError> for Problem {
         let slug = match error {
             ServiceError::Rejected(rejected) => return rejected.into(),
             ServiceError::InvalidTag => return Self::malformed(error),
+            ServiceError::TagHeld(_) | ServiceError::TagSet(_) => {
+                return Self::new(StatusCode::CONFLICT, "tag-in-use", error.to_string());
+            }
             ServiceError::Stopped => return Self::stopped(&error.to_string()),
             ServiceError::Synchronizing => {
                 let detail = format!("{error}, or read what it has with --stale (stale=true)");

@@ -5,6 +5,7 @@ pub(super) mod credentials;
 pub(super) mod elections;
 pub(super) mod events;
 mod extract;
+pub(super) mod holds;
 mod key_listing;
 pub(super) mod kv;
 mod listing;

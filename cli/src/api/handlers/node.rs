@@ -12,7 +12,8 @@ use crate::model::{Details, Done, Status};
     (status = 200, description = "Members, quorum, partition and health", body = Status),
 ))]
 pub(in crate::api) async fn status(State(service): State<Service>) -> Json<Status> {
-    Json(Status::of(&service.node, service.discovery.seed_failures()))
+    let (seeds, checks) = (service.discovery.seed_failures(), service.holders.checks());
+    Json(Status::of(&service.node, seeds, checks))
 }
 
 /// Get the details of this node

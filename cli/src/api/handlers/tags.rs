@@ -27,6 +27,7 @@ pub(in crate::api) async fn list_tags(
 /// Set and delete tags of this node; the changes survive a restart
 #[utoipa::path(post, path = "/v1/tags", request_body = TagsRequest, responses(
     (status = 200, description = "All tags after the change", body = BTreeMap<String, String>),
+    (status = 409, description = "A process or a check holds one of the keys; nothing has changed"),
     (status = 507, description = "The data directory cannot be written; nothing has changed"),
 ))]
 pub(in crate::api) async fn update_tags(

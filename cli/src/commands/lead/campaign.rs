@@ -47,7 +47,7 @@ pub(super) async fn win(
     let url = route(&args.name, "campaign").with("lease", [lease]);
     let mut events = Events::new(client.stream(Method::POST, &url, Vec::new()).await?);
     let (token, id) = loop {
-        let event = timeout(SILENCE_MAX, next_event(&mut events, &client)).await;
+        let event = timeout(SILENCE_MAX, events.next_parsed(&client)).await;
         match event
             .ok()
             .with_context(|| format!("{} does not respond", client.name()))??
@@ -69,7 +69,7 @@ pub(super) async fn win(
 }
 
 /// Whether the node has answered with an error that waiting does not cure.
-pub(super) fn is_refusal(error: &anyhow::Error) -> bool {
+pub(in crate::commands) fn is_refusal(error: &anyhow::Error) -> bool {
     problem(error).is_some_and(|it| !["draining", "leaving", "stopped", "not-leader"].contains(&it))
 }
 
@@ -86,7 +86,7 @@ impl Grant {
     }
 
     async fn next_update(&mut self) -> anyhow::Result<Update> {
-        match next_event(&mut self.events, &self.client).await? {
+        match self.events.next_parsed(&self.client).await? {
             CampaignEvent::StepDown { reason } => return Ok(Update::Stop(reason)),
             CampaignEvent::Lost { reason } => bail!(reason),
             _ => {}
@@ -115,11 +115,4 @@ impl Grant {
 
 fn route(name: &ElectionName, action: &str) -> Url {
     Url::new("/v1/elections", &[name.as_str(), action])
-}
-
-async fn next_event(events: &mut Events, client: &Client) -> anyhow::Result<CampaignEvent> {
-    let json = events.next().await?;
-    let json = json.with_context(|| format!("the connection to {} was closed", client.name()))?;
-    serde_json::from_str(&json)
-        .context("cannot parse an event: use the same convoke version as the node")
 }

@@ -1,4 +1,5 @@
-//! Repeats campaigns until one is won or `--wait` has passed, and reports why it waits.
+//! Repeats campaigns until one is won or `--wait` has passed, and reports why it waits. It campaigns
+//! only while its checks pass.
 
 use std::cell::RefCell;
 use std::future::pending;
@@ -6,18 +7,23 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
 
 use super::campaign::{self, Grant};
 use super::report;
 use super::resignation::Resignation;
 use crate::args::LeadArgs;
-use crate::client::{Channel, Client};
+use crate::checks::{Group, Reports};
+use crate::client::Client;
 use crate::commands::Wanted;
+use crate::commands::hold::Hold;
 
 /// Delay before a campaign that follows a failed one or a term.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// How long a shorter `--wait` waits for the outcome of its first claim.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long the node shows the checks of a frozen process.
+const REPORT_TTL: Duration = Duration::from_secs(10);
 
 pub(super) struct Candidate<'a> {
     args: &'a LeadArgs,
@@ -25,19 +31,26 @@ pub(super) struct Candidate<'a> {
     client: Client,
     /// Only the refusal of the first campaign is final, so that a service outlasts an upgrade.
     was_accepted: bool,
+    checks: Group,
+    /// Shows the checks in the node's status.
+    _reporting: Option<AbortOnDropHandle<()>>,
 }
 
 impl<'a> Candidate<'a> {
     pub(super) async fn new(args: &'a LeadArgs, wanted: &Wanted) -> anyhow::Result<Self> {
-        let client = wanted.client().await?;
-        let is_local = matches!(client.channel(), Channel::Local { .. });
+        let checks = args.checks.checks(args.name.as_str())?;
+        let (has_checks, client) = (!checks.is_empty(), wanted.client().await?);
+        let wanted = wanted.pinned_to(&client);
+        let checks = Group::start(checks, wanted.node.as_deref(), |_| ());
+        let reporting = has_checks.then(|| {
+            let hold = Hold::new(&wanted, &client, Default::default(), REPORT_TTL);
+            AbortOnDropHandle::new(tokio::spawn(hold.keep(checks.reports())))
+        });
         Ok(Self {
             args,
-            // While this node restarts, another one may be the only one on the host.
-            wanted: Wanted {
-                node: is_local.then(|| client.name().to_string()),
-                ..wanted.clone()
-            },
+            wanted,
+            checks,
+            _reporting: reporting,
             client,
             was_accepted: false,
         })
@@ -50,6 +63,10 @@ impl<'a> Candidate<'a> {
 
     pub(super) fn client(&self) -> &Client {
         &self.client
+    }
+
+    pub(super) fn checks(&self) -> Reports {
+        self.checks.reports()
     }
 
     pub(super) fn resignation(&self, grant: &Grant) -> Resignation {
@@ -67,11 +84,14 @@ impl<'a> Candidate<'a> {
             }
             answered.notify_one();
         };
+        let mut checks = self.checks();
+        let first_attempt = async {
+            let _ = checks.settled().await;
+            timeout(ATTEMPT_TIMEOUT, answered.notified()).await
+        };
         let limit = async {
             match args.wait {
-                Some(wait) => {
-                    tokio::join!(sleep(wait), timeout(ATTEMPT_TIMEOUT, answered.notified()))
-                }
+                Some(wait) => tokio::join!(sleep(wait), first_attempt),
                 None => pending().await,
             }
         };
@@ -89,12 +109,22 @@ impl<'a> Candidate<'a> {
             // After a handover, the candidates that were waiting go first.
             sleep(RETRY_DELAY).await;
         }
+        let mut checks = self.checks();
         loop {
+            while let Err(failing) = checks.settled().await {
+                waiting(&failing.to_string());
+                checks.changed().await;
+            }
             let accepted = |reason: &str| {
                 self.was_accepted = true;
                 waiting(reason);
             };
-            match campaign::win(self.client.clone(), self.args, accepted).await {
+            let won = tokio::select! {
+                biased;
+                _ = checks.failure() => continue,
+                won = campaign::win(self.client.clone(), self.args, accepted) => won,
+            };
+            match won {
                 Ok(grant) => {
                     self.was_accepted = true;
                     return Ok(grant);

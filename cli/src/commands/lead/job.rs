@@ -1,5 +1,6 @@
-//! One run of the command, as `lead` sees it through a [supervisor](super::supervisor).
+//! One run of the command, as `lead` or `run` sees it through a [supervisor](super::supervisor).
 
+use std::ffi::OsString;
 use std::future::pending;
 use std::io;
 use std::os::fd::AsRawFd as _;
@@ -11,17 +12,17 @@ use anyhow::bail;
 use futures_util::FutureExt as _;
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::process::{Pid, Signal, kill_process_group};
+use tokio::sync::watch;
 
 use super::link::{Link, Order, Outcome, Report};
 use super::supervisor::ARGUMENT;
 use super::system::Timer;
-use crate::args::LeadArgs;
 use crate::handlers::{Descendants, this_program};
 
 const SEND_TIMEOUT: Duration = Duration::from_millis(10);
 
 /// Dropping it kills the command, and leaves a lease that has not been released to the supervisor.
-pub(super) struct Job {
+pub(in crate::commands) struct Job {
     link: Link,
     /// The supervisor, and the processes that it leaves behind if it dies.
     descendants: Descendants,
@@ -32,11 +33,24 @@ pub(super) struct Job {
     /// The supervisor has ended without an outcome.
     is_standing_in: bool,
     timer: Timer,
+    stage: watch::Sender<Stage>,
+}
+
+/// The state of the command's own process.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::commands) enum Stage {
+    Prepared,
+    Running,
+    Ended,
 }
 
 impl Job {
-    /// Starts a supervisor that waits for [`Order::Hold`].
-    pub(super) fn prepare(args: &LeadArgs, node: Option<&str>) -> io::Result<Self> {
+    /// Starts a supervisor that waits for [`Order::Hold`] or [`Order::Run`].
+    pub(in crate::commands) fn prepare(
+        words: &[OsString],
+        node: Option<&str>,
+        election: Option<&str>,
+    ) -> io::Result<Self> {
         let ((their_input, output), (input, their_output)) = (io::pipe()?, io::pipe()?);
         fcntl_setfd(&their_input, FdFlags::empty())?;
         fcntl_setfd(&their_output, FdFlags::empty())?;
@@ -46,8 +60,8 @@ impl Job {
             .arg0("supervisor")
             .arg(ARGUMENT)
             .args([their_input.as_raw_fd(), their_output.as_raw_fd()].map(|fd| fd.to_string()))
-            .args(&args.command)
-            .env("CONVOKE_ELECTION", args.name.as_str())
+            .args(words)
+            .envs(election.map(|name| ("CONVOKE_ELECTION", name)))
             .env_remove("CONVOKE_NODE_NAME")
             .envs(node.map(|node| ("CONVOKE_NODE_NAME", node)))
             // Ctrl-Z, and signals for this process's group, must not reach it.
@@ -61,12 +75,20 @@ impl Job {
             is_overdue: false,
             is_standing_in: false,
             timer: Timer::new()?,
+            stage: watch::Sender::new(Stage::Prepared),
         })
     }
 
-    pub(super) async fn order(&mut self, order: &Order) {
-        if let Order::Start { deadline, .. } = order {
-            self.deadline = Some(*deadline);
+    /// Advances only while [`Self::outcome`] is awaited.
+    pub(in crate::commands) fn stages(&self) -> watch::Receiver<Stage> {
+        self.stage.subscribe()
+    }
+
+    pub(in crate::commands) async fn order(&mut self, order: &Order) {
+        match order {
+            Order::Start { deadline, .. } => self.deadline = Some(*deadline),
+            Order::Run { .. } => self.deadline = Some(Duration::MAX),
+            _ => {}
         }
         // The pipe of a frozen supervisor fills up. A lost order only makes the command end sooner or by SIGKILL.
         let _ = tokio::time::timeout(SEND_TIMEOUT, self.link.send(order)).await;
@@ -74,12 +96,16 @@ impl Job {
 
     /// Waits until all of the command's processes have ended, also if it fails. Before
     /// [`Order::Start`], it only fails. Cancel safe.
-    pub(super) async fn outcome(&mut self) -> anyhow::Result<Outcome> {
+    pub(in crate::commands) async fn outcome(&mut self) -> anyhow::Result<Outcome> {
         loop {
             tokio::select! {
                 biased;
                 report = self.link.receive() => match report {
-                    Some(Report::Started(leader)) => self.group = Pid::from_raw(leader),
+                    Some(Report::Started(leader)) => {
+                        self.group = Pid::from_raw(leader);
+                        self.stage.send_replace(Stage::Running);
+                    }
+                    Some(Report::Exited) => _ = self.stage.send_replace(Stage::Ended),
                     Some(Report::Extended(deadline)) => self.deadline = Some(deadline),
                     Some(Report::Finished(outcome)) => return Ok(outcome),
                     None => break,
@@ -108,6 +134,7 @@ impl Job {
 
     /// Kills the supervisor too, which makes the command's other processes children of this one.
     fn kill(&mut self) {
+        self.stage.send_replace(Stage::Ended);
         self.descendants.kill();
         if let Some(leader) = self.group.take() {
             // An error means that the group has ended.

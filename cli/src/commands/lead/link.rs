@@ -1,4 +1,4 @@
-//! The messages between `lead` and its [supervisor](super::supervisor).
+//! The messages between `lead` or `run` and its [supervisor](super::supervisor).
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -13,7 +13,7 @@ use super::resignation::Resignation;
 
 /// From `lead`. Deadlines are values of [`now`](super::system::now).
 #[derive(Serialize, Deserialize)]
-pub(super) enum Order {
+pub(in crate::commands) enum Order {
     /// The node has been elected.
     Hold {
         lease: Duration,
@@ -22,6 +22,11 @@ pub(super) enum Order {
     Start {
         token: u64,
         deadline: Duration,
+    },
+    /// Instead of the two above: starts a command that needs no lease.
+    Run {
+        /// Time between SIGTERM and SIGKILL for the processes that the command leaves behind.
+        grace: Duration,
     },
     Extend(Duration),
     /// Sends SIGTERM, unless one has been forwarded. The command may take for as long as its deadline is extended.
@@ -38,13 +43,15 @@ pub(super) enum Report {
     Started(i32),
     /// Acknowledges [`Order::Extend`].
     Extended(Duration),
+    /// The command's own process has exited. Others may remain.
+    Exited,
     /// None of its processes runs any more.
     Finished(Outcome),
 }
 
 /// How a run ended, with the exit code that a shell would report.
 #[derive(Serialize, Deserialize)]
-pub(super) enum Outcome {
+pub(in crate::commands) enum Outcome {
     Exited(u8),
     /// By [`Order::Stop`] or the deadline.
     Stopped(u8),

@@ -22,13 +22,15 @@ use anyhow::Context as _;
 use futures_util::StreamExt as _;
 use rustix::process::Signal;
 
+pub(super) use self::campaign::is_refusal;
 use self::campaign::{Grant, Update};
 use self::candidate::Candidate;
-use self::job::Job;
-use self::link::{Order, Outcome};
-use self::signals::Signals;
+pub(super) use self::job::{Job, Stage};
+pub(super) use self::link::{Order, Outcome};
+pub(super) use self::signals::Signals;
 use super::Wanted;
 use crate::args::LeadArgs;
+use crate::checks::Reports;
 use crate::exit::{Code, Status};
 use crate::handlers::Descendants;
 use crate::logging;
@@ -39,8 +41,12 @@ pub(super) async fn run(args: &LeadArgs, wanted: &Wanted) -> anyhow::Result<()> 
     let mut has_led = false;
     let code = loop {
         // Started in advance, so that a takeover does not wait for it.
-        let mut job = Job::prepare(args, candidate.local_node())
-            .context("cannot start the supervisor process")?;
+        let mut job = Job::prepare(
+            &args.command,
+            candidate.local_node(),
+            Some(args.name.as_str()),
+        )
+        .context("cannot start the supervisor process")?;
         let grant = tokio::select! {
             won = candidate.win() => match won? {
                 Ok(grant) => grant,
@@ -71,7 +77,8 @@ pub(super) async fn run(args: &LeadArgs, wanted: &Wanted) -> anyhow::Result<()> 
         job.order(&Order::Start { token, deadline }).await;
         has_led = true;
         let resign = resignation.send(candidate.client());
-        if let Some(code) = lead(args, grant, job, resign, &mut signals).await? {
+        if let Some(code) = lead(args, grant, job, resign, candidate.checks(), &mut signals).await?
+        {
             break code;
         }
     };
@@ -98,10 +105,11 @@ async fn lead(
     grant: Grant,
     mut job: Job,
     resign: impl Future<Output = bool>,
+    mut checks: Reports,
     signals: &mut Signals,
 ) -> anyhow::Result<Option<u8>> {
     let mut updates = pin!(grant.updates());
-    let (mut is_exiting, mut reason) = (false, None);
+    let (mut is_exiting, mut is_healthy, mut reason) = (false, true, None);
     let outcome = loop {
         tokio::select! {
             outcome = job.outcome() => break outcome,
@@ -109,7 +117,14 @@ async fn lead(
                 is_exiting |= [Signal::TERM, Signal::INT].contains(&signal);
                 job.order(&Order::Signal(signal.as_raw())).await;
             }
+            failing = checks.failure(), if is_healthy => {
+                is_healthy = false;
+                job.order(&Order::Stop).await;
+                reason.get_or_insert(failing.to_string());
+            }
             Some(update) = updates.next() => match update {
+                // A command that hangs and ignores SIGTERM must not keep the lease.
+                Update::Deadline(_) if !is_healthy => {}
                 Update::Deadline(deadline) => job.order(&Order::Extend(deadline)).await,
                 Update::Stop(why) => {
                     job.order(&Order::Stop).await;
@@ -151,11 +166,11 @@ fn report_survivors(descendants: &Descendants) {
     }
 }
 
-fn report(message: &str) {
+pub(super) fn report(message: &str) {
     logging::print_error(&format!("convoke: {}\n", crate::escape::line(message)));
 }
 
 /// The exit code that a shell reports for a process killed by this signal.
-fn status_after(signal: Signal) -> u8 {
+pub(super) fn status_after(signal: Signal) -> u8 {
     128 + signal.as_raw() as u8
 }

@@ -23,7 +23,7 @@ const LATE_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The request, and all that another process needs to send it.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Resignation {
+pub(in crate::commands) struct Resignation {
     request: Url,
     node: Option<String>,
     address: Option<String>,

@@ -1,4 +1,4 @@
-//! The signals that `lead` forwards to its command.
+//! The signals that `lead` and `run` forward to their command.
 
 use std::io;
 use std::task::Poll;
@@ -12,11 +12,11 @@ use super::system;
 const ENDING: [Signal; 4] = [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM];
 const OTHERS: [Signal; 3] = [Signal::USR1, Signal::USR2, Signal::WINCH];
 
-pub(super) struct Signals(Vec<(Signal, unix::Signal)>);
+pub(in crate::commands) struct Signals(Vec<(Signal, unix::Signal)>);
 
 impl Signals {
     /// A signal that is ignored, as under `nohup`, stays ignored here and in the command.
-    pub(super) fn listen() -> io::Result<Self> {
+    pub(in crate::commands) fn listen() -> io::Result<Self> {
         let ignored = system::ignored_signals();
         let wanted = ENDING.into_iter().chain(OTHERS);
         let wanted = wanted.filter(|signal| ignored >> (signal.as_raw() - 1) & 1 == 0);
@@ -25,7 +25,7 @@ impl Signals {
     }
 
     /// Cancel safe.
-    pub(super) async fn next(&mut self) -> Signal {
+    pub(in crate::commands) async fn next(&mut self) -> Signal {
         std::future::poll_fn(|cx| {
             let mut all = self.0.iter_mut();
             let arrived =

@@ -1,8 +1,9 @@
-//! The parent of the command of `lead`, and the owner of its deadline.
+//! The parent of the command of `lead` or `run`, and the owner of its deadline.
 //!
 //! It is this program, started again with [`ARGUMENT`], the numbers of two inherited pipes and the
 //! command. Its standard streams are the command's. It ends the command before the last deadline
 //! that it was given, and at once when `lead` is gone. Then it resigns, unless `lead` has.
+//! The command of `run` has no deadline, and nothing to resign from.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -58,18 +59,19 @@ async fn supervise(link: &mut Link, command: &mut Command) -> io::Result<()> {
     let _signals = Signals::listen()?;
     let (timer, terminal) = (Timer::new()?, Terminal::open()?);
     let lead = getppid();
-    let Some(Order::Hold { lease, resignation }) = link.receive().await else {
-        return Ok(());
+    let (lease, resignation) = match link.receive().await {
+        Some(Order::Hold { lease, resignation }) => (lease, resignation),
+        Some(Order::Run { grace }) => {
+            let plan = Plan::new(Duration::MAX, Duration::ZERO, grace);
+            let outcome = run(link, command, plan, timer, terminal).await;
+            link.send(&Report::Finished(outcome)).await;
+            return Ok(());
+        }
+        _ => return Ok(()),
     };
     if let Some(Order::Start { token, deadline }) = link.receive().await {
         command.env("CONVOKE_FENCING_TOKEN", token.to_string());
-        let plan = Plan {
-            deadline,
-            lease,
-            is_stopping: false,
-            is_final: false,
-            got_sigterm: false,
-        };
+        let plan = Plan::new(deadline, lease, lease / 5);
         let outcome = run(link, command, plan, timer, terminal).await;
         link.send(&Report::Finished(outcome)).await;
         if timeout(RESIGN_WAIT, has_resigned(link)).await == Ok(true) {
@@ -148,6 +150,8 @@ async fn acknowledge<T>(link: &mut Link) -> T {
 struct Plan {
     deadline: Duration,
     lease: Duration,
+    /// How long the processes that the command leaves behind may take to end.
+    grace: Duration,
     /// The command has been told to stop, and the next step is SIGKILL.
     is_stopping: bool,
     /// The deadline is no longer extended.
@@ -157,6 +161,17 @@ struct Plan {
 }
 
 impl Plan {
+    fn new(deadline: Duration, lease: Duration, grace: Duration) -> Self {
+        Self {
+            deadline,
+            lease,
+            grace,
+            is_stopping: false,
+            is_final: false,
+            got_sigterm: false,
+        }
+    }
+
     /// A quarter of the lease before the deadline. A renewal leaves at least 0.57 of the lease, so
     /// the next one may be late by 0.32 of it.
     fn terminate_at(&self) -> Duration {
@@ -182,6 +197,7 @@ impl Run {
         // Also if `lead` has killed it at the deadline.
         let was_stopped = self.plan.is_stopping || system::now() >= self.plan.deadline;
         if status.is_some() {
+            link.send(&Report::Exited).await;
             self.end_background_jobs(link).await;
         }
         self.descendants.kill();
@@ -217,7 +233,7 @@ impl Run {
                     Order::Stop => self.terminate(),
                     Order::Signal(number) if number == Signal::TERM.as_raw() => self.forward_sigterm(),
                     Order::Signal(number) => self.forward(number),
-                    Order::Hold { .. } | Order::Start { .. } | Order::Extend(_) | Order::Resigned => {}
+                    Order::Hold { .. } | Order::Start { .. } | Order::Run { .. } | Order::Extend(_) | Order::Resigned => {}
                 },
                 status = self.descendants.leader_exited() => return Some(status),
                 () = self.timer.sleep_until(Some(due)) => {
@@ -232,11 +248,11 @@ impl Run {
         }
     }
 
-    /// Gives the processes that the command has left behind a fifth of the lease to end.
+    /// Gives the processes that the command has left behind time to end.
     async fn end_background_jobs(&mut self, link: &mut Link) {
         self.terminate();
         self.descendants.terminate_other_groups();
-        let limit = self.plan.kill_at().min(system::now() + self.plan.lease / 5);
+        let limit = self.plan.kill_at().min(system::now() + self.plan.grace);
         tokio::select! {
             () = self.descendants.jobs_ended() => {}
             () = self.timer.sleep_until(Some(limit)) => {}

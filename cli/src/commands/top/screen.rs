@@ -11,6 +11,7 @@ use ratatui::widgets::{Block, Borders, Paragraph, Row, Table, TableState, Wrap};
 use super::state::{Mode, Sort, State, tags};
 use crate::commands::monitor;
 use crate::escape;
+use crate::model::holds::CheckStatus;
 use crate::model::{EventObject, Member, Status};
 
 /// Terminal width from which addresses and versions are shown.
@@ -20,6 +21,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, state: &mut State, now: Timestamp) {
     let mut lines = summary(&state.status);
     let alerts = alerts(state, now).into_iter();
     lines.extend(alerts.map(|alert| Line::from(text(&alert).red().bold())));
+    lines.extend(checks(&state.status, frame.area().height, now));
     let layout = Layout::vertical([Length(lines.len() as u16), Fill(1), Length(1)]);
     let [header, body, footer] = layout.areas(frame.area());
     frame.render_widget(Paragraph::new(lines), header);
@@ -80,6 +82,29 @@ fn summary(status: &Status) -> Vec<Line<'static>> {
         counts.push(format!(" ({reachable}/{} voters)", voting.voters).into());
     }
     vec![title.into(), counts.into()]
+}
+
+/// Takes at most a quarter of the screen, with the checks that do not pass first.
+fn checks(status: &Status, height: u16, now: Timestamp) -> Vec<Line<'static>> {
+    let mut checks = Vec::from_iter(&status.checks);
+    checks.sort_by_key(|check| check.is_passing());
+    let line = |check: &&CheckStatus| {
+        let (symbol, color) = appearance(if check.is_passing() {
+            "alive"
+        } else {
+            "failed"
+        });
+        let (name, state, age) = (&check.name, &check.state, age(&check.since, now));
+        let title = text(&format!("{symbol} check {name} {state} for {age}  "));
+        Line::from(vec![title.fg(color), text(&check.output).dim()])
+    };
+    let mut lines = Vec::from_iter(checks.iter().map(line));
+    let room = usize::from(height / 4).max(2);
+    if lines.len() > room {
+        let more = lines.drain(room - 1..).count();
+        lines.push(format!("and {more} more checks: see `convoke cluster status`").into());
+    }
+    lines
 }
 
 fn alerts(state: &State, now: Timestamp) -> Vec<String> {

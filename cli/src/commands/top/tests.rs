@@ -64,6 +64,21 @@ fn failures_come_first_and_every_row_is_reachable() {
 }
 
 #[test]
+fn checks_that_do_not_pass_come_first_and_their_output_is_escaped() {
+    let mut status = status(3, 0);
+    let check = |n| {
+        json!({
+            "name": format!("c{n}"), "state": if n == 9 { "failing" } else { "passing" },
+            "since": "2026-01-01T00:05:00.000Z", "output": "\u{1b}[2J", "tags": {}, "falls": 0,
+        })
+    };
+    status.checks = serde_json::from_value((1..=9).map(check).collect()).unwrap();
+    let mut state = State::new(status);
+    assert_shows(&mut state, r"× check c9 failing for 30s \u{1b}[2J");
+    assert_shows(&mut state, "and 4 more checks");
+}
+
+#[test]
 fn search_needs_every_word_and_ignores_case() {
     let mut state = State::new(status(9, 4));
     press(&mut state, "/zone=z1 ALIVE");

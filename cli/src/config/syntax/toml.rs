@@ -3,13 +3,13 @@
 use toml::de::{DeTable, DeValue};
 
 use super::{Entry, SyntaxError};
-use crate::config::key::{self, TAG_PREFIX};
+use crate::config::key::{self, CHECK_PREFIX, TAG_PREFIX};
 use crate::config::value::Raw;
 
 /// The value of an entry that is a table of unknown keys.
 pub(in crate::config) const TABLE: Raw = Raw::Other("a table");
 
-pub(super) fn parse(text: &str) -> Result<Vec<Entry>, SyntaxError> {
+pub(in crate::config) fn parse(text: &str) -> Result<Vec<Entry>, SyntaxError> {
     let table = DeTable::parse(text).map_err(|error| {
         let at = error.span().map_or(0, |span| span.start);
         SyntaxError::new(at, format!("not valid TOML: {}", error.message()))
@@ -29,7 +29,9 @@ pub(super) fn value(text: &str) -> Option<Raw> {
 }
 
 fn flatten(text: &str, prefix: &str, table: &DeTable<'_>, entries: &mut Vec<Entry>) {
-    let is_tag = prefix.starts_with(TAG_PREFIX);
+    let in_check = (prefix.strip_prefix(CHECK_PREFIX)).and_then(|it| it.split_once('.'));
+    let is_tag = prefix.starts_with(TAG_PREFIX)
+        || in_check.is_some_and(|(_, field)| field.starts_with("tags."));
     for (name, value) in table {
         // A quoted key that contains a dot is one name, never a path.
         let path = match name.get_ref() {
@@ -37,7 +39,9 @@ fn flatten(text: &str, prefix: &str, table: &DeTable<'_>, entries: &mut Vec<Entr
             name => format!("{prefix}{name}"),
         };
         let raw = match value.get_ref() {
-            DeValue::Table(inner) if is_tag || is_table(&path) => {
+            // An empty check stays an entry, so that it is reported.
+            DeValue::Table(inner) if inner.is_empty() && is_in_checks(&path) => TABLE,
+            DeValue::Table(inner) if is_tag || is_in_checks(&path) || is_table(&path) => {
                 flatten(text, &format!("{path}."), inner, entries);
                 continue;
             }
@@ -59,6 +63,10 @@ fn flatten(text: &str, prefix: &str, table: &DeTable<'_>, entries: &mut Vec<Entr
             value_at: value.span().start,
         });
     }
+}
+
+fn is_in_checks(path: &str) -> bool {
+    path == key::CHECKS || path.starts_with(CHECK_PREFIX)
 }
 
 fn is_table(path: &str) -> bool {

@@ -73,6 +73,18 @@ fn the_page_shows_a_leader_while_it_leads() {
     page.lacks("#leaders");
 }
 
+#[test]
+fn the_page_shows_a_check_and_its_output_as_text() {
+    let network = Network::new(1);
+    let checks = "{web = {command = 'echo <s>fine</s>', timeout = '1m', tags = ['role=web']}}";
+    let node = network.launch(1).env("CONVOKE_NODE_CHECKS", checks).start();
+    let page = &mut Browser::open(network.host(1), &format!("http://{}/", node.http_address()));
+    page.sees("#checks", "web passing");
+    page.sees("#checks", "[role=web] <s>fine</s>");
+    page.lacks("main s");
+    page.audit();
+}
+
 fn use_the_keyboard(page: &mut Browser, url: &str) {
     page.press("/ I M G");
     page.sees("#matches", "2 of 5");

@@ -73,6 +73,8 @@ fn workers_share_the_shards_and_hand_over_shards_and_leadership() {
     assert!(workers[2].number("coordinating with token", 0) > token);
     nodes[1].restart();
     wait_until_shared(&workers[1..]);
+    workers[2].signal(Signal::KILL);
+    wait_until_shared(&workers[1..2]);
     nodes[1].kill();
     workers[1].signal(Signal::TERM);
     assert_eq!(workers[1].exit_code(), Some(0), "{}", workers[1].output());

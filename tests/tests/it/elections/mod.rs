@@ -39,7 +39,7 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    fn start(command: &mut Command) -> Self {
+    pub(crate) fn start(command: &mut Command) -> Self {
         let output = NamedTempFile::new().expect("the temporary folder is writable");
         let open = || {
             File::options()
@@ -77,7 +77,7 @@ impl Process {
 
     /// The number in the line `LABEL NUMBER` with this index among those of its label.
     #[track_caller]
-    fn number(&self, label: &str, index: usize) -> u64 {
+    pub(crate) fn number(&self, label: &str, index: usize) -> u64 {
         eventually(&format!("it prints {label} {index}"), || {
             let output = self.output();
             let number = |line: &str| line.strip_prefix(label)?.trim().parse().ok();
@@ -86,12 +86,12 @@ impl Process {
         })
     }
 
-    fn signal(&self, signal: Signal) {
+    pub(crate) fn signal(&self, signal: Signal) {
         kill_process(Pid::from_child(&self.child), signal).expect("the child is ours");
     }
 
     #[track_caller]
-    fn exit_code(&mut self) -> Option<i32> {
+    pub(crate) fn exit_code(&mut self) -> Option<i32> {
         let status = eventually("it exits", || {
             let status = self.child.try_wait().expect("the child is ours");
             status.ok_or_else(|| self.output())
@@ -127,18 +127,18 @@ fn wrapped(wrapper: &[&str], command: &Command) -> Command {
     outer
 }
 
-fn pid(number: u64) -> Pid {
+pub(crate) fn pid(number: u64) -> Pid {
     Pid::from_raw(number as i32).expect("a process id")
 }
 
 /// A zombie does not run.
-fn is_running(number: u64) -> bool {
+pub(crate) fn is_running(number: u64) -> bool {
     let stat = fs::read_to_string(format!("/proc/{number}/stat")).unwrap_or_default();
     test_kill_process(pid(number)).is_ok() && !stat.contains(") Z ")
 }
 
 #[track_caller]
-fn wait_until_gone(number: u64) {
+pub(crate) fn wait_until_gone(number: u64) {
     eventually(&format!("process {number} ends"), || {
         (!is_running(number)).then_some(()).ok_or("it runs".into())
     });

@@ -177,3 +177,9 @@ tests:
       - {series: 'convoke_credentials_reload_failing', values: '1x40'}
     promql_expr_test:
       - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeCredentialsNotReloading"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_check_passing{check="web"}', values: '0x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeCheckFailing"}', value: 1}]}

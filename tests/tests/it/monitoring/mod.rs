@@ -23,6 +23,7 @@ fn prometheus_discovers_a_cluster_fills_the_dashboard_and_alerts_on_a_partition(
     fs::write(&token, TOKEN).unwrap();
     let _nodes = network.start_cluster_as(|launch| {
         launch
+            .env("CONVOKE_NODE_CHECKS", "{api = {tcp = '127.0.0.1:18083'}}")
             .env("CONVOKE_HTTP_LISTEN", "0.0.0.0:18083")
             .env("CONVOKE_HTTP_READ_TOKEN_FILE", token.display().to_string())
     });

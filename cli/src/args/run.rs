@@ -1,0 +1,102 @@
+//! Arguments of `run`, and the checks that it shares with `lead`.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{ArgGroup, Args};
+
+use crate::config::checks::{self, COUNTS, Check, Probe, Timing};
+use crate::config::{Tag, cli_duration};
+use crate::exit::{Code, Exit};
+use crate::model::holds::{CHECK_NAME_BYTES_MAX, check_name, is_check_name_char};
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct RunArgs {
+    /// A tag that the node has while the command runs (repeatable)
+    #[arg(long = "tag", value_name = "K=V", required = true)]
+    pub(crate) tags: Vec<Tag>,
+    /// Time between withdrawing the tags on SIGTERM and passing the signal to the command
+    #[arg(long, value_name = "T", default_value = "5s", value_parser = cli_duration)]
+    pub(crate) stop_delay: Duration,
+    /// The node withdraws the tags if this process is frozen or unreachable for this long; from 1s to 1h
+    #[arg(long, value_name = "T", default_value = "10s", value_parser = ttl)]
+    pub(crate) ttl: Duration,
+    /// The program and its arguments; no shell is involved
+    #[arg(last = true, required = true)]
+    pub(crate) command: Vec<OsString>,
+    #[command(flatten)]
+    pub(crate) checks: CheckArgs,
+}
+
+#[derive(Clone, Debug, Args)]
+#[command(group = ArgGroup::new("check").multiple(true))]
+pub(crate) struct CheckArgs {
+    /// Check that a GET of this URL returns a status from 200 to 299
+    #[arg(long, value_name = "URL", group = "check", value_parser = Probe::http)]
+    check_http: Option<Probe>,
+    /// Check that this address accepts a TCP connection
+    #[arg(long, value_name = "HOST:PORT", group = "check", value_parser = Probe::tcp)]
+    check_tcp: Option<Probe>,
+    /// Check that this command exits with 0; no shell is involved
+    #[arg(long, value_name = "COMMAND", group = "check", value_parser = Probe::command)]
+    check_command: Option<Probe>,
+    /// Time between probes [default: 2s]
+    #[arg(long, value_name = "T", requires = "check", value_parser = time)]
+    check_interval: Option<Duration>,
+    /// Time after which a probe has failed [default: 2s]
+    #[arg(long, value_name = "T", requires = "check", value_parser = time)]
+    check_timeout: Option<Duration>,
+    /// Consecutive successes after which a check passes [default: 2]
+    #[arg(long, value_name = "N", requires = "check", value_parser = clap::value_parser!(u32).range(COUNTS))]
+    check_passes: Option<u32>,
+    /// Consecutive failures after which a check fails [default: 3]
+    #[arg(long, value_name = "N", requires = "check", value_parser = clap::value_parser!(u32).range(COUNTS))]
+    check_failures: Option<u32>,
+    /// Name in the status and the metrics, before -http, -tcp or -command [default: the program or election]
+    #[arg(long, value_name = "NAME", requires = "check", value_parser = check_name)]
+    check_name: Option<String>,
+    /// PEM file with the CAs to trust for an https:// URL [default: the system's]
+    #[arg(long, value_name = "FILE", requires = "check_http")]
+    check_ca_file: Option<PathBuf>,
+}
+
+impl CheckArgs {
+    /// `default_name` may be any text.
+    pub(crate) fn checks(&self, default_name: &str) -> Result<Vec<Check>, Exit> {
+        if self.check_ca_file.is_some() && !self.check_http.as_ref().is_some_and(Probe::is_https) {
+            let message = "--check-ca-file needs an https:// URL in --check-http";
+            return Err(Exit::new(Code::Usage, message));
+        }
+        let default = Timing::default();
+        let timing = Timing {
+            interval: self.check_interval.unwrap_or(default.interval),
+            timeout: self.check_timeout.unwrap_or(default.timeout),
+            passes: self.check_passes.unwrap_or(default.passes),
+            failures: self.check_failures.unwrap_or(default.failures),
+        };
+        let name = self.check_name.as_deref().unwrap_or(default_name);
+        let name = name.replace(|c| !is_check_name_char(c), "_");
+        let check = |probe: &Probe| {
+            let room = CHECK_NAME_BYTES_MAX - 1 - probe.kind().len();
+            Check {
+                name: format!("{name:.room$}-{}", probe.kind()),
+                probe: probe.clone(),
+                ca_file: self.check_ca_file.clone(),
+                timing,
+                tags: Default::default(),
+            }
+        };
+        let probes = [&self.check_http, &self.check_tcp, &self.check_command];
+        Ok(probes.into_iter().flatten().map(check).collect())
+    }
+}
+
+fn time(text: &str) -> Result<Duration, String> {
+    checks::time(cli_duration(text)?)
+}
+
+fn ttl(text: &str) -> Result<Duration, String> {
+    let ttl = Some(cli_duration(text)?).filter(|ttl| (1000..=3_600_000).contains(&ttl.as_millis()));
+    ttl.ok_or_else(|| "must be from 1s to 1h".into())
+}

@@ -1,0 +1,102 @@
+//! SIGHUP applies tags, checks and handlers.
+
+use std::fs;
+
+use convoke_tests::{Fleet, Node, eventually};
+
+use super::{wait_for_check, wait_for_tags};
+
+fn start(fleet: &Fleet, config: &str) -> Node {
+    let file = fleet.folder().join("node.toml");
+    fs::write(&file, config).expect("the folder is writable");
+    fleet
+        .launch(1)
+        .args(&["--config", &file.to_string_lossy()])
+        .start()
+}
+
+fn reload(fleet: &Fleet, node: &Node, config: &str) {
+    fs::write(fleet.folder().join("node.toml"), config).expect("the folder is writable");
+    let reloads = || node.log().matches("configuration reloaded").count();
+    let before = reloads();
+    node.reload();
+    eventually("it reloads", || {
+        (reloads() > before).then_some(()).ok_or_else(|| node.log())
+    });
+}
+
+#[test]
+fn tags_move_between_the_list_and_a_check_which_keeps_its_state() {
+    let fleet = Fleet::new();
+    let check = |tag: &str| {
+        format!(
+            "[node.checks.web]\ncommand = 'true'\ninterval = '200ms'\ntimeout = '1m'\ntags = ['{tag}']"
+        )
+    };
+    let node = start(&fleet, "node.tags = ['role=web', 'zone=a']");
+    node.convoke(&["tags", "set", "zone=b", "taken=1"])
+        .expect_code(0);
+    reload(
+        &fleet,
+        &node,
+        &format!("node.tags = ['zone=c']\n{}", check("role=web")),
+    );
+    node.wait_for_log(&["zone=c", "overridden"]);
+    let passing = wait_for_check(&node, "web", "passing", "");
+    wait_for_tags(&node, &node, "role=web taken=1 zone=b");
+
+    reload(
+        &fleet,
+        &node,
+        &format!("node.tags = ['role=db']\n{}", check("v=2")),
+    );
+    wait_for_tags(&node, &node, "role=db taken=1 v=2 zone=b");
+    assert_eq!(
+        wait_for_check(&node, "web", "passing", "")["since"],
+        passing["since"]
+    );
+
+    reload(&fleet, &node, &check("taken=2"));
+    wait_for_check(&node, "web", "blocked", "already set");
+    node.convoke(&["tags", "delete", "taken"]).expect_code(0);
+    wait_for_tags(&node, &node, "taken=2 zone=b");
+    reload(&fleet, &node, "");
+    wait_for_tags(&node, &node, "zone=b");
+    assert!(node.api().json("/v1/status").unwrap()["checks"].is_null());
+    assert!(!node.log().contains("next start"), "{}", node.log());
+}
+
+#[test]
+fn handlers_change_without_losing_or_repeating_an_event() {
+    let fleet = Fleet::new();
+    let folder = fleet.folder().display();
+    // Events queue up until the file `go` exists.
+    let script =
+        format!("cd {folder}; until [ -e go ]; do sleep 0.1; done; echo $CONVOKE_EVENT_NAME >> $1");
+    fs::write(fleet.folder().join("record"), script).unwrap();
+    let handlers = |names: [&str; 2], call: &str| {
+        let [a, b] = names.map(|name| format!("'user=sh {folder}/record {name}'"));
+        format!("handlers.run = [{a}, {b}, 'call:{call}=echo {call}']")
+    };
+    let node = start(&fleet, "");
+    let send = |name| _ = node.convoke(&["event", name]).expect_code(0);
+    let call = |name| node.convoke(&["call", &node.name, name]);
+    send("0");
+    reload(&fleet, &node, &handlers(["kept", "removed"], "old"));
+    send("1");
+    send("2");
+    call("old").expect_code(0);
+    let changed = handlers(["added", "kept"], "new") + "\nhandlers.concurrency = 1";
+    reload(&fleet, &node, &changed);
+    send("3");
+    fs::write(fleet.folder().join("go"), "").unwrap();
+    eventually("each handler has had its events", || {
+        let read = |name| fs::read_to_string(fleet.folder().join(name)).unwrap_or_default();
+        let logs = ["kept", "removed", "added"].map(read);
+        (logs == ["1\n2\n3\n", "1\n2\n", "3\n"])
+            .then_some(())
+            .ok_or(format!("{logs:?}"))
+    });
+    call("old").expect_code(1);
+    assert_eq!(call("new").stdout.trim(), "new");
+}
