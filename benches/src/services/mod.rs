@@ -1,9 +1,10 @@
-//! Measures keys and events against their targets. `benches/docs/services.md` describes the method.
+//! Measures keys, events and held tags against their targets. `benches/docs/services.md` describes the method.
 
 mod arrivals;
 #[cfg(feature = "chitchat")]
 mod chitchat;
 mod events;
+mod held;
 mod keys;
 mod load;
 
@@ -20,8 +21,9 @@ use crate::harness::report::check_targets;
 
 const DEADLINE: Duration = Duration::from_secs(900);
 const SPEEDUP: Limit = Limit::AtLeast(10.0);
+const WITHDRAWAL_MS: Limit = Limit::AtMost(50.0);
 
-/// Compares events with serf and keys with chitchat, and measures write load. Exits
+/// Compares events with serf and keys with chitchat, and measures held tags and write load. Exits
 /// with 1 if a target is missed or a comparison is skipped.
 #[derive(Parser)]
 #[command(name = "services")]
@@ -98,6 +100,13 @@ async fn run(args: &Arguments, folder: &Path) -> anyhow::Result<()> {
     let ours = keys::measure(scale).await?;
     let title = format!("A key to {} nodes", scale.key_nodes);
     compare(&title, &ours, "chitchat", chitchat::measure(scale).await);
+    let rounds = held::measure(&convoke(&args.program, "held")?, scale).await?;
+    let title = format!(
+        "A killed command's tag leaves {} processes",
+        scale.load_nodes
+    );
+    let millis = Vec::from_iter(rounds.iter().map(|time| time.as_secs_f64() * 1e3));
+    submit(Record::new(title, "ms", millis).within(WITHDRAWAL_MS));
     if let Some(baseline) = &args.baseline {
         let ours = convoke(&args.program, "idle")?;
         load::idle(&ours, &convoke(baseline, "baseline")?, scale).await?;
