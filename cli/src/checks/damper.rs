@@ -157,7 +157,11 @@ mod tests {
                 "{changes:?}"
             );
             let bytes_per_second = (sent(&world) - before) / 60 / size as u64;
-            eprintln!("FIGURE {size} {minute} {changes:?} {bytes_per_second}");
+            let limit = 1000 + size as u64 * if minute == 0 { 30 } else { 5 };
+            assert!(
+                bytes_per_second <= limit,
+                "{bytes_per_second} in minute {minute}"
+            );
         }
         assert_eq!(world.wrong_failures(began).len(), 0);
         let agreed = world.run_until(Duration::from_secs(30), World::is_converged);
