@@ -7,8 +7,8 @@ use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 use utoipa::openapi::{Content, Ref, RefOr, Response};
 
 use super::handlers::{
-    cluster, credentials, elections, events, holds, kv, measure, members, messaging, monitoring, node,
-    probes, tags,
+    cluster, credentials, elections, events, holds, kv, measure, members, messaging, monitoring,
+    node, probes, tags,
 };
 use crate::model::problem::{self, Problem};
 

@@ -13,8 +13,8 @@ use axum::routing::{get, post};
 
 use super::access::{PROXY_HEADERS, Policy, authorize};
 use super::handlers::{
-    cluster, credentials, elections, events, holds, kv, measure, members, messaging, monitoring, node,
-    probes, tags,
+    cluster, credentials, elections, events, holds, kv, measure, members, messaging, monitoring,
+    node, probes, tags,
 };
 use super::service::Service;
 use super::{limits, openapi};
