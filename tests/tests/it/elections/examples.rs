@@ -51,7 +51,15 @@ fn the_scheduled_job_moves_to_a_successor_and_its_store_rejects_a_stale_token() 
 
 #[test]
 fn workers_share_the_shards_and_hand_over_shards_and_leadership() {
-    let mut nodes = Fleet::new().start_cluster(3);
+    let fleet = Fleet::new();
+    // If another test has the default address, a restarted node gets a different port.
+    let launch = |n| {
+        fleet
+            .launch(n)
+            .env("CONVOKE_HTTP_LISTEN", fleet.address(n).to_string())
+    };
+    let mut nodes = Node::start_all((1..=3).map(launch));
+    Node::form_cluster(&nodes);
     let start = |node: &Node| {
         let mut worker = Command::new("python3");
         worker
