@@ -167,7 +167,7 @@ mod tests {
                 let (tags, index) = (Tags::from([tag.clone()]), rng.usize(..=holders.len()));
                 match (rng.u8(..7), holders.get_mut(index)) {
                     (0, _) => {
-                        holders.extend(table.reserve(tags.clone()).map(|id| (id, tags, false)))
+                        holders.extend(table.reserve(tags.clone()).map(|id| (id, tags, false)));
                     }
                     (1, Some((id, _, is_active))) => {
                         *is_active = !*is_active;
@@ -179,7 +179,7 @@ mod tests {
                     }
                     (4, _) => drop(table.set_plain(table.published())),
                     (5, _) => {
-                        drop(table.begin_changes(&[(tag.0, rng.bool().then_some(tag.1))].into()))
+                        drop(table.begin_changes(&[(tag.0, rng.bool().then_some(tag.1))].into()));
                     }
                     _ => table.finish_changes(rng.bool()),
                 }
