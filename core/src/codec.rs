@@ -136,11 +136,12 @@ pub fn encode_vote(packet: &VotePacket) -> Vec<u8> {
     let mut out = Vec::with_capacity(64);
     put_header(packet.cluster, Fingerprint::default(), &mut out);
     let (vote, disks) = (&packet.vote, &packet.disks);
-    match (&packet.handover, packet.rules) {
-        (Some(handover), _) => put(kind::VOTE, &(vote, disks, handover), &mut out),
-        (None, Some(rules)) => put(kind::VOTE, &(vote, disks, rules), &mut out),
-        (None, None) if disks.is_empty() => put(kind::VOTE, vote, &mut out),
-        (None, None) => put(kind::VOTE, &(vote, disks), &mut out),
+    match (&packet.handover, packet.rules, &packet.known) {
+        (Some(handover), ..) => put(kind::VOTE, &(vote, disks, handover), &mut out),
+        (_, Some(rules), _) => put(kind::VOTE, &(vote, disks, rules), &mut out),
+        (.., Some(known)) => put(kind::VOTE, &(vote, disks, known), &mut out),
+        _ if disks.is_empty() => put(kind::VOTE, vote, &mut out),
+        _ => put(kind::VOTE, &(vote, disks), &mut out),
     }
     out
 }
@@ -160,10 +161,11 @@ pub fn decode_vote(bytes: &[u8]) -> Result<Option<VotePacket>, DecodeError> {
         let vote: Vote = reader.take()?;
         // The reports are optional, and a vote counts whatever follows it.
         let disks = reader.take().ok();
-        let (handover, rules) = match disks.as_ref().map(|_| vote.states_rules()) {
-            Some(true) => (None, reader.take().ok()),
-            Some(false) => (reader.take().ok(), None),
-            None => (None, None),
+        let (handover, rules, known) = match disks {
+            None => (None, None, None),
+            Some(_) if vote.states_rules() => (None, reader.take().ok(), None),
+            Some(_) if vote.states_members() => (None, None, reader.take().ok()),
+            Some(_) => (reader.take().ok(), None, None),
         };
         Ok(VotePacket {
             cluster,
@@ -171,6 +173,7 @@ pub fn decode_vote(bytes: &[u8]) -> Result<Option<VotePacket>, DecodeError> {
             disks: disks.unwrap_or_default(),
             handover: handover.filter(Handover::is_plausible),
             rules,
+            known,
         })
     });
     packet.map(Some).map_err(|fault| fault.of(kind::VOTE))

@@ -61,8 +61,8 @@ impl Certainty {
         let is_alone = roster.present() == 1;
         let is_confirmed =
             support == Support::Confirmed || (support == Support::Partial && self.has_list);
-        // A voter that wins ties is a quorum by itself before it has looked for the others.
-        let is_complete = is_confirmed && !(is_alone && roster.has_unseen());
+        // After a restart, one neighbor can confirm the quorum before the member list has arrived.
+        let is_complete = is_confirmed && !roster.has_unseen();
         self.has_reached |= !is_catching_up && (is_complete || self.has_waited);
         let may_run = || {
             let mut members = roster.members();

@@ -578,6 +578,9 @@ impl Election {
             Body::Chosen(_) => Some(Body::Status(None)),
             _ if !agrees => Some(Body::Status(None)),
             Body::Prepare(_) | Body::Accept(_) if self.abstains(fleet) => Some(Body::Status(None)),
+            Body::Prepare(_) if self.knows_more(fleet, packet.known.as_deref()) => {
+                Some(Body::Status(None))
+            }
             body => self.on_paxos(fleet, from.id(), sender, body),
         };
         reply
@@ -690,6 +693,7 @@ impl Election {
                 VotePacket {
                     cluster: fleet.cluster,
                     rules: vote.states_rules().then(|| Rules::of(fleet.config)),
+                    known: vote.states_members().then(|| self.known(fleet)).flatten(),
                     vote,
                     disks: self.disks.reports().clone(),
                     handover,

@@ -114,6 +114,7 @@ fn packet(sender: Sender, body: Body) -> VotePacket {
         disks: Default::default(),
         handover: None,
         rules: None,
+        known: None,
     }
 }
 

@@ -11,6 +11,7 @@ use super::lease::{Handover, LeaseMessage};
 use super::record::{Ballot, Proposal};
 use super::voters::{Version, VoterSet};
 use crate::message::ClusterTag;
+use crate::name::NodeId;
 use crate::output::Class;
 
 /// A voting message. [`codec::encode_vote`](crate::codec::encode_vote) and
@@ -25,6 +26,9 @@ pub struct VotePacket {
     pub(crate) handover: Option<Handover>,
     /// Follows the reports in a query and in a status. Since 0.1.3.
     pub(crate) rules: Option<Rules>,
+    /// Follows the reports in a prepare for a first set: the members that the proposer has heard of,
+    /// in order. Absent if they are more than a full set. Since 0.1.3.
+    pub(crate) known: Option<Vec<NodeId>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,6 +92,11 @@ impl Vote {
     /// Whether the sender's [`Rules`] may follow.
     pub(crate) fn states_rules(&self) -> bool {
         matches!(self.body, Body::Query(_) | Body::Status(_))
+    }
+
+    /// Whether the members that the sender has heard of may follow.
+    pub(crate) fn states_members(&self) -> bool {
+        matches!(self.body, Body::Prepare(_))
     }
 
     /// The versions of the voters that the message lists.

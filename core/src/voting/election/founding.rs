@@ -2,7 +2,8 @@
 //!
 //! A cluster forms once. A new node neither proposes nor accepts a first set while it waits for its
 //! seeds, and never again once it has heard of an existing set. The first vote needs the answer of
-//! every member, so one node that knows of a cluster, or is still asking, holds back all others.
+//! every member, so one node that knows of a cluster, or is still asking, holds back all others. A node
+//! answers only a proposer that has heard of all of its members, so that holds along a chain of seeds too.
 
 use super::Election;
 use crate::config::QuorumRule;
@@ -14,7 +15,7 @@ use crate::uncertainty::Support;
 use crate::voting::bootstrap::Bootstrap;
 use crate::voting::fleet::Fleet;
 use crate::voting::record::{Basis, Origin};
-use crate::voting::voters::VoterSet;
+use crate::voting::voters::{VOTERS_MAX, VoterSet};
 
 impl Election {
     pub(crate) fn history(&self) -> History {
@@ -78,6 +79,19 @@ impl Election {
     pub(super) fn abstains(&self, fleet: Fleet<'_>) -> bool {
         matches!(self.record.basis(), Basis::Bootstrap | Basis::Joined)
             && (fleet.awaits_seeds || self.record.origin() == Origin::Joined)
+    }
+
+    /// The members to name in a prepare, if it is for a first set that all of them vote on.
+    pub(super) fn known(&self, fleet: Fleet<'_>) -> Option<Vec<NodeId>> {
+        let ids = fleet.roster.by_id().map(|(id, _)| id);
+        (self.is_bootstrapping() && fleet.roster.len() <= VOTERS_MAX).then(|| ids.collect())
+    }
+
+    /// Whether a proposer that has heard of the `known` members would leave out one of this node's.
+    pub(super) fn knows_more(&self, fleet: Fleet<'_>, known: Option<&[NodeId]>) -> bool {
+        let known = known.filter(|_| self.is_bootstrapping());
+        let mut members = fleet.roster.present_ids();
+        known.is_some_and(|known| members.any(|id| known.binary_search(&id).is_err()))
     }
 
     /// Whether a grant that claims quorum shows that its sender has a voter set. Before 0.1.3, the

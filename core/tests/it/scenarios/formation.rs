@@ -70,8 +70,9 @@ fn form(world: &mut World, size: usize, by_discovery: bool) -> Vec<usize> {
 
 #[test]
 fn the_formation_campaign_passes() {
-    // Members met during the first vote, and new nodes that move between two cluster ids.
-    let rare = [39, 57, 149, 170];
+    // Members met during the first vote, new nodes that move between two cluster ids, chained seeds, and
+    // a restarted node whose quorum is confirmed before it has the member list.
+    let rare = [39, 57, 149, 170, 536, 823, 1288, 1292];
     for seed in (0..super::chaos::seeds()).chain(rare) {
         let report = formation(seed, None);
         let log = report.log;
