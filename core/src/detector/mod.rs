@@ -125,6 +125,10 @@ impl Detector {
         self.seen.paths.is_lossy()
     }
 
+    pub(crate) fn are_peers_near(&self) -> bool {
+        self.seen.paths.are_short()
+    }
+
     /// Whether peers are near, no probe was lost recently and no member is suspected.
     pub(crate) fn is_calm(&self) -> bool {
         self.seen.paths.are_short_and_lossless() && self.suspect_count() == 0

@@ -116,8 +116,12 @@ impl Paths {
         self.loss > LOSS_HIGH
     }
 
+    pub(super) fn are_short(&self) -> bool {
+        self.round_trip < ROUND_TRIP_FAR
+    }
+
     pub(super) fn are_short_and_lossless(&self) -> bool {
-        self.loss < LOSS_LOW && self.round_trip < ROUND_TRIP_FAR
+        self.loss < LOSS_LOW && self.are_short()
     }
 
     pub(super) fn forget(&mut self, id: NodeId) {

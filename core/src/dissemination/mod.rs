@@ -25,6 +25,7 @@ use std::time::Duration;
 
 use crate::codec::HEADER_BYTES;
 use crate::context::{Context, Timer};
+use crate::members::distinct;
 use crate::message::Rumor;
 use crate::name::NodeId;
 use crate::output::Class;
@@ -42,6 +43,9 @@ use temporary::TemporaryPeers;
 const GOSSIP_PEERS: usize = 2;
 /// Approximate number of hops that a rumor takes to reach everyone.
 const HOPS: u32 = 5;
+/// A single leave is not batched at any hop, so a copy that is missing after the gossip interval
+/// divided by this was probably lost.
+const REPAIR_DIVISOR: u32 = 5;
 
 #[derive(Debug)]
 pub(crate) struct Dissemination {
@@ -50,6 +54,8 @@ pub(crate) struct Dissemination {
     bootstrap: Bootstrap,
     churn: Churn,
     markers: Markers,
+    /// A single leave that is the latest change, until its copies are due.
+    leave: Option<Rumor>,
 }
 
 /// What the engine knows about a rumor that it queues.
@@ -64,6 +70,8 @@ pub(crate) struct Traits {
     /// It is a join, a leave or a change of tags, and the network is fast and healthy. Two copies
     /// per member are then enough.
     pub(crate) routine: bool,
+    /// Round trips are short, so it reaches every member within milliseconds unless it is batched.
+    pub(crate) near: bool,
 }
 
 impl Dissemination {
@@ -74,12 +82,14 @@ impl Dissemination {
             bootstrap: Bootstrap::none(),
             churn: Churn::default(),
             markers: Markers::default(),
+            leave: None,
         }
     }
 
     /// Forgets the current cluster. The batching delays remain.
     pub(crate) fn reset(&mut self) {
         self.backlog.clear();
+        self.leave = None;
         self.temporary = TemporaryPeers::default();
         self.bootstrap = Bootstrap::none();
         self.markers = Markers::default();
@@ -135,6 +145,11 @@ impl Dissemination {
         };
         let pacing = self.backlog.pacing();
         let is_immediate = hold.is_zero() && pacing.is_immediate(&rumor, cx.now);
+        if is_immediate && traits.near && rumor.is_leave() {
+            self.leave = Some(rumor.clone());
+            let due = cx.now + cx.config.gossip_interval / REPAIR_DIVISOR;
+            cx.timers.set_by(Timer::Gossip, due);
+        }
         // One draw per batch: the earliest of many would always be the shortest.
         if hold.is_zero() || !cx.timers.is_set(Timer::Flush) {
             cx.timers
@@ -180,6 +195,7 @@ impl Dissemination {
 
     pub(crate) fn on_view_changed(&mut self) {
         self.backlog.on_view_changed();
+        self.leave = None;
     }
 
     /// Records that a peer showed the local fingerprint.
@@ -270,6 +286,25 @@ impl Dissemination {
 
     /// Runs a gossip round. `agrees` tells whether a peer last showed the local fingerprint.
     pub(crate) fn retransmit(&mut self, cx: &mut Context<'_>, agrees: impl Fn(NodeId) -> bool) {
+        match self.leave.take() {
+            Some(leave) => self.repair(cx, &leave, agrees),
+            None => self.send_due(cx, agrees),
+        }
+        self.backlog.queue_mut().end_tick();
+        if !self.backlog.is_empty() {
+            cx.timers.set(Timer::Gossip, self.next_round(cx));
+        }
+    }
+
+    /// Sends a leave to the predecessors that have not forwarded it, however many other copies arrived.
+    fn repair(&self, cx: &mut Context<'_>, leave: &Rumor, agrees: impl Fn(NodeId) -> bool) {
+        let predecessors = distinct(cx.rings().predecessors().iter().copied());
+        for peer in predecessors.into_iter().filter(|&peer| !agrees(peer)) {
+            self.send_all(cx, peer, std::iter::once(leave));
+        }
+    }
+
+    fn send_due(&mut self, cx: &mut Context<'_>, agrees: impl Fn(NodeId) -> bool) {
         let mut peers = self.bootstrap_peers(cx).unwrap_or_else(|| cx.neighbors());
         cx.rng.shuffle(&mut peers);
         if self.backlog.queue().has_routine_due() {
@@ -282,10 +317,6 @@ impl Dissemination {
             let push = |rumor: &Rumor, restated| batch.push(rumor, restated, room);
             self.backlog.queue_mut().take_due(agrees(peer), push);
             send(cx, peer, batch);
-        }
-        self.backlog.queue_mut().end_tick();
-        if !self.backlog.is_empty() {
-            cx.timers.set(Timer::Gossip, self.next_round(cx));
         }
     }
 
@@ -373,15 +404,12 @@ mod tests {
         let mut node = Fixture::new(30);
         let mut gossip = Dissemination::new(&node.cx());
         let from = node.cx().rings().successors()[0];
-        assert!(!gossip.push(
-            &mut node.cx(),
-            Rumor::Alive(profile(99)),
-            Some(from),
-            Traits {
-                covered: true,
-                ..Traits::default()
-            }
-        ));
+        let traits = Traits {
+            covered: true,
+            ..Traits::default()
+        };
+        let rumor = Rumor::Alive(profile(99));
+        assert!(!gossip.push(&mut node.cx(), rumor, Some(from), traits));
         node.expire(Timer::Flush);
         (node, gossip)
     }

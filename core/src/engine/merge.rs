@@ -137,6 +137,7 @@ impl Engine {
                 restated,
                 urgent,
                 routine: is_routine && !urgent && self.detector.is_calm(),
+                near: self.detector.are_peers_near(),
             };
             self.queue(now, rumor.clone(), from, traits);
         }

@@ -79,11 +79,6 @@ impl AddressBook {
         self.entries.iter().map(|(&id, entry)| (id, entry))
     }
 
-    /// Number of entries not known to be in another cluster.
-    pub(super) fn contactable(&self) -> usize {
-        self.entries.len() - self.elsewhere.len()
-    }
-
     pub(super) fn is_elsewhere(&self, id: NodeId) -> bool {
         self.elsewhere.contains(&id)
     }

@@ -262,9 +262,10 @@ impl Roster {
         self.book.get(id).map(|entry| entry.address)
     }
 
-    /// An upper bound on the non-members in the address book that may be in this cluster.
-    pub(crate) fn contactable_peers(&self) -> usize {
-        self.book.contactable()
+    /// The non-members in the address book that may be in this cluster.
+    pub(crate) fn contactable(&self) -> impl Iterator<Item = &Acquaintance> + Clone {
+        let is_contactable = |id| !self.table.contains(id) && !self.book.is_elsewhere(id);
+        (self.book.iter()).filter_map(move |(id, entry)| is_contactable(id).then_some(entry))
     }
 
     /// A random one of those that passes `fits`.
@@ -273,16 +274,9 @@ impl Roster {
         rng: &mut fastrand::Rng,
         fits: impl Fn(&Acquaintance) -> bool,
     ) -> Option<&Acquaintance> {
-        let peers = self.book.iter().filter(|&(id, entry)| {
-            !self.table.contains(id) && !self.book.is_elsewhere(id) && fits(entry)
-        });
+        let mut peers = self.contactable().filter(|entry| fits(entry));
         let count = peers.clone().count();
-        (count > 0).then(|| {
-            peers
-                .clone()
-                .nth(rng.usize(..count))
-                .map(|(_, entry)| entry)
-        })?
+        (count > 0).then(|| peers.nth(rng.usize(..count)))?
     }
 
     /// The entries to persist: the address book and the members, except `me`.
@@ -600,6 +594,7 @@ impl Roster {
         let member = self.change(id, |roster| roster.table.take(id))?;
         self.book.put(Acquaintance {
             forgotten: true,
+            crashed: member.refused,
             ..acquaintance(&member)
         });
         Some(member)

@@ -3,12 +3,16 @@
 use std::net::SocketAddr;
 
 use crate::context::{Context, Purpose, Timer};
-use crate::member::{Instance, Standing};
+use crate::member::{Instance, Standing, State};
+use crate::members::Acquaintance;
 use crate::message::{Contact, Intent, Message, Ping};
 use crate::output::{Class, Target};
 
 /// Every nth attempt goes to the address book instead of a failed member.
 const ADDRESS_BOOK_EVERY: u32 = 4;
+/// Nodes whose process ended are included in one of this many intervals. Most have gone
+/// for good, and an unanswered dial costs as much as half a minute of probes.
+const DEPARTED_EVERY: u64 = 64;
 /// Approximate attempts per lost member and `heal_interval`, by the whole cluster. More would
 /// hardly heal sooner, and each failed dial slows the next.
 const ATTEMPTS_PER_MEMBER: usize = 30;
@@ -17,6 +21,7 @@ const MOVES_MAX: usize = 16;
 
 #[derive(Debug, Default)]
 pub(super) struct FailedContacts {
+    intervals: u64,
     attempts: u32,
 }
 
@@ -29,7 +34,14 @@ impl FailedContacts {
     pub(super) fn on_timer(&mut self, cx: &mut Context<'_>) {
         Self::schedule(cx);
         let roster = cx.roster;
-        let lost = roster.failed() + roster.contactable_peers();
+        self.intervals += 1;
+        let intervals = self.intervals;
+        let fits = |entry: &Acquaintance| {
+            // Nodes that stopped together have stored each other as left.
+            let may_restart_too = !entry.forgotten && intervals < DEPARTED_EVERY;
+            !has_ended(entry) || may_restart_too || intervals.is_multiple_of(DEPARTED_EVERY)
+        };
+        let lost = roster.failed() + roster.contactable().filter(|it| fits(it)).count();
         if !cx.config.autoheal
             || cx.local.is_leaving()
             || !cx.is_sampled(ATTEMPTS_PER_MEMBER * lost / cx.overload.dial_factor() as usize)
@@ -39,7 +51,7 @@ impl FailedContacts {
         self.attempts = self.attempts.wrapping_add(1);
         let failed = roster.failed_by_number(cx.rng.usize(..roster.failed().max(1)));
         if (failed.is_none() || self.attempts.is_multiple_of(ADDRESS_BOOK_EVERY))
-            && let Some(entry) = roster.random_acquaintance(cx.rng, |_| true)
+            && let Some(entry) = roster.random_acquaintance(cx.rng, fits)
         {
             return contact_stored(cx, &entry.contact(), entry.standing);
         }
@@ -52,6 +64,11 @@ impl FailedContacts {
             }
         }
     }
+}
+
+/// Whether the node's process is known to have ended. A new one makes contact itself.
+fn has_ended(entry: &Acquaintance) -> bool {
+    entry.standing.state == State::Left || (entry.forgotten && entry.crashed)
 }
 
 /// Contacts a node known only from storage. Addresses get reassigned, so half of the attempts ask

@@ -93,6 +93,8 @@ pub struct Process<P: Protocol> {
     pub(super) busy_until: Instant,
     /// The engine's next timeout, by the world's clock.
     pub(super) wake: Option<Instant>,
+    /// Whether the CPU time for the next timeout has been charged.
+    pub(super) is_waking: bool,
     pub(super) preparing: bool,
     /// Whether a write of the vote record is in progress.
     pub(super) writing: bool,
@@ -262,6 +264,7 @@ impl<P: Protocol> Node<P> {
             inbox: VecDeque::new(),
             works: false,
             busy_until: now,
+            is_waking: false,
             wake: None,
             preparing: false,
             writing: false,

@@ -118,7 +118,7 @@ impl<P: Protocol> World<P> {
         let Some((revision, record)) = engine.unstored_votes().zip(engine.vote_record()) else {
             return;
         };
-        let is_idle = !process.writing;
+        let (is_idle, members) = (!process.writing, engine.size() as u32);
         let write = Write {
             node,
             life: process.life,
@@ -141,6 +141,7 @@ impl<P: Protocol> World<P> {
         };
         self.nodes[node].process_mut().writing = true;
         self.nodes[node].vote_writes += 1;
+        self.spend_on_host(node, |host| host.write * members);
         self.queue
             .schedule(self.now + time, Happening::Written(Box::new(write)));
     }

@@ -1,4 +1,4 @@
-//! The discrete-event simulation: nodes, virtual time and the CPU model.
+//! The discrete-event simulation: nodes and virtual time.
 //!
 //! A process gets the time only from its caller, so one event queue can act as both network and
 //! scheduler. A sent packet becomes a later event at its receiver, and a timeout becomes an event
@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use super::check::Checks;
 use super::connection::Connections;
+use super::cpu::{Cores, Machine, SharedHost};
 use super::delivery::{Dial, Flight};
 use super::elections::Term;
 use super::hint::Hint;
@@ -47,6 +48,8 @@ pub struct World<P: Protocol> {
     pub network: Network,
     /// The CPU model. By default, processing takes no time.
     pub machine: Machine,
+    /// The host that all processes share, if [`Machine::cores`] is set. Default `None`.
+    pub host: Option<SharedHost>,
     /// The size of each socket's receive buffer, in packets. Further packets are dropped. Default
     /// [`SOCKET_PACKETS_MAX`].
     pub socket_packets_max: usize,
@@ -73,60 +76,12 @@ pub struct World<P: Protocol> {
     /// The same for crash hints.
     pub(super) hints: fastrand::Rng,
     pub(super) queue: Queue<Happening<P>>,
-    /// When each shared core becomes free.
-    cores: [Instant; CORES_MAX],
+    pub(super) cores: Cores,
     pub(super) connections: Connections,
     pub(super) dials: BTreeMap<(usize, SocketAddr), Dial<P>>,
     pub(super) addresses: BTreeMap<SocketAddr, usize>,
     numbers: HashMap<NodeId, Vec<usize>, BuildHasherDefault<IdHasher>>,
     pub(super) trace: u64,
-}
-
-/// Maximum number of shared cores.
-const CORES_MAX: usize = 64;
-
-/// The CPU model. With the default of zero costs, processing takes no time.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Machine {
-    /// CPU time per packet, at each end.
-    pub packet: Duration,
-    /// CPU time per handshake, at each end.
-    pub handshake: Duration,
-    /// The index of one slow node, and the factor by which its costs are multiplied.
-    pub slow: Option<(usize, u32)>,
-    /// Number of cores that all processes share, from 1 to 64. `None` gives each its own core.
-    pub cores: Option<usize>,
-}
-
-impl Machine {
-    /// One core per node, with costs measured over real QUIC: 10 µs per packet and 650 µs per
-    /// handshake, at each end.
-    pub const MEASURED: Self = Self {
-        packet: Duration::from_micros(10),
-        handshake: Duration::from_micros(650),
-        slow: None,
-        cores: None,
-    };
-
-    /// All nodes share two cores. The measured costs include kernel work and task wake-ups: 25 µs
-    /// per packet and 850 µs per handshake, at each end.
-    pub const CROWDED: Self = Self {
-        packet: Duration::from_micros(25),
-        handshake: Duration::from_micros(850),
-        slow: None,
-        cores: Some(2),
-    };
-
-    fn is_free(&self) -> bool {
-        self.packet.is_zero() && self.handshake.is_zero()
-    }
-
-    fn cost(&self, node: usize, base: Duration) -> Duration {
-        match self.slow {
-            Some((slow, factor)) if slow == node => base * factor,
-            _ => base,
-        }
-    }
 }
 
 #[derive(Debug)]
@@ -180,6 +135,7 @@ impl<P: Protocol> World<P> {
             terms: Vec::new(),
             network: Network::new(rng.u64(..)),
             machine: Machine::default(),
+            host: None,
             socket_packets_max: SOCKET_PACKETS_MAX,
             through_codec: true,
             keeps_events: true,
@@ -189,7 +145,7 @@ impl<P: Protocol> World<P> {
             ledger: Ledger::default(),
             checked: Checks::default(),
             queue: Queue::default(),
-            cores: [Instant::ORIGIN; CORES_MAX],
+            cores: Cores::default(),
             connections: Connections::default(),
             dials: BTreeMap::new(),
             addresses: BTreeMap::new(),
@@ -290,6 +246,7 @@ impl<P: Protocol> World<P> {
         self.checked.note_start(number);
         let config = self.config.clone();
         self.nodes[number].start(&config, self.voting, self.now, &mut self.rng);
+        self.spend_on_host(number, |host| host.start);
         self.settle(number);
     }
 
@@ -547,6 +504,10 @@ impl<P: Protocol> World<P> {
         if process.wake.is_none_or(|wake| wake > now) {
             return;
         }
+        if !std::mem::replace(&mut process.is_waking, true) {
+            self.spend_on_host(node, |host| host.wake);
+        }
+        let process = self.nodes[node].process_mut();
         // Queued packets are read before timers run.
         let busy = process.busy_until > now || (process.reads() && !process.inbox.is_empty());
         if busy {
@@ -555,7 +516,7 @@ impl<P: Protocol> World<P> {
             self.queue.schedule(at, Happening::Wake { node, life });
             return;
         }
-        process.wake = None;
+        (process.wake, process.is_waking) = (None, false);
         process.note_wake(now);
         let time = process.clock(now);
         process.engine.handle_timeout(time);
@@ -629,23 +590,6 @@ impl<P: Protocol> World<P> {
         } = received;
         packet.deliver(&mut process.engine, time, &from, class);
         self.settle(node);
-    }
-
-    /// Charges CPU time to a node, which delays its later work.
-    pub(super) fn spend(&mut self, node: usize, base: Duration) {
-        let (now, cost) = (self.now, self.machine.cost(node, base));
-        self.nodes[node].sent.cpu += cost;
-        let Some(process) = &mut self.nodes[node].process else {
-            return;
-        };
-        let Some(cores) = self.machine.cores else {
-            process.busy_until = process.busy_until.max(now) + cost;
-            return;
-        };
-        let core = self.cores[..cores.clamp(1, CORES_MAX)].iter_mut().min();
-        let core = core.expect("there is one: clamped above");
-        *core = (*core).max(now) + cost;
-        process.busy_until = process.busy_until.max(*core);
     }
 
     /// Polls a process and executes its actions until none is left.
@@ -726,6 +670,7 @@ impl<P: Protocol> World<P> {
         let word = word.bytes().fold(0, |sum, byte| sum << 7 ^ u64::from(byte));
         self.fold(&[number as u64, 1, word, about]);
         self.record_event(number, &event);
+        self.spend_on_host(number, |host| host.event);
         if self.keeps_events {
             self.nodes[number].events.push((self.now, event));
         }

@@ -616,6 +616,12 @@ impl Election {
     // ---- changing the voter set ----
 
     fn on_basis_changed(&mut self, fleet: Fleet<'_>) {
+        self.outbox.on_record_changed();
+        self.follow_basis(fleet);
+    }
+
+    /// Resets what depends on the record's basis.
+    fn follow_basis(&mut self, fleet: Fleet<'_>) {
         let set = self.record.set().map(Arc::as_ref);
         let mut voters = set.iter().flat_map(|set| &set.voters);
         let leaving = voters.any(|voter| fleet.state(voter.id()) == Some(State::Left));
@@ -633,8 +639,7 @@ impl Election {
             self.spread.announce(fleet.now);
         }
         self.outbox.drop_held();
-        let revision = self.outbox.on_record_changed();
-        self.on_grantors_changed(fleet, revision);
+        self.on_grantors_changed(fleet, self.outbox.revision());
         self.review_soon(
             fleet,
             leaving || self.resigning || !self.removals.is_empty(),

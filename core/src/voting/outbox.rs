@@ -23,6 +23,10 @@ impl Outbox {
         self.revision
     }
 
+    pub(super) fn revision(&self) -> u64 {
+        self.revision
+    }
+
     pub(super) fn is_stored(&self, revision: u64) -> bool {
         self.stored >= revision
     }

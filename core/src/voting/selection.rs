@@ -9,9 +9,6 @@ use crate::config::SplitBrain;
 use crate::member::State;
 use crate::name::NodeId;
 
-/// The most voters that keep their seats after a leave. A leaving node knows of concurrent leaves
-/// mainly from its neighbors, so the limit must be lower than half of those.
-const SEATS_KEPT_MAX: usize = 3;
 /// Smaller sets vote a leaver out. Voters that lost their data directories count only if all voters
 /// answer, which one that left prevents. A set of this size still has a quorum without four of them.
 const KEEPING_VOTERS_MIN: usize = 12;
@@ -66,15 +63,13 @@ fn keeps_seats(change: &Change<'_>, with_left: &VoterSet, without_left: &VoterSe
         return with_left.serves(change.healthy(with_left), config);
     };
     let members = with_left.voters.iter();
-    let absences: Vec<_> = members
+    let mut absences = members
         .filter_map(|voter| fleet.roster.member(voter.id()))
         .filter(|member| member.standing.state == State::Left)
-        .map(|member| fleet.now.since(member.since))
-        .collect();
+        .map(|member| fleet.now.since(member.since));
     !fleet.age_decides(with_left)
         && with_left.voters.len() >= KEEPING_VOTERS_MIN
-        && absences.len() <= SEATS_KEPT_MAX
-        && absences.iter().all(|&time| time < config.suspicion_max * 2)
+        && absences.all(|time| time < config.suspicion_max * 2)
         && change
             .margin(with_left)
             .is_some_and(|margin| margin * 4 >= full_margin * 3)

@@ -174,7 +174,7 @@ fn a_stale_rumor_does_not_revive_a_node_in_another_cluster() {
         None,
         "nobody to call"
     );
-    assert_eq!(roster.contactable_peers(), 0);
+    assert_eq!(roster.contactable().count(), 0);
     assert!(matches!(
         roster.apply(NOW, &alive(1, 6)),
         Transition::Joined { was: None }

@@ -8,8 +8,9 @@ use super::*;
 use crate::member::Instance;
 use crate::name::NodeName;
 use crate::output::{JoinError, Signal};
+use crate::sim::cpu::Machine;
 use crate::sim::report::Net;
-use crate::sim::world::{Machine, World};
+use crate::sim::world::World;
 
 const LATENCY: Duration = Duration::from_millis(1);
 

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::super::check::Invariant;
+use super::super::cpu::Machine;
 use super::super::protocol::Health;
-use super::super::world::{Machine, World};
+use super::super::world::World;
 use super::Outcome;
 use super::joins::Joining;
 use super::schedule::{NODES_MAX, Schedule, may_move};

@@ -5,9 +5,10 @@
 
 use std::time::Duration;
 
+use super::super::cpu::Machine;
 use super::super::protocol::Protocol;
 use super::super::report::Resource;
-use super::super::world::{Machine, World};
+use super::super::world::World;
 use super::stage::Stage;
 
 const LENGTH: Duration = Duration::from_secs(60);

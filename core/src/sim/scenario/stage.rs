@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use super::super::cpu::Machine;
 use super::super::node::Sent;
 use super::super::protocol::{Health, Protocol};
 use super::super::report::{Load, Params, Progress, Run, Setup};
-use super::super::world::{Machine, World};
+use super::super::world::World;
 use crate::time::Instant;
 
 /// How long a settled cluster runs before measurement. By then all observers have probed their

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Election;
-use crate::member::Life;
+use crate::member::{Life, State};
 use crate::members::Roster;
 use crate::name::NodeId;
 use crate::voting::fleet::Fleet;
@@ -11,6 +11,10 @@ use crate::voting::leaving::Leaving;
 use crate::voting::record::{Basis, Origin};
 use crate::voting::renewal::Renewal;
 use crate::voting::voters::Voter;
+
+/// A voter that knows of more leaving voters than this stays for a possible vote. It hears of concurrent
+/// leaves mainly from its neighbors, so the limit must be lower than half of those.
+const CONCURRENT_LEAVES_MAX: usize = 3;
 
 impl Election {
     // ---- the local node ----
@@ -66,10 +70,13 @@ impl Election {
             || !self.removals.is_empty()
             || self.leaving.as_ref().is_some_and(Leaving::sees_vote);
         let wanted = seated.and_then(|_| change.wanted(0));
+        let has_left = |voter: &Voter| fleet.state(voter.id()) == Some(State::Left);
+        let is_one_of_many =
+            seated.is_some_and(|set| set.seats(has_left).len() > CONCURRENT_LEAVES_MAX);
         let usual = config.leave_linger.saturating_mul(2);
         match &self.leaving {
             _ if is_voting || (is_needed && wanted.is_some()) => config.leave_max(),
-            _ if wanted.is_some_and(|set| set.seat(me).is_none()) => usual,
+            _ if is_one_of_many || wanted.is_some_and(|set| set.seat(me).is_none()) => usual,
             Some(leaving) if !leaving.is_answered(fleet) => config.leave_linger,
             None if self.outcome.confirmed && !self.outcome.shared => usual,
             _ => Duration::ZERO,

@@ -98,6 +98,9 @@ impl Election {
         if self.record.version().epoch == 0 && set.version.epoch > 0 {
             self.on_first_set(fleet, &set);
         }
+        // Losing this set in a crash would be like receiving it late, so the next write is soon enough.
+        let is_bystander =
+            same_history && !self.record.may_seat(fleet.me()) && set.seat(fleet.me()).is_none();
         if !self.record.adopt(set) {
             return;
         }
@@ -108,7 +111,10 @@ impl Election {
         if !same_history {
             self.outcome.confirmed = vouched && (self.outcome.confirmed || was_counting);
         }
-        self.on_basis_changed(fleet);
+        if !is_bystander {
+            self.outbox.on_record_changed();
+        }
+        self.follow_basis(fleet);
         // The proposer tells the voters; other members hear from their neighbours.
         if outnumbered && same_history {
             self.spread

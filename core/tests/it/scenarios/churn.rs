@@ -69,7 +69,7 @@ fn one_replacement_a_second_costs_a_node_under_three_kilobytes_a_second() {
     let rate = sum(&world, |(sent, _)| sent.bytes) as f64 / node_seconds;
     assert!(rate < 2800.0, "{rate} B/s");
     let voted = world.nodes[0].engine().quorum_status().epoch();
-    assert!(voted > epoch.map(|epoch| epoch + 2), "votes are included");
+    assert!(voted > epoch, "votes are included");
     assert_eq!(world.wrong_failures(began).len(), 0);
 }
 

@@ -192,3 +192,24 @@ fn all_but_one_may_leave_at_once() {
     );
     assert_eq!(world.count("failed", since), 0);
 }
+
+#[test]
+fn of_100_leaves_at_the_onset_of_loss_99_are_known_by_all_of_128_within_60_ms() {
+    for (loss, lead) in [(0.01, 0), (0.05, 0), (0.05, 3)] {
+        let took = (0..100).map(|seed| {
+            let mut world = World::empty(seed, Config::lan());
+            world.settle_cluster(128);
+            world.run_for(s(4));
+            world.network.loss = loss;
+            world.run_for(s(lead));
+            world
+                .tell(77, |engine, now| engine.leave(now, Departure::Leave))
+                .unwrap();
+            world
+                .run_until(s(5), |w| w.all_hold(77, Health::Left))
+                .unwrap()
+        });
+        let late: Vec<_> = took.filter(|&took| took > ms(60)).collect();
+        assert!(late.len() <= 1, "{loss} for {lead} s: {late:?}");
+    }
+}

@@ -2,6 +2,7 @@
 
 use super::World;
 use super::s;
+use convoke_core::Config;
 use convoke_core::sim::Health;
 
 fn cleaning_after_30_s(seed: u64, size: usize) -> World {
@@ -89,4 +90,31 @@ fn autoclean_can_be_changed_on_running_nodes() {
     let since = world.now;
     world.run_for(s(60));
     assert_eq!(world.count("joined", since), 0);
+}
+
+#[test]
+fn idle_traffic_returns_to_normal_after_workers_came_and_went() {
+    let config = Config {
+        autoclean: Some(s(2)),
+        ..Config::lan()
+    };
+    let mut world = super::settled(1, 3, config);
+    let bytes_in = |world: &mut World, time| {
+        super::count_anew(world);
+        world.run_for(time);
+        super::sum(world, |(sent, _)| sent.bytes)
+    };
+    let before = bytes_in(&mut world, s(600));
+    for worker in 0..50 {
+        let node = world.add();
+        world.join(node, 0).unwrap();
+        world.run_for(s(1));
+        match worker % 10 {
+            0 => world.kill(node),
+            _ => world.shut_down(node),
+        }
+    }
+    world.run_for(s(60));
+    let after = bytes_in(&mut world, s(600));
+    assert!(after < before * 5 / 4, "{before} bytes, then {after}");
 }

@@ -1,0 +1,112 @@
+//! What restarts cost a large fleet, and failure detection on one host with a fair scheduler.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use convoke_core::sim::{Health, Machine, SharedHost};
+use convoke_core::{Config, Departure, Signal};
+
+use super::{World, ms, s, settled};
+
+/// A settled fleet on two cores that are `slowness` times slower than the measured ones.
+fn fleet(seed: u64, size: usize, slowness: u32) -> World {
+    let mut world = settled(seed, size, Config::lan());
+    world.machine = Machine {
+        packet: Duration::from_micros(60) * slowness,
+        handshake: Machine::CROWDED.handshake * slowness,
+        ..Machine::CROWDED
+    };
+    let mut host = SharedHost::AGENTS;
+    for cost in [
+        &mut host.start,
+        &mut host.wake,
+        &mut host.event,
+        &mut host.write,
+    ] {
+        *cost *= slowness;
+    }
+    world.host = Some(host);
+    world
+}
+
+fn set_other_processes(world: &mut World, count: usize) {
+    world.host.as_mut().expect("a shared host").others = count;
+}
+
+fn run_until(world: &mut World, limit: Duration, holds: impl Fn(&World) -> bool) -> bool {
+    let end = world.now + limit;
+    while !holds(world) && world.now < end {
+        world.run_for(ms(100));
+    }
+    holds(world)
+}
+
+/// Stops these nodes together, starts them again, and waits until all views agree.
+fn restart(world: &mut World, nodes: Range<usize>) {
+    let began = world.now;
+    for node in nodes.clone() {
+        let left = world.tell(node, |engine, now| engine.leave(now, Departure::Shutdown));
+        left.expect("a shutdown always starts");
+    }
+    let mut stopping: Vec<_> = nodes.clone().collect();
+    while !stopping.is_empty() {
+        world.run_for(ms(10));
+        let has_ended = |node: &mut usize| {
+            let mut signals = world.nodes[*node].signals.iter();
+            signals.any(|(at, signal)| *at >= began && *signal == Signal::LeaveEnded)
+        };
+        for node in stopping.extract_if(.., has_ended).collect::<Vec<_>>() {
+            world.crash(node);
+        }
+    }
+    nodes.for_each(|node| world.start(node));
+    assert!(run_until(world, s(300), World::is_converged));
+}
+
+#[test]
+fn a_wave_of_restarts_needs_no_vote() {
+    let mut world = settled(1, 384, Config::lan());
+    let epoch = |world: &World| world.nodes[383].engine().quorum_status().epoch();
+    let before = epoch(&world);
+    for wave in 0..3 {
+        restart(&mut world, wave * 25..(wave + 1) * 25);
+    }
+    assert_eq!(epoch(&world), before);
+}
+
+#[test]
+fn only_voters_write_for_a_vote() {
+    let mut world = settled(1, 200, Config::lan());
+    let voters = |world: &World| -> Vec<_> {
+        let status = world.nodes[0].engine().quorum_status();
+        status.voters().cloned().collect()
+    };
+    let before = voters(&world);
+    let is_voter = |&node: &usize| before.contains(&world.nodes[node].name);
+    let leaver = (1..200).find(is_voter).unwrap();
+    world.shut_down(leaver);
+    let writes: Vec<_> = world.nodes.iter().map(|node| node.vote_writes).collect();
+    world.run_for(s(40));
+    let after = voters(&world);
+    assert_ne!(after, before);
+    for node in world.running() {
+        let (name, engine) = (&world.nodes[node].name, world.nodes[node].engine());
+        assert!(engine.quorum_status().voters().eq(&after));
+        let has_written = world.nodes[node].vote_writes > writes[node];
+        assert_eq!(has_written, before.contains(name) || after.contains(name));
+    }
+}
+
+#[test]
+fn a_busy_host_still_detects_a_killed_process_at_once_and_a_frozen_one() {
+    for seed in 1..=4 {
+        let mut world = fleet(seed, 32, 2);
+        set_other_processes(&mut world, 200);
+        world.run_for(s(20));
+        world.kill(0);
+        let is_known = |node| move |world: &World| world.all_hold(node, Health::Failed);
+        assert!(run_until(&mut world, s(3), is_known(0)), "seed {seed}");
+        world.pause(1);
+        assert!(run_until(&mut world, s(60), is_known(1)), "seed {seed}");
+    }
+}
