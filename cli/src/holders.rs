@@ -124,6 +124,20 @@ impl Holders {
 }
 
 impl Holder {
+    /// Exchanges its tags if it can, and otherwise releases those that are not among the new ones. That
+    /// makes room for other holders that change at the same time. [`Self::replace`] has to follow.
+    pub(crate) fn prepare(&self, tags: &Tags) {
+        if let Some(entry) = self.holders.lock().get(&self.id)
+            && let Ok(held) = &entry.held
+            && held.replace(tags.clone()).is_err()
+        {
+            let mut kept = entry.tags.clone();
+            kept.retain(|key, value| tags.get(key) == Some(value));
+            // This fails only while the node stops.
+            let _ = held.replace(kept);
+        }
+    }
+
     /// Exchanges its tags without a gap. If the new ones cannot be held, it has none.
     pub(crate) fn replace(&self, tags: Tags) {
         if let Some(entry) = self.holders.lock().get_mut(&self.id) {

@@ -24,6 +24,12 @@ pub(crate) enum LogFormat {
 #[derive(Clone, Debug)]
 pub(crate) struct LevelHandle(reload::Handle<Targets, Registry>);
 
+/// Keeps [`print_error`] from blocking, in a process that shares stderr with a command it supervises.
+pub(crate) fn queue_errors() -> anyhow::Result<()> {
+    let queue = output::queue_stderr(LogFormat::Text);
+    queue.map(drop).context("cannot start the log writer")
+}
+
 /// Installs the process-wide logger.
 ///
 /// # Errors

@@ -43,7 +43,12 @@ impl Configured {
         });
         let mut has_changed = self.running.len() != count;
         for check in checks {
-            match (self.running.iter()).find(|it| it.check.borrow().name == check.name) {
+            if let Some(running) = self.find(check).filter(|it| *it.check.borrow() != *check) {
+                running.holder.prepare(&check.tags);
+            }
+        }
+        for check in checks {
+            match self.find(check) {
                 Some(running) if *running.check.borrow() == *check => continue,
                 Some(running) => {
                     running.holder.replace(check.tags.clone());
@@ -54,6 +59,10 @@ impl Configured {
             has_changed = true;
         }
         has_changed
+    }
+
+    fn find(&self, check: &Check) -> Option<&Running> {
+        (self.running.iter()).find(|it| it.check.borrow().name == check.name)
     }
 
     fn launch(&self, check: &Check) -> Running {

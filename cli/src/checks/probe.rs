@@ -94,11 +94,15 @@ impl Prober {
             .body(Empty::<Bytes>::new())?;
         let (head, mut body) = sender.send_request(request).await?.into_parts();
         let mut start = Vec::new();
-        while start.len() < OUTPUT_BYTES_MAX
-            && let Some(frame) = body.frame().await
-        {
-            start.extend(frame?.into_data().unwrap_or_default());
-        }
+        let read = async {
+            while start.len() < OUTPUT_BYTES_MAX
+                && let Some(Ok(frame)) = body.frame().await
+            {
+                start.extend(frame.into_data().unwrap_or_default());
+            }
+        };
+        // The body is only quoted, so one that stalls or is cut short fails nothing.
+        let _ = timeout(check.timing.timeout / 4, read).await;
         let output = match String::from_utf8_lossy(&start).trim() {
             "" => format!("HTTP {}", head.status),
             text => format!("HTTP {}: {text}", head.status),

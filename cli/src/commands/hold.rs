@@ -102,6 +102,7 @@ impl Hold {
             Some(open) => open,
             None => self.connect().await?,
         };
+        let mut client = self.client.clone();
         let updates = async {
             loop {
                 let reports = checks.latest();
@@ -109,8 +110,14 @@ impl Hold {
                     active: Some(reports.iter().all(CheckReport::is_passing)),
                     checks: Some(reports),
                 };
+                let mut sent = client.post_for_stream(url.as_str(), &update).await;
+                if sent.as_ref().is_err_and(is_refusal) {
+                    // The token may have been rotated.
+                    client = self.wanted.client().await?;
+                    sent = client.post_for_stream(url.as_str(), &update).await;
+                }
                 // After a failure, closing the connection is the sure way to withdraw.
-                let _empty = self.client.post_for_stream(url.as_str(), &update).await?;
+                drop(sent?);
                 on_update();
                 let _ = timeout(self.ttl / UPDATES_PER_TTL, checks.changed()).await;
             }

@@ -28,6 +28,7 @@ use crate::exit::{Code, Exit, Status};
 const BACKGROUND_GRACE: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(args: &RunArgs, wanted: &Wanted) -> anyhow::Result<()> {
+    crate::logging::queue_errors()?;
     let mut tags = BTreeMap::new();
     add_tags(&mut tags, args.tags.clone()).map_err(|it| Exit::new(Code::Usage, it))?;
     let program = Path::new(&args.command[0]).file_name().unwrap_or_default();

@@ -36,6 +36,7 @@ use crate::handlers::Descendants;
 use crate::logging;
 
 pub(super) async fn run(args: &LeadArgs, wanted: &Wanted) -> anyhow::Result<()> {
+    logging::queue_errors()?;
     let mut candidate = Candidate::new(args, wanted).await?;
     let mut signals = Signals::listen().context("cannot install signal handlers")?;
     let mut has_led = false;

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io::BufRead as _;
+use std::process::Stdio;
 
 use convoke_tests::http::Request;
 use convoke_tests::{Fleet, eventually};
@@ -48,6 +49,21 @@ fn sigterm_withdraws_the_tags_before_the_command_stops() {
     assert!(is_running(command));
     web.signal(Signal::TERM);
     assert_eq!(web.exit_code(), Some(143));
+}
+
+#[test]
+fn a_full_stderr_pipe_does_not_keep_run_from_stopping() {
+    let node = Fleet::new().start(1);
+    let mut command = node.command(&["run", "--tag", "role=web", "--stop-delay", "100ms"]);
+    command.args(["--", "sh", "-c", "exec cat /dev/zero >&2"]);
+    let mut web = command.stderr(Stdio::piped()).spawn().unwrap();
+    wait_for_tags(&node, &node, "role=web");
+    signal(web.id().into(), Signal::TERM);
+    wait_for_tags(&node, &node, "");
+    eventually("it exits", || {
+        web.try_wait().unwrap().ok_or("it runs".to_owned())
+    });
+    assert_eq!(web.wait().unwrap().code(), Some(143));
 }
 
 #[test]

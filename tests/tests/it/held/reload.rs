@@ -100,3 +100,22 @@ fn handlers_change_without_losing_or_repeating_an_event() {
     call("old").expect_code(1);
     assert_eq!(call("new").stdout.trim(), "new");
 }
+
+#[test]
+fn a_tag_that_two_checks_share_changes_without_blocking_either() {
+    let fleet = Fleet::new();
+    // No further probe runs, so a check that loses its tags in the reload does not get them back.
+    let config = |version: u32| {
+        let check = |name| {
+            format!(
+                "[node.checks.{name}]\ncommand = 'true'\ninterval = '1h'\ntimeout = '1m'\n\
+                 passes = 1\ntags = ['{name}=on', 'v={version}']\n"
+            )
+        };
+        check("db") + &check("web")
+    };
+    let node = start(&fleet, &config(1));
+    wait_for_tags(&node, &node, "db=on v=1 web=on");
+    reload(&fleet, &node, &config(2));
+    wait_for_tags(&node, &node, "db=on v=2 web=on");
+}
