@@ -1,5 +1,7 @@
 //! What the routes return.
 
+use std::io::BufRead as _;
+
 use convoke_tests::http::Request;
 use convoke_tests::{Fleet, Node};
 use serde_json::{Value, json};
@@ -34,6 +36,13 @@ fn every_documented_operation_succeeds_and_matches_its_schema() {
     });
     super::services::exercise(&api, &node);
     super::elections::exercise(&api, &node);
+    let hold = post("/v1/holds", &json!({"tags": {"held": "yes"}}));
+    api.expect(200, &hold);
+    let mut events = hold.open(api.address).1.lines().map_while(Result::ok);
+    let opened = events.find_map(|line| line.strip_prefix("data: ")?.parse::<Value>().ok());
+    let path = format!("/v1/holds/{}", opened.unwrap()["id"].as_str().unwrap());
+    let update = Request::post(&path, json!({"active": true})).token(&token);
+    api.expect(204, &update);
     for path in api.paths("get") {
         let path = path.replace("{name}", &other.name).replace("{key}", "key");
         let path = path.replace("{election}", "held");
