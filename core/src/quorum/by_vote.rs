@@ -80,13 +80,18 @@ impl ByVote<'_> {
     }
 
     /// The member count for a static quorum of `least`. Where that is a majority, a stale member
-    /// list must not supply it: suspects do not count without the voters' confirmation.
+    /// list must not supply it. Without the voters' confirmation, suspects do not count, and neither do
+    /// members that were listed too recently to have been probed.
     fn sides_for_static(&self, least: u32) -> Sides {
         let mut sides = self.census.sides();
         let is_majority = self.census.roster.cluster_size() < 2 * least as usize;
         if is_majority && !self.outcome.confirmed {
             sides.alone |= self.outcome.doubtful;
-            sides.present = sides.present.saturating_sub(self.census.evidence.suspects);
+            let unproven = match self.election.has_voters() {
+                true => self.census.unproven(),
+                false => self.census.evidence.suspects,
+            };
+            sides.present = sides.present.saturating_sub(unproven);
         }
         sides
     }

@@ -10,6 +10,7 @@ use crate::config::Config;
 use crate::context::Context;
 use crate::members::Roster;
 use crate::name::NodeId;
+use crate::time::Instant;
 use crate::voting::Election;
 
 #[derive(Clone, Copy)]
@@ -17,6 +18,8 @@ pub(super) struct Census<'a> {
     pub(super) config: &'a Config,
     pub(super) roster: &'a Roster,
     pub(super) evidence: Evidence<'a>,
+    me: NodeId,
+    now: Instant,
 }
 
 /// The rule in force.
@@ -36,6 +39,8 @@ impl<'a> Rule<'a> {
             config: cx.config,
             roster: cx.roster,
             evidence,
+            me: cx.me,
+            now: cx.now,
         };
         match election.zip(election.and_then(Election::outcome)) {
             Some((election, outcome)) => Self::ByVote(ByVote {
@@ -78,6 +83,15 @@ impl Census<'_> {
             lost: self.roster.missing(),
             alone: self.evidence.reach.isolated || self.evidence.reach.unverified,
         }
+    }
+
+    /// The number of other live members that have been healthy for less than `suspicion_max`.
+    pub(super) fn unproven(&self) -> usize {
+        let is_recent = |since| self.now.since(since) < self.config.suspicion_max;
+        let others = self.roster.by_id().filter(|&(id, _)| id != self.me);
+        others
+            .filter(|(_, it)| it.is_present() && (it.suspected || is_recent(it.since)))
+            .count()
     }
 
     /// Whether a side of this size meets the configured quorum.

@@ -136,7 +136,7 @@ impl Election {
             };
             let wanted = || {
                 let set = change.wanted(random);
-                let set = set.filter(|set| !self.depends_on_unready(fleet, set))?;
+                let set = set.filter(|set| !self.seats_unready(fleet, set))?;
                 Some(self.with_range(fleet, set))
             };
             match attempt.round.advance(|| wanted().or_else(accepted)) {

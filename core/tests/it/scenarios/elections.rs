@@ -75,7 +75,9 @@ fn assert_orderly(world: &World, terms: usize) {
 
 #[test]
 fn the_election_campaign_passes() {
-    for seed in 0..super::chaos::seeds() {
+    // A claim that is granted while a vote seats new voters with slow disks.
+    let rare = [6769, 9102];
+    for seed in (0..super::chaos::seeds()).chain(rare) {
         let report = elections(seed, None);
         assert_eq!(
             report.violation, None,

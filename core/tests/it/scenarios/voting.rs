@@ -75,6 +75,12 @@ fn a_node_whose_neighbors_are_removed_does_not_take_itself_for_isolated() {
 }
 
 #[test]
+fn a_stale_member_list_does_not_supply_a_static_quorum() {
+    let report = partitions(6131, Rule::Voting);
+    assert_eq!(report.violation, None, "{}", report.log);
+}
+
+#[test]
 fn both_checkers_reject_counting_members() {
     let unsafe_runs = || (0..200).filter_map(|seed| partitions(seed, Rule::MemberCount).violation);
     assert!(unsafe_runs().any(|violation| violation.contains("both have quorum")));

@@ -106,6 +106,10 @@ impl Election {
     ) -> Option<LeaseMessage> {
         let (is_voter, is_recent) = (self.is_seated(fleet.me()), fleet.extends_leases(from.id()));
         let is_provisional = !is_voter || self.record.accepted().is_some();
+        if !request.lease.granted && !self.record.ledger().leases().contains(&request.lease) {
+            // The new voters have not stored this claim.
+            self.leases.succession.ready.clear();
+        }
         let refusal = match is_provisional && !(is_recent && request.lease.granted) {
             true => is_voter.then_some(Refusal::Replaced)?,
             false => {

@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Election;
-use crate::member::State;
 use crate::name::NodeId;
 use crate::time::Instant;
 use crate::voting::fleet::Fleet;
@@ -100,30 +99,29 @@ impl Election {
         (succession.waiting_since, succession.ready) = Default::default();
     }
 
-    /// Whether `wanted` has no quorum without the new voters that the vote would wait for. It tells
-    /// whether a vote must be given up for members that have joined since it began.
-    pub(in crate::voting::election) fn depends_on_unready(
+    /// Whether `wanted` seats a node that the vote would wait for. A vote is given up if members have
+    /// joined or leases were claimed since it began.
+    pub(in crate::voting::election) fn seats_unready(
         &self,
         fleet: Fleet<'_>,
         wanted: &VoterSet,
     ) -> bool {
-        let unready = self.unready(fleet, wanted);
-        let ready = wanted.seats(|it| fleet.is_healthy(it.id()) && !unready.contains(&it.id()));
-        !unready.is_empty() && !wanted.is_quorum(ready, wanted.all(), fleet.config.quorum_tie)
+        !self.unready(fleet, wanted).is_empty()
     }
 
     /// The new voters of `wanted` that have yet to store the leases. A vote on which quorum may depend
     /// waits for none, and no vote waits for more than `suspicion_max`.
     fn unready(&self, fleet: Fleet<'_>, wanted: &VoterSet) -> Vec<NodeId> {
         let (succession, leases) = (&self.leases.succession, self.record.ledger().leases());
-        let is_dropped = |voter: &Voter| {
-            fleet.state(voter.id()) == Some(State::Left) && wanted.seat(voter.id()).is_none()
+        let needs_no_leaver = |set: &Arc<VoterSet>| {
+            let staying = set.seats(|it| fleet.is_healthy(it.id()));
+            set.is_quorum(staying, set.all(), fleet.config.quorum_tie)
         };
         let has_waited = |since| fleet.now.since(since) >= fleet.config.suspicion_max;
         let may_wait = !leases.is_empty()
             && !self.is_vote_urgent()
             && !succession.waiting_since.is_some_and(has_waited)
-            && (self.record.set()).is_some_and(|set| !set.voters.iter().any(is_dropped));
+            && self.record.set().is_some_and(needs_no_leaver);
         let voters = wanted.voters.iter().map(Voter::id);
         let new = voters.filter(|&id| may_wait && !self.is_seated(id) && id != fleet.me());
         new.filter(|&id| fleet.extends_leases(id) && !succession.ready.contains(&id))
