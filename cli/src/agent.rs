@@ -35,7 +35,7 @@ use crate::model::health::PANICKED;
 use crate::model::holds::show_tags;
 use crate::paths::Places;
 use crate::registry::{Entry, Registry};
-use crate::signals::{Heard, Signals};
+use crate::signals::{SignalRequest, Signals};
 use crate::systemd::Notifier;
 
 /// How long open responses may take to finish after the node has ended.
@@ -119,7 +119,7 @@ impl Agent {
         let places = Places::of_process();
         let data_dir = settings.node.data_dir.clone();
         let data_dir = data_dir.unwrap_or_else(|| places.data_dir(&settings.node.name));
-        refuse_namesake(&places, &settings.node.name, &data_dir).await?;
+        refuse_duplicate_name(&places, &settings.node.name, &data_dir).await?;
         let former_names = former_names::warnings(&settings.node.name, &data_dir);
         let credentials = Credentials::prepare(settings, true)?;
         let dns = match settings.dns.address(&settings.node.name) {
@@ -193,8 +193,8 @@ impl Agent {
         loop {
             tokio::select! {
                 heard = signals.next() => match heard {
-                    Heard::Reload => self.reload(sources, running, level).await,
-                    Heard::End(number) => {
+                    SignalRequest::Reload => self.reload(sources, running, level).await,
+                    SignalRequest::Stop(number) => {
                         info!(signal = number, "leaving the cluster gracefully; send a second signal to exit \
                          immediately");
                         return Ended::OnRequest;
@@ -299,7 +299,7 @@ impl Agent {
     /// Logs what was applied, and which changes wait for a restart. `autoclean` is the value in
     /// effect, which is logged because a flag may override the file.
     fn tell_reloaded(&self, changed: &[&str], autoclean: &str) {
-        let uses_seeds = self.discovery.asks_seeds();
+        let uses_seeds = self.discovery.is_static();
         let taken = match uses_seeds {
             true => "log level, autoclean and seeds",
             false => "log level and autoclean",
@@ -395,11 +395,15 @@ pub(crate) fn details(
 
 /// Refuses a name that already runs on this host, because commands find a node by name. If the data
 /// directory is the same too, its lock refuses the start instead.
-async fn refuse_namesake(places: &Places, name: &NodeName, data_dir: &Path) -> anyhow::Result<()> {
+async fn refuse_duplicate_name(
+    places: &Places,
+    name: &NodeName,
+    data_dir: &Path,
+) -> anyhow::Result<()> {
     let data_dir = std::path::absolute(data_dir)?;
     let running = Registry::new(places.run_dir()).running().await;
-    let namesake = running.into_iter().find(|entry| entry.name == *name);
-    match namesake.filter(|entry| entry.data_dir != data_dir) {
+    let same_name = running.into_iter().find(|entry| entry.name == *name);
+    match same_name.filter(|entry| entry.data_dir != data_dir) {
         None => Ok(()),
         Some(Entry { pid, data_dir, .. }) => {
             let data_dir = data_dir.display();

@@ -472,7 +472,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_set_by_key_comes_last() {
+    fn overrides_by_key_are_applied_last() {
         let Command::Start(args) = parse("convoke start --set node.name=b --node-name a")
             .unwrap()
             .command
@@ -489,7 +489,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_a_usage_error() {
+    fn invalid_arguments_are_usage_errors() {
         for line in [
             "convoke",
             "convoke health --ready --live",

@@ -5,23 +5,18 @@
 //! environment and standard input.
 
 pub(crate) mod configured;
-mod descendants;
 mod dispatch;
 mod ledger;
-mod program;
-mod relay;
 mod serf;
-pub(crate) mod supervisor;
 
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-pub(crate) use descendants::Descendants;
 pub(crate) use dispatch::{Dispatcher, Local, Report};
-pub(crate) use program::{Input, Program, this_program};
 
 use crate::events::EventFilter;
+use crate::supervision::Program;
 
 const DETACHED: &str = "detached:";
 const SERF: &str = "serf:";

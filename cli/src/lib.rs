@@ -37,6 +37,7 @@ mod orphans;
 mod paths;
 mod registry;
 mod signals;
+mod supervision;
 mod systemd;
 mod target;
 mod token;
@@ -57,7 +58,9 @@ pub fn run() -> ExitCode {
     let _flush = logging::FlushOnExit;
     // Not a subcommand, so that it stays out of help, completions and suggestions.
     match std::env::args_os().nth(1).unwrap_or_default().to_str() {
-        Some(handlers::supervisor::ARGUMENT) => return exit::report(handlers::supervisor::main()),
+        Some(supervision::supervisor::ARGUMENT) => {
+            return exit::report(supervision::supervisor::main());
+        }
         Some(lead::supervisor::ARGUMENT) => return exit::report(lead::supervisor::main()),
         _ => {}
     }

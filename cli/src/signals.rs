@@ -10,9 +10,9 @@ use signal_hook::flag;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// What a signal asks for.
-pub(crate) enum Heard {
+pub(crate) enum SignalRequest {
     /// Stop. Holds the signal's number.
-    End(i32),
+    Stop(i32),
     /// Reload the configuration.
     Reload,
 }
@@ -46,18 +46,18 @@ impl Signals {
     }
 
     /// The next signal. Cancel safe.
-    pub(crate) async fn next(&mut self) -> Heard {
+    pub(crate) async fn next(&mut self) -> SignalRequest {
         tokio::select! {
-            _ = self.interrupt.recv() => Heard::End(SignalKind::interrupt().as_raw_value()),
-            _ = self.terminate.recv() => Heard::End(SignalKind::terminate().as_raw_value()),
-            _ = self.hangup.recv() => Heard::Reload,
+            _ = self.interrupt.recv() => SignalRequest::Stop(SignalKind::interrupt().as_raw_value()),
+            _ = self.terminate.recv() => SignalRequest::Stop(SignalKind::terminate().as_raw_value()),
+            _ = self.hangup.recv() => SignalRequest::Reload,
         }
     }
 
     /// Waits for SIGINT or SIGTERM, and returns its number. Cancel safe.
     pub(crate) async fn end(&mut self) -> i32 {
         loop {
-            if let Heard::End(number) = self.next().await {
+            if let SignalRequest::Stop(number) = self.next().await {
                 return number;
             }
         }

@@ -24,14 +24,14 @@ pub fn names(hosts: impl IntoIterator<Item = u8>) -> Vec<String> {
 
 /// A cluster of twelve nodes, with its network.
 #[derive(Debug)]
-pub struct Ground {
+pub struct Testbed {
     /// The nodes, in the order of their hosts. They are dropped before the network.
     pub nodes: Vec<Node>,
     /// The hosts and their bridge.
     pub network: Network,
 }
 
-impl Ground {
+impl Testbed {
     /// Starts the cluster with the default settings.
     #[expect(clippy::new_without_default, reason = "it starts processes")]
     pub fn new() -> Self {

@@ -7,11 +7,11 @@
 //! | [`secret`] | The cluster secret, its file, and the keys derived from it |
 //! | [`security`] | The settings that select secrets or certificates, and their status |
 //! | [`identity`] | Certificates, their verification, and the TLS settings |
-//! | [`keeper`] | Loading, reloading and rotating the credentials of a running node |
+//! | [`store`] | Loading, reloading and rotating the credentials of a running node |
 //! | [`ca`] | A certificate authority in a directory |
 
 pub mod ca;
 pub mod identity;
-pub(crate) mod keeper;
 pub mod secret;
 pub mod security;
+pub(crate) mod store;

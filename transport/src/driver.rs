@@ -37,7 +37,7 @@ use crate::quic::checker::PeerChecker;
 use crate::quic::datagrams::Datagrams;
 use crate::quic::dial::Dials;
 use crate::quic::input::Input;
-use crate::quic::shared::Shared;
+use crate::quic::node_state::Shared;
 use crate::runtime::timer::Timer;
 use crate::seeds::bootstrap::BootstrapSeeds;
 use crate::seeds::status::SeedTable;

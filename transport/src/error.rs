@@ -223,7 +223,7 @@ pub(crate) fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error
     let path = path.to_owned();
     move |cause| StoreError::Io {
         action,
-        cause: crate::directory::explain_denial(&path, cause),
+        cause: crate::filesystem::explain_denial(&path, cause),
         path,
     }
 }

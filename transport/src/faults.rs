@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silenced_socket_neither_sends_nor_hears() {
+    fn a_silenced_socket_neither_sends_nor_receives() {
         let (handle, drops) = network();
         handle.silence(address(1));
         assert!(drops(1, 2) && drops(2, 1) && !drops(2, 3));

@@ -81,7 +81,6 @@ mod compatibility;
 mod crash_hints;
 mod credentials;
 pub mod diagnose;
-mod directory;
 pub mod discovery;
 mod driver;
 pub mod elections;
@@ -92,6 +91,7 @@ pub mod excerpt;
 pub mod faults;
 #[doc(hidden)]
 pub mod file_watch;
+mod filesystem;
 #[doc(hidden)]
 pub mod fuzzing;
 mod health;

@@ -266,7 +266,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn who_commands_a_node_that_ends_is_not_kept_waiting() {
+    async fn a_command_returns_when_its_node_ends() {
         let (answered, outcome) = oneshot::channel();
         answered.send(1).expect("somebody listens");
         assert_eq!(answer_or_end(outcome, ready(())).await, Some(1));

@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_host_that_is_not_known_is_named() {
+    async fn an_unknown_host_is_named() {
         let error = resolve("a@no-such-host.invalid").await.unwrap_err();
         assert!(
             error.to_string().contains("a@no-such-host.invalid"),

@@ -94,7 +94,7 @@ fn the_bare_quic_baseline_is_measured() {
 }
 
 #[test]
-fn processes_are_nodes_too() {
+fn agent_processes_are_measured_like_embedded_nodes() {
     crate::build_convoke();
     let figures = "--figures join,leave,kill --subjects convoke-processes";
     let runs = measure(&format!("--nodes 3 --processes 3 {figures}")).runs;

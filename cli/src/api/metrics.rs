@@ -52,11 +52,11 @@ fn register_checks(registry: &mut Registry, service: &Service) {
     }
     let passing = Family::<[(&str, String); 1], Gauge>::default();
     let falls = Family::<[(&str, String); 1], Counter>::default();
-    for namesakes in checks.chunk_by(|a, b| a.name == b.name) {
-        let label = [("check", namesakes[0].name.clone())];
-        let all_pass = namesakes.iter().all(CheckStatus::is_passing);
+    for same_name in checks.chunk_by(|a, b| a.name == b.name) {
+        let label = [("check", same_name[0].name.clone())];
+        let all_pass = same_name.iter().all(CheckStatus::is_passing);
         passing.get_or_create(&label).set(all_pass.into());
-        (falls.get_or_create(&label)).inc_by(namesakes.iter().map(|it| it.falls).sum());
+        (falls.get_or_create(&label)).inc_by(same_name.iter().map(|it| it.falls).sum());
     }
     registry.register("convoke_check_passing", "1 if the check passes", passing);
     registry.register(

@@ -7,7 +7,7 @@ use convoke::Node;
 use tokio::sync::{Notify, watch};
 
 use super::campaigns::Campaigns;
-use super::directory::Directory;
+use super::http_addresses::HttpAddresses;
 use super::limits::StreamLimits;
 use super::tls::Tls;
 use crate::discovery::Discovery;
@@ -32,7 +32,7 @@ pub(crate) struct Service {
     pub(super) tls: Option<Arc<Tls>>,
     /// Present if the DNS interface is on.
     pub(crate) dns: Option<dns::Metrics>,
-    pub(super) directory: Arc<Directory>,
+    pub(super) http_addresses: Arc<HttpAddresses>,
     pub(super) streams: StreamLimits,
     pub(super) rotation: watch::Sender<Rotation>,
     pub(super) held_queries: Arc<HeldQueries>,
@@ -60,7 +60,7 @@ impl Service {
             details,
             tls: None,
             dns: None,
-            directory: Arc::default(),
+            http_addresses: Arc::default(),
             streams: StreamLimits::default(),
             rotation: watch::Sender::default(),
             held_queries: Arc::default(),

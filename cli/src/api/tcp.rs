@@ -17,7 +17,7 @@ use super::access::{Caller, Policy};
 use super::connections::{Connections, Server};
 use super::service::Service;
 use super::tls::Tls;
-use super::{directory, routes};
+use super::{http_addresses, routes};
 use crate::config::http::{Http, Listen};
 use crate::exit::{Code, Exit};
 
@@ -97,7 +97,7 @@ impl Endpoint {
 
     /// Serves the API, and `extra` under the same access rules and limits.
     pub(crate) fn serve(self, service: Service, extra: Router) -> Server {
-        directory::advertise(&service.node, self.advertised, self.tls.is_some());
+        http_addresses::advertise(&service.node, self.advertised, self.tls.is_some());
         let reloading = self
             .tls()
             .map(|tls| AbortOnDropHandle::new(tokio::spawn(tls.follow())));

@@ -12,7 +12,7 @@ use convoke_core::services::check_name;
 
 use crate::config::{Tag, cli_duration, cli_name};
 use crate::events::EventFilter;
-use crate::handlers::Program;
+use crate::supervision::Program;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct MonitorArgs {

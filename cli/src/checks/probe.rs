@@ -17,8 +17,8 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::client::Connector;
 use crate::config::checks::{Check, Probe};
 use crate::config::show_duration;
-use crate::handlers::{Input, Program};
 use crate::model::holds::OUTPUT_BYTES_MAX;
+use crate::supervision::{Input, Program};
 
 /// Time for a command's supervisor to start and to report. It enforces the timeout itself.
 const SUPERVISOR_MARGIN: Duration = Duration::from_secs(2);

@@ -9,10 +9,11 @@ use tokio::sync::oneshot;
 use super::payload;
 use crate::args::MonitorArgs;
 use crate::client::{Channel, Client, Url};
-use crate::handlers::{Dispatcher, Handler, Limits, Local, Program, Report, Style};
+use crate::handlers::{Dispatcher, Handler, Limits, Local, Report, Style};
 use crate::logging;
 use crate::model::EventObject;
 use crate::model::services::QUERY;
+use crate::supervision::Program;
 
 pub(super) struct Exec {
     client: Client,

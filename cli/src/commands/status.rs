@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn the_line_is_that_of_the_contract() {
+    fn the_status_line_has_its_documented_format() {
         let two = status(&["convoke1@10.0.0.1", "convoke2@10.0.0.2"], &[]);
         assert_eq!(
             line(&two),
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wait_that_ends_too_late_says_what_was_seen_last() {
+    fn a_wait_that_times_out_reports_the_last_status() {
         let args = StatusArgs {
             json: false,
             wait_size: Some(3),

@@ -195,7 +195,7 @@ fn finish(
         problems.extend(effective.tune().err());
         // Applied again, so that explicit values override those derived from the targets.
         effective.apply(others, &mut problems);
-        effective.note_knobs();
+        effective.mark_derived_targets();
     }
     if problems.is_empty() {
         problems = validate::problems(&effective);
@@ -266,7 +266,7 @@ impl Effective {
     }
 
     /// Marks an unset target as derived if the other settings have moved it from its default.
-    fn note_knobs(&mut self) {
+    fn mark_derived_targets(&mut self) {
         let (engine, default) = (&self.settings.engine, Settings::default().engine);
         let knobs = [
             (

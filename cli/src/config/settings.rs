@@ -21,8 +21,9 @@ use super::http::Http;
 use super::kinds::{ApiServer, Autoclean, ClusterName, Hidden, LogLevel, Suffix, Tag};
 use super::security::Security;
 use super::services::HandlerList;
-use crate::handlers::{Limits, Program};
+use crate::handlers::Limits;
 use crate::logging::LogFormat;
+use crate::supervision::Program;
 use crate::target::Target;
 
 /// All settings. [`super::key::all`] has the key and description of each field.

@@ -6,7 +6,7 @@ use convoke_discovery::{BoxFuture, DiscoverError, Seed, Strategy};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::settings;
-use crate::handlers::{Input, Program};
+use crate::supervision::{Input, Program};
 
 const OUTPUT_BYTES_MAX: usize = 1 << 20;
 

@@ -126,7 +126,7 @@ impl Discovery {
     }
 
     /// Whether the strategy is static.
-    pub(crate) fn asks_seeds(&self) -> bool {
+    pub(crate) fn is_static(&self) -> bool {
         self.list.is_some()
     }
 

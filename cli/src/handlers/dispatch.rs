@@ -15,10 +15,10 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, timeout_at};
 
 use super::ledger::{Ledger, Run, Ticket};
-use super::program::Input;
 use super::{Handler, Limits, serf};
 use crate::model::EventObject;
 use crate::model::services::{CALL, QUERY, USER_EVENT, USER_EVENTS_MISSED};
+use crate::supervision::Input;
 
 /// Events that wait for one handler. Further ones are dropped and reported.
 const BACKLOG_MAX: usize = 1024;

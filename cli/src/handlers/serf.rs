@@ -8,10 +8,10 @@ use convoke::{MemberView, Node, View};
 use convoke_core::NodeName;
 use futures_util::stream::{self, Stream, StreamExt as _};
 
-use super::Program;
 use crate::events::EventFilter;
 use crate::model::services::{QUERY, USER_EVENT};
 use crate::model::{Detail, EventObject, rfc3339};
+use crate::supervision::Program;
 
 const JOINED: &str = "member_joined";
 const TAGS_CHANGED: &str = "tags_changed";

@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_names_the_least_and_the_most_that_are_possible() {
+    fn an_error_names_the_possible_range() {
         let error = Config::lan().tuned(both(3000, 3000)).unwrap_err();
         let (detect_within_min, tolerate_pause_max) = (ms(3880), ms(2120));
         let expected = TuningError::Contradiction {
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn below_the_least_no_tolerance_helps() {
+    fn no_pause_tolerance_allows_a_target_below_the_minimum() {
         let presets = [
             (Config::lan(), 1480),
             (Config::wan(), 3700),

@@ -145,7 +145,7 @@ mod tests {
     use crate::output::Membership;
 
     #[test]
-    fn absurd_stored_state_is_discarded_and_the_rest_is_believed() {
+    fn implausible_stored_state_is_discarded_and_the_rest_is_kept() {
         let contact = |life| Acquaintance {
             name: "b@h".parse().unwrap(),
             address: ([10, 0, 0, 2], 4370).into(),

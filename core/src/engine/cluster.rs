@@ -13,7 +13,7 @@ use crate::message::{ClusterId, Contact, JoinGranted, JoinRefused, JoinRequest, 
 use crate::name::NodeId;
 use crate::output::{Change, Class, Event, JoinError, LeaveError, MemberEvent, Signal, Target};
 use crate::time::Instant;
-use crate::voting::Election;
+use crate::voting::VotingState;
 
 impl Engine {
     // ---- joining ----
@@ -42,7 +42,7 @@ impl Engine {
             && self.quorum.must_resign(cx)
             && !self.quorum.is_resigning()
         {
-            self.vote(now, Election::resign);
+            self.vote(now, VotingState::resign);
             let deadline = now + self.quorum.hand_over();
             return self.shared.timers.set(Timer::Join, deadline);
         }
@@ -138,9 +138,9 @@ impl Engine {
             .local
             .enter(granted.cluster, granted.admission, granted.floor);
         self.start_in_cluster(now);
-        self.vote(now, |election, fleet| {
+        self.vote(now, |voting, fleet| {
             let found = (!grant.is_explicit()).then_some(&grant.seed.name);
-            election.on_joined(fleet, granted.quorum, found);
+            voting.on_joined(fleet, granted.quorum, found);
         });
         self.signal_membership();
         self.dissemination.begin_bootstrap(
@@ -167,8 +167,8 @@ impl Engine {
         }
         self.lifecycle.on_grant_merged(&mut self.shared.at(now));
         self.gossip(now, self.shared.local.alive_rumor(), Some(seed), true);
-        self.vote(now, |election, fleet| {
-            election.on_admitted(fleet, seed, grant.message.quorum);
+        self.vote(now, |voting, fleet| {
+            voting.on_admitted(fleet, seed, grant.message.quorum);
         });
     }
 
@@ -194,7 +194,7 @@ impl Engine {
         if cx.config.autoheal || self.partitions.kind().is_none() {
             self.dissemination.add_temporary_peer(cx, id, Cause::Join);
         }
-        self.vote(now, Election::on_granted);
+        self.vote(now, VotingState::on_granted);
     }
 
     /// Treats a node that reports being in another cluster as having left this one.
@@ -249,7 +249,7 @@ impl Engine {
         let cx = &mut self.shared.at(now);
         leave::notify_lost(cx, self.partitions.reachability().lost);
         self.lifecycle.begin_leave(cx, departure, &neighbors);
-        self.vote(now, Election::on_leaving);
+        self.vote(now, VotingState::on_leaving);
         self.finish_leave(now);
     }
 
@@ -382,8 +382,8 @@ impl Engine {
         self.start_in_cluster(now);
         self.update_seed_wait(now);
         match stays_new {
-            true => self.vote(now, Election::on_evicted_early),
-            false => self.vote(now, Election::on_alone),
+            true => self.vote(now, VotingState::on_evicted_early),
+            false => self.vote(now, VotingState::on_alone),
         }
         self.update_quorum(now);
         self.signal_membership();

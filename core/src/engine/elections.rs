@@ -23,23 +23,23 @@ impl Engine {
         lease: Duration,
     ) -> Result<(), ElectionError> {
         let mut begun = Err(ElectionError::QuorumRule);
-        self.vote(now, |election, fleet| {
-            begun = election.campaign(fleet, name, lease);
+        self.vote(now, |voting, fleet| {
+            begun = voting.campaign(fleet, name, lease);
         });
         begun
     }
 
     /// Ends a campaign and releases its lease. Another node may lead at once.
     pub fn resign(&mut self, now: Instant, name: &ElectionName) {
-        self.vote(now, |election, fleet| {
-            election.end_campaign(fleet, name, true);
+        self.vote(now, |voting, fleet| {
+            voting.end_campaign(fleet, name, true);
         });
     }
 
     /// Ends a campaign and leaves its lease to expire, for a user that may still rely on it.
     pub fn abandon(&mut self, now: Instant, name: &ElectionName) {
-        self.vote(now, |election, fleet| {
-            election.end_campaign(fleet, name, false);
+        self.vote(now, |voting, fleet| {
+            voting.end_campaign(fleet, name, false);
         });
     }
 
@@ -47,8 +47,8 @@ impl Engine {
     /// when the work has certainly stopped. `token` and `key` are those of
     /// [`CandidacyState::Leading`](crate::voting::CandidacyState::Leading); with others, nothing happens.
     pub fn release(&mut self, now: Instant, name: ElectionName, token: u64, key: u64) {
-        self.vote(now, |election, fleet| {
-            election.release(fleet, name, token, key);
+        self.vote(now, |voting, fleet| {
+            voting.release(fleet, name, token, key);
         });
     }
 
@@ -59,8 +59,8 @@ impl Engine {
     /// If `floor` is too high, the quorum rule rules out elections, or the node has no quorum.
     pub fn raise_token_floor(&mut self, now: Instant, floor: u64) -> Result<(), ElectionError> {
         let mut begun = Err(ElectionError::QuorumRule);
-        self.vote(now, |election, fleet| {
-            begun = election.raise_floor(fleet, floor);
+        self.vote(now, |voting, fleet| {
+            begun = voting.raise_floor(fleet, floor);
         });
         begun
     }
@@ -69,13 +69,13 @@ impl Engine {
     #[cfg(feature = "sim")]
     pub(crate) fn pose_as_0_1_2(&mut self, now: Instant) {
         self.set_version(now, "0.1.2");
-        self.vote(now, |election, _| election.forget_floor());
+        self.vote(now, |voting, _| voting.forget_floor());
     }
 
     /// Keeps [`Elections::leaders`] current for this long. A voter always knows them. Any other
     /// member asks a voter once a second.
     pub fn observe_elections(&mut self, now: Instant, duration: Duration) {
-        self.vote(now, |election, _| election.observe_leases(now + duration));
+        self.vote(now, |voting, _| voting.observe_leases(now + duration));
     }
 
     /// The state of the elections, if it has changed since the last call. Call it after every input.

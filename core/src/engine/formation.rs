@@ -11,7 +11,7 @@ use crate::name::NodeId;
 use crate::output::Target;
 use crate::time::Instant;
 use crate::uncertainty::{Support, Uncertainty};
-use crate::voting::Election;
+use crate::voting::VotingState;
 
 impl Engine {
     // ---- seeds ----
@@ -43,7 +43,7 @@ impl Engine {
     /// Reports that the operator has changed the seeds. As after a restart, the node no longer takes a
     /// seed in another cluster for a sign that its own has formed twice.
     pub fn handle_seeds_replaced(&mut self, now: Instant) {
-        self.vote(now, |election, _| election.forget_founding());
+        self.vote(now, |voting, _| voting.forget_founding());
     }
 
     /// A new node asks a member that leaves, because it may have found the cluster under another id.
@@ -62,10 +62,10 @@ impl Engine {
     /// Lets the founding vote begin once a new node has stopped waiting for its seeds.
     pub(super) fn update_seed_wait(&mut self, now: Instant) {
         if self.shared.local.is_forming()
-            && let Some(needed) = self.quorum.election().map(Election::founders_needed)
+            && let Some(needed) = self.quorum.voting().map(VotingState::founders_needed)
             && self.lifecycle.ends_seed_wait(&self.shared.at(now), needed)
         {
-            self.vote(now, Election::on_seeds_answered);
+            self.vote(now, VotingState::on_seeds_answered);
         }
     }
 
@@ -133,8 +133,8 @@ impl Engine {
     fn find_hazards(&mut self, now: Instant) -> Vec<Hazard> {
         let mut hazards: Vec<_> = self.lifecycle.hazards().collect();
         let (quorum, cx, evidence) = self.quorum_at(now);
-        if let Some(election) = quorum.election() {
-            hazards.extend(election.hazards(evidence.fleet(&cx)));
+        if let Some(voting) = quorum.voting() {
+            hazards.extend(voting.hazards(evidence.fleet(&cx)));
         }
         if let QuorumRule::Static(least) = cx.config.quorum
             && cx.roster.cluster_size() / 2 >= least as usize

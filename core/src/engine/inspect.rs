@@ -7,7 +7,7 @@ use crate::member::{Admission, Standing};
 use crate::members::Roster;
 use crate::name::NodeId;
 use crate::time::Instant;
-use crate::voting::{Election, VoteRecord};
+use crate::voting::{VoteRecord, VotingState};
 
 impl Engine {
     /// The same node as a long-standing member of this roster.
@@ -25,7 +25,7 @@ impl Engine {
 
     /// Enables voting on such a member.
     pub(crate) fn enable_settled_voting(&mut self, now: Instant, like: Option<VoteRecord>) {
-        self.install(now, |fleet, seed| Election::settled(fleet, like, seed));
+        self.install(now, |fleet, seed| VotingState::settled(fleet, like, seed));
     }
 
     /// Announces the version of the release that predates voting.

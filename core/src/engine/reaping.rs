@@ -27,7 +27,7 @@ impl Engine {
             let (quorum, cx, evidence) = self.quorum_at(now);
             let fleet = evidence.fleet(&cx);
             if quorum
-                .election()
+                .voting()
                 .is_some_and(|it| it.is_handing_over(fleet, id))
             {
                 continue;

@@ -47,8 +47,8 @@ impl Engine {
         }
         let member = roster.member(id).map(|member| member.standing.life);
         let unseen = roster.acquaintance(id).filter(|_| roster.is_unseen(id));
-        let election = self.quorum.election();
-        let voter = election.and_then(|election| election.removable(roster, id));
+        let voting = self.quorum.voting();
+        let voter = voting.and_then(|voting| voting.removable(roster, id));
         let life = member
             .or(unseen.map(|entry| entry.standing.life))
             .max(voter);
@@ -57,13 +57,13 @@ impl Engine {
             ..Life::ZERO
         });
         let life = life.or(reaped).ok_or(ForceLeaveError::NotInCluster)?;
-        if election.is_some_and(|election| election.votes_on_removal(id)) {
-            self.vote(now, |election, fleet| election.dismiss(fleet, id, life));
+        if voting.is_some_and(|voting| voting.votes_on_removal(id)) {
+            self.vote(now, |voting, fleet| voting.dismiss(fleet, id, life));
             return Ok(Removal::Pending);
         }
         let asserts = voter.is_some() || !self.has_quorum();
         self.announce_removal(now, id, life);
-        self.vote(now, |election, fleet| election.on_force_leave(fleet, id));
+        self.vote(now, |voting, fleet| voting.on_force_leave(fleet, id));
         Ok(match asserts {
             true => Removal::Asserted,
             false => Removal::Done,
@@ -73,9 +73,9 @@ impl Engine {
     /// What became of a removal that was [`Removal::Pending`]. Call it after every input until it
     /// returns something else.
     pub fn removal(&self, name: &NodeName) -> Removal {
-        let (id, election) = (name.id(), self.quorum.election());
+        let (id, voting) = (name.id(), self.quorum.voting());
         match self.shared.roster.tombstone(id) {
-            _ if election.is_some_and(|election| election.is_dismissing(id)) => Removal::Pending,
+            _ if voting.is_some_and(|voting| voting.is_dismissing(id)) => Removal::Pending,
             Some(_) => Removal::Done,
             None => Removal::Unconfirmed,
         }

@@ -10,7 +10,7 @@ use crate::message::Contact;
 use crate::name::NodeId;
 use crate::quorum::{Evidence, Quorum};
 use crate::time::Instant;
-use crate::voting::{Bootstrap, Election, Fleet, QuorumStatus, VotePacket, VoteRecord};
+use crate::voting::{Bootstrap, Fleet, QuorumStatus, VotePacket, VoteRecord, VotingState};
 
 impl Engine {
     // ---- the driver's side of voting ----
@@ -61,11 +61,15 @@ impl Engine {
         };
         let is_new = !local.is_admitted();
         self.install(now, |fleet, seed| {
-            Election::new(fleet, stored, bootstrap, is_new, seed)
+            VotingState::new(fleet, stored, bootstrap, is_new, seed)
         });
     }
 
-    pub(super) fn install(&mut self, now: Instant, new: impl FnOnce(Fleet<'_>, u64) -> Election) {
+    pub(super) fn install(
+        &mut self,
+        now: Instant,
+        new: impl FnOnce(Fleet<'_>, u64) -> VotingState,
+    ) {
         let (quorum, cx, evidence) = self.quorum_at(now);
         quorum.install(&cx, evidence, new(evidence.fleet(&cx), !cx.rng.get_seed()));
         self.vote(now, |_, _| {});
@@ -84,8 +88,8 @@ impl Engine {
             cx.stats.unbelieved += 1;
         } else {
             self.check_for_pause(now);
-            self.vote(now, |election, fleet| {
-                election.on_vote(fleet, from, packet);
+            self.vote(now, |voting, fleet| {
+                voting.on_vote(fleet, from, packet);
             });
         }
     }
@@ -97,32 +101,32 @@ impl Engine {
 
     /// The voting state to store. `None` without [`Engine::with_voting`].
     pub fn vote_record(&self) -> Option<&VoteRecord> {
-        self.quorum.election().map(Election::record)
+        self.quorum.voting().map(VotingState::record)
     }
 
     /// The revision of [`Engine::vote_record`], if it has not been reported as stored.
     pub fn unstored_votes(&self) -> Option<u64> {
-        self.quorum.election()?.unstored()
+        self.quorum.voting()?.unstored()
     }
 
     /// Reports that a revision of the record is durable, which releases the votes in it.
     pub fn votes_stored(&mut self, now: Instant, revision: u64) {
-        self.vote(now, |election, fleet| election.on_stored(fleet, revision));
+        self.vote(now, |voting, fleet| voting.on_stored(fleet, revision));
     }
 
     /// Reports whether the record cannot be stored at present. The other members then leave this
     /// node out of their [`QuorumStatus::margin`], and choose no voter set that depends on its vote.
     pub fn set_storage_failing(&mut self, now: Instant, failing: bool) {
-        self.vote(now, |election, fleet| {
-            election.set_disk_failing(fleet, failing);
+        self.vote(now, |voting, fleet| {
+            voting.set_disk_failing(fleet, failing);
         });
     }
 
     /// Replaces the bootstrap condition. No effect once the node has a voter set.
     pub fn set_bootstrap(&mut self, now: Instant, bootstrap: Bootstrap) {
         self.shared.outbox.mark_changed(self.shared.local.id());
-        self.vote(now, |election, fleet| {
-            election.set_bootstrap(fleet, bootstrap);
+        self.vote(now, |voting, fleet| {
+            voting.set_bootstrap(fleet, bootstrap);
         });
     }
 
@@ -137,7 +141,7 @@ impl Engine {
     /// Reports that the driver may have been paused for [`Config::suspicion_min`]. The node has no
     /// quorum until other members confirm it.
     pub fn handle_pause(&mut self, now: Instant) {
-        self.vote(now, |election, _| election.on_pause());
+        self.vote(now, |voting, _| voting.on_pause());
         let counts_members =
             !self.quorum.is_voting() || matches!(self.config().quorum, QuorumRule::Static(_));
         if counts_members && self.size() > 1 {
@@ -175,14 +179,14 @@ impl Engine {
     }
 
     /// Gives the election an input, and continues a leave or a removal that waited for it.
-    pub(super) fn vote(&mut self, now: Instant, input: impl FnOnce(&mut Election, Fleet<'_>)) {
+    pub(super) fn vote(&mut self, now: Instant, input: impl FnOnce(&mut VotingState, Fleet<'_>)) {
         let (quorum, mut cx, evidence) = self.quorum_at(now);
         if quorum.vote(&mut cx, evidence, input) && quorum.hand_over().is_zero() {
             self.lifecycle
                 .on_handed_over(&mut self.shared.at(now), self.quorum.is_resigning());
         }
-        if let Some(election) = self.quorum.election() {
-            self.shared.local.set_history(election.history());
+        if let Some(voting) = self.quorum.voting() {
+            self.shared.local.set_history(voting.history());
         }
         while let Some((id, life)) = self.quorum.take_removal() {
             self.announce_removal(now, id, life);
@@ -191,12 +195,12 @@ impl Engine {
 
     pub(super) fn recount(&mut self, now: Instant, id: NodeId) {
         self.follow_leaver(now, id);
-        self.vote(now, |election, fleet| election.on_member_changed(fleet, id));
+        self.vote(now, |voting, fleet| voting.on_member_changed(fleet, id));
     }
 
     pub(super) fn on_vote_timer(&mut self, now: Instant) {
         let cx = &mut self.shared.at(now);
-        let query_at = self.quorum.election().and_then(Election::query_at);
+        let query_at = self.quorum.voting().and_then(VotingState::query_at);
         let neighbors = match query_at.is_some_and(|at| at <= now) {
             true => self
                 .dissemination
@@ -205,14 +209,14 @@ impl Engine {
             false => Vec::new(),
         };
         self.lifecycle.tell_of_leave(cx, &neighbors);
-        self.vote(now, |election, fleet| election.on_timer(fleet, &neighbors));
+        self.vote(now, |voting, fleet| voting.on_timer(fleet, &neighbors));
     }
 
     pub(super) fn sweep_votes(&mut self, now: Instant) {
         // In a cluster larger than the neighborhood, a small side is slow to reach the voters with
         // its probes. Its own silent neighbors show sooner that it may be a minority.
         if self.size() > OBSERVERS_MAX + 1 && self.detector.may_be_cut_off(&self.shared.at(now)) {
-            self.vote(now, Election::on_neighbours_silent);
+            self.vote(now, VotingState::on_neighbours_silent);
         }
         // Stale rings and a joiner's rings lead to cold connections; a later sweep is soon enough.
         let rings = &self.shared.rings;
@@ -223,8 +227,8 @@ impl Engine {
                 .bootstrap_end()
                 .is_none_or(|end| end <= now);
         let neighbors = is_warm.then(|| SmallVec::<[NodeId; 8]>::from(rings.adjacent()));
-        self.vote(now, |election, fleet| {
-            election.on_sweep(fleet, neighbors.as_deref());
+        self.vote(now, |voting, fleet| {
+            voting.on_sweep(fleet, neighbors.as_deref());
         });
     }
 }

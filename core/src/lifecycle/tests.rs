@@ -76,8 +76,8 @@ fn a_name_is_in_use_only_if_its_holder_answers() {
     for answers in [true, false] {
         let (mut node, mut lifecycle) = (Fixture::new(2), idle());
         let mut request = request(1);
-        let namesake = std::sync::Arc::make_mut(&mut request.profile);
-        (namesake.instance, namesake.address) = (Instance::new(2, 2), contact(9).address);
+        let duplicate = std::sync::Arc::make_mut(&mut request.profile);
+        (duplicate.instance, duplicate.address) = (Instance::new(2, 2), contact(9).address);
         assert!(
             lifecycle
                 .on_join_request(&mut node.cx(), &contact(1), request, false)

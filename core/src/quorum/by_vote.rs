@@ -5,11 +5,11 @@ use super::downing::Downing;
 use super::sides::Sides;
 use crate::config::{QuorumRule, SplitBrain};
 use crate::context::{Context, Timer};
-use crate::voting::{Election, Outcome};
+use crate::voting::{Outcome, VotingState};
 
 pub(super) struct ByVote<'a> {
     pub(super) census: Census<'a>,
-    pub(super) election: &'a Election,
+    pub(super) voting: &'a VotingState,
     pub(super) outcome: Outcome,
 }
 
@@ -24,16 +24,16 @@ impl ByVote<'_> {
 
     /// Whether the policy keeps this side up.
     pub(super) fn keeps(&self) -> bool {
-        let (census, election, outcome) = (self.census, self.election, self.outcome);
+        let (census, voting, outcome) = (self.census, self.voting, self.outcome);
         match census.config.split_brain {
             SplitBrain::Off => true,
             // A node that is down refuses joins, so a cluster that is still forming stays up.
-            _ if election.is_bootstrapping() => true,
-            _ if !election.has_voters() => {
+            _ if voting.is_bootstrapping() => true,
+            _ if !voting.has_voters() => {
                 !census.evidence.reach.isolated && census.roster.failed() == 0
             }
             SplitBrain::KeepMajority => outcome.majority,
-            SplitBrain::KeepOldest => election.wins_by_age(),
+            SplitBrain::KeepOldest => voting.wins_by_age(),
             SplitBrain::DownAll => outcome.majority && outcome.missing() <= 1,
             SplitBrain::StaticQuorum(least) => {
                 let sides = self.sides_for_static(least);
@@ -87,7 +87,7 @@ impl ByVote<'_> {
         let is_majority = self.census.roster.cluster_size() < 2 * least as usize;
         if is_majority && !self.outcome.confirmed {
             sides.alone |= self.outcome.doubtful;
-            let unproven = match self.election.has_voters() {
+            let unproven = match self.voting.has_voters() {
                 true => self.census.unproven(),
                 false => self.census.evidence.suspects,
             };

@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::members::Roster;
 use crate::name::NodeId;
 use crate::time::Instant;
-use crate::voting::Election;
+use crate::voting::VotingState;
 
 #[derive(Clone, Copy)]
 pub(super) struct Census<'a> {
@@ -33,7 +33,7 @@ impl<'a> Rule<'a> {
     pub(super) fn choose<'c: 'a>(
         cx: &Context<'c>,
         evidence: Evidence<'a>,
-        election: Option<&'a Election>,
+        voting: Option<&'a VotingState>,
     ) -> Self {
         let census = Census {
             config: cx.config,
@@ -42,10 +42,10 @@ impl<'a> Rule<'a> {
             me: cx.me,
             now: cx.now,
         };
-        match election.zip(election.and_then(Election::outcome)) {
-            Some((election, outcome)) => Self::ByVote(ByVote {
+        match voting.zip(voting.and_then(VotingState::outcome)) {
+            Some((voting, outcome)) => Self::ByVote(ByVote {
                 census,
-                election,
+                voting,
                 outcome,
             }),
             None => Self::ByCount(ByCount { census }),

@@ -30,7 +30,7 @@ use crate::name::NodeId;
 use crate::output::{Downed, Event};
 use crate::partition::Reachability;
 use crate::uncertainty::Support;
-use crate::voting::{Election, Elections, Fleet, NoQuorum, Outcome, QuorumStatus, VotePacket};
+use crate::voting::{Elections, Fleet, NoQuorum, Outcome, QuorumStatus, VotePacket, VotingState};
 use census::Rule;
 use downing::Downing;
 use guard::Guard;
@@ -40,7 +40,7 @@ pub(crate) struct Quorum {
     held: bool,
     guard: Guard,
     /// `None` unless the driver enabled voting.
-    election: Option<Box<Election>>,
+    voting: Option<Box<VotingState>>,
     downing: Downing,
 }
 
@@ -88,8 +88,8 @@ impl Quorum {
         self.downing.down()
     }
 
-    pub(crate) fn election(&self) -> Option<&Election> {
-        self.election.as_deref()
+    pub(crate) fn voting(&self) -> Option<&VotingState> {
+        self.voting.as_deref()
     }
 
     /// Whether votes decide. False while voting is suspended or not enabled.
@@ -98,7 +98,7 @@ impl Quorum {
     }
 
     pub(crate) fn is_resigning(&self) -> bool {
-        self.election().is_some_and(Election::is_resigning)
+        self.voting().is_some_and(VotingState::is_resigning)
     }
 
     /// Whether the local node is down and `id` is not a voter that could restore quorum.
@@ -122,7 +122,7 @@ impl Quorum {
 
     /// Whether this side has quorum and stays up, so that it may reap members.
     pub(crate) fn may_reap(&self, cx: &Context<'_>, evidence: Evidence<'_>) -> bool {
-        let by_vote = Rule::choose(cx, evidence, self.election()).by_vote();
+        let by_vote = Rule::choose(cx, evidence, self.voting()).by_vote();
         self.held && self.down().is_none() && by_vote.is_none_or(|rule| rule.keeps())
     }
 
@@ -130,7 +130,7 @@ impl Quorum {
     /// `is_learning`: the node has not reached its cluster yet.
     pub(crate) fn support(&self, roster: &Roster, me: NodeId, is_learning: bool) -> Support {
         let by_vote = self
-            .election()
+            .voting()
             .and_then(|it| it.support(roster, me, is_learning));
         by_vote.unwrap_or_else(|| match roster.present() > roster.missing() {
             true => Support::Confirmed,
@@ -146,8 +146,8 @@ impl Quorum {
         me: NodeId,
         awaited: Option<Vec<SocketAddr>>,
     ) -> QuorumStatus {
-        let (rule, election) = (config.quorum, self.election());
-        let status = election.map(|election| election.status(config, roster, me, awaited));
+        let (rule, voting) = (config.quorum, self.voting());
+        let status = voting.map(|voting| voting.status(config, roster, me, awaited));
         let mut status = status.unwrap_or_default();
         if !self.is_voting() || matches!(rule, QuorumRule::Static(_)) {
             let counted = match rule {
@@ -174,12 +174,12 @@ impl Quorum {
     }
 
     fn outcome(&self) -> Option<Outcome> {
-        self.election()?.outcome()
+        self.voting()?.outcome()
     }
 
     fn is_voter(&self, id: NodeId) -> bool {
-        self.election()
-            .is_some_and(|election| election.seated_at(id).is_some())
+        self.voting()
+            .is_some_and(|voting| voting.seated_at(id).is_some())
     }
 
     // ---- starting ----
@@ -188,17 +188,17 @@ impl Quorum {
     pub(crate) fn initialize(&mut self, cx: &Context<'_>, evidence: Evidence<'_>) {
         self.guard.update(cx, evidence);
         self.held =
-            !self.guard.withholds() && Rule::choose(cx, evidence, self.election()).has_quorum();
+            !self.guard.withholds() && Rule::choose(cx, evidence, self.voting()).has_quorum();
     }
 
     pub(crate) fn install(
         &mut self,
         cx: &Context<'_>,
         evidence: Evidence<'_>,
-        mut election: Election,
+        mut voting: VotingState,
     ) {
-        election.settle(evidence.fleet(cx));
-        self.election = Some(Box::new(election));
+        voting.settle(evidence.fleet(cx));
+        self.voting = Some(Box::new(voting));
         self.initialize(cx, evidence);
     }
 
@@ -211,7 +211,7 @@ impl Quorum {
 
     /// Keeps such a node down if its stored voter set says so.
     pub(crate) fn resume_down_by_vote(&mut self, cx: &mut Context<'_>, evidence: Evidence<'_>) {
-        if let Some(rule) = Rule::choose(cx, evidence, self.election.as_deref()).by_vote()
+        if let Some(rule) = Rule::choose(cx, evidence, self.voting.as_deref()).by_vote()
             && self.downing.down().is_none()
             && !rule.keeps()
         {
@@ -247,19 +247,19 @@ impl Quorum {
         &mut self,
         cx: &mut Context<'_>,
         evidence: Evidence<'_>,
-        input: impl FnOnce(&mut Election, Fleet<'_>),
+        input: impl FnOnce(&mut VotingState, Fleet<'_>),
     ) -> bool {
-        let Some(election) = &mut self.election else {
+        let Some(voting) = &mut self.voting else {
             return false;
         };
-        let (before, fleet) = (election.outcome(), evidence.fleet(cx));
-        input(election, fleet);
-        election.settle(fleet);
-        match election.deadline(fleet) {
+        let (before, fleet) = (voting.outcome(), evidence.fleet(cx));
+        input(voting, fleet);
+        voting.settle(fleet);
+        match voting.deadline(fleet) {
             Some(at) => cx.timers.set(Timer::Vote, at.max(cx.now)),
             None => cx.timers.stop(Timer::Vote),
         }
-        let changed = election.outcome() != before;
+        let changed = voting.outcome() != before;
         if changed {
             cx.mark_changed(cx.me);
             self.update(cx, evidence);
@@ -270,27 +270,27 @@ impl Quorum {
 
     /// A member whose removal the voters have agreed to.
     pub(crate) fn take_removal(&mut self) -> Option<(NodeId, Life)> {
-        self.election.as_mut()?.take_removal()
+        self.voting.as_mut()?.take_removal()
     }
 
     pub(crate) fn poll_vote(&mut self) -> Option<(Contact, VotePacket)> {
-        self.election.as_mut()?.poll()
+        self.voting.as_mut()?.poll()
     }
 
     pub(crate) fn poll_elections(&mut self, me: NodeId) -> Option<Elections> {
-        self.election.as_mut()?.poll_elections(me)
+        self.voting.as_mut()?.poll_elections(me)
     }
 
     /// Applies the split-brain policy if votes decide.
     pub(crate) fn apply_voted_policy(&mut self, cx: &mut Context<'_>, evidence: Evidence<'_>) {
-        if let Some(rule) = Rule::choose(cx, evidence, self.election.as_deref()).by_vote() {
+        if let Some(rule) = Rule::choose(cx, evidence, self.voting.as_deref()).by_vote() {
             rule.apply_policy(cx, &mut self.downing);
         }
     }
 
     /// Applies the split-brain policy after a partition assessment.
     pub(crate) fn apply_policy(&mut self, cx: &mut Context<'_>, evidence: Evidence<'_>) {
-        Rule::choose(cx, evidence, self.election.as_deref()).apply_policy(cx, &mut self.downing);
+        Rule::choose(cx, evidence, self.voting.as_deref()).apply_policy(cx, &mut self.downing);
     }
 }
 

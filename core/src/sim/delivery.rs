@@ -16,7 +16,7 @@ use super::connection::{Arrival, SEGMENT_BYTES, ack_bytes, datagram_bytes, strea
 use super::node::{Life, Process, Received};
 use super::protocol::{Carrier, Protocol, STREAM_TIMEOUT};
 use super::voting::Payload;
-use super::world::{Happening, World};
+use super::world::{Scheduled, World};
 use crate::dial_policy::{DIAL_TIMEOUT, PACKETS_MAX, RETRANSMIT_AFTER};
 use crate::message::Contact;
 use crate::name::NodeName;
@@ -203,7 +203,7 @@ impl<P: Protocol> World<P> {
         }
         match flight.class {
             Class::Reliable => match departure {
-                Some(at) => self.queue.schedule(at + delay, Happening::Stream(flight)),
+                Some(at) => self.queue.schedule(at + delay, Scheduled::Stream(flight)),
                 None => self.retry(flight, 1),
             },
             Class::Datagram => {
@@ -215,9 +215,9 @@ impl<P: Protocol> World<P> {
                 if self.network.repeated > 0.0 && self.rng.f64() < self.network.repeated {
                     let again = self.network.delay(from, to, &mut self.rng);
                     let copy = flight.copy();
-                    self.queue.schedule(at + again, Happening::Datagram(copy));
+                    self.queue.schedule(at + again, Scheduled::Datagram(copy));
                 }
-                self.queue.schedule(at, Happening::Datagram(flight));
+                self.queue.schedule(at, Scheduled::Datagram(flight));
             }
         }
     }
@@ -254,7 +254,7 @@ impl<P: Protocol> World<P> {
             Some(at) if at > self.now => {
                 let received = true;
                 let flight = Flight { received, ..flight };
-                self.queue.schedule(at, Happening::Datagram(flight));
+                self.queue.schedule(at, Scheduled::Datagram(flight));
                 None
             }
             Some(_) => Some(flight),
@@ -318,7 +318,7 @@ impl<P: Protocol> World<P> {
             let sent = self.through_uplink(from, self.now, CLOSE_BYTES);
             if told && sent.is_some() {
                 let delay = self.network.delay(from, to, &mut self.rng);
-                let heard = Happening::PeerClosed {
+                let heard = Scheduled::PeerClosed {
                     node: to,
                     life: hears,
                     by: from,
@@ -389,7 +389,7 @@ impl<P: Protocol> World<P> {
             None => self.retry(flight, 1),
             Some(at) if at > self.now => {
                 flight.received = true;
-                self.queue.schedule(at, Happening::Stream(flight));
+                self.queue.schedule(at, Scheduled::Stream(flight));
             }
             Some(_) if self.arrive(&flight, to, life) => self.deliver(to, flight),
             Some(_) => self.fail(&flight, "connection reset"),
@@ -419,7 +419,7 @@ impl<P: Protocol> World<P> {
         // A full queue is ignored here, because the next attempt is scheduled in any case.
         self.through_uplink(flight.from, self.now, bytes);
         self.queue
-            .schedule(self.now + wait, Happening::Stream(flight));
+            .schedule(self.now + wait, Scheduled::Stream(flight));
     }
 
     fn round_trip(&mut self, from: usize, to: usize) -> Duration {
@@ -470,7 +470,7 @@ impl<P: Protocol> World<P> {
 
     fn fail_after(&mut self, flight: &Flight<P>, wait: Duration, cause: &'static str) {
         let (node, life, to) = (flight.from, flight.from_life, flight.to.clone());
-        let what = Happening::Unreachable {
+        let what = Scheduled::Unreachable {
             node,
             life,
             to,
@@ -515,7 +515,7 @@ impl<P: Protocol> World<P> {
                 self.spend(from, cost);
             }
             let at = self.nodes[from].process_mut().busy_until.max(now);
-            self.queue.schedule(at, Happening::Dial { from, to });
+            self.queue.schedule(at, Scheduled::Dial { from, to });
         }
     }
 
@@ -533,7 +533,7 @@ impl<P: Protocol> World<P> {
         if process.is_frozen() {
             // Continue after the process resumes.
             let at = self.now + RETRANSMIT_AFTER;
-            return self.queue.schedule(at, Happening::Dial { from, to });
+            return self.queue.schedule(at, Scheduled::Dial { from, to });
         }
         if let Some(probes_sent) = dial.probes_sent {
             return self.step_reset_probes(from, to, probes_sent);
@@ -556,7 +556,7 @@ impl<P: Protocol> World<P> {
         if self.now < datagrams_end {
             at = at.min(datagrams_end);
         }
-        self.queue.schedule(at, Happening::Dial { from, to });
+        self.queue.schedule(at, Scheduled::Dial { from, to });
     }
 
     /// Makes one handshake attempt. It needs both directions and a running peer.
@@ -651,14 +651,14 @@ impl<P: Protocol> World<P> {
             Class::Datagram => {
                 let Some(at) = through else { return };
                 if !self.network.drops(from, to, &mut self.rng) {
-                    self.queue.schedule(at + delay, Happening::Datagram(flight));
+                    self.queue.schedule(at + delay, Scheduled::Datagram(flight));
                 }
             }
             Class::Reliable => {
                 let at = through.unwrap_or(done + RETRY_MIN);
                 let waits = 2 * waits(flight.left);
                 self.queue
-                    .schedule(at + delay * (1 + waits), Happening::Stream(flight));
+                    .schedule(at + delay * (1 + waits), Scheduled::Stream(flight));
             }
         }
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::node::Life;
 use super::protocol::Protocol;
-use super::world::{Happening, World};
+use super::world::{Scheduled, World};
 use crate::message::Contact;
 use crate::name::NodeId;
 
@@ -57,7 +57,7 @@ impl<P: Protocol> World<P> {
                     at: at.clone(),
                     is_genuine,
                 };
-                self.queue.schedule(self.now + delay, Happening::Hint(hint));
+                self.queue.schedule(self.now + delay, Scheduled::Hint(hint));
             }
         }
     }

@@ -9,7 +9,7 @@
 use super::connection::UDP_BYTES;
 use super::node::Life;
 use super::protocol::Protocol;
-use super::world::{Happening, World};
+use super::world::{Scheduled, World};
 use crate::dial_policy::port_check::PACKET_BYTES;
 use crate::message::Contact;
 
@@ -39,11 +39,11 @@ impl<P: Protocol> World<P> {
         let rejected =
             self.network.cuts_reject && to.is_some_and(|to| self.network.is_cut(from, to));
         if self.network.refusals_forged || rejected {
-            self.queue.schedule(self.now, Happening::Refused(check));
+            self.queue.schedule(self.now, Scheduled::Refused(check));
         } else if let Some(to) = to.filter(|&to| self.passes(from, to)) {
             let delay = self.network.delay(from, to, &mut self.port_checks);
             self.queue
-                .schedule(self.now + delay, Happening::PortCheck(check));
+                .schedule(self.now + delay, Scheduled::PortCheck(check));
         }
     }
 
@@ -61,7 +61,7 @@ impl<P: Protocol> World<P> {
         if !self.network.icmp_blocked && self.passes(host, check.from) {
             let delay = self.network.delay(host, check.from, &mut self.port_checks);
             self.queue
-                .schedule(self.now + delay, Happening::Refused(check));
+                .schedule(self.now + delay, Scheduled::Refused(check));
         }
     }
 

@@ -12,7 +12,7 @@ use super::connection::UDP_BYTES;
 use super::delivery::Flight;
 use super::node::Process;
 use super::protocol::{Carrier, Protocol};
-use super::world::{Happening, World};
+use super::world::{Scheduled, World};
 use crate::dial_policy::LAST_TRY_DIVISOR;
 use crate::dial_policy::reset_probe::{ACTIVE_FOR, PROBE_BYTES, TIMES, TRIED_EVERY_MAX};
 use crate::output::{Class, Event};
@@ -77,7 +77,7 @@ impl<P: Protocol> World<P> {
             if let Some(dial) = self.dials.get_mut(&(from, to)) {
                 dial.next = at;
             }
-            return self.queue.schedule(at, Happening::Dial { from, to });
+            return self.queue.schedule(at, Scheduled::Dial { from, to });
         }
         self.note_unanswered(from);
         let process = self.nodes[from].process_mut();
@@ -85,7 +85,7 @@ impl<P: Protocol> World<P> {
         if process.silent >= process.tried_every {
             process.silent = 0;
             self.begin_handshake(from, to, Some(now + datagram_timeout / LAST_TRY_DIVISOR));
-            self.queue.schedule(now, Happening::Dial { from, to });
+            self.queue.schedule(now, Scheduled::Dial { from, to });
         } else {
             self.end_dial(from, to, "timed out");
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::node::Life;
 use super::protocol::Protocol;
-use super::world::{Happening, World};
+use super::world::{Scheduled, World};
 use crate::codec;
 use crate::message::Contact;
 use crate::output::{Class, Target};
@@ -143,7 +143,7 @@ impl<P: Protocol> World<P> {
         self.nodes[node].vote_writes += 1;
         self.spend_on_host(node, |host| host.write * members);
         self.queue
-            .schedule(self.now + time, Happening::Written(Box::new(write)));
+            .schedule(self.now + time, Scheduled::Written(Box::new(write)));
     }
 
     pub(super) fn end_write(&mut self, write: Write) {

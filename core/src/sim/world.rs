@@ -75,7 +75,7 @@ pub struct World<P: Protocol> {
     pub(super) port_checks: fastrand::Rng,
     /// The same for crash hints.
     pub(super) hints: fastrand::Rng,
-    pub(super) queue: Queue<Happening<P>>,
+    pub(super) queue: Queue<Scheduled<P>>,
     pub(super) cores: Cores,
     pub(super) connections: Connections,
     pub(super) dials: BTreeMap<(usize, SocketAddr), Dial<P>>,
@@ -85,7 +85,7 @@ pub struct World<P: Protocol> {
 }
 
 #[derive(Debug)]
-pub(super) enum Happening<P: Protocol> {
+pub(super) enum Scheduled<P: Protocol> {
     Wake {
         node: usize,
         life: Life,
@@ -368,7 +368,7 @@ impl<P: Protocol> World<P> {
             let process = self.nodes[number].process_mut();
             process.wake = Some(now);
             self.queue
-                .schedule(now, Happening::Wake { node: number, life });
+                .schedule(now, Scheduled::Wake { node: number, life });
         }
     }
 
@@ -388,7 +388,7 @@ impl<P: Protocol> World<P> {
         process.wake = Some(now);
         let life = process.life;
         self.schedule_work(node, life);
-        self.queue.schedule(now, Happening::Wake { node, life });
+        self.queue.schedule(now, Scheduled::Wake { node, life });
     }
 
     /// Sets [`Network::bandwidth`] in bytes per second and [`Network::backlog_bytes_max`]. New
@@ -469,12 +469,12 @@ impl<P: Protocol> World<P> {
         assert!(at >= self.now, "time goes forward");
         self.now = at;
         match what {
-            Happening::Wake { node, life } => self.wake(node, life),
-            Happening::Work { node, life } => self.work(node, life),
-            Happening::Datagram(flight) => self.land(flight),
-            Happening::Stream(flight) => self.attempt(flight),
-            Happening::Dial { from, to } => self.dial(from, to),
-            Happening::Unreachable {
+            Scheduled::Wake { node, life } => self.wake(node, life),
+            Scheduled::Work { node, life } => self.work(node, life),
+            Scheduled::Datagram(flight) => self.land(flight),
+            Scheduled::Stream(flight) => self.attempt(flight),
+            Scheduled::Dial { from, to } => self.dial(from, to),
+            Scheduled::Unreachable {
                 node,
                 life,
                 to,
@@ -486,11 +486,11 @@ impl<P: Protocol> World<P> {
                     self.settle(node);
                 }
             }
-            Happening::Written(write) => self.end_write(*write),
-            Happening::PortCheck(check) => self.answer_port_check(check),
-            Happening::Refused(check) => self.end_port_check(&check),
-            Happening::Hint(hint) => self.end_hint(&hint),
-            Happening::PeerClosed { node, life, by } => self.on_peer_closed(node, life, by),
+            Scheduled::Written(write) => self.end_write(*write),
+            Scheduled::PortCheck(check) => self.answer_port_check(check),
+            Scheduled::Refused(check) => self.end_port_check(&check),
+            Scheduled::Hint(hint) => self.end_hint(&hint),
+            Scheduled::PeerClosed { node, life, by } => self.on_peer_closed(node, life, by),
         }
     }
 
@@ -513,7 +513,7 @@ impl<P: Protocol> World<P> {
         if busy {
             let at = process.busy_until.max(now + Duration::from_micros(1));
             process.wake = Some(at);
-            self.queue.schedule(at, Happening::Wake { node, life });
+            self.queue.schedule(at, Scheduled::Wake { node, life });
             return;
         }
         (process.wake, process.is_waking) = (None, false);
@@ -550,7 +550,7 @@ impl<P: Protocol> World<P> {
         if !process.works && !process.inbox.is_empty() {
             process.works = true;
             let at = process.busy_until.max(now);
-            self.queue.schedule(at, Happening::Work { node, life });
+            self.queue.schedule(at, Scheduled::Work { node, life });
         }
     }
 
@@ -661,7 +661,7 @@ impl<P: Protocol> World<P> {
         process.wake = wake;
         let life = process.life;
         if let Some(at) = wake {
-            self.queue.schedule(at, Happening::Wake { node, life });
+            self.queue.schedule(at, Scheduled::Wake { node, life });
         }
     }
 

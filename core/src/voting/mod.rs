@@ -16,7 +16,7 @@
 //! 5. A set that may have been replaced unnoticed gives quorum for a bounded time (`renewal`).
 //! 6. A node's version never falls, and a history without quorum displaces none that has it.
 //! 7. A voter is left out of the count without a vote only where an operator asserted that (`tally`).
-//! 8. New nodes form no first set beside one that they can reach (`election::founding`).
+//! 8. New nodes form no first set beside one that they can reach (`state::founding`).
 //!
 //! An idle cluster sends no voting messages. Sources: Jajodia and Mutchler, "Dynamic Voting";
 //! Lamport, "Paxos Made Simple".
@@ -30,7 +30,6 @@ mod change;
 mod confirm;
 mod disks;
 mod disputes;
-mod election;
 mod fleet;
 #[cfg(test)]
 mod golden;
@@ -47,12 +46,12 @@ mod renewal;
 mod round;
 mod selection;
 mod spread;
+mod state;
 mod status;
 mod tally;
 mod voters;
 
 pub use bootstrap::{Bootstrap, Seed};
-pub(crate) use election::{Election, Outcome};
 pub(crate) use fleet::Fleet;
 pub(crate) use lease::Handover;
 pub use lease::{
@@ -63,5 +62,6 @@ pub(crate) use message::Vote;
 pub use message::VotePacket;
 pub use record::VoteRecord;
 pub use removals::Removal;
+pub(crate) use state::{Outcome, VotingState};
 pub use status::{NoQuorum, QuorumStatus, UnsafeStop};
 pub use voters::VOTERS_MAX;

@@ -30,7 +30,7 @@
 //!
 //! # Not modelled
 //!
-//! `Election` is not run: the model restates its version check and its exclusion of pending voters.
+//! `VotingState` is not run: the model restates its version check and its exclusion of pending voters.
 //! Records are stored at once. Time, the failure detector, confirmation by a neighbour, how long a
 //! node stays confirmed, the deadline of a renewal, bootstrap, a second history, suspension and
 //! `force-leave` without quorum are absent, and liveness is checked only as reachability.

@@ -29,10 +29,10 @@ pub(super) struct Registration {
     /// Signalled when etcd has lost the lease.
     lost: Arc<Notify>,
     /// Never held across an await.
-    lease: Mutex<Option<Lease>>,
+    lease: Mutex<Option<EtcdLease>>,
 }
 
-struct Lease {
+struct EtcdLease {
     id: i64,
     /// Whether the lease has been lost or given up.
     gone: Arc<AtomicBool>,
@@ -116,7 +116,7 @@ impl Registration {
                     fastrand::Rng::with_seed(backoff::jitter_seed()).i64(1..),
                     Arc::default(),
                 );
-                let lease = Lease {
+                let lease = EtcdLease {
                     id,
                     gone: Arc::clone(&gone),
                     written: None,
@@ -180,7 +180,7 @@ impl Registration {
         }
     }
 
-    fn lease(&self) -> MutexGuard<'_, Option<Lease>> {
+    fn lease(&self) -> MutexGuard<'_, Option<EtcdLease>> {
         // Each update is a single assignment, so the value is consistent even after a panic.
         self.lease.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -216,7 +216,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_message_survives_its_packet_and_fits_its_bound() {
+    fn a_message_round_trips_within_its_size_limit() {
         let label = "a".repeat(63);
         let host = [&label[..], &label, &label, &label[..61]].join(".");
         let local = "n".repeat(NAME_BYTES_MAX - 1 - host.len());

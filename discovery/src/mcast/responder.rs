@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_share_of_the_listeners_answers() {
+    fn a_fraction_of_the_listeners_answers() {
         let now = Instant::now();
         let mut policy = policy(now);
         for (share, least, most) in [(0, 4000, 4000), (1, 800, 1200), (4, 2, 40), (255, 0, 0)] {

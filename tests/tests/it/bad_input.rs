@@ -77,7 +77,7 @@ fn a_missing_configuration_file_is_refused() {
 }
 
 #[test]
-fn an_unknown_or_senseless_variable_is_refused() {
+fn an_unknown_or_invalid_variable_is_refused() {
     let fleet = Fleet::new();
     let unknown = fleet
         .launch(1)
@@ -340,7 +340,7 @@ fn a_data_directory_in_use_is_refused() {
 
 /// Names must be unique on a machine, because commands find a node by its name.
 #[test]
-fn a_second_node_of_a_name_is_refused_whatever_it_remembers() {
+fn a_second_node_of_a_name_is_refused_whatever_its_stored_state() {
     let fleet = Fleet::new();
     let first = fleet.start(1);
     let second = fleet

@@ -321,15 +321,15 @@ fn a_name_conflict_is_reported() {
     let fleet = Fleet::new();
     let nodes = fleet.start_cluster(2);
     let at = format!("{}:4379", fleet.address(9));
-    let namesake = fleet.launch(2).at_home_with_secret("elsewhere");
-    let namesake = namesake.args(&["--listen", &at]).start();
+    let duplicate = fleet.launch(2).at_home_with_secret("elsewhere");
+    let duplicate = duplicate.args(&["--listen", &at]).start();
     let there = format!("{}:4372", fleet.address(2));
-    Diagnosis::by(&namesake, &nodes[0].name).expect_failed("admission", &[&there], &["rename"]);
+    Diagnosis::by(&duplicate, &nodes[0].name).expect_failed("admission", &[&there], &["rename"]);
 }
 
 /// Tells firewalls, missing hosts and a small MTU apart, although none of them gets a response.
 #[test]
-fn silence_is_told_from_silence() {
+fn the_causes_of_an_unanswered_handshake_are_told_apart() {
     let network = Network::new(3);
     let nodes = [network.launch(1).start(), network.launch(2).start()];
     let [looking, target] = &nodes;

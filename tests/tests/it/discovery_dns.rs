@@ -297,7 +297,7 @@ mod answers {
     }
 
     #[tokio::test]
-    async fn nothing_is_an_empty_list_and_looked_for_again_at_once() {
+    async fn a_missing_name_gives_an_empty_list_and_is_not_cached() {
         let fleet = Fleet::new();
         let mut server = Dnsmasq::start(fleet.address(251), PORT, &zone());
         let at = server.address();
@@ -318,7 +318,7 @@ mod answers {
     }
 
     #[tokio::test]
-    async fn an_answer_is_used_as_long_as_its_records_live_and_no_longer() {
+    async fn an_answer_is_cached_for_its_ttl() {
         let fleet = Fleet::new();
         let mut lines = vec!["local-ttl=7".to_owned(), "local=/fleet.test/".to_owned()];
         let one = "host-record=nodes.fleet.test,10.0.0.1".to_owned();

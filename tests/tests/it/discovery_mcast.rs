@@ -22,7 +22,7 @@ fn on_loopback(launch: Launch) -> Launch {
 }
 
 #[test]
-fn five_nodes_that_start_at_once_are_one_cluster_and_a_sixth_comes_in() {
+fn five_nodes_that_start_at_once_form_one_cluster_and_a_sixth_joins() {
     let fleet = Fleet::new();
     let launches = (1..=5).map(|n| launch(&fleet, n)).collect();
     let mut nodes = start_and_tell("five with mcast", launches);
@@ -180,7 +180,7 @@ fn a_node_whose_interface_was_replaced_answers_again() {
 }
 
 #[test]
-fn without_the_loop_nodes_of_one_host_meet_by_way_of_another_host_alone() {
+fn without_multicast_loop_nodes_of_one_host_meet_only_through_another_host() {
     let network = Network::new(2);
     let of = |n: u8, host: u8, loopback: &str| {
         let name = format!("convoke{n}@{}", Network::address(host));

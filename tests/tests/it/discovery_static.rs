@@ -19,7 +19,7 @@ fn listed(launch: Launch, names: &[String]) -> Launch {
 }
 
 #[test]
-fn five_nodes_that_start_at_once_are_one_cluster_and_a_sixth_comes_in() {
+fn five_nodes_that_start_at_once_form_one_cluster_and_a_sixth_joins() {
     let fleet = Fleet::new();
     let launches = (1..=5).map(|n| launch(&fleet, n, 5)).collect();
     let mut nodes = start_and_tell("five with static", launches);

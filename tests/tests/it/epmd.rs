@@ -23,14 +23,14 @@ enum Server {
 }
 
 /// A fleet in epmd mode.
-struct Ground {
+struct EpmdFleet {
     fleet: Fleet,
     server: Server,
     epmd: Option<Epmd>,
     port: u16,
 }
 
-impl Ground {
+impl EpmdFleet {
     fn new(server: Server) -> Self {
         let epmd = (server == Server::Erlangs).then(Epmd::start);
         let port = epmd.as_ref().map_or_else(epmd::free_port, Epmd::port);
@@ -88,15 +88,15 @@ fn port_of(node: &Node) -> u16 {
 }
 
 fn five_nodes_find_each_other(server: Server) {
-    let mut ground = Ground::new(server);
-    let mut nodes = Node::start_all((1..=5).map(|n| ground.launch_seeded(n)));
+    let mut setup = EpmdFleet::new(server);
+    let mut nodes = Node::start_all((1..=5).map(|n| setup.launch_seeded(n)));
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
     let all = ["convoke1", "convoke2", "convoke3", "convoke4", "convoke5"];
     // Each node has its own address, so each gets the first port of the range.
     let listed = all.map(|name| (name, 6369));
-    ground.wait_for_names(&listed);
+    setup.wait_for_names(&listed);
 
-    let rest = match ground.epmd.as_mut() {
+    let rest = match setup.epmd.as_mut() {
         Some(epmd) => {
             epmd.kill();
             throughout("the cluster stays whole", Duration::from_secs(3), || {
@@ -122,8 +122,8 @@ fn five_nodes_find_each_other(server: Server) {
             [&listed[..gone], &listed[gone + 1..]].concat()
         }
     };
-    ground.wait_for_names(&rest);
-    let sixth = ground.launch_seeded(6).start();
+    setup.wait_for_names(&rest);
+    let sixth = setup.launch_seeded(6).start();
     nodes.push(sixth);
     eventually("the sixth is in", || {
         let running = nodes[0].status()?.running_nodes;
@@ -145,11 +145,11 @@ fn five_nodes_find_each_other_by_the_embedded_epmd() {
 
 /// Two nodes on one host share a range of ports, and swap their ports in a restart.
 fn two_nodes_of_a_host(server: Server) {
-    let ground = Ground::new(server);
-    let address = ground.fleet.address(1);
+    let setup = EpmdFleet::new(server);
+    let address = setup.fleet.address(1);
     let launch = |name: &str| {
         let name = format!("{name}@{address}");
-        ground
+        setup
             .launch(&name)
             .env("CONVOKE_NODE_DIST_LISTEN_MAX", "6370")
     };
@@ -157,7 +157,7 @@ fn two_nodes_of_a_host(server: Server) {
     // This number would be an invalid port offset, but offsets do not apply in epmd mode.
     let mut second = launch("second65535").start();
     assert_eq!((port_of(&first), port_of(&second)), (6369, 6370));
-    ground.wait_for_names(&[("first", 6369), ("second65535", 6370)]);
+    setup.wait_for_names(&[("first", 6369), ("second65535", 6370)]);
     second.join(&first.name);
     Node::wait_until_one(&[&first, &second]);
 
@@ -173,7 +173,7 @@ fn two_nodes_of_a_host(server: Server) {
     first.restart();
     assert_eq!((port_of(&first), port_of(&second)), (6370, 6369));
     Node::wait_until_one(&[&first, &second]);
-    ground.wait_for_names(&[("first", 6370), ("second65535", 6369)]);
+    setup.wait_for_names(&[("first", 6370), ("second65535", 6369)]);
 }
 
 #[test]
@@ -187,28 +187,28 @@ fn two_nodes_of_a_host_share_a_range_of_ports_with_the_embedded_epmd() {
 }
 
 #[test]
-fn a_second_node_of_a_host_is_told_how_to_have_more_ports_than_the_one() {
-    let ground = Ground::new(Server::Ours);
-    let address = ground.fleet.address(1);
-    let _first = ground.launch(&format!("first@{address}")).start();
-    let second = ground.launch(&format!("second@{address}")).run_to_end();
+fn a_second_node_of_a_host_is_told_to_widen_the_port_range() {
+    let setup = EpmdFleet::new(Server::Ours);
+    let address = setup.fleet.address(1);
+    let _first = setup.launch(&format!("first@{address}")).start();
+    let second = setup.launch(&format!("second@{address}")).run_to_end();
     let words = ["6369", "node.dist_listen_max"];
     second.expect_code(78).expect_complaint(&words);
 }
 
 fn a_taken_name(server: Server) {
-    let ground = Ground::new(server);
-    let mut first = ground
-        .launch(&format!("same@{}", ground.fleet.address(1)))
+    let setup = EpmdFleet::new(server);
+    let mut first = setup
+        .launch(&format!("same@{}", setup.fleet.address(1)))
         .start();
-    let other = ground.launch(&format!("same@{}", ground.fleet.address(2)));
+    let other = setup.launch(&format!("same@{}", setup.fleet.address(2)));
     let refused = other.run_to_end();
     refused
         .expect_code(78)
         .expect_complaint(&["same", "epmd -names", "name"]);
     first.terminate();
     let second = other.start();
-    ground.wait_for_names(&[("same", 6369)]);
+    setup.wait_for_names(&[("same", 6369)]);
     drop(second);
 }
 
@@ -232,30 +232,30 @@ fn wait_for_status(node: &Node, text: &str) {
 
 #[test]
 fn a_node_without_an_epmd_says_so_and_is_registered_when_there_is_one() {
-    let mut ground = Ground::new(Server::Erlangs);
-    let epmd = ground.epmd.as_mut().expect("it is Erlang's");
+    let mut setup = EpmdFleet::new(Server::Erlangs);
+    let epmd = setup.epmd.as_mut().expect("it is Erlang's");
     epmd.kill();
-    let node = ground.launch(&ground.fleet.name(1)).start();
+    let node = setup.launch(&setup.fleet.name(1)).start();
     for word in ["epmd -daemon", "node.epmd_embedded"] {
         node.wait_for_log(&[word]);
         let status = node.convoke(&["cluster", "status"]);
         assert!(status.stdout.contains(word), "{status:?}");
     }
-    let other = ground.launch(&ground.fleet.name(2)).start();
+    let other = setup.launch(&setup.fleet.name(2)).start();
     let joined = other.convoke(&["cluster", "join", &node.name]);
-    let at = format!("127.0.0.1:{}", ground.port);
+    let at = format!("127.0.0.1:{}", setup.port);
     joined.expect_code(1).expect_complaint(&["epmd", &at]);
-    ground.epmd.as_mut().expect("it is Erlang's").restart();
-    ground.wait_for_names(&[("convoke1", 6369), ("convoke2", 6369)]);
+    setup.epmd.as_mut().expect("it is Erlang's").restart();
+    setup.wait_for_names(&[("convoke1", 6369), ("convoke2", 6369)]);
     wait_for_status(&node, &format!("registered at {at}"));
     other.join(&node.name);
 }
 
 #[test]
-fn an_epmd_whose_port_is_no_port_is_a_configuration_error() {
-    let ground = Ground::new(Server::Ours);
-    let launch = ground
-        .launch(&ground.fleet.name(1))
+fn an_invalid_epmd_port_is_a_configuration_error() {
+    let setup = EpmdFleet::new(Server::Ours);
+    let launch = setup
+        .launch(&setup.fleet.name(1))
         .env("ERL_EPMD_PORT", "epmd");
     launch
         .run_to_end()
@@ -288,22 +288,22 @@ fn nodes_of_several_hosts_ask_the_epmd_of_each() {
 
 /// Hostile clients do not affect a node that runs the embedded server.
 #[test]
-fn floods_and_garbage_leave_a_node_that_serves_as_it_was() {
-    let ground = Ground::new(Server::Ours);
-    let [serving, other] = [1, 2].map(|n| ground.launch_seeded(n).unhurried().start());
+fn floods_and_garbage_do_not_disturb_the_embedded_epmd() {
+    let setup = EpmdFleet::new(Server::Ours);
+    let [serving, other] = [1, 2].map(|n| setup.launch_seeded(n).unhurried().start());
     Node::wait_until_one(&[&serving, &other]);
-    let at = ("127.0.0.1", ground.port);
+    let at = ("127.0.0.1", setup.port);
     flood(at, 500);
     let (before, events) = (serving.resident(), serving.events().len());
     for _ in 0..4 {
         flood(at, 2000);
-        ground.wait_for_names(&[("convoke1", 6369), ("convoke2", 6369)]);
+        setup.wait_for_names(&[("convoke1", 6369), ("convoke2", 6369)]);
     }
     let grown = serving.resident().saturating_sub(before);
     assert!(grown < 8 << 20, "{grown} bytes more");
     assert_eq!(serving.events().len(), events, "{:?}", serving.events());
     assert!(!serving.log().contains("panicked"), "{}", serving.log());
-    let late = ground.launch_seeded(3).start();
+    let late = setup.launch_seeded(3).start();
     Node::wait_until_one(&[&serving, &other, &late]);
 }
 
@@ -338,9 +338,9 @@ fn flood(at: (&str, u16), connections: u32) {
 
 /// Erlang nodes can register with the embedded server, and look up Convoke nodes in it.
 #[test]
-fn a_node_of_erlang_registers_at_ours_and_finds_our_node() {
-    let ground = Ground::new(Server::Ours);
-    let node = ground.launch(&ground.fleet.name(1)).start();
+fn an_erlang_node_registers_with_the_embedded_epmd_and_finds_a_convoke_node() {
+    let setup = EpmdFleet::new(Server::Ours);
+    let node = setup.launch(&setup.fleet.name(1)).start();
     let names = "{ok, Names} = net_adm:names(\"127.0.0.1\")";
     let port = "{port, Port, _} = erl_epmd:port_please(\"convoke1\", {127,0,0,1})";
     let print = "io:format(\"~p ~p\", [lists:sort([Name || {Name, _} <- Names]), Port])";
@@ -355,8 +355,8 @@ fn a_node_of_erlang_registers_at_ours_and_finds_our_node() {
             "-eval",
             code,
         ]);
-        command.env("ERL_EPMD_PORT", ground.port.to_string());
-        command.env("HOME", ground.fleet.folder());
+        command.env("ERL_EPMD_PORT", setup.port.to_string());
+        command.env("HOME", setup.fleet.folder());
         run(&mut command)
     };
     let code = format!("{names}, {port}, {print}, halt().");
@@ -368,24 +368,24 @@ fn a_node_of_erlang_registers_at_ours_and_finds_our_node() {
     );
     let taken = erl("convoke1@127.0.0.1", "halt().");
     assert_ne!(taken.code, Some(0), "{taken:?}");
-    ground.wait_for_names(&[("convoke1", 6369)]);
+    setup.wait_for_names(&[("convoke1", 6369)]);
     drop(node);
 }
 
 /// If another service has the `epmd` port, the node still starts, and reports the invalid response.
 #[test]
 fn another_service_on_the_epmd_port_is_reported() {
-    let ground = Ground::new(Server::Ours);
-    let listener = std::net::TcpListener::bind(("0.0.0.0", ground.port)).expect("it is free");
+    let setup = EpmdFleet::new(Server::Ours);
+    let listener = std::net::TcpListener::bind(("0.0.0.0", setup.port)).expect("it is free");
     std::thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {
             let _ = stream.read(&mut [0; 64]);
             let _ = stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n");
         }
     });
-    let node = ground.launch(&ground.fleet.name(1)).start();
+    let node = setup.launch(&setup.fleet.name(1)).start();
     wait_for_status(&node, "invalid epmd response");
-    let joined = node.convoke(&["cluster", "join", &ground.fleet.name(2)]);
+    let joined = node.convoke(&["cluster", "join", &setup.fleet.name(2)]);
     joined
         .expect_code(1)
         .expect_complaint(&["invalid epmd response"]);
@@ -393,7 +393,7 @@ fn another_service_on_the_epmd_port_is_reported() {
 
 /// Nodes with an IPv6 address in their name, with either server on the default port.
 #[test]
-fn nodes_of_an_ipv6_host_find_each_other_alike() {
+fn nodes_of_an_ipv6_host_find_each_other() {
     for server in [Server::Erlangs, Server::Ours] {
         let host = Host::new();
         let fleet = Fleet::new();
@@ -415,7 +415,7 @@ fn nodes_of_an_ipv6_host_find_each_other_alike() {
 
 /// On a separate host, the default `epmd` port needs no environment variable.
 #[test]
-fn a_host_of_its_own_needs_no_variable() {
+fn the_default_epmd_port_needs_no_variable() {
     let host = Host::new();
     let fleet = Fleet::new();
     let launch = fleet.launch_named("convoke@127.0.0.1").on(&host);

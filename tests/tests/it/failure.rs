@@ -25,7 +25,7 @@ fn expect_nobody_failed(observers: &[Node], members: &[Node]) {
 }
 
 #[test]
-fn a_killed_process_is_failed_in_the_eyes_of_all_seven_others() {
+fn all_seven_others_declare_a_killed_process_failed() {
     let fleet = Fleet::new();
     let mut members = fleet.start_cluster(8);
     let victim = members[7].name.clone();
@@ -110,7 +110,7 @@ fn a_pause_of_twenty_seconds_is_a_failure_and_the_node_returns_by_itself() {
 }
 
 #[test]
-fn a_killed_process_that_starts_again_is_seen_in_its_new_life() {
+fn a_killed_process_that_restarts_is_seen_with_a_newer_version() {
     let fleet = Fleet::new();
     let mut members = fleet.start_cluster(8);
     let name = members[7].name.clone();
@@ -139,7 +139,7 @@ fn a_killed_process_that_starts_again_is_seen_in_its_new_life() {
 }
 
 #[test]
-fn a_fleet_that_is_killed_whole_comes_back_whole() {
+fn a_cluster_forms_again_after_all_its_nodes_are_killed() {
     let fleet = Fleet::new();
     let mut members = fleet.start_cluster(4);
     let cluster = members[0].view().cluster.id;

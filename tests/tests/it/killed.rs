@@ -41,20 +41,20 @@ fn expect_refused(mut nodes: Vec<Node>) {
 }
 
 #[test]
-fn a_killed_process_is_failed_by_the_refusal_of_its_port() {
+fn a_killed_process_is_detected_by_its_closed_port() {
     for n in [2, 3, 8] {
         expect_refused(port_check_cluster(&Fleet::new(), n, None));
     }
 }
 
 #[test]
-fn so_it_is_on_a_host_of_its_own() {
+fn a_closed_port_is_also_detected_in_a_network_namespace() {
     let host = Host::new();
     expect_refused(port_check_cluster(&Fleet::new(), 5, Some(&host)));
 }
 
 #[test]
-fn behind_a_firewall_that_drops_a_killed_process_is_silent() {
+fn behind_a_firewall_that_drops_packets_a_killed_process_times_out() {
     let (fleet, host) = (Fleet::new(), Host::new());
     let mut nodes: Vec<Node> = (1..=4).map(|n| fleet.launch(n).on(&host).start()).collect();
     for node in &nodes[1..] {

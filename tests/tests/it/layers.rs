@@ -14,7 +14,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
     (
         "transport",
         &[
-            &["directory", "excerpt"],
+            &["excerpt", "filesystem"],
             &[
                 "runtime",
                 "network",
@@ -26,7 +26,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
             &["credentials::secret"],
             &["credentials::security"],
             &["credentials::identity"],
-            &["credentials::ca", "credentials::keeper"],
+            &["credentials::ca", "credentials::store"],
             &["absent", "address", "credentials"],
             &["faults", "peer", "stats"],
             &["error", "options", "reachability", "view"],
@@ -76,6 +76,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
             &["logging", "paths", "target"],
             &["model"],
             &["events", "holders", "systemd"],
+            &["supervision"],
             &["handlers"],
             &["config"],
             &["discovery", "exit", "member_filter"],

@@ -45,7 +45,7 @@ fn wait_until_forgotten(nodes: &[&Node], name: &str) {
 }
 
 #[test]
-fn a_joiner_takes_over_the_cluster_of_its_target() {
+fn a_joiner_adopts_the_cluster_of_its_target() {
     let fleet = Fleet::new();
     let members = fleet.start_cluster(3);
     let joiner = fleet.start(4);
@@ -177,7 +177,7 @@ fn a_name_that_a_live_node_has_is_refused_until_that_node_is_gone() {
 }
 
 #[test]
-fn a_leaver_is_seen_as_left_and_goes_on_alone() {
+fn a_node_that_leaves_is_seen_as_left_and_continues_alone() {
     let fleet = Fleet::new();
     let seed = fleet.name(1);
     let launch = |n| {

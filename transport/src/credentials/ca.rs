@@ -102,7 +102,7 @@ impl Authority {
         let mut params = parameters(&key);
         set_validity(&mut params, lifetime, u64::MAX)?;
         let certificate = params.self_signed(&key).map_err(generating)?;
-        crate::directory::create(directory, 0o700).map_err(accessing(directory))?;
+        crate::filesystem::create(directory, 0o700).map_err(accessing(directory))?;
         let lock = lock(directory)?;
         let files = ["ca.key", "ca.pem", "crl.pem"].map(|name| directory.join(name));
         if let Some(existing) = files.iter().find(|file| file.exists()) {
@@ -182,7 +182,7 @@ impl Authority {
             .map_err(generating)?
             .pem();
         let issued = self.directory.join("issued");
-        crate::directory::create(&issued, 0o777).map_err(accessing(&issued))?;
+        crate::filesystem::create(&issued, 0o777).map_err(accessing(&issued))?;
         write(
             &issued.join(format!("{serial:032x}.pem")),
             &certificate,

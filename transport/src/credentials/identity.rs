@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_of_one_secret_accept_each_other_and_nobody_else() {
+    fn only_nodes_with_the_same_secret_accept_each_other() {
         let secret = Secret::generate();
         let a = Identity::new(&name("a@10.0.0.1"), &secret).unwrap();
         let b = Identity::new(&name("b@10.0.0.2"), &secret).unwrap();
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_of_name_comes_out_of_its_certificate() {
+    fn every_kind_of_name_is_read_from_its_certificate() {
         let secret = Secret::generate();
         let long = format!(
             "{}@{}.example.org",
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_whose_names_disagree_names_nobody() {
+    fn a_certificate_whose_names_disagree_yields_no_name() {
         let (issuer, _) = authority(&DerivedKeys::from(&Secret::generate())).unwrap();
         let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let signed = |dns: &[&str], uris: &[&str]| {

@@ -118,7 +118,7 @@ impl Secret {
         match made.map_err(|cause| SecretError::Io {
             action: "create",
             path: path.into(),
-            cause: crate::directory::explain_denial(path, cause),
+            cause: crate::filesystem::explain_denial(path, cause),
         })? {
             true => Ok((created, true)),
             false => Self::load(path).map(|secret| (secret, false)),
@@ -153,7 +153,7 @@ impl Secret {
             .parent()
             .filter(|parent| !parent.as_os_str().is_empty());
         let folder = parent.unwrap_or(Path::new("."));
-        crate::directory::create(folder, 0o700)?;
+        crate::filesystem::create(folder, 0o700)?;
         let mut suffix = [0; 8];
         SystemRandom::new()
             .fill(&mut suffix)
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_survives_text_and_is_never_shown() {
+    fn a_secret_round_trips_through_text_and_is_never_shown() {
         let secret = Secret::generate();
         assert_eq!(secret.to_text().parse::<Secret>().unwrap(), secret);
         assert_ne!(Secret::generate(), secret);
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_made_for_its_owner_alone_and_then_kept() {
+    fn a_file_is_created_private_and_then_reused() {
         let (_dir, path) = scratch();
         let (made, new) = Secret::load_or_create(&path).unwrap();
         assert!(new);
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_others_may_read_is_refused_with_the_cure() {
+    fn a_file_that_others_may_read_is_refused_with_the_fix() {
         let (_dir, path) = scratch();
         for (directory, mode, is_refused) in [
             (0o755, 0o604, true),
@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn all_that_start_together_share_the_winners_secret() {
+    fn concurrent_creators_get_the_same_secret() {
         let (_dir, path) = scratch();
         let starters: Vec<_> = (0..16)
             .map(|_| {

@@ -10,12 +10,12 @@ use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 
 use super::Check;
+use super::diagnoser::Diagnoser;
 use super::findings::Findings;
-use super::walk::Walk;
 use crate::peer::{Peer, ResolveError, resolve_host};
 use crate::port_map::PortError;
 
-impl Walk<'_> {
+impl Diagnoser<'_> {
     pub(super) async fn find(&self, peer: &Peer) -> Findings {
         match (peer, self.known) {
             (Peer::Address(address), _) => {

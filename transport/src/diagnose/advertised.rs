@@ -9,15 +9,15 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::Check;
+use super::diagnoser::Diagnoser;
 use super::findings::Findings;
-use super::handshake::{Shaken, shake};
-use super::walk::Walk;
+use super::handshake::{Handshake, try_handshake};
 use crate::address::serves_family;
 use crate::identity::peer_name;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
 
-impl Walk<'_> {
+impl Diagnoser<'_> {
     pub(super) async fn check_advertised(&self, seen_at: SocketAddr, findings: &mut Findings) {
         let Some(own) = self.advertised.filter(|own| *own != seen_at) else {
             return;
@@ -34,8 +34,9 @@ impl Walk<'_> {
                 self.local()
             )
         } else {
-            let handshake = shake(self.identity, self.endpoint, own);
-            let Ok(Shaken::Hands(connection)) = timeout(HANDSHAKE_TIMEOUT, handshake).await else {
+            let handshake = try_handshake(self.identity, self.endpoint, own);
+            let Ok(Handshake::Connected(connection)) = timeout(HANDSHAKE_TIMEOUT, handshake).await
+            else {
                 return;
             };
             match peer_name(&connection) {

@@ -1,8 +1,8 @@
 //! Checks whether two nodes that trust each other can form a cluster, using the peer's hello.
 
 use super::Check;
+use super::diagnoser::Diagnoser;
 use super::findings::Findings;
-use super::walk::Walk;
 use crate::identity::GOSSIP_ALPN;
 use crate::quic::hello::Hello;
 
@@ -15,7 +15,7 @@ fn printable(text: &str) -> String {
     printable.take(CHARS_MAX).collect()
 }
 
-impl Walk<'_> {
+impl Diagnoser<'_> {
     /// Compares the peer's hello with the local settings.
     pub(super) async fn compare(&self, heard: Option<Hello>, findings: &mut Findings) {
         let Some(heard) = heard else {

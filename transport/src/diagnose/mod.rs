@@ -7,25 +7,25 @@
 mod address;
 mod advertised;
 mod comparison;
+mod diagnoser;
 mod findings;
 mod handshake;
 mod hints;
 mod path;
 mod rpc;
-mod walk;
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use convoke_core::NodeName;
 
-use crate::credentials::keeper::Keeper;
+use crate::credentials::store::CredentialStore;
 use crate::options::Options;
 use crate::peer::Peer;
 use crate::port_map::PortMap;
-use crate::quic::shared::Shared;
+use crate::quic::node_state::Shared;
 use crate::view::View;
-use walk::Walk;
+use diagnoser::Diagnoser;
 
 /// One step of a diagnosis. Steps run in the order of the variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -156,13 +156,13 @@ impl Diagnosis {
 /// Returns a message if the credentials are unusable or no UDP socket can be opened. A check that
 /// fails is not an error: see [`Diagnosis::failed`].
 pub async fn diagnose(options: &Options, peer: &Peer) -> Result<Diagnosis, String> {
-    let keeper = Keeper::open(
+    let credential_store = CredentialStore::open(
         &options.name,
         options.secret.clone(),
         options.name_bindings.clone(),
         options.security.clone(),
     );
-    let identity = keeper
+    let identity = credential_store
         .map_err(|error| error.to_string())?
         .identity()
         .clone();
@@ -173,7 +173,7 @@ pub async fn diagnose(options: &Options, peer: &Peer) -> Result<Diagnosis, Strin
     let endpoint = own.map_or_else(|| bind(Ipv4Addr::UNSPECIFIED.into()), bind);
     let endpoint = endpoint.or_else(|_| bind(Ipv4Addr::UNSPECIFIED.into()));
     let endpoint = endpoint.map_err(|error| format!("cannot open a UDP socket: {error}"))?;
-    let walk = Walk {
+    let diagnoser = Diagnoser {
         identity: &identity,
         cluster_name: &options.cluster_name,
         advertised: None,
@@ -184,7 +184,7 @@ pub async fn diagnose(options: &Options, peer: &Peer) -> Result<Diagnosis, Strin
         ports: &*options.port_map,
         crash_hints: options.engine.crash_hints && options.network.carries_tcp(),
     };
-    Ok(walk.to(peer).await)
+    Ok(diagnoser.to(peer).await)
 }
 
 /// Diagnoses a peer from a running node, using that node's sockets.
@@ -216,7 +216,7 @@ pub(crate) async fn from_node(
         Peer::Name(name) => view.member(name).map(|member| member.address),
         Peer::Address(_) => None,
     };
-    let walk = Walk {
+    let diagnoser = Diagnoser {
         identity: &shared.identity,
         cluster_name: view.cluster_name(),
         advertised,
@@ -227,5 +227,5 @@ pub(crate) async fn from_node(
         crash_hints,
         ports,
     };
-    walk.to(peer).await
+    diagnoser.to(peer).await
 }

@@ -54,7 +54,7 @@ enum Host {
 }
 
 /// Runs the three tests concurrently. Reset probes need `meant`, the name of the expected node.
-pub(super) async fn look(
+pub(super) async fn probe(
     local: SocketAddr,
     to: SocketAddr,
     identity: &Identity,
@@ -114,7 +114,7 @@ impl Path {
     }
 
     /// Explains why the QUIC handshake got no response.
-    pub(super) fn judge(&self) -> Outcome {
+    pub(super) fn outcome(&self) -> Outcome {
         let (to, port) = (self.to, self.to.port());
         let bad = |found: String, fix: String| Outcome::Bad { found, fix };
         match (&self.state, self.host) {

@@ -7,16 +7,16 @@ use convoke_core::NodeName;
 use quinn::VarInt;
 use tokio::time::timeout;
 
+use super::diagnoser::{Diagnoser, HANDSHAKE_TIMEOUT};
 use super::findings::Findings;
 use super::handshake::{Failed, offer};
-use super::walk::{HANDSHAKE_TIMEOUT, Walk};
 use super::{Check, Outcome};
 use crate::identity::{RPC_ALPN, peer_name};
 use crate::quic::errors;
 
 const CONSEQUENCE: &str = "keys, events, queries and calls need it";
 
-impl Walk<'_> {
+impl Diagnoser<'_> {
     /// `None` if an earlier check has failed, or the port is unknown.
     pub(super) async fn check_rpc(&self, ip: IpAddr, findings: &Findings) -> Option<Outcome> {
         let name = findings.answered.as_ref()?;
@@ -58,7 +58,7 @@ impl Walk<'_> {
         let connection = match timeout(HANDSHAKE_TIMEOUT, handshake).await {
             Ok(Ok(connection)) => connection,
             Ok(Err(Failed::Ended(error))) => return Err(errors::describe(&error)),
-            Ok(Err(Failed::Undialed(error))) => return Err(format!("cannot be dialed: {error}")),
+            Ok(Err(Failed::NotStarted(error))) => return Err(format!("cannot be dialed: {error}")),
             Err(_) => return Err("does not respond over UDP".into()),
         };
         let found = peer_name(&connection).ok();

@@ -8,7 +8,7 @@ use convoke_core::voting::Removal;
 use convoke_core::{ClusterId, Engine, Member, NodeId};
 
 use crate::absent::{Absentee, Absentees, RECORDED_MAX};
-use crate::quic::shared::Shared;
+use crate::quic::node_state::Shared;
 use crate::storage::absent::{AbsentWriter, StoredAbsentees};
 
 /// The members of the current cluster that the engine no longer lists and that were not removed.
@@ -96,7 +96,13 @@ impl AbsentRecord {
             return;
         }
         if self.reaped.trim() > 0 {
-            let secret = self.shared.keeper.status().secrets.first().cloned();
+            let secret = self
+                .shared
+                .credential_store
+                .status()
+                .secrets
+                .first()
+                .cloned();
             if secret.is_some() && secret != self.reaped.overflow {
                 tracing::warn!(node = %self.shared.name(), "more than {RECORDED_MAX} members are absent, so a secret rotation cannot name them all: force-leave members that are gone for good");
                 self.reaped.overflow = secret;
@@ -124,7 +130,7 @@ impl AbsentRecord {
         let local = self.shared.name().id();
         all.retain(|id| id != local && !is_running(engine, id));
         all.apply_removals(&engine.tombstones());
-        let status = self.shared.keeper.status();
+        let status = self.shared.credential_store.status();
         all.overflow.take_if(|it| !status.secrets.contains(it));
         all
     }

@@ -27,7 +27,7 @@ pub(super) struct RecentQueries(BTreeMap<NodeId, Instant>);
 impl Driver {
     /// Takes the removals out of a packet whose sender is not permitted to remove members.
     pub(super) fn screen_removals(&mut self, now: Instant, from: &Contact, packet: &mut Packet) {
-        let settings = self.shared.keeper.settings();
+        let settings = self.shared.credential_store.settings();
         if settings.may_force_leave(&from.name) {
             return;
         }

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::leadership::{Grant, Leadership, Loss, Term};
 use crate::command::{Command, Reply};
-use crate::quic::shared::Shared;
+use crate::quic::node_state::Shared;
 use crate::runtime::clock::Awake;
 
 /// The most campaigns of one node, including those that wait for another of their name.

@@ -14,7 +14,7 @@ use super::Node;
 use crate::absent::Absentees;
 use crate::command::{Command, Reply};
 use crate::quic::input::Input;
-use crate::quic::shared::Shared;
+use crate::quic::node_state::Shared;
 use crate::rpc::{Answer, RpcClient};
 use crate::runtime::random;
 use crate::security::Secrets;
@@ -68,7 +68,7 @@ async fn fetch_periodically(shared: &Arc<Shared>, published: &Published) {
         let members = published.view.load().size() as f64;
         sleep(SPREAD_PER_MEMBER.mul_f64(share * members)).await;
         // A node without a secret file takes no part in rotations.
-        let is_needed = matches!(shared.keeper.settings().secrets, Secrets::File(_));
+        let is_needed = matches!(shared.credential_store.settings().secrets, Secrets::File(_));
         let view = published.view.load_full();
         let is_done = !is_needed || Box::pin(fetch(shared, &view)).await.is_some();
         delay = match is_done {

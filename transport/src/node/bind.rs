@@ -13,7 +13,7 @@ use crate::address::{Choice, Policy};
 use crate::error::StartError;
 use crate::network::Network;
 use crate::options::Options;
-use crate::quic::shared::Bound;
+use crate::quic::node_state::Bound;
 
 type Socket = (Arc<dyn AsyncUdpSocket>, SocketAddr);
 

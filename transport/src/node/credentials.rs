@@ -10,13 +10,13 @@ use tokio::time::Instant;
 use zeroize::Zeroizing;
 
 use super::Node;
-use crate::credentials::keeper::{Keeper, Stamps, watch_files};
+use crate::credentials::store::{CredentialStore, Stamps, watch_files};
 use crate::error::{RpcError, StartError};
 use crate::file_watch::FileWatch;
 use crate::identity::following::Following;
 use crate::identity::pki::Pki;
 use crate::options::Options;
-use crate::quic::shared::Shared;
+use crate::quic::node_state::Shared;
 use crate::security::{
     Concern, ConcernKind, CredentialError, CredentialStatus, Mode, NotPermitted, Security,
 };
@@ -31,7 +31,7 @@ pub(super) const ASKED_MAX: usize = 32;
 impl Node {
     /// What this node presents and accepts.
     pub fn credentials(&self) -> CredentialStatus {
-        CredentialStatus::clone(&self.keeper().status())
+        CredentialStatus::clone(&self.credential_store().status())
     }
 
     /// Asks every running member for its [`Node::credentials`], this node included. Waits for each
@@ -63,13 +63,13 @@ impl Node {
     /// # Errors
     /// If the new credentials are unusable. The node keeps its previous settings.
     pub async fn set_security(&self, security: Security) -> Result<(), CredentialError> {
-        let keeper = self.keeper().clone();
+        let credential_store = self.credential_store().clone();
         let loading = self
             .0
             .started
             .shared
             .tasks
-            .spawn_blocking(move || keeper.set(security));
+            .spawn_blocking(move || credential_store.set(security));
         let stopped = |_| CredentialError::Generate("the node has stopped".into());
         loading.await.map_err(stopped)?
     }
@@ -79,7 +79,7 @@ impl Node {
     /// # Errors
     /// If it does not.
     pub fn check_force_leave(&self) -> Result<(), NotPermitted> {
-        let settings = self.keeper().settings();
+        let settings = self.credential_store().settings();
         match settings.may_force_leave(self.name()) {
             true => Ok(()),
             false => Err(NotPermitted {
@@ -100,17 +100,19 @@ impl Node {
         purpose: &str,
     ) -> impl Fn() -> Vec<Zeroizing<[u8; 32]>> + Send + Sync + use<> {
         let purpose = purpose.to_owned();
-        let keys = Following::new(self.keeper().identity(), move |it| it.shared_keys(&purpose));
+        let keys = Following::new(self.credential_store().identity(), move |it| {
+            it.shared_keys(&purpose)
+        });
         move || keys.get().to_vec()
     }
 
     /// The problems of the certificate files in use, which the node also logs. Empty in secret mode.
     pub fn credential_concerns(&self) -> Vec<Concern> {
-        self.keeper().concerns()
+        self.credential_store().concerns()
     }
 
-    pub(super) fn keeper(&self) -> &Arc<Keeper> {
-        &self.0.started.shared.keeper
+    pub(super) fn credential_store(&self) -> &Arc<CredentialStore> {
+        &self.0.started.shared.credential_store
     }
 }
 
@@ -120,9 +122,7 @@ impl Options {
     /// # Errors
     /// If they are unusable.
     pub fn check_credentials(&self) -> Result<CredentialStatus, CredentialError> {
-        Ok(CredentialStatus::clone(
-            &open_keeper(self.clone())?.status(),
-        ))
+        Ok(CredentialStatus::clone(&open_store(self.clone())?.status()))
     }
 
     /// Loads the certificate files, and returns what [`Node::credential_concerns`] would, preceded
@@ -148,18 +148,18 @@ impl Options {
     }
 }
 
-fn open_keeper(options: Options) -> Result<Keeper, CredentialError> {
+fn open_store(options: Options) -> Result<CredentialStore, CredentialError> {
     let (secret, bindings) = (options.secret, options.name_bindings);
-    Keeper::open(&options.name, secret, bindings, options.security)
+    CredentialStore::open(&options.name, secret, bindings, options.security)
 }
 
 /// Loads the credentials of a node that is about to start.
-pub(super) async fn open(options: &Options) -> Result<Keeper, StartError> {
+pub(super) async fn open(options: &Options) -> Result<CredentialStore, StartError> {
     let (has_files, options) = (Stamps::exist_for(&options.security), options.clone());
     if has_files {
         FileWatch::prepare();
     }
-    let open = move || open_keeper(options);
+    let open = move || open_store(options);
     let opened = match has_files {
         true => tokio::task::spawn_blocking(open)
             .await
@@ -176,11 +176,11 @@ pub(super) async fn open(options: &Options) -> Result<Keeper, StartError> {
 pub(super) async fn maintain(shared: Arc<Shared>) {
     let mut current = shared.identity.initial();
     let (mut warned, tasks) = (HashMap::new(), &shared.tasks);
-    tasks.spawn(watch_files(shared.keeper.clone(), tasks.clone()));
+    tasks.spawn(watch_files(shared.credential_store.clone(), tasks.clone()));
     loop {
         log_concerns(&shared, &mut warned);
         tokio::select! {
-            () = shared.keeper.changed.notified() => {}
+            () = shared.credential_store.changed.notified() => {}
             // Expiry follows the wall clock, which can be set, so it has no fixed deadline.
             () = shared.next_check(), if current.pki.is_some() => {}
         }
@@ -202,7 +202,7 @@ pub(super) async fn maintain(shared: Arc<Shared>) {
 /// Logs each concern when it appears, and again after every [`WARNING_INTERVAL`].
 fn log_concerns(shared: &Shared, warned: &mut HashMap<(ConcernKind, String), Instant>) {
     let (node, before) = (shared.name(), std::mem::take(warned));
-    for Concern { kind, message } in shared.keeper.concerns() {
+    for Concern { kind, message } in shared.credential_store.concerns() {
         let key = match kind {
             // This message counts down.
             ConcernKind::ExpiringCertificate => (kind, String::new()),

@@ -18,7 +18,7 @@ use super::{Node, WeakNode};
 use crate::command::Command;
 use crate::peer::{Peer, ResolveError};
 use crate::quic::input::Input;
-use crate::quic::shared::Shared;
+use crate::quic::node_state::Shared;
 use crate::seeds::Target;
 use crate::seeds::status::SeedTable;
 use crate::services::lock;

@@ -17,7 +17,7 @@ use crate::identity::{self, GOSSIP_ALPN};
 use crate::network::Network;
 use crate::quic::attempt::connect;
 use crate::quic::input::Input;
-use crate::quic::shared::Shared;
+use crate::quic::node_state::Shared;
 use crate::reachability::route::RouteProblem;
 use crate::runtime::timeout::within;
 

@@ -19,7 +19,7 @@ use super::Node;
 use super::credentials::{ASKED_MAX, RENEW_SPREAD};
 use crate::absent::{Absentees, RECORDED_MAX};
 use crate::command::Command;
-use crate::credentials::keeper::{Step, StepError};
+use crate::credentials::store::{Step, StepError};
 use crate::error::RpcError;
 use crate::identity::fingerprint;
 use crate::rpc::{Answer, running_digest};
@@ -84,7 +84,7 @@ impl Node {
         report: impl FnMut(Progress),
     ) -> Result<Rotated, RotationError> {
         let refused = |reason: &str| Err(RotationError::Refused(reason.into()));
-        if !self.keeper().settings().accepts(Mode::Secret) {
+        if !self.credential_store().settings().accepts(Mode::Secret) {
             return refused("this node is in pki mode and uses no secret");
         }
         if !self.credentials().secret_writable {

@@ -30,7 +30,7 @@ use crate::options::Options;
 use crate::port_map::PortMap;
 use crate::quic::accept;
 use crate::quic::input::{INPUTS_MAX, Input};
-use crate::quic::shared::{Endpoints, Shared};
+use crate::quic::node_state::{Endpoints, Shared};
 use crate::rpc;
 use crate::runtime::random;
 use crate::runtime::tasks::Tasks;
@@ -75,7 +75,7 @@ pub(crate) struct Started {
 /// left running.
 pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription), StartError> {
     options.validate()?;
-    let keeper = credentials::open(&options).await?;
+    let credential_store = credentials::open(&options).await?;
     let (mut store, remembered) = open_store(&options).await?;
     let (tags, kv, reaped, mut warnings) = open_other_files(&options).await?;
     warnings.extend(store.as_mut().and_then(|store| store.warning.take()));
@@ -98,7 +98,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     let tasks = unwind.0.clone().expect("set above");
     let (sender, inputs) = mpsc::channel(INPUTS_MAX);
     let shared = Arc::new(Shared::new(
-        keeper,
+        credential_store,
         options.limits,
         ports.sockets.bound,
         sender,

@@ -12,8 +12,8 @@ use crate::quic::gate::Arrival;
 use crate::quic::hello;
 use crate::quic::input::Input;
 use crate::quic::link::{Close, Link};
+use crate::quic::node_state::Shared;
 use crate::quic::peers::{Admitted, Port};
-use crate::quic::shared::Shared;
 use crate::view::publish::Published;
 
 /// Accepts connections until the endpoint closes.

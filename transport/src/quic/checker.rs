@@ -10,7 +10,7 @@ use tokio::sync::Semaphore;
 
 use crate::network::Network;
 use crate::quic::input::Input;
-use crate::quic::shared::Shared;
+use crate::quic::node_state::Shared;
 use crate::reachability::port_check::{connected, is_refused};
 use crate::reachability::reset_probe::ResetProbe;
 

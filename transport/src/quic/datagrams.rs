@@ -14,7 +14,7 @@ use futures_util::{FutureExt, StreamExt, stream};
 
 use crate::quic::input::Input;
 use crate::quic::link::Link;
-use crate::quic::shared::Shared;
+use crate::quic::node_state::Shared;
 
 /// The incoming datagrams of all connections. Each connection buffers a bounded number of bytes.
 pub(crate) struct Datagrams(SelectAll<BoxStream<'static, Input>>);

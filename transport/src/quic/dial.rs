@@ -22,7 +22,7 @@ use crate::quic::attempt::{Attempt, Waiting};
 use crate::quic::checker::PeerChecker;
 use crate::quic::input::Input;
 use crate::quic::link::Link;
-use crate::quic::shared::Shared;
+use crate::quic::node_state::Shared;
 use crate::reachability::reset_probe::ProbePolicy;
 
 /// Concurrent outgoing handshakes. Each costs about a millisecond of CPU time.

@@ -190,7 +190,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_source_has_its_share_and_leaves_nothing_behind() {
+    fn a_source_is_limited_and_its_entry_is_removed_afterwards() {
         let gate = Gate::new(Limits::default());
         let fill = |address: &dyn Fn(u16) -> String, is_validated| -> Vec<_> {
             let take = |n| gate.places(address(n).parse().unwrap(), is_validated);

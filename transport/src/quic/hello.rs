@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use crate::identity::{self, GOSSIP_ALPN, HELLO_ALPN};
 use crate::quic::canonical;
-use crate::quic::shared::Shared;
+use crate::quic::node_state::Shared;
 use crate::reachability::port_check;
 use crate::reachability::reset_probe::ResetProbe;
 use crate::view::publish::Published;

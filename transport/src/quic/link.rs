@@ -15,8 +15,8 @@ use tokio::time::timeout;
 
 use crate::quic::input::Input;
 use crate::quic::liveness::Liveness;
+use crate::quic::node_state::Shared;
 use crate::quic::peers::Admitted;
-use crate::quic::shared::Shared;
 use crate::quic::{address_of, errors};
 
 /// Time limit for writing or reading one packet on a stream.

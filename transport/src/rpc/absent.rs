@@ -12,7 +12,7 @@ use crate::absent::Absentees;
 use crate::command::Command;
 use crate::error::RpcError;
 use crate::quic::input::Input;
-use crate::quic::shared::Shared;
+use crate::quic::node_state::Shared;
 use crate::view::{MemberView, View};
 
 /// Room for the entries of a page.

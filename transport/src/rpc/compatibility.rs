@@ -4,7 +4,7 @@ use convoke_core::{ClusterId, Fingerprint};
 
 use super::wire::{MESSAGE_BYTES_MAX, Request, Response};
 use crate::compatibility::golden::{assert_golden, golden};
-use crate::credentials::keeper::{Step, StepError};
+use crate::credentials::store::{Step, StepError};
 use crate::security::{CertificateStatus, CredentialStatus, Mode};
 
 const CLUSTER: ClusterId = ClusterId(0x3132_3334_3536_3738_393a_3b3c_3d3e_3f40);

@@ -9,9 +9,9 @@ use convoke_core::{ClusterId, NodeName};
 use super::RpcClient;
 use super::client::malformed;
 use super::wire::{Request, Response};
-use crate::credentials::keeper::{Step, StepError};
+use crate::credentials::store::{Step, StepError};
 use crate::error::RpcError;
-use crate::quic::shared::Shared;
+use crate::quic::node_state::Shared;
 use crate::security::CredentialStatus;
 use crate::view::{MemberView, View};
 
@@ -81,7 +81,7 @@ pub(super) fn status(shared: &Shared, view: &View) -> Response {
     Response::Credentials {
         cluster: view.cluster_id(),
         running: running_digest(view),
-        status: Box::new(CredentialStatus::clone(&shared.keeper.status())),
+        status: Box::new(CredentialStatus::clone(&shared.credential_store.status())),
     }
 }
 
@@ -104,10 +104,10 @@ pub(super) async fn rotate(
         .member(from)
         .is_some_and(|member| member.state.is_running());
     let result = if is_member && cluster == view.cluster_id() {
-        let keeper = shared.keeper.clone();
+        let credential_store = shared.credential_store.clone();
         let taken = shared
             .tasks
-            .spawn_blocking(move || keeper.rotate(&step))
+            .spawn_blocking(move || credential_store.rotate(&step))
             .await;
         taken.unwrap_or_else(|_| Err(StepError::Failed("the node has stopped".into())))
     } else {

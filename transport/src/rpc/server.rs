@@ -15,8 +15,8 @@ use super::{absent, credentials, markers};
 use crate::identity::SERVICES_ALPN;
 use crate::quic::accept::authenticate;
 use crate::quic::hello;
+use crate::quic::node_state::Shared;
 use crate::quic::peers::{Admitted, Port};
-use crate::quic::shared::Shared;
 use crate::view::publish::Published;
 use crate::why;
 

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::absent::Absentees;
-use crate::credentials::keeper::{Step, StepError};
+use crate::credentials::store::{Step, StepError};
 use crate::security::CredentialStatus;
 
 /// Size limit of a request or response.

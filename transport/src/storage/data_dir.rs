@@ -5,8 +5,8 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
-use crate::directory;
 use crate::error::{StoreError, failed};
+use crate::filesystem;
 
 const LOCK: &str = "lock";
 const LOCK_BYTES_MAX: u64 = 16;
@@ -36,7 +36,7 @@ pub(crate) fn make_private(
     has_state: impl FnOnce() -> Result<bool, StoreError>,
 ) -> Result<(), StoreError> {
     if !has_lock(dir) {
-        directory::create(dir, 0o700).map_err(failed("create the data directory", dir))?;
+        filesystem::create(dir, 0o700).map_err(failed("create the data directory", dir))?;
     }
     if !needs_private_mode(dir, has_state)? {
         return Ok(());

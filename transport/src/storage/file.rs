@@ -366,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_remembered() {
+    fn written_state_is_read_back() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path().join("deep/inside");
         let (store, nothing) = open(&dir).unwrap();
@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_holder_is_refused_and_told_who_the_first_is() {
+    fn a_locked_directory_is_refused_and_its_holder_is_named() {
         let dir = tempfile::tempdir().unwrap();
         let first = open(dir.path()).unwrap();
         let error = open(dir.path()).unwrap_err().to_string();
@@ -412,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_file_is_damaged_wherever_it_was_torn() {
+    fn a_file_truncated_at_any_byte_is_damaged() {
         let (dir, file) = written();
         let whole = fs::read(&file).unwrap();
         for length in (0..whole.len() - 2).step_by(13) {
@@ -426,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn no_flipped_bit_goes_unnoticed() {
+    fn every_flipped_bit_is_detected() {
         let (dir, file) = written();
         let whole = fs::read(&file).unwrap();
         for at in (0..whole.len() - 1).step_by(7) {
@@ -472,7 +472,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_format_is_refused_with_the_way_out() {
+    fn a_newer_format_is_refused_with_the_fix() {
         let (dir, file) = written();
         fs::write(&file, r#"{"format": 2, "else": true}"#).unwrap();
         let error = open(dir.path()).unwrap_err().to_string();
@@ -483,7 +483,7 @@ mod tests {
     }
 
     #[test]
-    fn another_name_is_refused_with_both_ways_out() {
+    fn another_name_is_refused_with_both_fixes() {
         let (dir, _) = written();
         let error = Store::open(dir.path(), &name("b@10.0.0.1"), "convoke").unwrap_err();
         assert!(matches!(error, StoreError::OtherName { .. }));
@@ -495,7 +495,7 @@ mod tests {
     }
 
     #[test]
-    fn another_cluster_name_is_refused_only_where_there_was_a_cluster() {
+    fn another_cluster_name_is_refused_only_if_the_node_was_in_a_cluster() {
         let (dir, _) = written();
         let other = |dir: &Path| Store::open(dir, &name("a@10.0.0.1"), "other");
         assert!(matches!(
@@ -510,7 +510,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_in_the_way_is_named() {
+    fn a_file_at_the_path_of_the_directory_is_named() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("file");
         fs::write(&file, b"").unwrap();

@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_disk_that_fails_is_tried_again_until_it_is_mended() {
+    async fn a_failed_write_is_retried_until_it_succeeds() {
         let scratch = tempfile::tempdir().unwrap();
         let (dir, away) = (scratch.path().join("data"), scratch.path().join("away"));
         let name = "a@10.0.0.1".parse().unwrap();

@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn members_come_sorted_by_name_and_once() {
+    fn members_are_listed_once_and_sorted_by_name() {
         let mut members = members(500);
         (0..500).for_each(|n| members.insert(member(n, Standing::failed)));
         let names: Vec<_> = members.iter().map(|member| member.name.clone()).collect();
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_picture_stays_as_it_was() {
+    fn an_older_snapshot_does_not_change() {
         let mut members = members(500);
         let older = members.clone();
         members.insert(member(3, Standing::failed));
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn the_order_that_a_reader_found_hides_nobody_in_another_picture() {
+    fn a_cached_order_does_not_affect_other_snapshots() {
         let mut members = members(3);
         let unread = members.clone();
         members.remove(member(1, Standing::alive).name.id());
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_removed_twice_is_gone_once() {
+    fn removing_a_member_twice_changes_nothing() {
         let mut members = members(3);
         let id = member(1, Standing::alive).name.id();
         members.remove(id);

@@ -13,7 +13,7 @@ use convoke::{
 };
 
 #[tokio::test]
-async fn two_nodes_become_one_cluster_and_both_see_the_same() {
+async fn two_nodes_form_a_cluster_with_equal_views() {
     let nodes = fleet(2, |_| {}).await;
     let view = nodes[1].view();
     let names: Vec<_> = view.running().map(NodeName::as_str).collect();
@@ -53,7 +53,7 @@ async fn a_join_says_what_is_wrong_with_its_target() {
 }
 
 #[tokio::test]
-async fn five_join_and_one_leaves_and_goes_on_alone() {
+async fn five_nodes_join_and_one_leaves_and_continues_alone() {
     let nodes = fleet(5, |_| {}).await;
     let leaver = nodes[4].name().clone();
     let cluster = nodes[0].view().cluster_id();
@@ -71,7 +71,7 @@ async fn five_join_and_one_leaves_and_goes_on_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_dies_is_failed_everywhere_and_revives_by_a_new_start() {
+async fn a_crashed_node_is_failed_everywhere_and_rejoins_after_a_restart() {
     let secret = Secret::generate();
     let mut nodes = Vec::new();
     for at in 0..6 {
@@ -112,7 +112,7 @@ async fn a_node_that_dies_is_failed_everywhere_and_revives_by_a_new_start() {
 }
 
 #[tokio::test]
-async fn a_removed_node_goes_on_alone_and_stays_out() {
+async fn a_removed_node_continues_alone_and_stays_out() {
     let nodes = fleet(4, |_| {}).await;
     let removed = nodes[3].name().clone();
     nodes[1].force_leave(&removed).await.unwrap();
@@ -131,7 +131,7 @@ async fn a_removed_node_goes_on_alone_and_stays_out() {
 }
 
 #[tokio::test]
-async fn tags_travel_and_have_a_bound() {
+async fn tags_spread_and_have_a_size_limit() {
     let nodes = fleet(3, |_| {}).await;
     let tags = BTreeMap::from([("role".to_owned(), "db".to_owned())]);
     nodes[2].set_tags(tags.clone()).await.unwrap();
@@ -170,7 +170,7 @@ async fn all_members_answer_over_the_rpc_port_with_one_fingerprint() {
 }
 
 #[tokio::test]
-async fn every_event_is_seen_in_the_view_when_it_is_heard() {
+async fn the_view_reflects_every_event_on_its_delivery() {
     let secret = Secret::generate();
     let first = Node::start(options("first@127.0.0.1", &secret))
         .await
@@ -218,7 +218,7 @@ async fn a_shutdown_frees_the_ports_and_ends_the_handle() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_tenth_of_all_datagrams_lost_fails_nobody() {
+async fn ten_percent_loss_causes_no_false_failure() {
     let (network, faults) = FaultyNetwork::new(11);
     let network = Arc::new(network);
     let nodes = fleet(8, |options| {
@@ -251,7 +251,7 @@ async fn a_tenth_of_all_datagrams_lost_fails_nobody() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn two_halves_see_the_cut_and_become_one_again() {
+async fn two_halves_report_a_partition_and_merge_after_it() {
     let (network, faults) = FaultyNetwork::new(12);
     let network = Arc::new(network);
     let nodes = fleet(6, |options| options.network = network.clone()).await;
@@ -311,7 +311,7 @@ async fn the_minority_side_runs_the_down_callback_and_is_restored() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_dialed_by_another_ones_name_is_not_taken_for_it() {
+async fn a_node_dialed_under_another_name_is_rejected() {
     let secret = Secret::generate();
     let convoke = |text: &str, port| {
         let mut options = options(text, &secret);
@@ -332,7 +332,7 @@ async fn a_node_that_is_dialed_by_another_ones_name_is_not_taken_for_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_storm_of_joins_settles_on_one_connection_a_pair() {
+async fn a_join_storm_settles_on_one_connection_per_pair() {
     const SIZE: usize = 5;
     let secret = Secret::generate();
     let mut nodes = Vec::new();

@@ -50,7 +50,7 @@ async fn abort_last(nodes: &mut Vec<Node>) -> Vec<bool> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_process_whose_port_refuses_is_failed_without_the_time_to_refute() {
+async fn a_closed_port_skips_the_suspicion_timeout() {
     for size in [2, 3, 6] {
         let mut nodes = fleet(size, |options| options.engine = patient()).await;
         let verdicts = abort_last(&mut nodes).await;
@@ -60,7 +60,7 @@ async fn a_process_whose_port_refuses_is_failed_without_the_time_to_refute() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_process_behind_a_port_that_is_filtered_is_failed_by_its_silence() {
+async fn a_filtered_port_leaves_detection_to_the_timeout() {
     let (network, faults) = FaultyNetwork::new(3);
     let network = Arc::new(network);
     let mut nodes = fleet(3, |options| options.network = network.clone()).await;

@@ -139,7 +139,7 @@ async fn a_node_that_the_map_refuses_does_not_start() {
 
 /// All nodes stop, and restart on ports that differ from the stored ones.
 #[tokio::test]
-async fn remembered_nodes_are_looked_up_again_at_a_start() {
+async fn stored_peers_are_looked_up_again_at_a_start() {
     let secret = Secret::generate();
     let folder = tempfile::tempdir().unwrap();
     let before = PortTable::new(16);

@@ -159,7 +159,7 @@ impl ServerCertVerifier for AcceptAny {
 }
 
 #[tokio::test]
-async fn another_protocol_version_is_refused_and_said_so() {
+async fn another_protocol_version_is_refused_and_reported() {
     let log = Log::capture();
     let secret = Secret::generate();
     let here = Node::start(options("here@127.0.0.1", &secret))

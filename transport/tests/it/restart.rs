@@ -117,7 +117,7 @@ async fn a_subscription_from_the_start_sees_the_rejoined_members() {
 }
 
 #[tokio::test]
-async fn a_shut_down_node_is_left_and_returns_and_a_leaver_does_not() {
+async fn a_node_rejoins_after_a_shutdown_but_not_after_a_leave() {
     let hosts = Hosts::new();
     let mut nodes = vec![
         hosts.start("a@127.0.0.1").await,

@@ -11,7 +11,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::api::access::Caller;
-use crate::api::directory::Listener;
+use crate::api::http_addresses::Listener;
 use crate::api::service::Service;
 
 /// Get this node's metrics
@@ -43,7 +43,7 @@ pub(in crate::api) async fn targets(
     Extension(caller): Extension<Caller>,
 ) -> Json<Vec<TargetGroup>> {
     let view = service.node.view();
-    let addresses = service.directory.addresses(&service.node, &view).await;
+    let addresses = service.http_addresses.addresses(&service.node, &view).await;
     let group = |member: &MemberView| {
         let Listener { address, is_https } = *addresses.get(&member.name)?;
         // Another host's loopback address would make the caller scrape the wrong node.

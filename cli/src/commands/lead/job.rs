@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use super::link::{Link, Order, Outcome, Report};
 use super::supervisor::ARGUMENT;
 use super::system::Timer;
-use crate::handlers::{Descendants, this_program};
+use crate::supervision::{Descendants, this_program};
 
 const SEND_TIMEOUT: Duration = Duration::from_millis(10);
 

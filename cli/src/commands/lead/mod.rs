@@ -32,8 +32,8 @@ use super::Wanted;
 use crate::args::LeadArgs;
 use crate::checks::Reports;
 use crate::exit::{Code, Status};
-use crate::handlers::Descendants;
 use crate::logging;
+use crate::supervision::Descendants;
 
 pub(super) async fn run(args: &LeadArgs, wanted: &Wanted) -> anyhow::Result<()> {
     logging::queue_errors()?;

@@ -22,7 +22,7 @@ use super::link::{Link, Order, Outcome, Report};
 use super::signals::Signals;
 use super::system::{self, Timer};
 use super::terminal::Terminal;
-use crate::handlers::Descendants;
+use crate::supervision::Descendants;
 
 /// The first argument of a supervisor. It is not a command for users.
 pub(crate) const ARGUMENT: &str = "supervise-leader";

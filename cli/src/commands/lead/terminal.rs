@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal};
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcgetpgrp, tcsetattr, tcsetpgrp};
 use tokio::signal::unix::{self, SignalKind};
 
-use crate::handlers::Descendants;
+use crate::supervision::Descendants;
 
 /// Dropping it returns the terminal to `lead`, with its earlier settings.
 pub(super) struct Terminal {

@@ -138,7 +138,7 @@ fn growth_is_reported_once_peers_agree() {
 }
 
 #[test]
-fn two_that_fail_far_apart_are_two_failures_however_late_they_are_learned() {
+fn failures_far_apart_stay_separate_however_late_they_are_learned() {
     let mut watch = Watch::default();
     watch.falls_silent(1, 10);
     watch.falls_silent(2, 100);
@@ -153,7 +153,7 @@ fn two_that_fail_far_apart_are_two_failures_however_late_they_are_learned() {
 }
 
 #[test]
-fn a_partition_is_healed_when_the_last_one_is_back() {
+fn a_partition_is_healed_when_its_last_member_returns() {
     let mut watch = Watch::default();
     for id in 1..=3 {
         watch.falls_silent(id, 10);

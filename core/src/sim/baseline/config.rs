@@ -181,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_broadcast_is_sent_four_times_a_digit() {
+    fn a_broadcast_is_sent_four_times_per_digit_of_the_cluster_size() {
         let config = Config::lifeguard();
         let times = [1, 9, 10, 99, 100, 128, 999, 1000, 10_000].map(|n| config.transmits_max(n));
         assert_eq!(times, [4, 4, 8, 8, 12, 12, 12, 16, 20]);

@@ -724,10 +724,10 @@ fn lan(count: usize, seed: u64) -> World<Baseline> {
 }
 
 /// The median time in seconds, over nine seeds, until all other nodes see node 0 as `health`.
-fn median_until(health: Health, happening: fn(&mut World<Baseline>)) -> f64 {
+fn median_until(health: Health, change: fn(&mut World<Baseline>)) -> f64 {
     let run = |seed| {
         let mut world = lan(64, seed);
-        happening(&mut world);
+        change(&mut world);
         let subject = world.nodes[0].id();
         let known = world.run_until(secs(60), |world| {
             (1..64).all(|n| world.nodes[n].engine().health(subject) == health)

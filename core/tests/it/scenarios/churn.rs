@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use convoke_core::{Config, Departure, NodeId};
 
-use super::{World, count_anew, ms, s, settled, sum};
+use super::{World, ms, reset_packet_counters, s, settled, sum};
 
 const SIZE: usize = 128;
 
@@ -59,7 +59,7 @@ fn a_join_reaches_each_member_twice_and_opens_only_connections_that_last() {
 fn one_replacement_a_second_costs_a_node_under_three_kilobytes_a_second() {
     let mut world = settled(1, SIZE, Config::lan());
     let (began, epoch) = (world.now, world.nodes[0].engine().quorum_status().epoch());
-    count_anew(&mut world);
+    reset_packet_counters(&mut world);
     for leaver in 1..=20 {
         join(&mut world);
         world.run_for(ms(80));

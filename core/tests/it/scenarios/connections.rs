@@ -3,7 +3,7 @@
 use convoke_core::{Config, Departure};
 
 use super::World;
-use super::{count_anew, group, ms, s, settled, sum};
+use super::{group, ms, reset_packet_counters, s, settled, sum};
 
 /// Number of handshakes since the counters were reset. Both ends count each one.
 fn handshakes(world: &World) -> u64 {
@@ -15,7 +15,7 @@ fn an_idle_member_makes_one_handshake_in_four_minutes() {
     // Only the random probe, one in 160, needs one. Connections to ring neighbors stay open.
     let mut world = settled(1, 64, Config::lan());
     world.run_for(s(100));
-    count_anew(&mut world);
+    reset_packet_counters(&mut world);
     world.run_for(s(240));
     let made = handshakes(&world) as f64 / 64.0;
     assert!((0.5..=1.5).contains(&made), "{made} in four minutes");
@@ -26,12 +26,12 @@ fn a_join_takes_handshakes_with_the_ring_neighbours_alone() {
     for (seed, size) in [(2, 16), (3, 128)] {
         let mut world = settled(seed, size, Config::lan());
         let joiner = world.add();
-        count_anew(&mut world);
+        reset_packet_counters(&mut world);
         assert_eq!(world.join(joiner, 0), Ok(()));
         world.run_for(s(8));
         let made = handshakes(&world);
         assert!((8..=24).contains(&made), "{made} of {size}");
-        count_anew(&mut world);
+        reset_packet_counters(&mut world);
         world.leave(joiner, Departure::Leave);
         assert_eq!(handshakes(&world), 0, "a leave makes none");
     }
@@ -40,7 +40,7 @@ fn a_join_takes_handshakes_with_the_ring_neighbours_alone() {
 #[test]
 fn a_restart_opens_the_connections_of_one_member_again_and_no_others() {
     let mut world = settled(4, 64, Config::lan());
-    count_anew(&mut world);
+    reset_packet_counters(&mut world);
     world.crash(3);
     world.run_for(s(10));
     world.start(3);
@@ -61,7 +61,7 @@ fn connections_fall_idle_only_where_probes_are_a_minute_apart() {
         config.random_probe_every = 0;
         let mut world = settled(5, 32, config);
         world.run_for(s(60));
-        count_anew(&mut world);
+        reset_packet_counters(&mut world);
         world.run_for(s(240));
         handshakes(&world) as f64 / 32.0 / 4.0
     };
@@ -79,7 +79,7 @@ fn failed_members_get_reset_probes_and_few_handshakes() {
     let mut world = settled(6, 32, config);
     (0..8).for_each(|n| world.crash(n));
     world.run_for(s(30));
-    count_anew(&mut world);
+    reset_packet_counters(&mut world);
     // Each of 24 members contacts a failed one every 5 s, and ever fewer of those attempts dial.
     world.run_for(s(120));
     let calls = sum(&world, |(sent, _)| sent.hails) / 3;
@@ -105,7 +105,7 @@ fn one_that_returns_to_a_large_fleet_is_not_dialed_by_all_of_it() {
     world.network.mend();
     let took = world.run_until(s(10), World::is_converged);
     assert!(took.is_some(), "{}", world.describe());
-    count_anew(&mut world);
+    reset_packet_counters(&mut world);
     // Every node now has a rumor, and some have the returned node as a temporary gossip peer.
     world.leave(0, Departure::Leave);
     world.run_for(s(2));

@@ -15,7 +15,7 @@ use convoke_core::voting::{
 use convoke_core::{ClusterId, Config, Departure};
 
 use super::voting::voters;
-use super::{World, count_anew, ms, s, settled};
+use super::{World, ms, reset_packet_counters, s, settled};
 
 fn name(text: &str) -> ElectionName {
     text.parse().expect("a valid name")
@@ -362,7 +362,7 @@ fn cost_of_one_election(size: usize) -> u64 {
     let traffic = |elects: bool| {
         let mut world = settled(1, size, Config::lan());
         assert_eq!(voters(&world, 0), VOTERS_MAX);
-        count_anew(&mut world);
+        reset_packet_counters(&mut world);
         (0..2)
             .filter(|_| elects)
             .for_each(|node| campaign(&mut world, node));

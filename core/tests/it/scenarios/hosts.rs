@@ -5,13 +5,13 @@ use convoke_core::config::ProbeTargets;
 use convoke_core::sim::{Health, Machine};
 
 use super::World;
-use super::{count_anew, false_failures_by_subject, group, ms, s, settled, sum};
+use super::{false_failures_by_subject, group, ms, reset_packet_counters, s, settled, sum};
 
 #[test]
 fn an_idle_member_needs_less_than_a_ten_thousandth_of_a_core() {
     let mut world = settled(1, 64, Config::lan());
     world.machine = Machine::MEASURED;
-    count_anew(&mut world);
+    reset_packet_counters(&mut world);
     world.run_for(s(120));
     let most = world.nodes.iter().map(|node| node.sent.cpu).max();
     assert!(most < Some(ms(12)), "{most:?} in two minutes");
@@ -20,7 +20,7 @@ fn an_idle_member_needs_less_than_a_ten_thousandth_of_a_core() {
 #[test]
 fn an_idle_member_wakes_for_little_but_its_probes() {
     let mut world = settled(1, 64, Config::lan());
-    count_anew(&mut world);
+    reset_packet_counters(&mut world);
     world.run_for(s(60));
     let wakes = sum(&world, |(sent, _)| sent.wakes);
     assert!(wakes < 64 * 60 * 5 / 4, "{wakes} in a minute");
@@ -59,7 +59,7 @@ fn anti_entropy_repairs_the_socket_overflow_of_a_frozen_process() {
     let mut world = settled(4, 32, Config::lan());
     world.socket_packets_max = 4;
     world.add_many(24);
-    count_anew(&mut world);
+    reset_packet_counters(&mut world);
     world.pause(7);
     for newcomer in 32..56 {
         world.begin_join(newcomer, newcomer % 6);
@@ -76,7 +76,7 @@ fn anti_entropy_repairs_the_socket_overflow_of_a_frozen_process() {
 fn few_packets_queue_for_a_frozen_process() {
     let mut world = settled(5, 64, Config::lan());
     world.socket_packets_max = 100;
-    count_anew(&mut world);
+    reset_packet_counters(&mut world);
     world.pause(7);
     world.run_for(s(120));
     assert_eq!(world.nodes[7].dropped.socket, 0);

@@ -4,7 +4,7 @@ use convoke_core::Config;
 use convoke_core::sim::{Health, Machine};
 
 use super::World;
-use super::{count_anew, false_failures_by_subject, ms, s, settled, sum};
+use super::{false_failures_by_subject, ms, reset_packet_counters, s, settled, sum};
 
 #[test]
 fn twenty_kilobytes_a_second_are_enough_for_every_member() {
@@ -33,7 +33,7 @@ fn a_node_on_too_slow_a_link_harms_only_itself_and_returns_with_more_bandwidth()
     let mut world = settled(3, 48, Config::lan());
     world.network.host_bandwidth = vec![(7, 2000)];
     world.network.backlog_bytes_max = 64 << 10;
-    count_anew(&mut world);
+    reset_packet_counters(&mut world);
     let since = world.now;
     world.run_for(s(240));
     let (about_it, about_others) = false_failures_by_subject(&world, 7, since);

@@ -68,7 +68,7 @@ fn settled(seed: u64, size: usize, config: Config) -> World {
 }
 
 /// Resets the counters of sent and dropped packets.
-fn count_anew(world: &mut World) {
+fn reset_packet_counters(world: &mut World) {
     for node in &mut world.nodes {
         (node.sent, node.dropped) = (Sent::default(), Dropped::default());
     }

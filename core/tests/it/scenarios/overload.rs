@@ -6,7 +6,7 @@ use convoke_core::sim::{self, Health, Machine};
 use convoke_core::voting::NoQuorum;
 use convoke_core::{Class, Config, Instant, Packet};
 
-use super::{World, count_anew, group, ms, s, settled, sum};
+use super::{World, group, ms, reset_packet_counters, s, settled, sum};
 
 pub(super) fn setup(scenario: Scenario, nodes: usize, params: Params) -> Setup {
     Setup {
@@ -141,12 +141,12 @@ fn a_slowed_node_refutes_a_closed_port_over_a_stream() {
 #[test]
 fn a_saturated_node_withholds_quorum_and_sends_little_more_than_probes() {
     let mut world = settled(1, 32, Config::lan());
-    count_anew(&mut world);
+    reset_packet_counters(&mut world);
     world.run_for(s(30));
     let idle = sum(&world, |(sent, _)| sent.messages());
     delay(&mut world, 1500);
     world.run_for(s(30));
-    count_anew(&mut world);
+    reset_packet_counters(&mut world);
     world.run_for(s(30));
     let sent = sum(&world, |(sent, _)| sent.messages());
     assert!(sent < idle * 5 / 2, "{sent} messages, {idle} when idle");

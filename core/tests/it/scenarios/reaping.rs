@@ -100,7 +100,7 @@ fn idle_traffic_returns_to_normal_after_workers_came_and_went() {
     };
     let mut world = super::settled(1, 3, config);
     let bytes_in = |world: &mut World, time| {
-        super::count_anew(world);
+        super::reset_packet_counters(world);
         world.run_for(time);
         super::sum(world, |(sent, _)| sent.bytes)
     };

@@ -6,7 +6,7 @@ use convoke_core::sim::Machine;
 use convoke_core::{Config, Stats};
 
 use super::World;
-use super::{count_anew, ms, s, settled, sum};
+use super::{ms, reset_packet_counters, s, settled, sum};
 
 /// All of `size` nodes on two cores join node 0 at once. Also returns the time to converge.
 fn join_storm(seed: u64, size: usize) -> (World, Option<Duration>) {
@@ -92,7 +92,7 @@ fn a_cluster_that_was_paused_as_a_whole_is_idle_again_at_once() {
     world.run_for(ms(2500));
     (0..size).for_each(|number| world.resume(number));
     world.run_for(s(2));
-    count_anew(&mut world);
+    reset_packet_counters(&mut world);
     world.run_for(s(10));
     let sent = sum(&world, |(sent, _)| sent.datagrams + sent.reliable);
     // Each member sends one ping and one ack per second.

@@ -116,13 +116,13 @@ fn one_is_lost_one_way(seed: u64, sides: &[Vec<usize>; 2], kind: PartitionKind) 
 }
 
 #[test]
-fn one_that_hears_nobody() {
+fn one_node_receives_nothing() {
     let (others, one) = (group(0, size() - 1), group(size() - 1, size()));
     one_is_lost_one_way(15, &[one, others], PartitionKind::Isolated);
 }
 
 #[test]
-fn one_that_nobody_hears() {
+fn one_node_reaches_nobody() {
     let (others, one) = (group(0, size() - 1), group(size() - 1, size()));
     one_is_lost_one_way(16, &[others, one], PartitionKind::OneWay);
 }

@@ -5,7 +5,7 @@ use convoke_core::sim::chaos::quorum::{Rule, operations, partitions, replacement
 use convoke_core::voting::{Bootstrap, NoQuorum, Seed, VOTERS_MAX};
 use convoke_core::{ClusterId, Config, Departure, Event, Incarnation, Membership, Target};
 
-use super::{World, count_anew, group, ms, s, settled, sum};
+use super::{World, group, ms, reset_packet_counters, s, settled, sum};
 
 pub(super) fn with_quorum(world: &World) -> Vec<usize> {
     let mut nodes = world.running();
@@ -369,7 +369,7 @@ fn an_idle_cluster_sends_no_more_than_without_voting() {
         world.voting = voting;
         world.settle_cluster(200);
         world.run_for(s(30));
-        count_anew(&mut world);
+        reset_packet_counters(&mut world);
         world.run_for(s(60));
         sum(&world, |(sent, _)| sent.messages())
     });

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use convoke_tests::Network;
-use convoke_tests::cluster::{Ground, HOSTS};
+use convoke_tests::cluster::{HOSTS, Testbed};
 
 use crate::schedule::Step;
 
@@ -19,7 +19,7 @@ const GLANCE: Duration = Duration::from_millis(50);
 
 /// The cluster, and what the schedule has done to its nodes.
 pub(crate) struct Driver {
-    pub(crate) ground: Ground,
+    pub(crate) testbed: Testbed,
     /// The hosts whose node the schedule has killed.
     dead: Vec<u8>,
     /// The hosts whose node has left and not yet rejoined.
@@ -29,7 +29,7 @@ pub(crate) struct Driver {
 impl Driver {
     pub(crate) fn new() -> Self {
         Self {
-            ground: Ground::new(),
+            testbed: Testbed::new(),
             dead: Vec::new(),
             gone: BTreeSet::new(),
         }
@@ -38,21 +38,21 @@ impl Driver {
     /// Applies a step. A command may fail, as a join across a partition does.
     pub(crate) fn apply(&mut self, step: &Step) {
         match step {
-            Step::Cut(cut) => self.ground.network.cut(cut),
-            Step::Mend => self.ground.network.mend(),
-            Step::Lose(percent) => self.ground.network.lose(*percent),
+            Step::Cut(cut) => self.testbed.network.cut(cut),
+            Step::Mend => self.testbed.network.mend(),
+            Step::Lose(percent) => self.testbed.network.lose(*percent),
             Step::Kill(n) => {
-                self.ground.node(*n).kill();
+                self.testbed.node(*n).kill();
                 self.dead.push(*n);
             }
             Step::Start(n) => {
-                self.ground.node(*n).restart();
+                self.testbed.node(*n).restart();
                 self.dead.retain(|dead| dead != n);
             }
-            Step::Freeze(n) => self.ground.node(*n).freeze(),
-            Step::Thaw(n) => self.ground.node(*n).thaw(),
+            Step::Freeze(n) => self.testbed.node(*n).freeze(),
+            Step::Thaw(n) => self.testbed.node(*n).thaw(),
             Step::Leave(n) => {
-                self.ground.node(*n).convoke(&["cluster", "leave"]);
+                self.testbed.node(*n).convoke(&["cluster", "leave"]);
                 self.gone.insert(*n);
             }
             Step::Join(n) => self.join_first(*n),
@@ -61,24 +61,24 @@ impl Driver {
 
     fn join_first(&mut self, n: u8) {
         let join = ["cluster", "join", &Network::name(1)];
-        if self.ground.node(n).convoke(&join).code == Some(0) {
+        if self.testbed.node(n).convoke(&join).code == Some(0) {
             self.gone.remove(&n);
         }
     }
 
     /// Repairs all faults, and returns the time until the cluster has converged.
     pub(crate) fn mend(&mut self) -> Result<Duration, String> {
-        self.ground.network.mend();
-        self.ground.network.lose(0);
+        self.testbed.network.mend();
+        self.testbed.network.lose(0);
         for n in std::mem::take(&mut self.dead) {
-            self.ground.node(n).restart();
+            self.testbed.node(n).restart();
         }
-        for node in &self.ground.nodes {
+        for node in &self.testbed.nodes {
             node.thaw();
         }
         let mended = Instant::now();
         loop {
-            match self.ground.check_whole() {
+            match self.testbed.check_whole() {
                 Ok(()) => return Ok(mended.elapsed()),
                 Err(reason) if mended.elapsed() > TOGETHER_WITHIN => {
                     return Err(format!("not together within {TOGETHER_WITHIN:?}: {reason}"));
@@ -91,9 +91,9 @@ impl Driver {
 
     /// Rejoins the nodes that left. All others must return without help.
     fn join_the_gone(&mut self) -> Result<(), String> {
-        let home = self.ground.nodes[0].status()?.cluster.id;
+        let home = self.testbed.nodes[0].status()?.cluster.id;
         for n in self.gone.clone() {
-            if self.ground.node(n).status()?.cluster.id != home {
+            if self.testbed.node(n).status()?.cluster.id != home {
                 self.join_first(n);
             }
         }
@@ -104,9 +104,9 @@ impl Driver {
     /// machine causes them.
     pub(crate) fn watch_quiet(&self) -> Result<(), String> {
         std::thread::sleep(AFTERMATH);
-        let marks = self.ground.mark();
+        let marks = self.testbed.mark();
         std::thread::sleep(QUIET);
-        for (n, mut events) in self.ground.each_since(&marks, &(1..=HOSTS)) {
+        for (n, mut events) in self.testbed.each_since(&marks, &(1..=HOSTS)) {
             let harmless = ["member_suspected", "member_refuted"];
             events.retain(|event| !harmless.contains(&event.event.as_str()));
             if !events.is_empty() {
@@ -115,7 +115,7 @@ impl Driver {
         }
         let over = Instant::now();
         loop {
-            match self.ground.check_whole() {
+            match self.testbed.check_whole() {
                 Err(_) if over.elapsed() < AFTERMATH => std::thread::sleep(GLANCE),
                 found => return found,
             }
@@ -124,7 +124,7 @@ impl Driver {
 
     /// Checks that only the nodes that the schedule killed have exited.
     pub(crate) fn check_processes(&mut self) -> Result<(), String> {
-        for (n, node) in (1..).zip(&mut self.ground.nodes) {
+        for (n, node) in (1..).zip(&mut self.testbed.nodes) {
             if !self.dead.contains(&n) && node.has_ended() {
                 return Err(format!(
                     "{} has ended by itself:\n{}",
@@ -137,7 +137,7 @@ impl Driver {
     }
 
     pub(crate) fn check_logs(&self) -> Result<(), String> {
-        for node in &self.ground.nodes {
+        for node in &self.testbed.nodes {
             let log = node.log();
             if let Some(line) = log.lines().find(|line| line.contains("panicked")) {
                 return Err(format!("{}: {line}", node.name));

@@ -61,7 +61,7 @@ fn main() -> ExitCode {
 /// Runs the soak test. The error describes the first failed check.
 fn soak(schedule: &Schedule, length: Duration, out: &mut impl Write) -> Result<(), String> {
     let mut driver = Driver::new();
-    let before = Memory::of(&driver.ground.nodes);
+    let before = Memory::of(&driver.testbed.nodes);
     let _ = writeln!(out, "{HOSTS} nodes, one cluster; resident: {before}");
     let began = Instant::now();
     let warm_up = growth::warm_up(length);
@@ -69,20 +69,20 @@ fn soak(schedule: &Schedule, length: Duration, out: &mut impl Write) -> Result<(
     let (first, rest) = schedule.0.split_at(cold);
     play(&mut driver, first, began, warm_up, out)?;
     let warm_at = Instant::now();
-    let warm = STEADY.map(|host| (host, driver.ground.node(host).resident()));
+    let warm = STEADY.map(|host| (host, driver.testbed.node(host).resident()));
     play(&mut driver, rest, began, length, out)?;
     let took = driver.mend()?;
     let _ = writeln!(out, "all mended; one cluster after {took:.2?}");
     driver.watch_quiet()?;
     driver.check_processes()?;
     driver.check_logs()?;
-    let after = Memory::of(&driver.ground.nodes);
+    let after = Memory::of(&driver.testbed.nodes);
     let _ = writeln!(out, "resident: {before} before, {after} after");
     let over = warm_at.elapsed();
     let grown = warm.map(|(host, from)| Growth {
         host,
         from,
-        to: driver.ground.node(host).resident(),
+        to: driver.testbed.node(host).resident(),
         over,
     });
     for growth in &grown {
@@ -90,7 +90,7 @@ fn soak(schedule: &Schedule, length: Duration, out: &mut impl Write) -> Result<(
     }
     after.check_flat(&before)?;
     grown.iter().try_for_each(Growth::check)?;
-    let (steps, dropped) = (schedule.0.len(), driver.ground.network.dropped());
+    let (steps, dropped) = (schedule.0.len(), driver.testbed.network.dropped());
     let _ = writeln!(out, "{steps} steps, {dropped} packets dropped: all is well");
     Ok(())
 }

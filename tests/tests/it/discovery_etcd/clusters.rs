@@ -32,7 +32,7 @@ fn key(name: &str) -> String {
 }
 
 #[test]
-fn five_that_start_at_once_are_one_and_need_etcd_only_to_find_a_sixth() {
+fn five_nodes_form_one_cluster_and_need_etcd_only_to_find_a_sixth() {
     let fleet = Fleet::new();
     let mut etcd = Etcd::start(&fleet);
     let mut nodes = start_and_tell("five with etcd", launches(&etcd, &fleet, 1..=5));
@@ -70,7 +70,7 @@ fn five_that_start_at_once_are_one_and_need_etcd_only_to_find_a_sixth() {
 }
 
 #[test]
-fn one_of_three_servers_is_lost_and_neither_the_cluster_nor_a_newcomer_notices() {
+fn losing_one_of_three_servers_affects_neither_members_nor_a_joiner() {
     let fleet = Fleet::new();
     let mut etcd = Etcd::start_three(&fleet);
     let mut nodes = start_at_once(launches(&etcd, &fleet, 1..=2));
@@ -97,15 +97,15 @@ fn after_a_total_outage_all_find_each_other_again() {
 }
 
 #[test]
-fn ten_that_start_at_once_are_one_every_time() {
-    let mut ground = Vec::new();
+fn ten_nodes_that_start_at_once_are_one_cluster_every_time() {
+    let mut testbed = Vec::new();
     start_in_rounds("ten with etcd", rounds(3, 20), || {
         // Stop the previous round's server.
-        ground.clear();
+        testbed.clear();
         let fleet = Fleet::new();
         let etcd = Etcd::start(&fleet);
         let launches = launches(&etcd, &fleet, 1..=10);
-        ground.push((fleet, etcd));
+        testbed.push((fleet, etcd));
         launches
     });
 }
@@ -178,7 +178,7 @@ fn a_registration_ends_with_a_graceful_stop_or_with_the_lease_after_a_kill() {
 }
 
 #[test]
-fn over_tls_with_a_user_it_works_as_configured_and_says_what_is_wrong() {
+fn tls_and_a_user_work_as_configured_and_errors_are_reported() {
     let fleet = Fleet::new();
     let mut etcd = Etcd::start_tls(&fleet);
     etcd.enable_users("convoke", "a word", "convokecl/convoke/nodes/");

@@ -281,7 +281,7 @@ async fn a_lost_lease_is_reported_and_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_etcd_that_is_down_for_longer_than_a_lease_has_it_still_when_it_is_back() {
+async fn a_lease_survives_an_etcd_outage_longer_than_its_ttl() {
     let fleet = Fleet::new();
     let mut etcd = Etcd::start(&fleet);
     let one = at(&etcd, 1);
@@ -327,7 +327,7 @@ async fn listening_for(strategy: &Found, span: Duration) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn more_nodes_than_a_page_are_found_and_more_than_nodes_would_write_is_an_error() {
+async fn several_pages_are_listed_and_an_oversized_listing_is_an_error() {
     let fleet = Fleet::new();
     let etcd = Etcd::start(&fleet);
     let one = at(&etcd, 1);
@@ -408,7 +408,7 @@ async fn over_tls_both_sides_authenticate() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_files_of_tls_are_read_at_every_connection_and_named_when_they_are_wrong() {
+async fn tls_files_are_read_for_every_connection_and_named_when_invalid() {
     let fleet = Fleet::new();
     let etcd = Etcd::start_tls(&fleet);
     let tls = etcd.tls();
@@ -479,7 +479,7 @@ fn with_user(etcd: &Etcd, user: &str, password: &str) -> EtcdOptions {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn users_are_known_by_their_password_and_may_do_what_their_role_may() {
+async fn users_authenticate_by_password_and_are_limited_by_their_role() {
     let fleet = Fleet::new();
     let mut etcd = Etcd::start(&fleet);
     // While authentication is off, a client with credentials is served like any other.
@@ -529,7 +529,7 @@ async fn users_are_known_by_their_password_and_may_do_what_their_role_may() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_token_that_has_run_out_is_renewed() {
+async fn an_expired_token_is_renewed() {
     let fleet = Fleet::new();
     let mut etcd = Etcd::start(&fleet);
     etcd.enable_users("convoke", "secret", "convokecl/");

@@ -2,13 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use convoke_tests::cluster::{Ground, HOSTS, rounds};
+use convoke_tests::cluster::{HOSTS, Testbed, rounds};
 use convoke_tests::{Cut, Launch, eventually, figures, lasting, throughout};
 
 /// Kills the last node, and asserts that all others reap it for good. Returns the time until they
 /// have reaped it.
-fn kill_until_forgotten(ground: &mut Ground) -> Duration {
-    let (victim, others) = ground.nodes.split_last_mut().expect("twelve nodes");
+fn kill_until_forgotten(testbed: &mut Testbed) -> Duration {
+    let (victim, others) = testbed.nodes.split_last_mut().expect("twelve nodes");
     victim.kill();
     let killed = Instant::now();
     let forgotten = || {
@@ -26,11 +26,11 @@ fn kill_until_forgotten(ground: &mut Ground) -> Duration {
 }
 
 /// Restarts the last node with `change` applied, and waits until it has rejoined without help.
-fn return_as(ground: &mut Ground, what: &str, change: impl FnOnce(Launch) -> Launch) {
-    let victim = ground.nodes.last_mut().expect("twelve nodes");
+fn return_as(testbed: &mut Testbed, what: &str, change: impl FnOnce(Launch) -> Launch) {
+    let victim = testbed.nodes.last_mut().expect("twelve nodes");
     let began = Instant::now();
     victim.restart_as(change);
-    let took = ground.wait_until_one(began);
+    let took = testbed.wait_until_one(began);
     figures::tell(
         &format!("back after it was forgotten, {what}: a member everywhere"),
         &[took],
@@ -38,50 +38,50 @@ fn return_as(ground: &mut Ground, what: &str, change: impl FnOnce(Launch) -> Lau
 }
 
 #[test]
-fn the_forgotten_come_back_with_any_clock() {
-    let mut ground = Ground::start_as(|launch| launch.env("CONVOKE_CLUSTER_AUTOCLEAN", "10s"));
-    let mut took = vec![kill_until_forgotten(&mut ground)];
-    return_as(&mut ground, "same clock", |launch| launch);
+fn reaped_members_return_with_any_clock() {
+    let mut testbed = Testbed::start_as(|launch| launch.env("CONVOKE_CLUSTER_AUTOCLEAN", "10s"));
+    let mut took = vec![kill_until_forgotten(&mut testbed)];
+    return_as(&mut testbed, "same clock", |launch| launch);
     for (what, offset) in [("an hour behind", -3600), ("an hour ahead", 3600)] {
-        took.push(kill_until_forgotten(&mut ground));
-        return_as(&mut ground, what, |launch| launch.with_clock(offset));
-        expect_offset(&ground, offset);
+        took.push(kill_until_forgotten(&mut testbed));
+        return_as(&mut testbed, what, |launch| launch.with_clock(offset));
+        expect_offset(&testbed, offset);
     }
     figures::tell(
         "autoclean of 10 s: forgotten everywhere, after the crash",
         &took,
     );
-    let marks = ground.mark();
+    let marks = testbed.mark();
     throughout("it stays", Duration::from_secs(10), || {
-        let seen = ground.nodes[0].status()?;
+        let seen = testbed.nodes[0].status()?;
         let all = seen.running_nodes.len() == usize::from(HOSTS);
         all.then_some(()).ok_or_else(|| format!("{seen:#?}"))
     });
-    ground.expect_none_failed_among(&(1..=HOSTS), &marks);
+    testbed.expect_none_failed_among(&(1..=HOSTS), &marks);
 }
 
 /// The others no longer contact it, so it must contact them.
 #[test]
 fn a_node_that_was_cut_off_until_it_was_reaped_returns() {
-    let ground = Ground::start_as(|launch| launch.env("CONVOKE_CLUSTER_AUTOCLEAN", "2s"));
-    let (lost, others) = ground.nodes.split_last().expect("twelve nodes");
+    let testbed = Testbed::start_as(|launch| launch.env("CONVOKE_CLUSTER_AUTOCLEAN", "2s"));
+    let (lost, others) = testbed.nodes.split_last().expect("twelve nodes");
     let mut healed = Vec::new();
     for _ in 0..rounds() {
-        ground
+        testbed
             .network
             .cut(&Cut::sides(&[1..=HOSTS - 1, HOSTS..=HOSTS]));
         for node in others {
             node.wait_for_state(&lost.name, "unknown");
         }
-        ground.network.mend();
-        healed.push(ground.wait_until_one(Instant::now()));
+        testbed.network.mend();
+        healed.push(testbed.wait_until_one(Instant::now()));
     }
     figures::tell("cut off until forgotten: one cluster again", &healed);
 }
 
 /// Asserts from its event times that the last node's clock really has this offset.
-fn expect_offset(ground: &Ground, offset_secs: i64) {
-    let victim = ground.nodes.last().expect("twelve nodes");
+fn expect_offset(testbed: &Testbed, offset_secs: i64) {
+    let victim = testbed.nodes.last().expect("twelve nodes");
     // The node may be a member before its event stream has any event.
     let event = eventually("others joined since its start", || {
         victim.events().pop().ok_or_else(|| victim.log())

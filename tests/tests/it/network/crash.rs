@@ -2,13 +2,13 @@
 
 use std::time::Instant;
 
-use convoke_tests::cluster::{Ground, Marks, names, rounds};
+use convoke_tests::cluster::{Marks, Testbed, names, rounds};
 use convoke_tests::{Network, Status, eventually, figures, lasting, throughout};
 
 /// Asserts that the first eight nodes declared each of `dead` failed exactly once, with a closed
 /// port. That distinguishes a crash from a partition.
-fn expect_refused(ground: &Ground, marks: &Marks, dead: &[String]) {
-    for (n, mut verdicts) in ground.each_since(marks, &(1..=8)) {
+fn expect_refused(testbed: &Testbed, marks: &Marks, dead: &[String]) {
+    for (n, mut verdicts) in testbed.each_since(marks, &(1..=8)) {
         verdicts.retain(|event| event.event == "member_failed");
         verdicts.sort_by(|one, other| one.node.cmp(&other.node));
         let told = verdicts.iter();
@@ -20,12 +20,12 @@ fn expect_refused(ground: &Ground, marks: &Marks, dead: &[String]) {
 
 #[test]
 fn four_killed_at_once_are_a_crash_and_no_partition() {
-    let mut ground = Ground::new();
+    let mut testbed = Testbed::new();
     let mut known = Vec::new();
     for _ in 0..rounds() {
-        ground.wait_until_not_overloaded();
-        let marks = ground.mark();
-        for node in &mut ground.nodes[8..] {
+        testbed.wait_until_not_overloaded();
+        let marks = testbed.mark();
+        for node in &mut testbed.nodes[8..] {
             node.kill();
         }
         let killed = Instant::now();
@@ -37,7 +37,7 @@ fn four_killed_at_once_are_a_crash_and_no_partition() {
             );
         };
         eventually("the four are failed everywhere", || {
-            ground.nodes[..8].iter().try_for_each(|node| {
+            testbed.nodes[..8].iter().try_for_each(|node| {
                 let seen = node.status()?;
                 never_a_partition(&seen);
                 let known = seen.stopped_nodes == dead && seen.running_nodes == living;
@@ -46,18 +46,18 @@ fn four_killed_at_once_are_a_crash_and_no_partition() {
         });
         known.push(killed.elapsed());
         throughout("it stays a crash", lasting(5, 10), || {
-            for node in &ground.nodes[..8] {
+            for node in &testbed.nodes[..8] {
                 never_a_partition(&node.status()?);
             }
             Ok(())
         });
-        expect_refused(&ground, &marks, &dead);
-        for node in &mut ground.nodes[8..] {
+        expect_refused(&testbed, &marks, &dead);
+        for node in &mut testbed.nodes[8..] {
             node.restart();
         }
-        ground.wait_until_one(Instant::now());
-        ground.expect_no_partition(&(1..=8), &marks);
-        ground.expect_none_failed_among(&(1..=8), &marks);
+        testbed.wait_until_one(Instant::now());
+        testbed.expect_no_partition(&(1..=8), &marks);
+        testbed.expect_none_failed_among(&(1..=8), &marks);
     }
     figures::tell("four of twelve killed: known to all", &known);
 }

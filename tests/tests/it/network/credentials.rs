@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use convoke_tests::cluster::{Ground, HOSTS};
+use convoke_tests::cluster::{HOSTS, Testbed};
 use convoke_tests::{Node, eventually};
 use serde_json::Value;
 
@@ -23,17 +23,17 @@ fn secret(node: &Node) -> String {
 }
 
 /// Changes the nodes one half after the other, and waits until each half reports the change.
-fn roll_out(ground: &Ground, change: impl Fn(&Node, &Path), is_done: impl Fn(&Value) -> bool) {
-    for half in ground.nodes.chunks(ground.nodes.len() / 2) {
+fn roll_out(testbed: &Testbed, change: impl Fn(&Node, &Path), is_done: impl Fn(&Value) -> bool) {
+    for half in testbed.nodes.chunks(testbed.nodes.len() / 2) {
         half.iter().for_each(|node| change(node, &home(node)));
         eventually("every member answers, and these have changed", || {
-            let listed = ground.nodes[0].convoke(&["credentials", "--json"]).stdout;
+            let listed = testbed.nodes[0].convoke(&["credentials", "--json"]).stdout;
             let members: Vec<Value> = serde_json::from_str(&listed).map_err(|_| listed.clone())?;
             let is_right = |member: &Value| {
                 let has_changed = half.iter().any(|node| member["name"] == node.name);
                 member["error"].is_null() && (!has_changed || is_done(&member["credentials"]))
             };
-            (members.len() == ground.nodes.len() && members.iter().all(is_right))
+            (members.len() == testbed.nodes.len() && members.iter().all(is_right))
                 .then_some(())
                 .ok_or(listed)
         });
@@ -52,20 +52,20 @@ fn configure(node: &Node, home: &Path, settings: &str) {
 
 #[test]
 fn a_secret_rotation_a_move_to_pki_and_a_ca_rotation_under_loss_fail_nobody() {
-    let mut ground = Ground::new();
-    let (marks, original) = (ground.mark(), secret(&ground.nodes[0]));
-    ground.network.lose(5);
+    let mut testbed = Testbed::new();
+    let (marks, original) = (testbed.mark(), secret(&testbed.nodes[0]));
+    testbed.network.lose(5);
 
     // The last node leads a rotation, and is killed when the first has switched.
-    let leader = ground.nodes.last_mut().unwrap();
+    let leader = testbed.nodes.last_mut().unwrap();
     let request = leader.convoke_in_background(&["secret", "rotate"]);
     eventually("a member has switched", || {
-        let text = secret(&ground.nodes[0]);
+        let text = secret(&testbed.nodes[0]);
         (!text.starts_with(&original))
             .then_some(())
             .ok_or(String::new())
     });
-    let leader = ground.nodes.last_mut().unwrap();
+    let leader = testbed.nodes.last_mut().unwrap();
     leader.kill();
     let interrupted = request.wait_with_output().unwrap();
     assert!(
@@ -73,8 +73,8 @@ fn a_secret_rotation_a_move_to_pki_and_a_ca_rotation_under_loss_fail_nobody() {
         "{interrupted:?}"
     );
     leader.restart();
-    ground.wait_until_one(Instant::now());
-    let resumed = ground.nodes[3].convoke(&["secret", "rotate"]);
+    testbed.wait_until_one(Instant::now());
+    let resumed = testbed.nodes[3].convoke(&["secret", "rotate"]);
     assert!(
         resumed
             .expect_code(0)
@@ -82,19 +82,19 @@ fn a_secret_rotation_a_move_to_pki_and_a_ca_rotation_under_loss_fail_nobody() {
             .contains("interrupted rotation"),
         "{resumed:?}"
     );
-    let rotated = secret(&ground.nodes[0]);
+    let rotated = secret(&testbed.nodes[0]);
     assert!(rotated != original && rotated.len() == 65);
-    assert!(ground.nodes.iter().all(|node| secret(node) == rotated));
-    ground.expect_none_failed_among(&(1..=HOSTS - 1), &marks);
+    assert!(testbed.nodes.iter().all(|node| secret(node) == rotated));
+    testbed.expect_none_failed_among(&(1..=HOSTS - 1), &marks);
 
-    let (marks, directory) = (ground.mark(), tempfile::tempdir().unwrap());
+    let (marks, directory) = (testbed.mark(), tempfile::tempdir().unwrap());
     let [first, second] = ["first", "second"].map(|name| directory.path().join(name));
     let ca = |node: &Node, directory: &Path, args: &[&str]| {
         let line = [&["ca", "--dir", directory.to_str().unwrap()], args].concat();
         node.convoke(&line).expect_code(0);
     };
     for directory in [&first, &second] {
-        ca(&ground.nodes[0], directory, &["init"]);
+        ca(&testbed.nodes[0], directory, &["init"]);
     }
     let [first_pem, second_pem] = [&first, &second].map(|directory| read(directory.join("ca.pem")));
     let count = |found: &Value, key: &str| found[key].as_array().unwrap().len();
@@ -104,25 +104,25 @@ fn a_secret_rotation_a_move_to_pki_and_a_ca_rotation_under_loss_fail_nobody() {
         ca(node, &first, &["issue", &node.name]);
         configure(node, home, "accept_both = true");
     };
-    roll_out(&ground, prepare, |found| count(found, "authorities") == 1);
+    roll_out(&testbed, prepare, |found| count(found, "authorities") == 1);
     let switch =
         |node: &Node, home: &Path| configure(node, home, "accept_both = true\nmode = 'pki'");
-    roll_out(&ground, switch, |found| found["mode"] == "pki");
+    roll_out(&testbed, switch, |found| found["mode"] == "pki");
     let finish = |node: &Node, home: &Path| configure(node, home, "mode = 'pki'");
-    roll_out(&ground, finish, |found| count(found, "secrets") == 0);
+    roll_out(&testbed, finish, |found| count(found, "secrets") == 0);
 
     let trust =
         |_: &Node, home: &Path| replace(&home.join("ca.pem"), format!("{first_pem}{second_pem}"));
-    roll_out(&ground, trust, |found| count(found, "authorities") == 2);
+    roll_out(&testbed, trust, |found| count(found, "authorities") == 2);
     let reissue = |node: &Node, _: &Path| ca(node, &second, &["issue", "--force", &node.name]);
-    roll_out(&ground, reissue, |found| {
+    roll_out(&testbed, reissue, |found| {
         found["issuer"] == found["authorities"][1]
     });
     let distrust = |_: &Node, home: &Path| replace(&home.join("ca.pem"), &second_pem);
-    roll_out(&ground, distrust, |found| count(found, "authorities") == 1);
+    roll_out(&testbed, distrust, |found| count(found, "authorities") == 1);
 
-    ground.network.lose(0);
-    assert!(ground.network.dropped() > 100, "the loss was real");
-    ground.wait_until_one(Instant::now());
-    ground.expect_none_failed_among(&(1..=HOSTS), &marks);
+    testbed.network.lose(0);
+    assert!(testbed.network.dropped() > 100, "the loss was real");
+    testbed.wait_until_one(Instant::now());
+    testbed.expect_none_failed_among(&(1..=HOSTS), &marks);
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use convoke_tests::cluster::{Ground, HOSTS};
+use convoke_tests::cluster::{HOSTS, Testbed};
 use convoke_tests::{Launch, rounds, throughout};
 
 use super::loss::fails_nobody;
@@ -15,9 +15,9 @@ const UNREAD: &str = "@th,72,128 set 0";
 
 /// Makes every host refuse all port checks, after the `nft` statement `first`. Packets from a
 /// gossip port are not port checks, and pass.
-fn forge(ground: &Ground, first: &str) {
+fn forge(testbed: &Testbed, first: &str) {
     for n in 1..=HOSTS {
-        ground.network.host(n).firewall(&format!(
+        testbed.network.host(n).firewall(&format!(
             "table inet forger {{
                 counter refused {{}}
                 chain input {{
@@ -29,9 +29,9 @@ fn forge(ground: &Ground, first: &str) {
     }
 }
 
-fn expect_forged(ground: &Ground) {
+fn expect_forged(testbed: &Testbed) {
     let refused = (1..=HOSTS).any(|n| {
-        let host = ground.network.host(n);
+        let host = testbed.network.host(n);
         let listed = host.firewall("list counters table inet forger\n");
         !listed.contains("packets 0 ")
     });
@@ -42,20 +42,20 @@ fn expect_forged(ground: &Ground) {
 #[test]
 fn forged_refusals_fail_nobody() {
     // With these refusals, a process that stalls for 0.4 s cannot be told from a crashed one.
-    let ground = Ground::start_as(Launch::unhurried);
-    forge(&ground, "");
-    fails_nobody(&ground, 20);
-    expect_forged(&ground);
+    let testbed = Testbed::start_as(Launch::unhurried);
+    forge(&testbed, "");
+    fails_nobody(&testbed, 20);
+    expect_forged(&testbed);
 }
 
 /// A paused member cannot refute, so only the invalid payload of the refusals protects it.
 #[test]
-fn forged_refusals_do_not_fail_one_that_stands_still() {
-    let ground = Ground::new();
-    forge(&ground, UNREAD);
-    let marks = ground.mark();
+fn forged_refusals_do_not_fail_a_paused_node() {
+    let testbed = Testbed::new();
+    forge(&testbed, UNREAD);
+    let marks = testbed.mark();
     for round in 0..rounds(3, 10) {
-        let (still, others) = ground.nodes.split_last().expect("there are twelve");
+        let (still, others) = testbed.nodes.split_last().expect("there are twelve");
         still.freeze();
         throughout("nobody is failed", PAUSE, || {
             others.iter().try_for_each(|node| {
@@ -66,8 +66,8 @@ fn forged_refusals_do_not_fail_one_that_stands_still() {
             })
         });
         still.thaw();
-        ground.wait_until_one(Instant::now());
+        testbed.wait_until_one(Instant::now());
     }
-    ground.expect_none_failed_among(&(1..=HOSTS), &marks);
-    expect_forged(&ground);
+    testbed.expect_none_failed_among(&(1..=HOSTS), &marks);
+    expect_forged(&testbed);
 }

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use convoke_tests::cluster::{Ground, HOSTS, names, rounds};
+use convoke_tests::cluster::{HOSTS, Testbed, names, rounds};
 use convoke_tests::{Cut, Hosts, Status, figures, lasting};
 
 use super::splits::is_majority;
@@ -30,7 +30,7 @@ fn check_lost(seen: &Status, kind: &str) -> Result<(), String> {
 /// The last host is cut off in one direction. Only it is declared failed, and it reports a
 /// partition of this `kind` and loses quorum.
 fn play_single(what: &str, cut: &Cut, kind: &str) {
-    let ground = Ground::new();
+    let testbed = Testbed::new();
     let others: Hosts = 1..=LAST - 1;
     let sides = [others.clone(), LAST..=LAST];
     let right = |seen: &Status, side: &Hosts| match *side == others {
@@ -39,20 +39,20 @@ fn play_single(what: &str, cut: &Cut, kind: &str) {
     };
     let (mut noticed, mut apart, mut healed) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..rounds() {
-        ground.wait_until_not_overloaded();
-        let marks = ground.mark();
-        ground.network.cut(cut);
+        testbed.wait_until_not_overloaded();
+        let marks = testbed.mark();
+        testbed.network.cut(cut);
         let began = Instant::now();
-        let (last, spread) = ground.wait_for_verdicts(&sides, began, right);
+        let (last, spread) = testbed.wait_for_verdicts(&sides, began, right);
         noticed.push(last);
         apart.push(spread);
         let rest = lasting(20, 60).saturating_sub(began.elapsed());
-        ground.watch_verdicts(&sides, rest, right);
-        ground.network.mend();
-        healed.push(ground.wait_until_one(Instant::now()));
-        ground.expect_none_failed_among(&others, &marks);
-        ground.expect_healed(&(LAST..=LAST), &marks, kind, 2);
-        ground.expect_isolation_healed(&others, &marks);
+        testbed.watch_verdicts(&sides, rest, right);
+        testbed.network.mend();
+        healed.push(testbed.wait_until_one(Instant::now()));
+        testbed.expect_none_failed_among(&others, &marks);
+        testbed.expect_healed(&(LAST..=LAST), &marks, kind, 2);
+        testbed.expect_isolation_healed(&others, &marks);
     }
     figures::tell(&format!("{what}: the right verdict everywhere"), &noticed);
     figures::tell(&format!("{what}: nodes of a side apart"), &apart);
@@ -60,7 +60,7 @@ fn play_single(what: &str, cut: &Cut, kind: &str) {
 }
 
 #[test]
-fn one_that_hears_nobody() {
+fn one_node_receives_nothing() {
     play_single(
         "one hears nobody",
         &Cut::one_way(&(1..=HOSTS), &(LAST..=LAST)),
@@ -69,7 +69,7 @@ fn one_that_hears_nobody() {
 }
 
 #[test]
-fn one_that_nobody_hears() {
+fn one_node_reaches_nobody() {
     play_single(
         "nobody hears one",
         &Cut::one_way(&(LAST..=LAST), &(1..=HOSTS)),
@@ -80,7 +80,7 @@ fn one_that_nobody_hears() {
 /// Drops the packets from the first side to the second. The first side recognizes a one-way
 /// partition, and the larger side has quorum.
 fn play_sides(what: &str, sides: &[Hosts; 2]) {
-    let ground = Ground::new();
+    let testbed = Testbed::new();
     // The side that receives nothing cannot tell this from a two-way partition.
     let kinds = ["one-way", "cut"];
     let right = |seen: &Status, side: &Hosts| {
@@ -98,21 +98,21 @@ fn play_sides(what: &str, sides: &[Hosts; 2]) {
     let (mut noticed, mut apart, mut healed) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..rounds() {
         if sides.iter().any(is_majority) {
-            ground.wait_until_not_overloaded();
+            testbed.wait_until_not_overloaded();
         }
-        let marks = ground.mark();
-        ground.network.cut(&Cut::one_way(&sides[0], &sides[1]));
+        let marks = testbed.mark();
+        testbed.network.cut(&Cut::one_way(&sides[0], &sides[1]));
         let began = Instant::now();
-        let (last, spread) = ground.wait_for_verdicts(sides, began, right);
+        let (last, spread) = testbed.wait_for_verdicts(sides, began, right);
         noticed.push(last);
         apart.push(spread);
         let rest = lasting(20, 60).saturating_sub(began.elapsed());
-        ground.watch_verdicts(sides, rest, right);
-        ground.network.mend();
-        healed.push(ground.wait_until_one(Instant::now()));
+        testbed.watch_verdicts(sides, rest, right);
+        testbed.network.mend();
+        healed.push(testbed.wait_until_one(Instant::now()));
         for (side, kind) in sides.iter().zip(kinds) {
-            ground.expect_none_failed_among(side, &marks);
-            ground.expect_healed(side, &marks, kind, 2);
+            testbed.expect_none_failed_among(side, &marks);
+            testbed.expect_healed(side, &marks, kind, 2);
         }
     }
     figures::tell(&format!("{what}: the right verdict everywhere"), &noticed);
@@ -121,11 +121,11 @@ fn play_sides(what: &str, sides: &[Hosts; 2]) {
 }
 
 #[test]
-fn a_half_that_does_not_hear_the_other() {
+fn a_half_receives_nothing_from_the_other() {
     play_sides("one half deaf to the other", &[1..=6, 7..=12]);
 }
 
 #[test]
-fn nine_that_do_not_hear_three() {
+fn nine_nodes_receive_nothing_from_three() {
     play_sides("nine deaf to three", &[10..=12, 1..=9]);
 }

@@ -39,7 +39,7 @@ fn wait_until_up(nodes: &[Node]) {
 }
 
 #[test]
-fn the_smaller_side_is_down_until_the_network_is_whole() {
+fn the_smaller_side_is_down_until_the_partition_heals() {
     let (nodes, network) = start(|launch| launch);
     let (kept, lost) = nodes.split_at(3);
     network.cut(&Cut::sides(&SIDES));

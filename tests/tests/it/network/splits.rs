@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use convoke_tests::cluster::{Ground, HOSTS, Marks, names};
+use convoke_tests::cluster::{HOSTS, Marks, Testbed, names};
 use convoke_tests::{Cut, Hosts, Status, figures, long};
 
 /// Checks the status of a node on `side` once it has detected the partition.
@@ -35,40 +35,40 @@ fn sees_partition(side: &Hosts) -> bool {
 }
 
 /// Asserts that every reported partition healed, and that no side lost one of its own members.
-pub(crate) fn check_events(ground: &Ground, sides: &[Hosts], marks: &Marks) {
+pub(crate) fn check_events(testbed: &Testbed, sides: &[Hosts], marks: &Marks) {
     for side in sides {
-        ground.expect_none_failed_among(side, marks);
+        testbed.expect_none_failed_among(side, marks);
         if !sees_partition(side) {
-            ground.expect_isolation_healed(side, marks);
+            testbed.expect_isolation_healed(side, marks);
         } else if side.len() == 1 {
             // An isolated node cannot know how the others were divided.
-            ground.expect_healed(side, marks, "isolated", 2);
+            testbed.expect_healed(side, marks, "isolated", 2);
         } else {
-            ground.expect_healed(side, marks, "cut", sides.len());
+            testbed.expect_healed(side, marks, "cut", sides.len());
         }
     }
 }
 
 fn play(what: &str, sides: &[Hosts], spans: &[u64]) {
-    let ground = Ground::new();
+    let testbed = Testbed::new();
     let (mut noticed, mut apart, mut healed) = (Vec::new(), Vec::new(), Vec::new());
     for span in spans {
         if sides.iter().any(is_majority) {
-            ground.wait_until_not_overloaded();
+            testbed.wait_until_not_overloaded();
         }
-        let marks = ground.mark();
-        ground.network.cut(&Cut::sides(sides));
+        let marks = testbed.mark();
+        testbed.network.cut(&Cut::sides(sides));
         let began = Instant::now();
-        let (last, spread) = ground.wait_for_verdicts(sides, began, check);
+        let (last, spread) = testbed.wait_for_verdicts(sides, began, check);
         noticed.push(last);
         apart.push(spread);
         let rest = Duration::from_secs(*span).saturating_sub(began.elapsed());
-        ground.watch_verdicts(sides, rest, check);
-        ground.network.mend();
-        healed.push(ground.wait_until_one(Instant::now()));
-        check_events(&ground, sides, &marks);
+        testbed.watch_verdicts(sides, rest, check);
+        testbed.network.mend();
+        healed.push(testbed.wait_until_one(Instant::now()));
+        check_events(&testbed, sides, &marks);
     }
-    assert!(ground.network.dropped() > 100, "the cut was real");
+    assert!(testbed.network.dropped() > 100, "the cut was real");
     figures::tell(&format!("{what}: the right verdict everywhere"), &noticed);
     figures::tell(&format!("{what}: nodes of a side apart"), &apart);
     figures::tell(&format!("{what}: one cluster again"), &healed);

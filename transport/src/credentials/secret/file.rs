@@ -21,7 +21,7 @@ pub(super) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, SecretError> {
         _ => SecretError::Io {
             action: "read",
             path: path.into(),
-            cause: crate::directory::explain_denial(path, cause),
+            cause: crate::filesystem::explain_denial(path, cause),
         },
     };
     // A pipe lets a secret manager supply the secret without storing it.

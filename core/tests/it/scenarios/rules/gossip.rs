@@ -82,7 +82,7 @@ fn halves_merge_quickly_and_cheaply() {
         let mut world = cluster(seed, 128);
         isolate(&mut world, 0..64);
         world.run_for(s(12));
-        count_anew(&mut world);
+        reset_packet_counters(&mut world);
         world.network.mend();
         let time = seconds_until(&mut world, World::is_converged);
         world.run_for(ms(500));

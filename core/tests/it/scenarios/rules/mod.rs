@@ -14,7 +14,7 @@ use std::time::Duration;
 use convoke_core::sim::{Health, Machine, Sent};
 use convoke_core::{Config, Event};
 
-use super::{World, count_anew, ms, s, sum};
+use super::{World, ms, reset_packet_counters, s, sum};
 
 /// A settled cluster with the LAN defaults, whose traffic is counted from now on.
 fn cluster(seed: u64, size: usize) -> World {
@@ -27,7 +27,7 @@ fn cluster_on(seed: u64, size: usize, prepare: impl FnOnce(&mut World)) -> World
     prepare(&mut world);
     world.settle_cluster(size);
     world.run_for(s(20));
-    count_anew(&mut world);
+    reset_packet_counters(&mut world);
     world
 }
 

@@ -11,7 +11,7 @@ fn slowed(seed: u64, size: usize) -> World {
     let mut world = cluster(seed, size);
     delay(&mut world, 400);
     world.run_for(s(30));
-    count_anew(&mut world);
+    reset_packet_counters(&mut world);
     world
 }
 

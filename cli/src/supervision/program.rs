@@ -39,7 +39,7 @@ pub(crate) struct Input {
 
 impl Program {
     /// A script for `/bin/sh`.
-    pub(super) fn shell(script: &str) -> Self {
+    pub(crate) fn shell(script: &str) -> Self {
         Self {
             text: script.to_owned(),
             words: ["/bin/sh", "-c", script].map(Into::into).into(),

@@ -1,6 +1,6 @@
 //! Raises the range of tokens by a vote, and carries tokens and leases into another history.
 
-use super::Election;
+use super::VotingState;
 use crate::config::QuorumRule;
 use crate::time::Instant;
 use crate::voting::fleet::Fleet;
@@ -24,7 +24,7 @@ pub(super) struct Wish {
     warn_at: Instant,
 }
 
-impl Election {
+impl VotingState {
     /// Has the voters agree that all later tokens exceed `floor`.
     pub(crate) fn raise_floor(
         &mut self,
@@ -82,18 +82,18 @@ impl Election {
     }
 
     /// Whether elections need a new voter set, even with the same voters.
-    pub(in crate::voting::election) fn needs_tokens(&self, fleet: Fleet<'_>) -> bool {
+    pub(in crate::voting::state) fn needs_tokens(&self, fleet: Fleet<'_>) -> bool {
         self.leases.wish.is_exhausted || (self.is_below_floor() && self.may_raise(fleet))
     }
 
     /// Whether no other node knows that they do.
-    pub(in crate::voting::election) fn needs_tokens_alone(&self) -> bool {
+    pub(in crate::voting::state) fn needs_tokens_alone(&self) -> bool {
         self.leases.wish.is_own
     }
 
     /// Gives a proposed set its range of tokens. In a forced recovery the lost voters may have gone
     /// on without this node, so the range starts above what they can have reached.
-    pub(in crate::voting::election) fn with_range(
+    pub(in crate::voting::state) fn with_range(
         &self,
         fleet: Fleet<'_>,
         mut set: VoterSet,
@@ -120,13 +120,13 @@ impl Election {
     // ---- other histories ----
 
     /// The node has left the cluster of `former`, which goes on. Only its own leases concern the next.
-    pub(in crate::voting::election) fn on_moved(&mut self, fleet: Fleet<'_>, former: &VoteRecord) {
+    pub(in crate::voting::state) fn on_moved(&mut self, fleet: Fleet<'_>, former: &VoteRecord) {
         *self.record.ledger_mut() = former.ledger_to_move(&fleet.local.name);
         self.forget_leases();
     }
 
     /// The node has moved to another history. Its leases end, and hold up claims until they expire.
-    pub(in crate::voting::election) fn forget_leases(&mut self) {
+    pub(in crate::voting::state) fn forget_leases(&mut self) {
         let leases = &mut self.leases;
         leases.grantor.on_history_changed(self.record.ledger_mut());
         (leases.watch, leases.may_stand_alone, leases.wish) = Default::default();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::Election;
+use super::VotingState;
 use crate::member::{Life, State};
 use crate::members::Roster;
 use crate::name::NodeId;
@@ -16,7 +16,7 @@ use crate::voting::voters::Voter;
 /// leaves mainly from its neighbors, so the limit must be lower than half of those.
 const CONCURRENT_LEAVES_MAX: usize = 3;
 
-impl Election {
+impl VotingState {
     // ---- the local node ----
 
     /// The node has announced its leave.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::task::JoinError;
 use tokio::time::sleep;
 
-use super::{Keeper, stamp};
+use super::{CredentialStore, stamp};
 use crate::file_watch::FileWatch;
 use crate::runtime::tasks::Tasks;
 
@@ -16,27 +16,27 @@ const INTERVAL: Duration = Duration::from_secs(2);
 const SETTLE_TIME: Duration = Duration::from_millis(200);
 
 /// Runs until the node ends. Files are touched on the blocking pool only.
-pub(crate) async fn watch_files(keeper: Arc<Keeper>, tasks: Tasks) {
-    while turn(&keeper, &tasks).await.is_ok() {}
+pub(crate) async fn watch_files(store: Arc<CredentialStore>, tasks: Tasks) {
+    while turn(&store, &tasks).await.is_ok() {}
 }
 
-async fn turn(keeper: &Arc<Keeper>, tasks: &Tasks) -> Result<(), JoinError> {
-    let (settings, own) = (keeper.settings(), keeper.clone());
+async fn turn(store: &Arc<CredentialStore>, tasks: &Tasks) -> Result<(), JoinError> {
+    let (settings, own) = (store.settings(), store.clone());
     if !stamp::Stamps::exist_for(&settings) {
-        keeper.reconfigured.notified().await;
+        store.reconfigured.notified().await;
         return Ok(());
     }
     let check = move || (FileWatch::arm(stamp::files(&settings)), own.pending());
     let (mut watch, pending) = tasks.spawn_blocking(check).await?;
     if let Some(seen) = pending {
         sleep(SETTLE_TIME).await;
-        let own = keeper.clone();
+        let own = store.clone();
         tasks.spawn_blocking(move || own.reload(&seen)).await?;
         sleep(INTERVAL).await;
     } else {
         tokio::select! {
             () = watch.changed(INTERVAL) => {}
-            () = keeper.reconfigured.notified() => {}
+            () = store.reconfigured.notified() => {}
         }
     }
     Ok(())

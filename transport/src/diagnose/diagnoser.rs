@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use super::advertised::name_conflict;
 use super::comparison::other_version;
 use super::findings::Findings;
-use super::handshake::{Shaken, shake};
+use super::handshake::{Handshake, try_handshake};
 use super::{Check, Diagnosis, Outcome, hints, path};
 use crate::identity::{self, Identity};
 use crate::peer::Peer;
@@ -27,7 +27,7 @@ pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(2500);
 const HOPELESS_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// The local side of a diagnosis: its identity, endpoints and settings.
-pub(super) struct Walk<'a> {
+pub(super) struct Diagnoser<'a> {
     pub(super) identity: &'a Identity,
     pub(super) cluster_name: &'a str,
     /// The address that the local node advertises, if it runs.
@@ -43,7 +43,7 @@ pub(super) struct Walk<'a> {
     pub(super) crash_hints: bool,
 }
 
-impl Walk<'_> {
+impl Diagnoser<'_> {
     /// Runs the checks. Those that a failure prevents are reported as untested.
     pub(super) async fn to(&self, peer: &Peer) -> Diagnosis {
         let mut findings = self.find(peer).await;
@@ -74,8 +74,8 @@ impl Walk<'_> {
             address: Some(to),
             ..Findings::default()
         };
-        if let Some(shaken) = self.reach(to, meant, &mut findings).await {
-            self.judge(to, meant, shaken, &mut findings).await;
+        if let Some(result) = self.check_udp(to, meant, &mut findings).await {
+            self.check_handshake(to, meant, result, &mut findings).await;
         } else if let Some(problem) = RouteProblem::find(self.local(), to) {
             findings.bad(
                 Check::Udp,
@@ -99,12 +99,12 @@ impl Walk<'_> {
     }
 
     /// Runs the `udp` check. Returns the result of the handshake if anything responded over QUIC.
-    async fn reach(
+    async fn check_udp(
         &self,
         to: SocketAddr,
         meant: Option<&NodeName>,
         findings: &mut Findings,
-    ) -> Option<Shaken> {
+    ) -> Option<Handshake> {
         let Ok(local) = self.endpoint.local_addr() else {
             findings.bad(
                 Check::Udp,
@@ -114,27 +114,30 @@ impl Walk<'_> {
             return None;
         };
         let began = Instant::now();
-        let shaking = timeout(HANDSHAKE_TIMEOUT, shake(self.identity, self.endpoint, to));
-        let looking = path::look(local, to, self.identity, meant);
-        tokio::pin!(shaking, looking);
+        let handshake = timeout(
+            HANDSHAKE_TIMEOUT,
+            try_handshake(self.identity, self.endpoint, to),
+        );
+        let probing = path::probe(local, to, self.identity, meant);
+        tokio::pin!(handshake, probing);
         let mut path = None;
-        let shaken = loop {
+        let result = loop {
             tokio::select! {
-                shaken = &mut shaking => break shaken.ok(),
-                looked = &mut looking, if path.is_none() => {
-                    let hopeless = looked.is_hopeless();
-                    path = Some(looked);
+                result = &mut handshake => break result.ok(),
+                probed = &mut probing, if path.is_none() => {
+                    let hopeless = probed.is_hopeless();
+                    path = Some(probed);
                     if hopeless {
-                        break timeout(HOPELESS_TIMEOUT, &mut shaking).await.ok().and_then(Result::ok);
+                        break timeout(HOPELESS_TIMEOUT, &mut handshake).await.ok().and_then(Result::ok);
                     }
                 }
             }
         };
         let took = began.elapsed();
         let silent =
-            |shaken: &Shaken| matches!(shaken, Shaken::Refused(_, ConnectionError::TimedOut));
-        match shaken.filter(|shaken| !silent(shaken)) {
-            Some(Shaken::Undialed(error)) => {
+            |result: &Handshake| matches!(result, Handshake::Refused(_, ConnectionError::TimedOut));
+        match result.filter(|result| !silent(result)) {
+            Some(Handshake::NotStarted(error)) => {
                 findings.bad(
                     Check::Udp,
                     format!("cannot connect to {to}: {error}"),
@@ -142,30 +145,30 @@ impl Walk<'_> {
                 );
                 None
             }
-            Some(shaken) => {
+            Some(result) => {
                 findings.good(Check::Udp, format!("{to} responded in {took:.1?}"));
-                Some(shaken)
+                Some(result)
             }
             None => {
                 let path = match path {
                     Some(path) => path,
-                    None => looking.await,
+                    None => probing.await,
                 };
-                findings.steps.push((Check::Udp, path.judge()));
+                findings.steps.push((Check::Udp, path.outcome()));
                 None
             }
         }
     }
 
-    async fn judge(
+    async fn check_handshake(
         &self,
         to: SocketAddr,
         meant: Option<&NodeName>,
-        shaken: Shaken,
+        result: Handshake,
         findings: &mut Findings,
     ) {
-        match shaken {
-            Shaken::Hands(connection) => {
+        match result {
+            Handshake::Connected(connection) => {
                 let (heard, rpc) = hello::receive(&connection).await.unzip();
                 findings.rpc = rpc.flatten();
                 // The peer checks this node's certificate after the handshake has ended here.
@@ -177,26 +180,26 @@ impl Walk<'_> {
                 let name = identity::peer_name(&connection).ok();
                 let is_own = self.identity.is_own(&connection);
                 connection.close(VarInt::from_u32(0), b"thank you");
-                if self.knows(to, meant, name, is_own, findings) {
+                if self.check_identity(to, meant, name, is_own, findings) {
                     self.compare(heard, findings).await;
                 }
             }
-            Shaken::Refused(kind, error) => self.refused(to, kind, &error, findings),
-            Shaken::Version(protocol) => {
+            Handshake::Refused(kind, error) => self.refused(to, kind, &error, findings),
+            Handshake::Version(protocol) => {
                 findings.good(Check::Tls, "the peer is a Convoke node and responds over QUIC");
                 other_version(&protocol, findings);
             }
-            Shaken::Calls => findings.bad(
+            Handshake::RpcPort => findings.bad(
                 Check::Tls,
                 format!("{to} is a node's RPC port (node.rpc_listen), not its gossip port"),
                 "use the gossip port, shown in the \"This node\" line of `convoke cluster status` on that host",
             ),
-            Shaken::Stranger => findings.bad(
+            Handshake::OtherProtocol => findings.bad(
                 Check::Tls,
                 format!("{to} supports QUIC but no known Convoke protocol: it is another program or an incompatible version"),
                 format!("identify the program with `ss -ulpn 'sport = :{}'` on that host, and compare `convoke --version` on both hosts", to.port()),
             ),
-            Shaken::Undialed(error) => findings.bad(Check::Tls, error, "try again"),
+            Handshake::NotStarted(error) => findings.bad(Check::Tls, error, "try again"),
         }
     }
 
@@ -243,7 +246,7 @@ impl Walk<'_> {
     }
 
     /// Runs the `identity` check. Returns whether the peer is the expected node.
-    fn knows(
+    fn check_identity(
         &self,
         to: SocketAddr,
         meant: Option<&NodeName>,

@@ -25,7 +25,7 @@ pub(crate) use step::{Step, StepError};
 pub(crate) use watcher::watch_files;
 
 #[derive(Debug)]
-pub(crate) struct Keeper {
+pub(crate) struct CredentialStore {
     identity: Identity,
     /// For [`Secrets::FromOptions`].
     given: Secret,
@@ -40,7 +40,7 @@ pub(crate) struct Keeper {
     reconfigured: Notify,
 }
 
-impl Keeper {
+impl CredentialStore {
     pub(crate) fn open(
         name: &NodeName,
         given: Secret,

@@ -1,14 +1,14 @@
 //! Routes the messages about leases, and keeps those that 0.1.2 cannot decode from its members.
 
-use super::Election;
+use super::VotingState;
 use crate::message::Contact;
 use crate::name::NodeId;
 use crate::voting::fleet::Fleet;
 use crate::voting::lease::{Consent, LeaseMessage, Refusal, Request, age_if_ahead};
 use crate::voting::message::{Body, Sender};
 
-impl Election {
-    pub(in crate::voting::election) fn on_lease(
+impl VotingState {
+    pub(in crate::voting::state) fn on_lease(
         &mut self,
         fleet: Fleet<'_>,
         from: &Contact,
@@ -141,7 +141,7 @@ impl Election {
 
     /// A node that asks to be confirmed may have missed a vote or a grant. A voter hears of the leaders
     /// before it has quorum, so that it does not deny that there is one.
-    pub(in crate::voting::election) fn update_returning(&mut self, fleet: Fleet<'_>, node: NodeId) {
+    pub(in crate::voting::state) fn update_returning(&mut self, fleet: Fleet<'_>, node: NodeId) {
         if let Some(age) = age_if_ahead(&self.record, fleet.now) {
             self.send_lease(fleet, vec![node], LeaseMessage::Age(age));
         }

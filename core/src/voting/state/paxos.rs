@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::Election;
+use super::VotingState;
 use crate::name::NodeId;
 use crate::time::Instant;
 use crate::voting::amendment::Amendment;
@@ -18,7 +18,7 @@ use crate::voting::voters::{Voter, VoterSet};
 /// The latest turn of a node that has met a rival. Those before it may not know of the rival.
 const RIVAL_RANK_MAX: usize = 4;
 
-impl Election {
+impl VotingState {
     pub(super) fn on_paxos(
         &mut self,
         fleet: Fleet<'_>,

@@ -17,7 +17,7 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 
 use crate::command::{Command, Reply};
-use crate::credentials::keeper::Keeper;
+use crate::credentials::store::CredentialStore;
 use crate::health::{Health, Heartbeat};
 use crate::identity::Identity;
 use crate::quic::errors::LogLimit;
@@ -42,7 +42,7 @@ const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(1500);
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) identity: Identity,
-    pub(crate) keeper: Arc<Keeper>,
+    pub(crate) credential_store: Arc<CredentialStore>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) clock: Clock,
     pub(crate) inputs: mpsc::Sender<Input>,
@@ -81,17 +81,17 @@ pub(crate) struct Endpoints {
 
 impl Shared {
     pub(crate) fn new(
-        keeper: Keeper,
+        credential_store: CredentialStore,
         limits: Limits,
         bound: Bound,
         inputs: mpsc::Sender<Input>,
         tasks: Tasks,
     ) -> Self {
-        let identity = keeper.identity().clone();
+        let identity = credential_store.identity().clone();
         Self {
             pool: Pool::new(identity.name().id()),
             peers: Arc::new(Peers::new(identity.clone(), limits)),
-            keeper: Arc::new(keeper),
+            credential_store: Arc::new(credential_store),
             identity,
             clock: Clock::start(),
             inputs,

@@ -1,5 +1,5 @@
 //! The voting state machine of one node: routes membership changes, timers and messages to the
-//! parts of this module. After every input the engine calls [`Election::settle`].
+//! parts of this module. After every input the engine calls [`VotingState::settle`].
 
 mod departures;
 mod founding;
@@ -39,7 +39,7 @@ use crate::time::Instant;
 use leases::Leases;
 
 #[derive(Debug)]
-pub(crate) struct Election {
+pub(crate) struct VotingState {
     record: VoteRecord,
     bootstrap: Bootstrap,
     /// The node started new, with a bootstrap condition that it meets by itself.
@@ -95,7 +95,7 @@ impl Outcome {
     }
 }
 
-impl Election {
+impl VotingState {
     /// `is_new`: the node has never been in a cluster, so `bootstrap` applies.
     pub(crate) fn new(
         fleet: Fleet<'_>,
@@ -113,7 +113,7 @@ impl Election {
         let record = stored
             .filter(|record| !is_new || has_voted(record))
             .unwrap_or(blank);
-        let mut election = Self {
+        let mut voting = Self {
             leases: Leases::new(fleet.now, &record),
             record,
             bootstrap: bootstrap.normalized(),
@@ -136,14 +136,13 @@ impl Election {
             resigning: false,
             joiner_due: fleet.now,
         };
-        election.forget_founding();
-        let suffices = election.bootstrap.weight(fleet.local) >= election.bootstrap.needed();
-        election.may_start_alone = is_new && suffices && !has_voted(&election.record);
-        election.on_basis_changed(fleet);
-        election.leases.may_stand_alone = is_new
-            && election.has_voters()
-            && matches!(election.bootstrap, Bootstrap::Expect(..=1));
-        election
+        voting.forget_founding();
+        let suffices = voting.bootstrap.weight(fleet.local) >= voting.bootstrap.needed();
+        voting.may_start_alone = is_new && suffices && !has_voted(&voting.record);
+        voting.on_basis_changed(fleet);
+        voting.leases.may_stand_alone =
+            is_new && voting.has_voters() && matches!(voting.bootstrap, Bootstrap::Expect(..=1));
+        voting
     }
 
     /// The state of a node that has long been among these members, sharing the set of `like`.
@@ -155,10 +154,10 @@ impl Election {
             let set = VoterSet::new(version, keep_oldest, super::selection::founders(fleet));
             VoteRecord::new(Default::default(), Basis::Voters(Arc::new(set)))
         });
-        let mut election = Self::new(fleet, Some(record), Bootstrap::Alone, false, seed);
-        election.outcome.confirmed = true;
-        election.forget_floor();
-        election
+        let mut voting = Self::new(fleet, Some(record), Bootstrap::Alone, false, seed);
+        voting.outcome.confirmed = true;
+        voting.forget_floor();
+        voting
     }
 
     // ---- reading ----

@@ -42,7 +42,7 @@ pub(super) fn advertise(node: &Node, address: SocketAddr, is_https: bool) {
 
 /// A cache with at most one entry per member.
 #[derive(Default)]
-pub(super) struct Directory(Mutex<BTreeMap<NodeName, Entry>>);
+pub(super) struct HttpAddresses(Mutex<BTreeMap<NodeName, Entry>>);
 
 #[derive(Clone, Copy)]
 struct Entry {
@@ -53,7 +53,7 @@ struct Entry {
     retry_after: Option<Duration>,
 }
 
-impl Directory {
+impl HttpAddresses {
     /// The known addresses of the members of `view`. Cancel safe.
     pub(super) async fn addresses(&self, node: &Node, view: &View) -> BTreeMap<NodeName, Listener> {
         let deadline = tokio::time::sleep(REFRESH_TIMEOUT);

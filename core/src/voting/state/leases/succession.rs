@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::Election;
+use super::VotingState;
 use crate::name::NodeId;
 use crate::time::Instant;
 use crate::voting::fleet::Fleet;
@@ -44,7 +44,7 @@ impl Succession {
     }
 }
 
-impl Election {
+impl VotingState {
     // ---- the holder ----
 
     /// A consent depends on this successor. Returns the request for it, if it is unknown.
@@ -78,7 +78,7 @@ impl Election {
     // ---- the proposer ----
 
     /// Whether a vote for `wanted` waits for new voters, which are asked again.
-    pub(in crate::voting::election) fn awaits_new_voters(
+    pub(in crate::voting::state) fn awaits_new_voters(
         &mut self,
         fleet: Fleet<'_>,
         wanted: Option<&VoterSet>,
@@ -94,14 +94,14 @@ impl Election {
     }
 
     /// No vote is needed at present.
-    pub(in crate::voting::election) fn forget_new_voters(&mut self) {
+    pub(in crate::voting::state) fn forget_new_voters(&mut self) {
         let succession = &mut self.leases.succession;
         (succession.waiting_since, succession.ready) = Default::default();
     }
 
     /// Whether `wanted` seats a node that the vote would wait for. A vote is given up if members have
     /// joined or leases were claimed since it began.
-    pub(in crate::voting::election) fn seats_unready(
+    pub(in crate::voting::state) fn seats_unready(
         &self,
         fleet: Fleet<'_>,
         wanted: &VoterSet,

@@ -8,14 +8,14 @@
 
 use std::sync::Arc;
 
-use super::Election;
+use super::VotingState;
 use crate::message::Contact;
 use crate::voting::fleet::Fleet;
 use crate::voting::lease::Handover;
 use crate::voting::message::{Body, Sender};
 use crate::voting::voters::{Version, VoterSet};
 
-impl Election {
+impl VotingState {
     /// Compares the version in a message with the local one.
     pub(super) fn on_version(
         &mut self,

@@ -5,7 +5,7 @@
 //! every member, so one node that knows of a cluster, or is still asking, holds back all others. A node
 //! answers only a proposer that has heard of all of its members, so that holds along a chain of seeds too.
 
-use super::Election;
+use super::VotingState;
 use crate::config::QuorumRule;
 use crate::local::History;
 use crate::members::Roster;
@@ -17,7 +17,7 @@ use crate::voting::fleet::Fleet;
 use crate::voting::record::{Basis, Origin};
 use crate::voting::voters::{VOTERS_MAX, VoterSet};
 
-impl Election {
+impl VotingState {
     pub(crate) fn history(&self) -> History {
         match (self.record.basis(), self.record.origin()) {
             (Basis::Members, _) => History::Unvoted,

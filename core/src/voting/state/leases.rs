@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::Election;
+use super::VotingState;
 use crate::config::QuorumRule;
 use crate::member::Member;
 use crate::name::NodeId;
@@ -72,7 +72,7 @@ impl Leases {
     }
 }
 
-impl Election {
+impl VotingState {
     // ---- the application ----
 
     pub(crate) fn campaign(

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::Election;
+use super::VotingState;
 use crate::name::NodeId;
 use crate::time::Instant;
 use crate::voting::fleet::Fleet;
@@ -19,7 +19,7 @@ pub(super) struct LateRelease {
     until: Instant,
 }
 
-impl Election {
+impl VotingState {
     /// Releases a grant whose campaign has ended, in this run or an earlier one.
     pub(crate) fn release(&mut self, fleet: Fleet<'_>, name: ElectionName, token: u64, key: u64) {
         let leases = &mut self.leases;

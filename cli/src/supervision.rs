@@ -1,0 +1,12 @@
+//! Runs other programs so that none of their processes outlives its owner.
+//!
+//! Handlers, checks and `exec` discovery run a [`Program`] once. `lead` and `run` keep a command
+//! running, and track its processes with [`Descendants`].
+
+mod descendants;
+mod program;
+mod relay;
+pub(crate) mod supervisor;
+
+pub(crate) use descendants::Descendants;
+pub(crate) use program::{Input, Program, this_program};
