@@ -5,14 +5,13 @@ use std::net::SocketAddr;
 use convoke_core::sim::Health;
 use convoke_core::{ClusterId, Signal};
 
-use super::World;
-use super::s;
+use super::{World, s, seeded};
 
 /// Seconds between a crash and the reuse of its name or address.
 const GAPS: [u64; 3] = [0, 2, 10];
 
 fn checked(seed: u64, size: usize) -> World {
-    let mut world = World::cluster(seed, size);
+    let mut world = seeded::cluster(seed, size);
     world.checks = true;
     world
 }
@@ -109,7 +108,7 @@ fn a_name_whose_host_and_disk_are_new_is_the_same_member() {
 
 #[test]
 fn a_running_member_announces_its_new_address() {
-    let mut world = World::cluster(5, 5);
+    let mut world = seeded::cluster(5, 5);
     let address: SocketAddr = "10.9.9.9:4370".parse().unwrap();
     let id = world.nodes[4].name.id();
     world.tell(4, |engine, now| engine.set_address(now, address));
@@ -122,7 +121,7 @@ fn a_running_member_announces_its_new_address() {
 
 #[test]
 fn a_node_concedes_its_name_once_and_continues_alone() {
-    let mut world = World::cluster(6, 3);
+    let mut world = seeded::cluster(6, 3);
     for _ in 0..2 {
         world.tell(2, |engine, now| engine.concede_name(now));
         world.run_for(s(10));

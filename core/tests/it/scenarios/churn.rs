@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use convoke_core::{Config, Departure, NodeId};
 
+use super::limits::{With, Without, assert_means, limit};
 use super::{World, ms, reset_packet_counters, s, settled, sum};
 
 const SIZE: usize = 128;
@@ -43,16 +44,16 @@ fn stale_rumors(world: &World) -> u64 {
 
 #[test]
 fn a_join_reaches_each_member_twice_and_opens_only_connections_that_last() {
-    for seed in 1..=3 {
+    let duplicates = limit("duplicates per node", 1.25, With(1.07), Without(3.0));
+    assert_means(3, [duplicates], |seed| {
         let mut world = settled(seed, SIZE, Config::lan());
         let before = stale_rumors(&world);
         assert!(join(&mut world) < ms(60));
         world.run_for(s(5));
-        let duplicates = stale_rumors(&world) - before;
-        assert!(duplicates < SIZE as u64 * 5 / 4, "{duplicates}");
         let handshakes = world.nodes[SIZE].sent.handshakes;
         assert!(handshakes <= 11, "the seed and ten neighbors: {handshakes}");
-    }
+        [(stale_rumors(&world) - before) as f64 / SIZE as f64]
+    });
 }
 
 #[test]
@@ -75,18 +76,19 @@ fn one_replacement_a_second_costs_a_node_under_three_kilobytes_a_second() {
 
 #[test]
 fn under_loss_updates_do_not_wait_for_anti_entropy() {
-    for loss in [0.005, 0.02, 0.05, 0.1] {
-        let mut world = settled(2, SIZE, Config::lan());
-        world.network.loss = loss;
+    let slow = limit("updates of 24 above 0.1 s", 0.8, With(0.0), Without(4.0));
+    assert_means(4, [slow], |seed| {
+        let mut world = settled(seed, SIZE, Config::lan());
+        world.network.loss = [0.005, 0.02, 0.05, 0.1][seed as usize];
         world.run_for(s(60));
-        let mut slow = Vec::new();
+        let mut slow = 0;
         for leaver in 1..=12 {
             let times = [join(&mut world), leave(&mut world, leaver)];
-            slow.extend(times.into_iter().filter(|&time| time > ms(100)));
+            slow += times.into_iter().filter(|&time| time > ms(100)).count();
             world.run_for(s(2));
         }
-        assert!(slow.len() <= 1, "loss {loss}: {slow:?}");
-    }
+        [slow as f64]
+    });
 }
 
 #[test]

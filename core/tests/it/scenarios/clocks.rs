@@ -3,8 +3,7 @@
 use convoke_core::sim::Health;
 use convoke_core::{ClusterId, Config};
 
-use super::World;
-use super::{false_failures_by_subject, ms, s, settled};
+use super::{World, false_failures_by_subject, ms, s, seeded, settled};
 
 const YEAR_MS: i64 = 365 * 86_400_000;
 
@@ -43,7 +42,7 @@ fn a_host_that_is_suspended_and_does_not_know_it_is_back_at_once() {
 #[test]
 fn a_clock_that_runs_a_third_fast_or_slow_causes_no_false_failure() {
     for ppm in [300_000, -300_000] {
-        let mut world = World::new(3);
+        let mut world = seeded::new(3);
         world.add_many(15);
         let odd = world.add_down();
         world.nodes[odd].drift_ppm = ppm;
@@ -66,7 +65,7 @@ fn a_restart_gets_a_higher_version_whatever_the_wall_clock_says() {
     let jumps = [(0, -50), (10, 0), (10, -1)];
     for (before, after) in jumps {
         for forgets in [false, true] {
-            let mut world = World::cluster(4, 8);
+            let mut world = seeded::cluster(4, 8);
             world.checks = true;
             world.shut_down(4);
             world.nodes[4].wall_offset_ms = before * YEAR_MS;

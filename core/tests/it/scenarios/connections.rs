@@ -3,6 +3,7 @@
 use convoke_core::{Config, Departure};
 
 use super::World;
+use super::limits::{With, Without, assert_means, limit};
 use super::{group, ms, reset_packet_counters, s, settled, sum};
 
 /// Number of handshakes since the counters were reset. Both ends count each one.
@@ -97,18 +98,20 @@ fn failed_members_get_reset_probes_and_few_handshakes() {
 #[test]
 fn one_that_returns_to_a_large_fleet_is_not_dialed_by_all_of_it() {
     const SIZE: usize = 400;
-    let mut world = settled(6, SIZE, Config::lan());
-    world
-        .network
-        .cut_into(&[group(0, SIZE - 1), vec![SIZE - 1]]);
-    world.run_for(s(10));
-    world.network.mend();
-    let took = world.run_until(s(10), World::is_converged);
-    assert!(took.is_some(), "{}", world.describe());
-    reset_packet_counters(&mut world);
-    // Every node now has a rumor, and some have the returned node as a temporary gossip peer.
-    world.leave(0, Departure::Leave);
-    world.run_for(s(2));
-    let dialed = world.nodes[SIZE - 1].sent.handshakes;
-    assert!(dialed < 50, "{dialed} handshakes");
+    let handshakes = limit("handshakes", 50.0, With(23.0), Without(358.0));
+    assert_means(2, [handshakes], |seed| {
+        let mut world = settled(seed, SIZE, Config::lan());
+        world
+            .network
+            .cut_into(&[group(0, SIZE - 1), vec![SIZE - 1]]);
+        world.run_for(s(10));
+        world.network.mend();
+        let took = world.run_until(s(10), World::is_converged);
+        assert!(took.is_some(), "{}", world.describe());
+        reset_packet_counters(&mut world);
+        // Every node now has a rumor, and some have the returned node as a temporary gossip peer.
+        world.leave(0, Departure::Leave);
+        world.run_for(s(2));
+        [world.nodes[SIZE - 1].sent.handshakes as f64]
+    });
 }

@@ -3,7 +3,7 @@
 use convoke_core::case::{FINDINGS_A_MEMBER_MAX, FINDINGS_MAX, Way, What};
 use convoke_core::{Instant, NodeName};
 
-use super::{World, ms, s};
+use super::{World, ms, s, seeded};
 use convoke_core::sim::Health;
 
 /// The entries about node `about` in the decision log of node `by`, with their times.
@@ -39,7 +39,7 @@ fn finders(
 
 #[test]
 fn an_idle_cluster_logs_no_findings() {
-    let mut world = World::cluster(1, 16);
+    let mut world = seeded::cluster(1, 16);
     let made = |w: &World| {
         w.nodes
             .iter()
@@ -54,7 +54,7 @@ fn an_idle_cluster_logs_no_findings() {
 #[test]
 fn a_crash_is_logged_from_the_first_probe_to_the_last_node_that_accepts_it() {
     for seed in 0..4 {
-        let mut world = World::cluster(10 + seed, 16);
+        let mut world = seeded::cluster(10 + seed, 16);
         let (victim, since) = (5, world.now);
         world.crash(victim);
         world
@@ -135,7 +135,7 @@ fn a_crash_is_logged_from_the_first_probe_to_the_last_node_that_accepts_it() {
 
 #[test]
 fn the_log_shows_what_ended_a_refuted_suspicion() {
-    let mut world = World::cluster(50, 16);
+    let mut world = seeded::cluster(50, 16);
     let others: Vec<usize> = (0..16).filter(|&n| n != 7).collect();
     world.network.cut_into(&[vec![7], others.clone()]);
     let suspected = |w: &World| others.iter().any(|&o| w.health(o, 7) == Health::Suspect);
@@ -171,7 +171,7 @@ fn the_log_shows_what_ended_a_refuted_suspicion() {
 
 #[test]
 fn leaves_removals_and_returns_are_logged() {
-    let mut world = World::cluster(3, 8);
+    let mut world = seeded::cluster(3, 8);
     world.run_for(s(20));
     let name = world.nodes[2].name.clone();
     world
@@ -211,7 +211,7 @@ fn leaves_removals_and_returns_are_logged() {
 
 #[test]
 fn a_move_is_logged_with_the_new_address() {
-    let mut world = World::cluster(3, 8);
+    let mut world = seeded::cluster(3, 8);
     world.crash(2);
     world
         .run_until(s(30), |w| w.all_hold(2, Health::Failed))
@@ -228,7 +228,7 @@ fn a_move_is_logged_with_the_new_address() {
 
 #[test]
 fn the_log_of_a_flapping_member_stays_within_its_limits() {
-    let mut world = World::cluster(5, 8);
+    let mut world = seeded::cluster(5, 8);
     for _ in 0..60 {
         world.crash(3);
         world

@@ -4,15 +4,14 @@ use convoke_core::Life;
 use convoke_core::member::Standing;
 use convoke_core::message::{Failed, Message, Rumor, Suspect};
 
-use super::World;
-use super::{ms, s};
+use super::{World, ms, s, seeded};
 use convoke_core::sim::Health;
 
 #[test]
 fn a_silent_crash_is_known_by_all_within_seconds_whatever_the_size() {
     for size in [2, 3, 4, 5, 8, 12, 16, 17, 24, 40] {
         for seed in 0..6 {
-            let mut world = World::cluster(seed, size);
+            let mut world = seeded::cluster(seed, size);
             world.run_for(ms(97) * seed as u32);
             let (since, victim) = (world.now, (seed as usize * 7 + 1) % size);
             world.crash(victim);
@@ -38,7 +37,7 @@ fn a_silent_crash_is_known_by_all_in_less_than_five_seconds_on_average() {
     for size in [8, 64, 128] {
         let mut sum = ms(0);
         for seed in 0..10 {
-            let mut world = World::cluster(10 + seed, size);
+            let mut world = seeded::cluster(10 + seed, size);
             world.run_for(ms(97) * seed as u32);
             world.crash(5);
             let took = world.run_until(s(20), |w| w.all_hold(5, Health::Failed));
@@ -51,7 +50,7 @@ fn a_silent_crash_is_known_by_all_in_less_than_five_seconds_on_average() {
 #[test]
 fn a_crash_in_an_idle_cluster_is_not_mistaken_for_a_local_pause() {
     for seed in 0..8 {
-        let mut world = World::cluster(seed, 40);
+        let mut world = seeded::cluster(seed, 40);
         world.run_for(s(20) + ms(97) * seed as u32);
         world.crash(0);
         world.run_for(s(10));
@@ -64,7 +63,7 @@ fn a_crash_in_an_idle_cluster_is_not_mistaken_for_a_local_pause() {
 #[test]
 fn a_node_whose_link_to_one_other_is_dead_is_not_even_failed_by_that_one() {
     for seed in 0..4 {
-        let mut world = World::cluster(20 + seed, 8);
+        let mut world = seeded::cluster(20 + seed, 8);
         let since = world.now;
         world.network.cut_pair(2, 5);
         world.run_for(s(60));
@@ -81,7 +80,7 @@ fn a_node_whose_link_to_one_other_is_dead_is_not_even_failed_by_that_one() {
 #[test]
 fn one_way_links_between_two_harm_nobody() {
     for seed in 0..4 {
-        let mut world = World::cluster(30 + seed, 8);
+        let mut world = seeded::cluster(30 + seed, 8);
         let since = world.now;
         world.network.cut_one_way(2, 5);
         world.run_for(s(60));
@@ -91,7 +90,7 @@ fn one_way_links_between_two_harm_nobody() {
 
 #[test]
 fn streams_keep_a_node_alive_whose_datagrams_are_all_lost() {
-    let mut world = World::cluster(40, 8);
+    let mut world = seeded::cluster(40, 8);
     let since = world.now;
     (1..8).for_each(|other| world.network.cut_datagrams(0, other));
     world.run_for(s(60));
@@ -100,7 +99,7 @@ fn streams_keep_a_node_alive_whose_datagrams_are_all_lost() {
 
 #[test]
 fn a_suspect_that_is_reached_again_refutes_with_a_higher_incarnation() {
-    let mut world = World::cluster(50, 16);
+    let mut world = seeded::cluster(50, 16);
     let since = world.now;
     let before = world.nodes[7].engine().profile().life;
     let others: Vec<usize> = (0..16).filter(|&n| n != 7).collect();
@@ -125,7 +124,7 @@ fn a_suspect_that_is_reached_again_refutes_with_a_higher_incarnation() {
 
 #[test]
 fn stale_rumors_and_suspicions_change_nothing() {
-    let mut world = World::cluster(60, 6);
+    let mut world = seeded::cluster(60, 6);
     let old = world.nodes[1].engine().profile().clone();
     let tags = [("role".to_owned(), "db".to_owned())].into();
     world
@@ -169,7 +168,7 @@ fn stale_rumors_and_suspicions_change_nothing() {
 
 #[test]
 fn a_failed_member_stays_failed_at_its_old_incarnation() {
-    let mut world = World::cluster(61, 6);
+    let mut world = seeded::cluster(61, 6);
     let profile = world.nodes[1].engine().profile().clone();
     world.crash(1);
     world
@@ -195,7 +194,7 @@ fn a_failed_member_stays_failed_at_its_old_incarnation() {
 #[test]
 fn one_nodes_declaration_does_not_fail_a_healthy_member() {
     for accusers in [1, 2, u8::MAX] {
-        let mut world = World::cluster(62, 16);
+        let mut world = seeded::cluster(62, 16);
         let since = world.now;
         let (id, life) = (world.nodes[1].id(), world.nodes[1].engine().profile().life);
         let by = world.nodes[2].id();
@@ -226,7 +225,7 @@ fn one_nodes_declaration_does_not_fail_a_healthy_member() {
 #[test]
 fn a_node_stays_in_when_a_fifth_of_all_packets_is_lost() {
     for seed in 0..3 {
-        let mut world = World::cluster(70 + seed, 48);
+        let mut world = seeded::cluster(70 + seed, 48);
         let since = world.now;
         world.network.loss = 0.2;
         world.run_for(s(120));
@@ -240,7 +239,7 @@ fn a_node_stays_in_when_a_fifth_of_all_packets_is_lost() {
 #[test]
 fn a_node_that_pauses_for_two_seconds_is_never_failed() {
     for seed in 0..8 {
-        let mut world = World::cluster(80 + seed, 8);
+        let mut world = seeded::cluster(80 + seed, 8);
         world.run_for(ms(seed * 131));
         let since = world.now;
         world.pause(3);
@@ -255,7 +254,7 @@ fn a_node_that_pauses_for_two_seconds_is_never_failed() {
 #[test]
 fn a_node_that_pauses_for_twenty_seconds_is_failed_and_comes_back_by_itself() {
     for (seed, size) in [(90, 3), (91, 8), (92, 8), (93, 64)] {
-        let mut world = World::cluster(seed, size);
+        let mut world = seeded::cluster(seed, size);
         let since = world.now;
         world.pause(2);
         world.run_for(s(20));
@@ -280,7 +279,7 @@ fn a_node_that_pauses_for_twenty_seconds_is_failed_and_comes_back_by_itself() {
 #[test]
 fn inbound_or_outbound_loss_fails_only_the_affected_nodes() {
     for mute in [true, false] {
-        let mut world = World::cluster(100, 32);
+        let mut world = seeded::cluster(100, 32);
         let since = world.now;
         for other in 1..32 {
             match mute {
@@ -311,7 +310,7 @@ fn inbound_or_outbound_loss_fails_only_the_affected_nodes() {
 #[test]
 fn all_nodes_agree_on_a_mass_failure() {
     for (seed, crashed) in [(110, 12), (111, 16)] {
-        let mut world = World::cluster(seed, 50);
+        let mut world = seeded::cluster(seed, 50);
         let since = world.now;
         (0..crashed).for_each(|number| world.crash(3 * number));
         let gone = |w: &World| (0..crashed).all(|n| w.all_hold(3 * n, Health::Failed));
@@ -328,7 +327,7 @@ fn all_nodes_agree_on_a_mass_failure() {
 
 #[test]
 fn five_crash_while_ten_join() {
-    let mut world = World::cluster(120, 30);
+    let mut world = seeded::cluster(120, 30);
     let since = world.now;
     (0..5).for_each(|number| world.crash(4 * number + 1));
     for n in 0..10 {
@@ -344,7 +343,7 @@ fn five_crash_while_ten_join() {
 
 #[test]
 fn a_host_that_loses_four_packets_of_five_harms_nobody_else() {
-    let mut world = World::cluster(130, 100);
+    let mut world = seeded::cluster(130, 100);
     let since = world.now;
     world.network.host_loss.push((42, 0.8, 0.8));
     world.run_for(s(120));
@@ -361,7 +360,7 @@ fn a_host_that_loses_four_packets_of_five_harms_nobody_else() {
 
 #[test]
 fn a_host_with_inbound_loss_in_alternate_periods_of_20_s_harms_nobody_else() {
-    let mut world = World::cluster(131, 100);
+    let mut world = seeded::cluster(131, 100);
     let since = world.now;
     for _ in 0..4 {
         (0..100)
@@ -385,7 +384,7 @@ fn a_host_with_inbound_loss_in_alternate_periods_of_20_s_harms_nobody_else() {
 #[test]
 fn three_nodes_that_hear_only_each_other_fail_no_healthy_member() {
     for seed in 0..6 {
-        let mut world = World::cluster(seed, 24);
+        let mut world = seeded::cluster(seed, 24);
         let since = world.now;
         let deaf = [3, 10, 17];
         let others = (0..24).filter(|n| !deaf.contains(n));
@@ -409,7 +408,7 @@ fn three_nodes_that_hear_only_each_other_fail_no_healthy_member() {
 fn three_nodes_with_periodic_inbound_loss_fail_nobody_when_it_ends() {
     let deaf = [3, 10, 17];
     for seed in 0..8 {
-        let mut world = World::cluster(seed, 64);
+        let mut world = seeded::cluster(seed, 64);
         for _ in 0..2 {
             let since = world.now;
             for other in (0..64).filter(|n| !deaf.contains(n)) {
@@ -439,7 +438,7 @@ fn nodes_that_pause_repeatedly_fail_no_healthy_member() {
         (16, ms(8192), ms(64)),
         (32, ms(512), ms(16)),
     ] {
-        let mut world = World::cluster(140, 128);
+        let mut world = seeded::cluster(140, 128);
         let since = world.now;
         while world.now.since(since) < s(60) {
             (0..blocked).for_each(|number| world.pause(4 * number));
@@ -464,7 +463,7 @@ fn nodes_that_pause_repeatedly_fail_no_healthy_member() {
 
 #[test]
 fn a_flapping_link_fails_nobody() {
-    let mut world = World::cluster(150, 10);
+    let mut world = seeded::cluster(150, 10);
     let since = world.now;
     for _ in 0..20 {
         world.network.cut_pair(3, 4);
@@ -477,7 +476,7 @@ fn a_flapping_link_fails_nobody() {
 
 #[test]
 fn three_of_five_that_reach_each_other_only_through_the_rest_stay_in() {
-    let mut world = World::cluster(160, 5);
+    let mut world = seeded::cluster(160, 5);
     let since = world.now;
     world.network.cut_into(&[vec![0], vec![1], vec![2]]);
     world.run_for(s(60));
@@ -488,7 +487,7 @@ fn three_of_five_that_reach_each_other_only_through_the_rest_stay_in() {
 #[test]
 fn an_idle_cluster_costs_little_whatever_its_size() {
     let rate = |size| {
-        let mut world = World::cluster(170, size);
+        let mut world = seeded::cluster(170, size);
         world.run_for(s(30));
         let bytes = |world: &World| world.nodes.iter().map(|n| n.sent.bytes).sum::<u64>();
         let before = bytes(&world);
@@ -504,7 +503,7 @@ fn an_idle_cluster_costs_little_whatever_its_size() {
 
 #[test]
 fn a_declaration_names_the_version_that_failed() {
-    let mut world = World::cluster(180, 6);
+    let mut world = seeded::cluster(180, 6);
     let life: Life = world.nodes[1].engine().profile().life;
     world.crash(1);
     world

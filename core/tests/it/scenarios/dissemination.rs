@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{World, group, ms, s};
+use super::{World, group, ms, s, seeded};
 
 fn tags(role: &str) -> BTreeMap<String, String> {
     [("role".to_owned(), role.to_owned())].into()
@@ -10,7 +10,7 @@ fn tags(role: &str) -> BTreeMap<String, String> {
 
 #[test]
 fn a_change_of_tags_is_one_event_everywhere() {
-    let mut world = World::cluster(1, 32);
+    let mut world = seeded::cluster(1, 32);
     let since = world.now;
     world
         .tell(6, |engine, now| engine.set_tags(now, tags("db")))
@@ -36,7 +36,7 @@ fn a_change_of_tags_is_one_event_everywhere() {
 
 #[test]
 fn many_changes_of_tags_at_once_are_known_as_fast_as_one() {
-    let mut world = World::cluster(3, 64);
+    let mut world = seeded::cluster(3, 64);
     for number in 0..32 {
         world
             .tell(number, |engine, now| engine.set_tags(now, tags("db")))
@@ -51,7 +51,7 @@ fn many_changes_of_tags_at_once_are_known_as_fast_as_one() {
 #[test]
 fn tag_changes_during_a_partition_survive_compact_refutations() {
     for seed in 1..=8 {
-        let mut world = World::cluster(seed, 48);
+        let mut world = seeded::cluster(seed, 48);
         let says = |world: &mut World, number: usize, role: &str| {
             let said = world.tell(number, |engine, now| engine.set_tags(now, tags(role)));
             said.expect("tags fit");
@@ -82,7 +82,7 @@ fn tag_changes_during_a_partition_survive_compact_refutations() {
 
 #[test]
 fn tags_that_are_too_large_are_refused_and_change_nothing() {
-    let mut world = World::cluster(2, 2);
+    let mut world = seeded::cluster(2, 2);
     let before = world.nodes[0].engine().profile().clone();
     let large = tags(&"x".repeat(600));
     assert!(
@@ -96,7 +96,7 @@ fn tags_that_are_too_large_are_refused_and_change_nothing() {
 #[test]
 fn the_same_seed_is_the_same_run_and_another_one_is_not() {
     let run = |seed| {
-        let mut world = World::cluster(seed, 24);
+        let mut world = seeded::cluster(seed, 24);
         world.network.loss = 0.05;
         world.crash(7);
         world.pause(9);
@@ -117,7 +117,7 @@ fn the_same_seed_is_the_same_run_and_another_one_is_not() {
 
 #[test]
 fn a_wake_up_before_its_time_changes_nothing() {
-    let mut world = World::cluster(3, 8);
+    let mut world = seeded::cluster(3, 8);
     let before: Vec<_> = world
         .nodes
         .iter()

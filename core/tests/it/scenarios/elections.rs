@@ -15,7 +15,7 @@ use convoke_core::voting::{
 use convoke_core::{ClusterId, Config, Departure};
 
 use super::voting::voters;
-use super::{World, ms, reset_packet_counters, s, settled};
+use super::{World, ms, reset_packet_counters, s, seeded, settled};
 
 fn name(text: &str) -> ElectionName {
     text.parse().expect("a valid name")
@@ -77,7 +77,7 @@ fn assert_orderly(world: &World, terms: usize) {
 fn the_election_campaign_passes() {
     // A claim that is granted while a vote seats new voters with slow disks.
     let rare = [6769, 9102];
-    for seed in (0..super::chaos::seeds()).chain(rare) {
+    for seed in seeded::first(super::chaos::seeds()).chain(rare) {
         let report = elections(seed, None);
         assert_eq!(
             report.violation, None,
@@ -102,7 +102,8 @@ fn the_checkers_reject_a_weakened_rule() {
         ),
     ] {
         let mut missing = expected.to_vec();
-        let mut found = (0..200).filter_map(|seed| elections(seed, Some(weakness)).violation);
+        let mut found =
+            seeded::first(200).filter_map(|seed| elections(seed, Some(weakness)).violation);
         let has_all = found.any(|violation| {
             missing.retain(|text| !violation.contains(text));
             missing.is_empty()
@@ -196,7 +197,7 @@ fn renewals_need_no_disk() {
 
 #[test]
 fn a_node_leads_alone_only_if_it_expects_no_other() {
-    let mut world = World::new(1);
+    let mut world = seeded::new(1);
     let (unsure, single) = (world.add(), world.add_down());
     world.nodes[single].bootstrap = Bootstrap::Expect(1);
     campaign(&mut world, unsure);

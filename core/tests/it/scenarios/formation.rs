@@ -8,7 +8,7 @@ use convoke_core::voting::{Bootstrap, NoQuorum};
 use convoke_core::{ClusterId, Config, Engine, Hazard, SeedFault, Target, Uncertainty};
 
 use super::voting::{discover, start_discovering, voters, with_quorum};
-use super::{World, group, ms, s, settled};
+use super::{World, group, ms, s, seeded, settled};
 
 fn uncertainty(world: &World, node: usize) -> Option<Uncertainty> {
     world.nodes[node].engine().uncertainty()
@@ -73,7 +73,7 @@ fn the_formation_campaign_passes() {
     // Members met during the first vote, new nodes that move between two cluster ids, chained seeds, and
     // a restarted node whose quorum is confirmed before it has the member list.
     let rare = [39, 57, 149, 170, 536, 823, 1288, 1292];
-    for seed in (0..super::chaos::seeds()).chain(rare) {
+    for seed in seeded::first(super::chaos::seeds()).chain(rare) {
         let report = formation(seed, None);
         let log = report.log;
         assert_eq!(report.violation, None, "tests/chaos --replay {seed}\n{log}");
@@ -86,7 +86,8 @@ fn each_checker_rejects_a_node_that_does_not_wait() {
         (Haste::Forms, "second history"),
         (Haste::Answers, "has not reached"),
     ] {
-        let mut violations = (0..100).filter_map(|seed| formation(seed, Some(haste)).violation);
+        let mut violations =
+            seeded::first(100).filter_map(|seed| formation(seed, Some(haste)).violation);
         assert!(violations.any(|it| it.contains(words)), "{haste:?}");
     }
 }
@@ -94,7 +95,7 @@ fn each_checker_rejects_a_node_that_does_not_wait() {
 #[test]
 fn a_first_start_waits_only_for_a_seed_that_is_missing() {
     for missing in [0, 1] {
-        let mut world = World::new(1);
+        let mut world = seeded::new(1);
         let nodes = start_new(&mut world, 3 - missing, &Bootstrap::Expect(3));
         (0..missing).for_each(|_| _ = world.add_down());
         list(&mut world, &nodes, &group(0, 3));
@@ -110,7 +111,7 @@ fn a_first_start_waits_only_for_a_seed_that_is_missing() {
 
 #[test]
 fn a_broken_link_does_not_keep_the_only_founder_from_forming() {
-    let mut world = World::new(2);
+    let mut world = seeded::new(2);
     start_new(&mut world, 1, &Bootstrap::Expect(3));
     start_new(&mut world, 2, &Bootstrap::JoinOnly);
     world.network.cut_pair(0, 2);
@@ -121,7 +122,7 @@ fn a_broken_link_does_not_keep_the_only_founder_from_forming() {
 #[test]
 fn clusters_that_formed_behind_a_partition_merge_and_say_so_for_an_hour() {
     for by_discovery in [true, false] {
-        let mut world = World::new(3);
+        let mut world = seeded::new(3);
         form(&mut world, 3, by_discovery);
         let new = start_new(&mut world, 2, &Bootstrap::Expect(3));
         world.network.cut_into(&[group(0, 3), new.clone()]);
@@ -143,7 +144,7 @@ fn a_node_with_seeds_in_two_clusters_stays_in_one_and_says_so() {
     let shapes = [(3, 3), (2, 5), (5, 2), (1, 3)];
     for (seed, (near, far)) in (0..).zip(shapes) {
         for ways in [[false, false], [true, true], [false, true], [true, false]] {
-            let mut world = World::new(seed);
+            let mut world = seeded::new(seed);
             let clusters = [(near, ways[0]), (far, ways[1])];
             let [a, b] = clusters.map(|(size, way)| form(&mut world, size, way));
             let node = start_new(&mut world, 1, &Bootstrap::Expect(3))[0];
@@ -165,7 +166,7 @@ fn a_node_with_seeds_in_two_clusters_stays_in_one_and_says_so() {
 #[test]
 fn new_nodes_that_have_met_enter_the_same_of_two_clusters() {
     for seed in 0..8 {
-        let mut world = World::new(seed);
+        let mut world = seeded::new(seed);
         let [a, b] = [3, 3].map(|size| form(&mut world, size, true));
         let new = start_new(&mut world, 2, &Bootstrap::JoinOnly);
         keep_listing(&mut world, &new, &new, 1);
@@ -181,7 +182,7 @@ fn new_nodes_that_have_met_enter_the_same_of_two_clusters() {
 #[test]
 fn a_founder_with_new_seeds_stays_in_its_cluster() {
     for restarts in [false, true] {
-        let mut world = World::new(6);
+        let mut world = seeded::new(6);
         let [a, b] = [3, 4].map(|size| form(&mut world, size, true));
         if restarts {
             world.kill(a[0]);
@@ -212,7 +213,7 @@ fn keep_failing(world: &mut World, nodes: &[usize], seeds: &[usize], fault: Seed
 
 #[test]
 fn a_seed_with_the_local_name_keeps_a_cluster_from_forming_while_it_runs() {
-    let mut world = World::new(4);
+    let mut world = seeded::new(4);
     let nodes = start_new(&mut world, 1, &Bootstrap::Alone);
     let other = world.add_down();
     keep_failing(&mut world, &nodes, &[other], SeedFault::SameName);
@@ -226,7 +227,7 @@ fn a_seed_with_the_local_name_keeps_a_cluster_from_forming_while_it_runs() {
 #[test]
 fn seeds_with_other_credentials_are_awaited_if_they_may_be_a_cluster() {
     for (strangers, forms) in [(1, true), (2, false), (3, false)] {
-        let mut world = World::new(7);
+        let mut world = seeded::new(7);
         let nodes = start_new(&mut world, 2, &Bootstrap::Expect(3));
         let seeds: Vec<_> = (0..strangers).map(|_| world.add_down()).collect();
         keep_failing(&mut world, &nodes, &seeds, SeedFault::Mismatch);
@@ -237,7 +238,7 @@ fn seeds_with_other_credentials_are_awaited_if_they_may_be_a_cluster() {
 #[test]
 fn a_node_that_is_evicted_before_it_has_a_cluster_does_not_become_one() {
     for bootstrap in [Bootstrap::Alone, Bootstrap::Expect(3)] {
-        let mut world = World::new(8);
+        let mut world = seeded::new(8);
         let nodes = start_new(&mut world, 2, &bootstrap);
         let silent = world.add_down();
         keep_listing(&mut world, &nodes, &[0, 1, silent], 1);

@@ -4,8 +4,7 @@ use convoke_core::message::{Failed, Message, Rumor};
 use convoke_core::output::PartitionKind;
 use convoke_core::{Config, Event, Instant};
 
-use super::World;
-use super::{group, ms, s, settled};
+use super::{World, group, ms, s, seeded, settled};
 use convoke_core::sim::Health;
 
 /// Partitions the network, and runs until each side lists only its own members as live.
@@ -30,7 +29,7 @@ fn healed(world: &World, number: usize, since: Instant) -> bool {
 #[test]
 fn halves_that_were_apart_for_a_minute_are_one_again_in_seconds() {
     for (seed, size) in [(1, 8), (2, 32), (3, 128)] {
-        let mut world = World::cluster(seed, size);
+        let mut world = seeded::cluster(seed, size);
         let groups = [group(0, size / 2), group(size / 2, size)];
         let begun = world.now;
         cut(&mut world, &groups);
@@ -81,7 +80,7 @@ fn small_clusters_usually_merge_within_a_second_and_at_the_latest_after_one_roun
 
 #[test]
 fn every_node_of_a_side_reports_the_same_partition() {
-    let mut world = World::cluster(4, 9);
+    let mut world = seeded::cluster(4, 9);
     cut(&mut world, &[group(0, 5), group(5, 9)]);
     world.run_for(s(7));
     for number in 0..9 {
@@ -114,7 +113,7 @@ fn every_node_of_a_side_reports_the_same_partition() {
 #[test]
 fn a_small_side_finds_out_in_seconds_and_comes_back() {
     for (seed, size, small) in [(5, 40, 4), (6, 100, 2), (7, 128, 13)] {
-        let mut world = World::cluster(seed, size);
+        let mut world = seeded::cluster(seed, size);
         cut(&mut world, &[group(0, small), group(small, size)]);
         for number in 0..size {
             assert_eq!(
@@ -135,7 +134,7 @@ fn a_small_side_finds_out_in_seconds_and_comes_back() {
 
 #[test]
 fn a_node_that_hears_nobody_is_isolated_and_has_no_quorum() {
-    let mut world = World::cluster(8, 12);
+    let mut world = seeded::cluster(8, 12);
     world
         .network
         .cut_into(&[vec![3], [group(0, 3), group(4, 12)].concat()]);
@@ -175,7 +174,7 @@ fn a_node_that_hears_nobody_is_isolated_and_has_no_quorum() {
 fn a_declaration_that_arrives_with_the_heal_fails_nobody_on_the_own_side() {
     let sides = [group(0, 6), group(6, 12)];
     for step in 0..24 {
-        let mut world = World::cluster(400 + step, 12);
+        let mut world = seeded::cluster(400 + step, 12);
         let since = world.now;
         world.network.cut_into(&sides);
         world.run_for(ms(4_000 + step * 100));
@@ -200,7 +199,7 @@ fn three_and_four_sides_heal_into_one_view() {
     ];
     for (seed, groups) in splits.into_iter().enumerate() {
         let size = groups.concat().len();
-        let mut world = World::cluster(10 + seed as u64, size);
+        let mut world = seeded::cluster(10 + seed as u64, size);
         cut(&mut world, &groups);
         world.run_for(s(30));
         world.network.mend();
@@ -221,7 +220,7 @@ fn three_and_four_sides_heal_into_one_view() {
 
 #[test]
 fn sides_that_come_together_one_after_the_other_end_as_one() {
-    let mut world = World::cluster(20, 30);
+    let mut world = seeded::cluster(20, 30);
     let sides = [group(0, 10), group(10, 20), group(20, 30)];
     cut(&mut world, &sides);
     world.network.mend();
@@ -236,7 +235,7 @@ fn sides_that_come_together_one_after_the_other_end_as_one() {
 
 #[test]
 fn a_partition_that_outlasts_autoclean_heals() {
-    let mut world = World::new(21);
+    let mut world = seeded::new(21);
     world.config.autoclean = Some(s(30));
     world.grow(20);
     cut(&mut world, &[group(0, 12), group(12, 20)]);
@@ -267,7 +266,7 @@ fn a_partition_that_outlasts_autoclean_heals() {
 #[test]
 fn a_node_that_was_cut_off_until_it_was_reaped_returns_quickly() {
     for (seed, span) in (30..36).zip([20, 60, 600].repeat(2)) {
-        let mut world = World::new(seed);
+        let mut world = seeded::new(seed);
         world.config.autoclean = Some(s(10));
         world.grow(12);
         world.network.cut_into(&[group(0, 11), vec![11]]);
@@ -285,7 +284,7 @@ fn a_node_that_was_cut_off_until_it_was_reaped_returns_quickly() {
 #[test]
 fn an_isolated_node_withdraws_its_declarations_at_the_first_contact() {
     for seed in 1..=4 {
-        let mut world = World::cluster(seed, 100);
+        let mut world = seeded::cluster(seed, 100);
         world.network.cut_into(&[group(0, 1), group(1, 100)]);
         let patience = world.config.silence_max + s(60);
         let alone = world.run_until(patience, |w| w.agree(&[0]));
@@ -303,7 +302,7 @@ fn an_isolated_node_withdraws_its_declarations_at_the_first_contact() {
 
 #[test]
 fn without_voting_a_majority_does_not_reap_the_other_side() {
-    let mut world = World::new(23);
+    let mut world = seeded::new(23);
     world.voting = false;
     world.config.autoclean = Some(s(30));
     world.grow(5);
@@ -322,7 +321,7 @@ fn without_voting_a_majority_does_not_reap_the_other_side() {
 
 #[test]
 fn failed_members_are_reaped_in_time_and_not_resurrected() {
-    let mut world = World::new(22);
+    let mut world = seeded::new(22);
     world.config.autoclean = Some(s(30));
     world.grow(12);
     world.crash(4);
@@ -347,7 +346,7 @@ fn failed_members_are_reaped_in_time_and_not_resurrected() {
 #[test]
 fn a_member_that_one_side_reaped_is_not_resurrected_by_the_other() {
     // n9 crashes at the start of the partition. One side reaps it, and the other still lists it.
-    let mut world = World::new(23);
+    let mut world = seeded::new(23);
     world.config.autoclean = Some(s(30));
     world.grow(10);
     world.crash(9);
@@ -371,7 +370,7 @@ fn a_member_that_one_side_reaped_is_not_resurrected_by_the_other() {
 
 #[test]
 fn members_that_join_and_leave_on_each_side_are_known_on_both_after_the_heal() {
-    let mut world = World::cluster(24, 16);
+    let mut world = seeded::cluster(24, 16);
     world.add_many(2);
     world.network.cut_into(&[
         [group(0, 8), vec![16]].concat(),
@@ -395,7 +394,7 @@ fn members_that_join_and_leave_on_each_side_are_known_on_both_after_the_heal() {
 
 #[test]
 fn a_short_cut_is_no_partition() {
-    let mut world = World::cluster(25, 16);
+    let mut world = seeded::cluster(25, 16);
     let since = world.now;
     world.network.cut_into(&[group(0, 8), group(8, 16)]);
     world.run_for(ms(1500));
@@ -407,7 +406,7 @@ fn a_short_cut_is_no_partition() {
 
 #[test]
 fn halves_of_a_lossy_network_heal_too() {
-    let mut world = World::cluster(26, 32);
+    let mut world = seeded::cluster(26, 32);
     cut(&mut world, &[group(0, 16), group(16, 32)]);
     world.network.loss = 0.1;
     world.network.mend();
@@ -417,7 +416,7 @@ fn halves_of_a_lossy_network_heal_too() {
 
 #[test]
 fn a_declaration_from_another_side_is_verified_locally() {
-    let mut world = World::cluster(27, 20);
+    let mut world = seeded::cluster(27, 20);
     cut(&mut world, &[group(0, 17), group(17, 20)]);
     world.network.mend();
     let took = world.run_until(s(10), World::is_converged);

@@ -6,7 +6,7 @@ use convoke_core::case::What;
 use convoke_core::sim::Health;
 use convoke_core::{Config, Engine};
 
-use super::{World, ms, partitions_detected, s, settled};
+use super::{World, ms, partitions_detected, s, seeded, settled};
 
 /// Kills a member, and returns the time until all others know.
 fn kill(world: &mut World, number: usize) -> Duration {
@@ -133,7 +133,7 @@ fn a_member_that_is_paused_during_a_false_hint_is_back_as_soon_as_it_resumes() {
 #[test]
 fn a_restart_right_after_a_crash_is_one_failure_and_no_partition() {
     for seed in 0..8 {
-        let mut world = World::cluster(seed, 12);
+        let mut world = seeded::cluster(seed, 12);
         let since = world.now;
         world.kill(3);
         world.run_for(ms(1 << seed));

@@ -5,8 +5,7 @@ use convoke_core::sim::Health;
 use convoke_core::{Admission, Config, Incarnation};
 use proptest::prelude::*;
 
-use super::World;
-use super::{ms, s, settled};
+use super::{World, ms, s, seeded, settled};
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
@@ -15,7 +14,7 @@ proptest! {
     fn arbitrary_messages_from_a_member_cause_no_panic(
         said in prop::collection::vec((1..5usize, crate::messages::any_message()), 1..40),
     ) {
-        let mut world = World::cluster(1, 5);
+        let mut world = seeded::cluster(1, 5);
         for (to, message) in said {
             world.forge(0, to, vec![message]);
             world.run_for(ms(20));
@@ -26,7 +25,7 @@ proptest! {
 
 #[test]
 fn a_flood_of_invented_members_is_bounded() {
-    let mut world = World::new(2);
+    let mut world = seeded::new(2);
     world.config.members_max = 64;
     world.grow(4);
     let rumors: Vec<_> = (0..500)

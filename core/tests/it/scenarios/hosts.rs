@@ -5,16 +5,20 @@ use convoke_core::config::ProbeTargets;
 use convoke_core::sim::{Health, Machine};
 
 use super::World;
+use super::limits::{With, Without, assert_means, limit};
 use super::{false_failures_by_subject, group, ms, reset_packet_counters, s, settled, sum};
 
 #[test]
 fn an_idle_member_needs_less_than_a_ten_thousandth_of_a_core() {
-    let mut world = settled(1, 64, Config::lan());
-    world.machine = Machine::MEASURED;
-    reset_packet_counters(&mut world);
-    world.run_for(s(120));
-    let most = world.nodes.iter().map(|node| node.sent.cpu).max();
-    assert!(most < Some(ms(12)), "{most:?} in two minutes");
+    let cpu = limit("ms of CPU in two minutes", 12.0, With(5.5), Without(50.0));
+    assert_means(3, [cpu], |seed| {
+        let mut world = settled(seed, 64, Config::lan());
+        world.machine = Machine::MEASURED;
+        reset_packet_counters(&mut world);
+        world.run_for(s(120));
+        let most = world.nodes.iter().map(|node| node.sent.cpu).max();
+        [most.unwrap().as_secs_f64() * 1000.0]
+    });
 }
 
 #[test]

@@ -4,14 +4,13 @@ use convoke_core::message::Refusal;
 use convoke_core::output::{Change, JoinError};
 use convoke_core::{ClusterId, Signal, Target};
 
-use super::World;
-use super::{ms, partitions_detected, s};
+use super::{World, ms, partitions_detected, s, seeded};
 use convoke_core::sim::Health;
 use convoke_core::sim::report::Net;
 
 #[test]
 fn a_joiner_knows_everyone_when_its_join_ends_and_everyone_soon_knows_it() {
-    let mut world = World::cluster(1, 40);
+    let mut world = seeded::cluster(1, 40);
     // Wait until the members no longer count as recent joiners.
     world.run_for(s(10));
     let joiner = world.add();
@@ -36,7 +35,7 @@ fn a_joiner_knows_everyone_when_its_join_ends_and_everyone_soon_knows_it() {
 #[test]
 fn time_spent_alone_before_a_join_is_not_isolation() {
     for seed in 0..60 {
-        let mut world = World::new(seed);
+        let mut world = seeded::new(seed);
         world.config.autoheal = seed % 2 == 0;
         world.network.travel(Net::Wan);
         world.add_many(6);
@@ -60,7 +59,7 @@ fn time_spent_alone_before_a_join_is_not_isolation() {
 
 #[test]
 fn a_program_is_asked_to_prepare_before_a_join_and_told_to_resume_after_it() {
-    let mut world = World::cluster(2, 3);
+    let mut world = seeded::cluster(2, 3);
     let joiner = world.add();
     world.join(joiner, 0).expect("a join");
     world.run_for(s(1));
@@ -78,7 +77,7 @@ fn a_program_is_asked_to_prepare_before_a_join_and_told_to_resume_after_it() {
 
 #[test]
 fn a_pause_does_not_count_against_the_join_timeout() {
-    let mut world = World::new(9);
+    let mut world = seeded::new(9);
     world.add_many(2);
     world.pause(0);
     world.begin_join(1, 0);
@@ -99,7 +98,7 @@ fn a_pause_does_not_count_against_the_join_timeout() {
 
 #[test]
 fn all_members_are_of_the_targets_cluster() {
-    let mut world = World::new(3);
+    let mut world = seeded::new(3);
     world.add_many(5);
     let target = world.nodes[0].engine().membership().cluster;
     for joiner in 1..5 {
@@ -120,7 +119,7 @@ fn all_members_are_of_the_targets_cluster() {
 
 #[test]
 fn joining_oneself_or_a_fellow_member_is_no_join() {
-    let mut world = World::cluster(4, 3);
+    let mut world = seeded::cluster(4, 3);
     assert_eq!(world.join(1, 1), Err(JoinError::Myself));
     assert_eq!(world.join(1, 2), Err(JoinError::AlreadyInCluster));
     world.run_for(s(1));
@@ -129,7 +128,7 @@ fn joining_oneself_or_a_fellow_member_is_no_join() {
 
 #[test]
 fn a_node_of_another_cluster_name_is_refused_and_nothing_of_it_is_seen() {
-    let mut world = World::cluster(5, 4);
+    let mut world = seeded::cluster(5, 4);
     let stranger = world.add();
     world.crash(stranger);
     world.nodes[stranger].cluster_name = "other".into();
@@ -160,7 +159,7 @@ fn a_node_of_another_cluster_name_is_refused_and_nothing_of_it_is_seen() {
 #[test]
 fn a_join_of_a_silent_target_fails_within_its_limit_and_changes_nothing() {
     for refuses in [false, true] {
-        let mut world = World::cluster(6, 3);
+        let mut world = seeded::cluster(6, 3);
         world.grow(1);
         let lone = world.add();
         world.run_for(s(1));
@@ -190,7 +189,7 @@ fn a_join_of_a_silent_target_fails_within_its_limit_and_changes_nothing() {
 
 #[test]
 fn a_refused_join_leaves_a_member_in_its_cluster() {
-    let mut world = World::cluster(7, 4);
+    let mut world = seeded::cluster(7, 4);
     let other = world.add();
     world.crash(other);
     world.nodes[other].cluster_name = "other".into();
@@ -207,7 +206,7 @@ fn a_refused_join_leaves_a_member_in_its_cluster() {
 
 #[test]
 fn a_member_of_one_cluster_leaves_it_gracefully_to_join_another() {
-    let mut world = World::cluster(8, 5);
+    let mut world = seeded::cluster(8, 5);
     let first = world.nodes.len();
     world.add_many(4);
     for joiner in first + 1..first + 4 {
@@ -232,7 +231,7 @@ fn a_member_of_one_cluster_leaves_it_gracefully_to_join_another() {
 
 #[test]
 fn a_live_members_name_is_not_given_to_another_address() {
-    let mut world = World::cluster(9, 5);
+    let mut world = seeded::cluster(9, 5);
     let name = world.nodes[2].name.clone();
     let twin = world.add_named(name, "10.1.0.1:4370".parse().unwrap());
     let result = world.join(twin, 0);
@@ -253,7 +252,7 @@ fn a_live_members_name_is_not_given_to_another_address() {
 
 #[test]
 fn a_dead_members_name_is_given_to_a_newcomer_at_another_address() {
-    let mut world = World::cluster(10, 5);
+    let mut world = seeded::cluster(10, 5);
     world.crash(2);
     let name = world.nodes[2].name.clone();
     let heir = world.add_named(name, "10.1.0.1:4370".parse().unwrap());
@@ -276,7 +275,7 @@ fn a_dead_members_name_is_given_to_a_newcomer_at_another_address() {
 #[test]
 fn a_storm_of_joins_on_one_seed_converges() {
     for (size, limit) in [(64, ms(1000)), (128, ms(1500)), (256, ms(2500))] {
-        let mut world = World::new(11);
+        let mut world = seeded::new(11);
         world.add_many(size);
         (1..size).for_each(|joiner| world.begin_join(joiner, 0));
         let took = world.run_until(limit, World::is_converged);
@@ -297,7 +296,7 @@ fn a_storm_of_joins_on_one_seed_converges() {
 
 #[test]
 fn a_join_by_address_alone_reaches_whoever_listens_there() {
-    let mut world = World::cluster(12, 3);
+    let mut world = seeded::cluster(12, 3);
     let joiner = world.add();
     let target = Target::Address(world.nodes[1].address);
     world
@@ -311,7 +310,7 @@ fn a_join_by_address_alone_reaches_whoever_listens_there() {
 
 #[test]
 fn nodes_that_discovery_brings_together_form_one_cluster() {
-    let mut world = World::new(13);
+    let mut world = seeded::new(13);
     world.add_many(6);
     for number in 0..6 {
         world.crash(number);
@@ -335,7 +334,7 @@ fn nodes_that_discovery_brings_together_form_one_cluster() {
 #[test]
 fn a_node_with_seeds_finds_a_founder_that_does_not_look_for_others() {
     for seed in 0..16 {
-        let mut world = World::new(100 + seed);
+        let mut world = seeded::new(100 + seed);
         world.add_many(2);
         world.tell(1, |engine, _| engine.set_discovery(true));
         let founder = Target::Address(world.nodes[0].address);
@@ -348,7 +347,7 @@ fn a_node_with_seeds_finds_a_founder_that_does_not_look_for_others() {
 
 #[test]
 fn of_two_clusters_that_discovery_brings_together_the_smaller_one_joins_the_larger() {
-    let mut world = World::cluster(14, 5);
+    let mut world = seeded::cluster(14, 5);
     let first = world.nodes.len();
     world.add_many(3);
     world.join(first + 1, first).expect("a join");
@@ -378,7 +377,7 @@ fn of_two_clusters_that_discovery_brings_together_the_smaller_one_joins_the_larg
 
 #[test]
 fn a_join_response_stays_within_the_wire_limit() {
-    let mut world = World::new(1);
+    let mut world = seeded::new(1);
     world.config.join_members_max = 4096;
     world.settle_cluster(convoke_core::codec::GRANTED_MEMBERS_MAX + 10);
     let joiner = world.add();

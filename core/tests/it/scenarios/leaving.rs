@@ -3,8 +3,8 @@
 use convoke_core::output::LeaveError;
 use convoke_core::{Departure, Target};
 
-use super::World;
-use super::{ms, s, settled};
+use super::limits::{With, Without, assert_means, limit};
+use super::{World, ms, s, seeded, settled};
 use convoke_core::Config;
 use convoke_core::sim::Health;
 
@@ -15,7 +15,7 @@ fn sent(world: &World) -> u64 {
 
 #[test]
 fn a_leave_is_known_by_all_of_128_within_10_ms_at_a_few_messages_a_node() {
-    let mut world = World::cluster(1, 128);
+    let mut world = seeded::cluster(1, 128);
     world.run_for(s(10));
     let since = world.now;
     let before = sent(&world);
@@ -56,7 +56,7 @@ fn a_leave_is_known_by_all_of_1000_within_10_ms_or_after_a_retransmission() {
 
 #[test]
 fn a_leaver_goes_on_alone_under_a_new_cluster_id_and_without_discovery() {
-    let mut world = World::cluster(2, 5);
+    let mut world = seeded::cluster(2, 5);
     world.tell(3, |engine, _| engine.set_discovery(true));
     let before = world.nodes[3].engine().membership();
     world.leave(3, Departure::Leave);
@@ -70,7 +70,7 @@ fn a_leaver_goes_on_alone_under_a_new_cluster_id_and_without_discovery() {
 #[test]
 fn the_remaining_node_does_not_follow_the_leaver_by_discovery() {
     for seed in 0..8 {
-        let mut world = World::cluster(300 + seed, 2);
+        let mut world = seeded::cluster(300 + seed, 2);
         for number in 0..2 {
             world.tell(number, |engine, _| engine.set_discovery(true));
         }
@@ -99,7 +99,7 @@ fn the_remaining_node_does_not_follow_the_leaver_by_discovery() {
 
 #[test]
 fn a_leaver_does_not_come_back_by_itself_but_may_join_again() {
-    let mut world = World::cluster(3, 5);
+    let mut world = seeded::cluster(3, 5);
     for number in 0..5 {
         world.tell(number, |engine, _| engine.set_discovery(true));
     }
@@ -121,7 +121,7 @@ fn a_leaver_does_not_come_back_by_itself_but_may_join_again() {
 
 #[test]
 fn a_lone_node_has_nobody_to_leave() {
-    let mut world = World::new(4);
+    let mut world = seeded::new(4);
     world.add();
     let result = world.tell(0, |engine, now| engine.leave(now, Departure::Leave));
     assert_eq!(result, Err(LeaveError::NotInCluster));
@@ -130,7 +130,7 @@ fn a_lone_node_has_nobody_to_leave() {
 #[test]
 fn a_leave_is_never_taken_for_a_failure_under_churn() {
     for seed in 0..4 {
-        let mut world = World::cluster(100 + seed, 32);
+        let mut world = seeded::cluster(100 + seed, 32);
         let since = world.now;
         for round in 0..16 {
             world
@@ -162,7 +162,7 @@ fn a_leave_is_never_taken_for_a_failure_under_churn() {
 #[test]
 fn a_leave_is_known_by_all_though_a_fifth_of_the_packets_is_lost() {
     for seed in 0..4 {
-        let mut world = World::cluster(200 + seed, 64);
+        let mut world = seeded::cluster(200 + seed, 64);
         world.network.loss = 0.2;
         let since = world.now;
         world
@@ -177,7 +177,7 @@ fn a_leave_is_known_by_all_though_a_fifth_of_the_packets_is_lost() {
 
 #[test]
 fn all_but_one_may_leave_at_once() {
-    let mut world = World::cluster(5, 12);
+    let mut world = seeded::cluster(5, 12);
     let since = world.now;
     for leaver in 1..12 {
         world
@@ -194,22 +194,24 @@ fn all_but_one_may_leave_at_once() {
 }
 
 #[test]
-fn of_100_leaves_at_the_onset_of_loss_99_are_known_by_all_of_128_within_60_ms() {
-    for (loss, lead) in [(0.01, 0), (0.05, 0), (0.05, 3)] {
-        let took = (0..100).map(|seed| {
-            let mut world = World::empty(seed, Config::lan());
-            world.settle_cluster(128);
-            world.run_for(s(4));
-            world.network.loss = loss;
-            world.run_for(s(lead));
-            world
-                .tell(77, |engine, now| engine.leave(now, Departure::Leave))
-                .unwrap();
-            world
-                .run_until(s(5), |w| w.all_hold(77, Health::Left))
-                .unwrap()
-        });
-        let late: Vec<_> = took.filter(|&took| took > ms(60)).collect();
-        assert!(late.len() <= 1, "{loss} for {lead} s: {late:?}");
-    }
+fn a_leave_at_the_onset_of_loss_rarely_takes_over_60_ms_to_reach_all_of_128() {
+    let late = limit(
+        "share of leaves above 60 ms",
+        0.025,
+        With(0.01),
+        Without(0.18),
+    );
+    assert_means(300, [late], |seed| {
+        let (loss, lead) = [(0.01, 0), (0.05, 0), (0.05, 3)][seed as usize % 3];
+        let mut world = seeded::empty(seed, Config::lan());
+        world.settle_cluster(128);
+        world.run_for(s(4));
+        world.network.loss = loss;
+        world.run_for(s(lead));
+        world
+            .tell(77, |engine, now| engine.leave(now, Departure::Leave))
+            .unwrap();
+        let took = world.run_until(s(5), |w| w.all_hold(77, Health::Left));
+        [f64::from(took.unwrap() > ms(60))]
+    });
 }

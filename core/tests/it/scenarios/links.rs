@@ -3,8 +3,7 @@
 use convoke_core::Config;
 use convoke_core::sim::{Health, Machine};
 
-use super::World;
-use super::{false_failures_by_subject, ms, reset_packet_counters, s, settled, sum};
+use super::{World, false_failures_by_subject, ms, reset_packet_counters, s, seeded, settled, sum};
 
 #[test]
 fn twenty_kilobytes_a_second_are_enough_for_every_member() {
@@ -49,7 +48,7 @@ fn a_node_on_too_slow_a_link_harms_only_itself_and_returns_with_more_bandwidth()
 #[test]
 fn a_storm_of_joins_goes_through_narrow_links_and_short_queues() {
     // 1 Mbit/s, with a queue that drains in an eighth of a second.
-    let mut world = World::new(4);
+    let mut world = seeded::new(4);
     world.machine = Machine::MEASURED;
     world.network.bandwidth = Some(125_000);
     world.network.backlog_bytes_max = 16 << 10;

@@ -6,8 +6,7 @@ use convoke_core::output::Target;
 use convoke_core::sim::Health;
 use convoke_core::{ClusterId, Config, Departure, Event};
 
-use super::World;
-use super::{group, s, settled};
+use super::{World, group, s, seeded, settled};
 
 /// A cluster whose sides declared each other failed, on a network that has just been repaired.
 fn parted(seed: u64, sides: &[Vec<usize>]) -> World {
@@ -219,7 +218,7 @@ fn a_restarted_node_returns_to_its_own_side() {
 #[test]
 fn a_graceful_restart_does_not_merge_the_sides() {
     for seed in 0..120 {
-        let mut rng = fastrand::Rng::with_seed(seed);
+        let mut rng = seeded::rng(seed);
         let size = rng.usize(4..=8);
         let sides = [group(0, size - 2), group(size - 2, size)];
         let mut world = parted(seed, &sides);
@@ -283,7 +282,7 @@ fn recent_joiners_do_not_lead_a_new_node_to_the_other_side() {
         ..Config::lan()
     };
     for seed in 70..90 {
-        let mut world = World::empty(seed, config.clone());
+        let mut world = seeded::empty(seed, config.clone());
         (0..4).for_each(|_| _ = world.add());
         for number in 1..4 {
             assert_eq!(world.join(number, 0), Ok(()));

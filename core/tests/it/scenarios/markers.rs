@@ -6,7 +6,7 @@ use std::time::Duration;
 use convoke_core::marker::{Marker, MarkerPacket};
 use convoke_core::{Config, Event, Instant, codec};
 
-use super::{World, ms, s, settled};
+use super::{World, ms, s, seeded, settled};
 
 const STEP: Duration = Duration::from_micros(500);
 
@@ -61,7 +61,7 @@ fn events_since(world: &World, since: Instant) -> impl Iterator<Item = &(Instant
 #[test]
 fn a_marker_reaches_exactly_the_members_that_support_it_and_changes_nothing() {
     for seed in 0..12 {
-        let mut rng = fastrand::Rng::with_seed(seed);
+        let mut rng = seeded::rng(seed);
         let (size, old_share) = (rng.usize(2..40), [0.0, 0.3, 0.8][seed as usize % 3]);
         let mut world = settled(seed, size, Config::lan());
         let is_old: Vec<_> = (0..size).map(|n| n > 0 && rng.f64() < old_share).collect();

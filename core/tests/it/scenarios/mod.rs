@@ -11,12 +11,14 @@ mod detecting;
 mod dissemination;
 mod elections;
 mod formation;
+mod harness;
 mod healing;
 mod hints;
 mod hostile;
 mod hosts;
 mod joining;
 mod leaving;
+mod limits;
 mod links;
 mod manual_healing;
 mod markers;
@@ -31,6 +33,7 @@ mod regions;
 mod removing;
 mod restarting;
 mod rules;
+mod seeded;
 mod shared_cores;
 mod split_brain;
 mod tags;
@@ -61,7 +64,7 @@ fn group(from: usize, to: usize) -> Vec<usize> {
 
 /// A settled cluster with established connections.
 fn settled(seed: u64, size: usize, config: Config) -> World {
-    let mut world = World::empty(seed, config);
+    let mut world = seeded::empty(seed, config);
     world.settle_cluster(size);
     world.run_for(s(20));
     world

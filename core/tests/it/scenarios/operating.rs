@@ -6,7 +6,7 @@ use convoke_core::voting::{QuorumStatus, Removal, UnsafeStop};
 use convoke_core::{ClusterId, Config, Departure};
 
 use super::voting::{ever_lost_quorum, voters, with_quorum};
-use super::{World, group, ms, s, settled};
+use super::{World, group, ms, s, seeded, settled};
 
 fn status(world: &World, node: usize) -> QuorumStatus {
     world.nodes[node].engine().quorum_status()
@@ -89,7 +89,7 @@ fn most_of_a_large_cluster_may_stop_at_once() {
 #[test]
 fn the_only_voter_may_stop_at_any_moment_after_it_granted_a_join() {
     for micros in (0..4000).step_by(100) {
-        let mut world = World::new(micros);
+        let mut world = seeded::new(micros);
         world.add_many(2);
         world.begin_join(1, 0);
         world.run_for(std::time::Duration::from_micros(micros));
@@ -144,7 +144,7 @@ fn a_removal_is_announced_only_after_the_vote() {
 #[test]
 fn a_member_may_be_removed_at_any_moment_of_the_vote_that_seats_it() {
     for millis in (0..200).step_by(5) {
-        let mut world = World::new(millis);
+        let mut world = seeded::new(millis);
         world.add_many(2);
         world.set_disk(0, Disk::Slow(ms(30)));
         world.join(1, 0).unwrap();

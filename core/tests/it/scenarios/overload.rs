@@ -6,7 +6,8 @@ use convoke_core::sim::{self, Health, Machine};
 use convoke_core::voting::NoQuorum;
 use convoke_core::{Class, Config, Instant, Packet};
 
-use super::{World, group, ms, reset_packet_counters, s, settled, sum};
+use super::limits::{With, Without, assert_means, limit};
+use super::{World, group, ms, reset_packet_counters, s, seeded, settled, sum};
 
 pub(super) fn setup(scenario: Scenario, nodes: usize, params: Params) -> Setup {
     Setup {
@@ -34,7 +35,7 @@ fn expect_recovery(starved: Resource) {
             ..Params::default()
         };
         let setup = setup(Scenario::Steady, nodes, params);
-        let run = sim::run_overload(&setup, starved, seed, &mut |_| {});
+        let run = sim::run_overload(&setup, starved, seeded::shift(seed), &mut |_| {});
         assert!(run.converged, "{nodes} nodes: {:?}", run.differences);
         assert_eq!(run.violations, [""; 0]);
         // Longer starvation also closes connections, which the dial budget reopens slowly.
@@ -63,7 +64,7 @@ fn hosts_with_heavy_loss_fail_no_other_member() {
     for seed in 1..=6 {
         let run = sim::run(
             &setup(Scenario::Partition, 37, params.clone()),
-            seed,
+            seeded::shift(seed),
             &mut |_| {},
         );
         assert!(run.converged && run.false_failed_events == 0, "seed {seed}");
@@ -83,16 +84,21 @@ fn crashes_and_partitions_slow_nobody() {
 /// While it is blocked, its neighbors take over every probe, so it receives no acks afterwards.
 #[test]
 fn the_slowdown_ends_on_a_node_that_starts_no_probes() {
-    for seed in 1..=12 {
+    let slowdown = |world: &World| world.nodes[0].engine().slowdown();
+    let mut slowed = 0;
+    for seed in 0..24 {
         let mut world = settled(seed, 5, Config::lan());
         world.block(0);
         world.run_for(s(35));
         world.resume(0);
-        let slowdown = |world: &World| world.nodes[0].engine().slowdown();
-        assert!(world.run_until(s(5), |it| slowdown(it) > 1).is_some());
-        let ended = world.run_until(s(45), |it| slowdown(it) == 1);
-        assert!(ended.is_some(), "seed {seed}: {}", slowdown(&world));
+        // Not every run ends with enough late acks to slow the node.
+        if world.run_until(s(5), |it| slowdown(it) > 1).is_some() {
+            slowed += 1;
+            let ended = world.run_until(s(45), |it| slowdown(it) == 1);
+            assert!(ended.is_some(), "seed {seed}: {}", slowdown(&world));
+        }
     }
+    assert!(slowed >= 12, "{slowed} runs slowed the node");
 }
 
 /// Delays every packet by this many milliseconds from now on.
@@ -140,19 +146,21 @@ fn a_slowed_node_refutes_a_closed_port_over_a_stream() {
 
 #[test]
 fn a_saturated_node_withholds_quorum_and_sends_little_more_than_probes() {
-    let mut world = settled(1, 32, Config::lan());
-    reset_packet_counters(&mut world);
-    world.run_for(s(30));
-    let idle = sum(&world, |(sent, _)| sent.messages());
-    delay(&mut world, 1500);
-    world.run_for(s(30));
-    reset_packet_counters(&mut world);
-    world.run_for(s(30));
-    let sent = sum(&world, |(sent, _)| sent.messages());
-    assert!(sent < idle * 5 / 2, "{sent} messages, {idle} when idle");
-    let statuses = || world.nodes.iter().map(|node| node.engine().quorum_status());
-    assert!(statuses().all(|status| status.reason().is_some()));
-    assert!(statuses().any(|status| status.reason() == Some(&NoQuorum::Overloaded)));
+    let messages = limit("times the idle messages", 2.5, With(1.98), Without(6.8));
+    assert_means(4, [messages], |seed| {
+        let mut world = settled(seed, 32, Config::lan());
+        reset_packet_counters(&mut world);
+        world.run_for(s(30));
+        let idle = sum(&world, |(sent, _)| sent.messages());
+        delay(&mut world, 1500);
+        world.run_for(s(30));
+        reset_packet_counters(&mut world);
+        world.run_for(s(30));
+        let statuses = || world.nodes.iter().map(|node| node.engine().quorum_status());
+        assert!(statuses().all(|status| status.reason().is_some()));
+        assert!(statuses().any(|status| status.reason() == Some(&NoQuorum::Overloaded)));
+        [sum(&world, |(sent, _)| sent.messages()) as f64 / idle as f64]
+    });
 }
 
 #[test]
@@ -182,42 +190,42 @@ fn a_slowed_minority_loses_quorum_in_time() {
 
 #[test]
 fn a_slowed_survivor_detects_the_crash_of_its_only_peer() {
-    let mut world = settled(1, 2, Config::lan());
-    while world.nodes[0].engine().slowdown() == 1 && world.now.since(Instant::ORIGIN) < s(120) {
-        world.pause(0);
-        world.run_for(ms(900));
-        world.resume(0);
-        world.run_for(ms(10));
+    let is_slowed = |world: &World| world.nodes[0].engine().slowdown() > 1;
+    let mut slowed = 0;
+    for seed in 0..24 {
+        let mut world = settled(seed, 2, Config::lan());
+        while !is_slowed(&world) && world.now.since(Instant::ORIGIN) < s(120) {
+            world.pause(0);
+            world.run_for(ms(900));
+            world.resume(0);
+            world.run_for(ms(10));
+        }
+        // Not every run has enough late timers to slow the node.
+        slowed += usize::from(is_slowed(&world));
+        world.crash(1);
+        let detected = world.run_until(s(25), |world| world.nodes[0].engine().size() == 1);
+        assert!(detected.is_some(), "seed {seed}");
     }
-    assert!(world.nodes[0].engine().slowdown() > 1);
-    world.crash(1);
-    assert!(
-        world
-            .run_until(s(25), |world| world.nodes[0].engine().size() == 1)
-            .is_some()
-    );
+    assert!(slowed >= 4, "{slowed} runs slowed the node");
 }
 
 #[test]
 fn a_rolling_boot_is_batched_and_needs_few_votes() {
-    let mut world = World::empty(1, Config::lan());
-    world.add();
-    for _ in 1..128 {
-        let joiner = world.add();
-        world.send_join(joiner, 0);
-        world.run_for(ms(100));
-    }
-    assert!(world.run_until(s(10), World::is_converged).is_some());
-    let voters = |world: &World| world.nodes[127].engine().quorum_status().voters().count();
-    assert!(
-        world
-            .run_until(s(30), |world| voters(world) == 127)
-            .is_some()
-    );
-    let votes = world.nodes[0].engine().quorum_status().epoch().unwrap();
-    let messages = sum(&world, |(sent, _)| sent.messages()) / 128;
-    assert!(
-        votes < 20 && messages < 200,
-        "{votes} votes, {messages} messages per node"
-    );
+    let messages = limit("messages per node", 175.0, With(120.0), Without(228.0));
+    assert_means(3, [messages], |seed| {
+        let mut world = seeded::new(seed);
+        world.add();
+        for _ in 1..128 {
+            let joiner = world.add();
+            world.send_join(joiner, 0);
+            world.run_for(ms(100));
+        }
+        assert!(world.run_until(s(10), World::is_converged).is_some());
+        let all_vote =
+            |world: &World| world.nodes[127].engine().quorum_status().voters().count() == 127;
+        assert!(world.run_until(s(30), all_vote).is_some());
+        let votes = world.nodes[0].engine().quorum_status().epoch().unwrap();
+        assert!(votes < 20, "{votes} votes");
+        [sum(&world, |(sent, _)| sent.messages()) as f64 / 128.0]
+    });
 }

@@ -6,8 +6,7 @@ use convoke_core::config::QuorumTie;
 use convoke_core::output::{Partition, PartitionKind};
 use convoke_core::{Config, Event, Instant};
 
-use super::World;
-use super::{group, s, settled};
+use super::{World, group, s, seeded, settled};
 
 /// The last partition that a node reported at or after `since`, with the time of the report.
 fn last_partition(world: &World, number: usize, since: Instant) -> Option<(Instant, &Partition)> {
@@ -180,7 +179,7 @@ fn halves_of_256_agree_too() {
 
 #[test]
 fn a_node_that_joins_during_a_partition_sees_it_as_the_others_do() {
-    let mut world = World::cluster(5, 12);
+    let mut world = seeded::cluster(5, 12);
     let since = world.now;
     world.add_many(1);
     let groups = [[group(0, 7), vec![12]].concat(), group(7, 12)];

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use convoke_core::{Config, Event};
 
-use super::World;
 use super::partition_kinds::none_failed_by_its_own;
-use super::{group, ms, s, settled};
+use super::{World, group, ms, s, seeded, settled};
 
 fn checked(seed: u64, size: usize) -> World {
     let mut world = settled(seed, size, Config::lan());
@@ -65,7 +64,7 @@ fn a_short_stall_while_halves_merge_fails_nobody_on_its_own_side() {
     let halves = [group(0, 6), group(6, 12)];
     for seed in 0..100 {
         let mut world = settled(seed, 12, Config::lan());
-        let mut rng = fastrand::Rng::with_seed(seed);
+        let mut rng = seeded::rng(seed);
         world.network.cut_into(&halves);
         // Most cuts end while the first members are being declared failed.
         let cut_ms_max = if seed % 3 == 0 { 12_000 } else { 5500 };

@@ -3,8 +3,7 @@
 use convoke_core::sim::Health;
 use convoke_core::{Config, Event};
 
-use super::World;
-use super::{ms, s, settled};
+use super::{World, ms, s, seeded, settled};
 
 /// Kills these nodes with crash hints blocked, and returns the time until all others know.
 fn kill(world: &mut World, killed: &[usize]) -> std::time::Duration {
@@ -77,7 +76,7 @@ fn a_third_that_is_killed_at_once_is_no_partition() {
 
 #[test]
 fn a_rack_that_restarts_is_no_partition() {
-    let mut world = World::cluster(4, 24);
+    let mut world = seeded::cluster(4, 24);
     let since = world.now;
     for number in 8..16 {
         world.kill(number);
@@ -94,7 +93,7 @@ fn a_rack_that_restarts_is_no_partition() {
 #[test]
 fn without_hints_a_process_that_is_back_at_its_port_at_once_stays_a_member() {
     for seed in 0..4 {
-        let mut world = World::cluster(5 + seed, 12);
+        let mut world = seeded::cluster(5 + seed, 12);
         world.network.tcp_blocked = true;
         world.run_for(ms(250) * seed as u32);
         let since = world.now;

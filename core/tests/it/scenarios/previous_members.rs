@@ -6,8 +6,7 @@ use convoke_core::config::{QuorumRule, SplitBrain};
 use convoke_core::output::PartitionKind;
 use convoke_core::{Config, Event, NodeName, State};
 
-use super::World;
-use super::{group, s, settled};
+use super::{World, group, s, seeded, settled};
 
 /// Kills these nodes, and restarts them together a second later.
 fn restart(world: &mut World, side: &[usize]) {
@@ -266,7 +265,7 @@ fn a_node_that_restarts_late_in_a_partition_sees_it_as_the_others_do() {
             autoclean: Some(s(10)),
             ..Config::lan()
         };
-        let mut world = World::empty(seed, config);
+        let mut world = seeded::empty(seed, config);
         // With voting, a majority that stays up reaps the other side.
         world.voting = split_brain != SplitBrain::Off;
         world.settle_cluster(5);

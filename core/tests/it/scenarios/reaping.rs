@@ -1,12 +1,12 @@
 //! All nodes reap failed members, including nodes that joined later or were paused.
 
-use super::World;
-use super::s;
+use super::limits::{With, Without, assert_means, limit};
+use super::{World, s, seeded};
 use convoke_core::Config;
 use convoke_core::sim::Health;
 
 fn cleaning_after_30_s(seed: u64, size: usize) -> World {
-    let mut world = World::new(seed);
+    let mut world = seeded::new(seed);
     world.config.autoclean = Some(s(30));
     world.grow(size);
     world
@@ -64,7 +64,7 @@ fn a_joiner_lists_the_failed_members_too() {
 
 #[test]
 fn autoclean_can_be_changed_on_running_nodes() {
-    let mut world = World::new(5);
+    let mut world = seeded::new(5);
     world.config.autoclean = None;
     world.grow(6);
     let set = |world: &mut World, autoclean| {
@@ -98,23 +98,25 @@ fn idle_traffic_returns_to_normal_after_workers_came_and_went() {
         autoclean: Some(s(2)),
         ..Config::lan()
     };
-    let mut world = super::settled(1, 3, config);
     let bytes_in = |world: &mut World, time| {
         super::reset_packet_counters(world);
         world.run_for(time);
         super::sum(world, |(sent, _)| sent.bytes)
     };
-    let before = bytes_in(&mut world, s(600));
-    for worker in 0..50 {
-        let node = world.add();
-        world.join(node, 0).unwrap();
-        world.run_for(s(1));
-        match worker % 10 {
-            0 => world.kill(node),
-            _ => world.shut_down(node),
+    let growth = limit("times the earlier traffic", 1.25, With(1.12), Without(5.8));
+    assert_means(4, [growth], |seed| {
+        let mut world = super::settled(seed, 3, config.clone());
+        let before = bytes_in(&mut world, s(600));
+        for worker in 0..50 {
+            let node = world.add();
+            world.join(node, 0).unwrap();
+            world.run_for(s(1));
+            match worker % 10 {
+                0 => world.kill(node),
+                _ => world.shut_down(node),
+            }
         }
-    }
-    world.run_for(s(60));
-    let after = bytes_in(&mut world, s(600));
-    assert!(after < before * 5 / 4, "{before} bytes, then {after}");
+        world.run_for(s(60));
+        [bytes_in(&mut world, s(600)) as f64 / before as f64]
+    });
 }

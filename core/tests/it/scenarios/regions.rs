@@ -3,12 +3,11 @@
 use convoke_core::Config;
 use convoke_core::sim::report::Net;
 
-use super::World;
-use super::s;
+use super::{World, s, seeded};
 
 /// A settled cluster in four regions.
 fn across_regions(seed: u64, size: usize) -> World {
-    let mut world = World::new(seed);
+    let mut world = seeded::new(seed);
     world.config = Config::wan();
     world.network.travel(Net::Wan);
     world.settle_cluster(size);

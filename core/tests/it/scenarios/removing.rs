@@ -4,8 +4,7 @@ use convoke_core::message::{Message, Rumor};
 use convoke_core::output::{Change, ForceLeaveError};
 use convoke_core::{Event, Signal, Target};
 
-use super::World;
-use super::{ms, s};
+use super::{World, ms, s, seeded};
 use convoke_core::sim::Health;
 
 fn force_leave(world: &mut World, by: usize, subject: usize) -> Result<(), ForceLeaveError> {
@@ -22,7 +21,7 @@ fn was_removed(world: &World, number: usize) -> bool {
 
 #[test]
 fn a_failed_member_is_removed_everywhere_at_once() {
-    let mut world = World::cluster(1, 32);
+    let mut world = seeded::cluster(1, 32);
     world.crash(5);
     world
         .run_until(s(20), |w| w.all_hold(5, Health::Failed))
@@ -52,7 +51,7 @@ fn a_failed_member_is_removed_everywhere_at_once() {
 
 #[test]
 fn a_running_member_is_told_and_goes_on_alone() {
-    let mut world = World::cluster(2, 16);
+    let mut world = seeded::cluster(2, 16);
     world.tell(5, |engine, _| engine.set_discovery(true));
     let before = world.nodes[5].engine().membership();
     let since = world.now;
@@ -90,7 +89,7 @@ fn a_running_member_is_told_and_goes_on_alone() {
 
 #[test]
 fn an_unknown_name_and_oneself_are_not_removed() {
-    let mut world = World::cluster(3, 3);
+    let mut world = seeded::cluster(3, 3);
     let stranger = world.add();
     assert_eq!(
         force_leave(&mut world, 0, stranger),
@@ -103,7 +102,7 @@ fn an_unknown_name_and_oneself_are_not_removed() {
 
 #[test]
 fn one_that_was_removed_while_it_was_down_learns_it_when_it_returns() {
-    let mut world = World::cluster(4, 8);
+    let mut world = seeded::cluster(4, 8);
     world.crash(5);
     world
         .run_until(s(20), |w| w.all_hold(5, Health::Failed))
@@ -128,7 +127,7 @@ fn one_that_was_removed_while_it_was_down_learns_it_when_it_returns() {
 
 #[test]
 fn one_that_was_removed_while_it_was_down_is_not_let_in_by_discovery_either() {
-    let mut world = World::cluster(14, 8);
+    let mut world = seeded::cluster(14, 8);
     for number in 0..8 {
         world.tell(number, |engine, _| engine.set_discovery(true));
     }
@@ -156,7 +155,7 @@ fn one_that_was_removed_while_it_was_down_is_not_let_in_by_discovery_either() {
 
 #[test]
 fn one_that_was_removed_while_it_was_cut_off_learns_it_when_the_cut_ends() {
-    let mut world = World::cluster(5, 12);
+    let mut world = seeded::cluster(5, 12);
     let others: Vec<usize> = (0..12).filter(|&n| n != 5).collect();
     world.network.cut_into(&[vec![5], others.clone()]);
     world.run_for(s(20));
@@ -172,7 +171,7 @@ fn one_that_was_removed_while_it_was_cut_off_learns_it_when_the_cut_ends() {
 
 #[test]
 fn no_rumor_of_a_removed_admission_brings_the_member_back() {
-    let mut world = World::cluster(6, 8);
+    let mut world = seeded::cluster(6, 8);
     let profile = world.nodes[5].engine().profile().clone();
     force_leave(&mut world, 2, 5).expect("it is removed");
     world.run_for(s(5));
@@ -191,7 +190,7 @@ fn no_rumor_of_a_removed_admission_brings_the_member_back() {
 
 #[test]
 fn one_that_was_removed_comes_back_by_a_new_join() {
-    let mut world = World::cluster(7, 8);
+    let mut world = seeded::cluster(7, 8);
     let old = world.nodes[5].engine().membership().admission;
     force_leave(&mut world, 2, 5).expect("it is removed");
     world.run_for(s(5));
@@ -205,7 +204,7 @@ fn one_that_was_removed_comes_back_by_a_new_join() {
 
 #[test]
 fn removals_on_both_sides_of_a_cut_hold_after_it() {
-    let mut world = World::cluster(8, 16);
+    let mut world = seeded::cluster(8, 16);
     let (one, two): (Vec<usize>, Vec<usize>) = ((0..8).collect(), (8..16).collect());
     world.network.cut_into(&[one, two]);
     world.run_for(s(25));
@@ -224,7 +223,7 @@ fn removals_on_both_sides_of_a_cut_hold_after_it() {
 #[test]
 fn of_sides_that_removed_each_other_one_joins_the_other_and_expels_nobody() {
     for (seed, one, all) in [(30, 3, 5), (31, 1, 2), (32, 4, 6)] {
-        let mut world = World::cluster(seed, all);
+        let mut world = seeded::cluster(seed, all);
         let (left, right) = (0..one, one..all);
         world
             .network
@@ -252,7 +251,7 @@ fn of_sides_that_removed_each_other_one_joins_the_other_and_expels_nobody() {
 
 #[test]
 fn one_that_was_removed_joins_by_a_member_that_has_not_heard_of_that() {
-    let mut world = World::cluster(33, 4);
+    let mut world = seeded::cluster(33, 4);
     world.add_many(1);
     force_leave(&mut world, 0, 3).expect("it is a member");
     world.run_for(s(2));
@@ -266,7 +265,7 @@ fn one_that_was_removed_joins_by_a_member_that_has_not_heard_of_that() {
 fn a_removed_name_that_joined_anew_elsewhere_is_not_given_back() {
     // The old owner of the name either restarts after a crash, or resumes after a pause.
     for asleep in [false, true] {
-        let mut world = World::cluster(20, 6);
+        let mut world = seeded::cluster(20, 6);
         let (old, name) = (3, world.nodes[3].name.clone());
         if asleep {
             world.pause(old);
@@ -307,7 +306,7 @@ fn a_removed_name_that_joined_anew_elsewhere_is_not_given_back() {
 
 #[test]
 fn a_removal_is_passed_on_though_the_remover_leaves_in_the_same_moment() {
-    let mut world = World::cluster(21, 8);
+    let mut world = seeded::cluster(21, 8);
     force_leave(&mut world, 0, 5).expect("it is a member");
     world
         .tell(0, |engine, now| {
@@ -326,7 +325,7 @@ fn a_removal_is_passed_on_though_the_remover_leaves_in_the_same_moment() {
 
 #[test]
 fn a_removal_on_an_isolated_node_reaches_the_first_peer_that_returns() {
-    let mut world = World::cluster(22, 3);
+    let mut world = seeded::cluster(22, 3);
     world.run_for(s(10));
     (0..3).for_each(|n| world.crash(n));
     world.start(0);
@@ -346,7 +345,7 @@ fn a_removal_on_an_isolated_node_reaches_the_first_peer_that_returns() {
 fn of_two_processes_of_one_name_the_one_that_started_later_goes_on_alone() {
     // A data directory was copied, so both processes claim to be the same member.
     for seed in 0..4 {
-        let mut world = World::cluster(10 + seed, 6);
+        let mut world = seeded::cluster(10 + seed, 6);
         let name = world.nodes[2].name.clone();
         let twin = world.add_named(name, "10.1.0.1:4370".parse().unwrap());
         world.crash(twin);
@@ -400,7 +399,7 @@ fn of_two_processes_of_one_name_the_one_that_started_later_goes_on_alone() {
 fn a_node_that_learns_of_its_removal_keeps_no_members() {
     // The removal arrives with rumors about other members, in one message or in one packet.
     for together in [true, false] {
-        let mut world = World::cluster(14, 6);
+        let mut world = seeded::cluster(14, 6);
         let profile = |n: usize| Rumor::Alive(world.nodes[n].engine().profile().clone());
         let id = world.nodes[2].id();
         let admission = world.nodes[2].engine().profile().life.admission;

@@ -2,13 +2,12 @@
 
 use convoke_core::{ClusterId, Departure};
 
-use super::World;
-use super::{ms, s};
+use super::{World, ms, s, seeded};
 use convoke_core::sim::Health;
 
 #[test]
 fn a_crash_and_a_restart_are_seen_as_failed_and_joined() {
-    let mut world = World::cluster(1, 12);
+    let mut world = seeded::cluster(1, 12);
     let since = world.now;
     let before = world.nodes[4].engine().profile().life;
     world.crash(4);
@@ -30,7 +29,7 @@ fn a_crash_and_a_restart_are_seen_as_failed_and_joined() {
 
 #[test]
 fn one_of_a_fleet_that_is_restarted_alone_has_no_quorum_until_enough_are_back() {
-    let mut world = World::cluster(31, 6);
+    let mut world = seeded::cluster(31, 6);
     world.run_for(s(10));
     (0..6).for_each(|number| world.crash(number));
     world.start(0);
@@ -71,7 +70,7 @@ fn a_restart_that_is_faster_than_the_detector_is_never_failed() {
         (4, false, ms(1500)),
         (5, true, ms(300)),
     ] {
-        let mut world = World::cluster(seed, 12);
+        let mut world = seeded::cluster(seed, 12);
         world.network.tcp_blocked = true;
         let since = world.now;
         if refuses {
@@ -92,7 +91,7 @@ fn a_restart_that_is_faster_than_the_detector_is_never_failed() {
 #[test]
 fn a_killed_node_that_starts_again_is_known_in_its_new_incarnation_within_two_seconds() {
     for seed in 0..12 {
-        let mut world = World::cluster(seed, 8);
+        let mut world = seeded::cluster(seed, 8);
         let down = ms(1 << (seed % 10));
         world.kill(7);
         world.run_for(down);
@@ -108,7 +107,7 @@ fn a_killed_node_that_starts_again_is_known_in_its_new_incarnation_within_two_se
 
 #[test]
 fn a_node_that_shut_down_is_left_and_returns_by_itself_without_a_seed() {
-    let mut world = World::cluster(5, 12);
+    let mut world = seeded::cluster(5, 12);
     let since = world.now;
     world.shut_down(4);
     let known = world.run_until(ms(100), |w| w.all_hold(4, Health::Left));
@@ -129,7 +128,7 @@ fn a_node_that_shut_down_is_left_and_returns_by_itself_without_a_seed() {
 
 #[test]
 fn a_node_that_left_does_not_return_at_its_next_start() {
-    let mut world = World::cluster(6, 6);
+    let mut world = seeded::cluster(6, 6);
     world.leave(4, Departure::Leave);
     world.crash(4);
     world.run_for(s(10));
@@ -142,7 +141,7 @@ fn a_node_that_left_does_not_return_at_its_next_start() {
 #[test]
 fn a_node_returns_at_a_new_address() {
     for (seed, gracefully) in [(7, true), (8, false)] {
-        let mut world = World::cluster(seed, 8);
+        let mut world = seeded::cluster(seed, 8);
         if gracefully {
             world.shut_down(4);
         } else {
@@ -175,7 +174,7 @@ fn a_node_returns_at_a_new_address() {
 
 #[test]
 fn a_node_that_crashes_and_restarts_elsewhere_at_once_is_accepted() {
-    let mut world = World::cluster(9, 8);
+    let mut world = seeded::cluster(9, 8);
     world.crash(4);
     world.nodes[4].address = "10.9.9.9:5000".parse().unwrap();
     world.start(4);
@@ -189,7 +188,7 @@ fn a_node_that_crashes_and_restarts_elsewhere_at_once_is_accepted() {
 
 #[test]
 fn a_node_that_lost_its_data_rejoins_with_a_higher_version() {
-    let mut world = World::cluster(10, 8);
+    let mut world = seeded::cluster(10, 8);
     let before = world.nodes[4].engine().profile().life;
     world.crash(4);
     world.forget(4, ClusterId(99));
@@ -210,7 +209,7 @@ fn a_node_that_lost_its_data_rejoins_with_a_higher_version() {
 #[test]
 fn all_nodes_restart_at_once_and_are_one_cluster_again() {
     for (seed, size) in [(11, 2), (12, 16), (13, 64)] {
-        let mut world = World::cluster(seed, size);
+        let mut world = seeded::cluster(seed, size);
         let cluster = world.nodes[0].engine().membership().cluster;
         (0..size).for_each(|number| world.crash(number));
         world.run_for(s(30));
@@ -231,7 +230,7 @@ fn all_nodes_restart_at_once_and_are_one_cluster_again() {
 
 #[test]
 fn a_rolling_restart_fails_nobody() {
-    let mut world = World::cluster(14, 16);
+    let mut world = seeded::cluster(14, 16);
     let since = world.now;
     for number in 0..16 {
         world.shut_down(number);
@@ -246,7 +245,7 @@ fn a_rolling_restart_fails_nobody() {
 
 #[test]
 fn a_fleet_that_restarts_as_a_whole_does_not_wait_for_reaped_members() {
-    let mut world = World::new(32);
+    let mut world = seeded::new(32);
     world.config.autoclean = Some(s(30));
     world.grow(8);
     // One at a time, so that the others keep quorum and reap it.

@@ -5,12 +5,12 @@ use std::time::Duration;
 use convoke_core::sim::Machine;
 use convoke_core::{Config, Stats};
 
-use super::World;
-use super::{ms, reset_packet_counters, s, settled, sum};
+use super::limits::{With, Without, assert_means, limit};
+use super::{World, ms, reset_packet_counters, s, seeded, settled, sum};
 
 /// All of `size` nodes on two cores join node 0 at once. Also returns the time to converge.
 fn join_storm(seed: u64, size: usize) -> (World, Option<Duration>) {
-    let mut world = World::new(seed);
+    let mut world = seeded::new(seed);
     world.machine = Machine::CROWDED;
     world.add_many(size);
     for joiner in 1..size {
@@ -32,12 +32,13 @@ fn handshakes(world: &World) -> u64 {
 
 #[test]
 fn a_join_storm_on_two_cores_converges_with_few_handshakes() {
-    for (seed, size, within) in [(1, 128, ms(1000)), (2, 256, ms(2000))] {
+    let each = limit("handshakes per node", 3.6, With(2.95), Without(4.2));
+    assert_means(4, [each], |seed| {
+        let (size, within) = [(128, ms(1000)), (256, ms(2000))][usize::from(seed == 0)];
         let (world, took) = join_storm(seed, size);
         assert!(took.is_some_and(|took| took < within), "{size}: {took:?}");
-        let each = handshakes(&world) as f64 / size as f64;
-        assert!(each <= 4.0, "{size}: {each} handshakes a node");
-    }
+        [handshakes(&world) as f64 / size as f64]
+    });
 }
 
 #[test]
@@ -61,7 +62,7 @@ fn the_handshakes_of_a_join_storm_cause_no_suspicion() {
 #[test]
 fn a_join_storm_converges_although_processes_pause() {
     for seed in 0..100 {
-        let mut world = World::new(seed);
+        let mut world = seeded::new(seed);
         world.machine = Machine::CROWDED;
         world.add_many(16);
         (1..16).for_each(|joiner| world.begin_join(joiner, 0));

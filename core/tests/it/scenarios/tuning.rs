@@ -6,8 +6,7 @@ use convoke_core::Config;
 use convoke_core::config::Tuning;
 use convoke_core::sim::Health;
 
-use super::World;
-use super::{ms, s};
+use super::{World, ms, s, seeded};
 
 /// Cluster sizes, each with its number of seeds.
 const SIZES: [(usize, u64); 4] = [(3, 12), (8, 12), (32, 8), (128, 3)];
@@ -36,7 +35,7 @@ fn settings() -> Vec<Config> {
 /// A cluster at rest, at some moment between two probes. The probe schedule takes a few rounds after
 /// a boot to become even.
 fn at_rest(config: &Config, size: usize, seed: u64) -> World {
-    let mut world = World::new(seed);
+    let mut world = seeded::new(seed);
     world.config = config.clone();
     world.grow(size);
     world.run_for(config.probe_interval * 25 + ms(997 * seed));

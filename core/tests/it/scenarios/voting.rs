@@ -5,7 +5,7 @@ use convoke_core::sim::chaos::quorum::{Rule, operations, partitions, replacement
 use convoke_core::voting::{Bootstrap, NoQuorum, Seed, VOTERS_MAX};
 use convoke_core::{ClusterId, Config, Departure, Event, Incarnation, Membership, Target};
 
-use super::{World, group, ms, reset_packet_counters, s, settled, sum};
+use super::{World, group, ms, reset_packet_counters, s, seeded, settled, sum};
 
 pub(super) fn with_quorum(world: &World) -> Vec<usize> {
     let mut nodes = world.running();
@@ -52,7 +52,7 @@ pub(super) fn discover(world: &mut World, node: usize, seed: usize) {
 
 #[test]
 fn the_quorum_campaign_passes() {
-    for seed in 0..super::chaos::seeds() {
+    for seed in seeded::first(super::chaos::seeds()) {
         for report in [
             partitions(seed, Rule::Voting),
             replacements(seed, Rule::Voting),
@@ -110,7 +110,7 @@ fn every_policy_acts_on_a_partition_that_rejects() {
         SplitBrain::KeepOldest,
         SplitBrain::DownAll,
     ] {
-        let mut world = World::empty(
+        let mut world = seeded::empty(
             2,
             Config {
                 split_brain,
@@ -138,7 +138,7 @@ fn the_oldest_keeps_its_age_through_tag_changes_and_may_restart_after_winning() 
         quorum: QuorumRule::None,
         ..Config::lan()
     };
-    let mut world = World::empty(3, config);
+    let mut world = seeded::empty(3, config);
     world.add();
     world.run_for(ms(2));
     world.grow(4);
@@ -161,7 +161,7 @@ fn the_oldest_keeps_its_age_through_tag_changes_and_may_restart_after_winning() 
 #[test]
 fn a_crash_at_any_moment_after_the_joins_leaves_at_most_one_quorum() {
     for delay in 0..120 {
-        let mut world = World::new(delay);
+        let mut world = seeded::new(delay);
         world.add_many(5);
         (1..5).for_each(|node| world.join(node, 0).unwrap());
         world.run_for(ms(delay));
@@ -193,7 +193,7 @@ fn a_paused_node_has_no_quorum_until_it_is_answered() {
 #[test]
 fn new_nodes_wait_for_a_majority_of_their_seeds_or_of_the_expected_size() {
     for by_seeds in [true, false] {
-        let mut world = World::new(5);
+        let mut world = seeded::new(5);
         let nodes = [(); 3].map(|()| world.add_down());
         let seeds = nodes.map(|node| Seed::Name(world.nodes[node].name.clone()));
         let bootstrap = if by_seeds {
@@ -229,7 +229,7 @@ fn new_nodes_wait_for_a_majority_of_their_seeds_or_of_the_expected_size() {
 
 #[test]
 fn lone_nodes_that_discover_a_minority_do_not_give_it_quorum() {
-    let mut world = World::new(6);
+    let mut world = seeded::new(6);
     for _ in 0..9 {
         let node = world.add_down();
         start_discovering(&mut world, node, Bootstrap::Alone);
@@ -323,7 +323,7 @@ fn members_replaced_at_their_addresses_are_no_partition() {
 
 #[test]
 fn voting_starts_after_an_upgrade_and_is_suspended_by_a_rollback() {
-    let mut world = World::new(11);
+    let mut world = seeded::new(11);
     world.voting = false;
     world.grow(5);
     for voting in [true, false, true] {
@@ -365,7 +365,7 @@ fn a_minority_of_a_large_cluster_loses_quorum_within_the_bound() {
 #[test]
 fn an_idle_cluster_sends_no_more_than_without_voting() {
     let [without, with] = [false, true].map(|voting| {
-        let mut world = World::new(13);
+        let mut world = seeded::new(13);
         world.voting = voting;
         world.settle_cluster(200);
         world.run_for(s(30));
@@ -379,7 +379,7 @@ fn an_idle_cluster_sends_no_more_than_without_voting() {
 #[test]
 fn a_restarted_minority_counts_members_beyond_the_address_book() {
     for voting in [false, true] {
-        let mut world = World::empty(
+        let mut world = seeded::empty(
             14,
             Config {
                 address_book_max: 3,

@@ -6,11 +6,10 @@ use convoke_core::sim::Health;
 use convoke_core::sim::report::Net;
 use convoke_core::{Config, Departure};
 
-use super::World;
-use super::{ms, s};
+use super::{World, ms, s, seeded};
 
 fn worldwide(seed: u64, size: usize, config: Config) -> World {
-    let mut world = World::empty(seed, config);
+    let mut world = seeded::empty(seed, config);
     world.network.travel(Net::Wan);
     world.settle_cluster(size);
     world.run_for(s(30));

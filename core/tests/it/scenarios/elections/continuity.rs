@@ -8,11 +8,11 @@ use convoke_core::{Config, Instant};
 
 use super::{assert_orderly, await_term, campaign, job, known_token, led, waits_for, writes};
 use crate::scenarios::voting::voters;
-use crate::scenarios::{World, ms, s, settled};
+use crate::scenarios::{World, ms, s, seeded, settled};
 
 /// A cluster of one that leads.
 fn single(seed: u64, lease: std::time::Duration) -> World {
-    let mut world = World::new(seed);
+    let mut world = seeded::new(seed);
     world.add_down();
     world.nodes[0].bootstrap = Bootstrap::Expect(1);
     world.start(0);

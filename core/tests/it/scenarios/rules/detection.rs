@@ -16,20 +16,20 @@ fn detect_killed(seed: u64, size: usize, count: usize, prepare: fn(&mut World)) 
 
 #[test]
 fn one_killed_process_is_detected_in_about_a_second() {
-    let [time] = mean(30, |seed| detect_killed(seed, 16, 1, |_| {}));
-    assert_below("seconds", time, 1.35);
+    let time = limit("seconds", 1.35, With(1.01), Without(1.62));
+    assert_means(30, [time], |seed| detect_killed(seed, 16, 1, |_| {}));
 }
 
 #[test]
 fn five_killed_processes_take_no_longer_than_one() {
-    let [time] = mean(20, |seed| detect_killed(seed, 16, 5, |_| {}));
-    assert_below("seconds", time, 1.35);
+    let time = limit("seconds", 1.35, With(0.88), Without(1.83));
+    assert_means(20, [time], |seed| detect_killed(seed, 16, 5, |_| {}));
 }
 
 #[test]
 fn a_cluster_of_two_detects_as_fast_as_a_large_one() {
-    let [time] = mean(300, |seed| detect_killed(seed, 2, 1, |_| {}));
-    assert_below("seconds", time, 1.02);
+    let time = limit("seconds", 1.02, With(0.96), Without(1.11));
+    assert_means(300, [time], |seed| detect_killed(seed, 2, 1, |_| {}));
 }
 
 #[test]
@@ -38,67 +38,82 @@ fn wan_settings_detect_quickly_between_nearby_hosts() {
         world.config = Config::wan();
         world.network.delay = Delay::Uniform(ms(1), ms(1));
     };
-    let [time] = mean(60, |seed| detect_killed(seed, 16, 3, prepare));
-    assert_below("seconds", time, 2.25);
+    let time = limit("seconds", 2.25, With(1.92), Without(2.67));
+    assert_means(60, [time], |seed| detect_killed(seed, 16, 3, prepare));
 }
 
 #[test]
 fn a_member_that_receives_nothing_is_detected_like_a_crash() {
-    let [late] = mean(100, |seed| {
+    let late = limit("share of runs above 6 s", 0.08, With(0.0), Without(0.18));
+    assert_means(100, [late], |seed| {
         let mut world = cluster(seed, 16);
         world.run_for(random_ms(seed, 0..1000));
         world.network.host_loss.push((0, 0.0, 1.0));
         let time = seconds_until(&mut world, |world| world.all_hold(0, Health::Failed));
         [f64::from(time > 6.0)]
     });
-    assert_below("share of runs above 6 s", late, 0.08);
 }
 
 #[test]
 fn five_of_eight_crashed_members_are_detected_in_five_seconds() {
-    let [time] = mean(40, |seed| {
+    let time = limit("seconds", 5.33, With(5.02), Without(5.64));
+    assert_means(160, [time], |seed| {
         [detect(&mut cluster(seed, 8), seed, 5, World::crash)]
     });
-    assert_below("seconds", time, 5.25);
 }
 
 #[test]
 fn a_crash_of_most_members_is_detected_quickly_and_cheaply() {
-    let [time, messages] = mean(12, |seed| {
+    let time = limit("seconds", 9.5, With(7.7), Without(14.2));
+    let messages = limit("messages per node", 147.0, With(136.0), Without(160.0));
+    assert_means(12, [time, messages], |seed| {
         let mut world = cluster(seed, 48);
         let time = detect(&mut world, seed, 34, World::crash);
         [time, per_node(&world, Sent::messages)]
     });
-    assert_below("seconds", time, 9.5);
-    assert_below("messages per node", messages, 147.0);
 }
 
 #[test]
 fn a_mass_failure_of_128_opens_few_connections() {
-    let [time, dials] = mean(6, |seed| {
+    let tail = limit(
+        "seconds from the last declaration",
+        0.35,
+        With(0.18),
+        Without(0.74),
+    );
+    let dials = limit("dials per node", 2.8, With(2.17), Without(3.44));
+    assert_means(6, [tail, dials], |seed| {
         let mut world = cluster_on(seed, 128, measured_cpu);
-        let time = detect(&mut world, seed, 51, World::crash);
-        [time, per_node(&world, |sent| sent.dials)]
+        let victims = stop_some(&mut world, seed, 51, World::crash);
+        let (time, survivors) = (world.now, world.running());
+        seconds_until(&mut world, |world| {
+            let is_declared = |&victim: &usize| {
+                (survivors.iter()).any(|&node| world.health(node, victim) == Health::Failed)
+            };
+            victims.iter().all(is_declared)
+        });
+        let tail = await_failures(&mut world, &victims);
+        assert!(world.now.since(time) < s(10), "seed {seed}");
+        [tail, per_node(&world, |sent| sent.dials)]
     });
-    assert_below("seconds", time, 6.65);
-    assert_below("dials per node", dials, 2.8);
 }
 
 #[test]
 fn heavy_loss_causes_few_suspicions() {
-    let [suspicions] = mean(2, |seed| {
+    let suspicions = limit("suspicions", 300.0, With(84.0), Without(1174.0));
+    assert_means(2, [suspicions], |seed| {
         let mut world = cluster(seed, 32);
         let since = world.now;
         world.network.loss = 0.3;
         world.run_for(s(60));
         [world.count("suspected", since) as f64]
     });
-    assert_below("suspicions", suspicions, 300.0);
 }
 
 #[test]
 fn a_partial_partition_causes_few_suspicions() {
-    let [suspicions] = mean(6, |seed| {
+    let suspicions = limit("suspicions", 272.0, With(209.0), Without(318.0));
+    assert_means(10, [suspicions], |seed| {
         let mut world = cluster(seed, 30);
         for a in 0..10 {
             (10..20).for_each(|b| world.network.cut_pair(a, b));
@@ -108,5 +123,4 @@ fn a_partial_partition_causes_few_suspicions() {
         world.run_for(s(60));
         [world.count("suspected", since) as f64]
     });
-    assert_below("suspicions", suspicions, 272.0);
 }

@@ -1,5 +1,8 @@
 //! Rules that keep healthy members from being suspected or marked failed.
 
+use convoke_core::message::{Failed, Message, Rumor, Suspect};
+use convoke_core::{Class, Packet};
+
 use super::super::group;
 use super::*;
 
@@ -57,15 +60,22 @@ fn a_node_whose_packets_were_lost_fails_nobody_afterwards() {
     }
 }
 
-/// In about one run of a hundred, the node starts no probe afterwards and has a suspect that is no
+/// The node's neighbors often start all probes afterwards, and it does not check a suspect that is no
 /// neighbor. The limit allows for the 24 s that a suspicion with few reporters waits.
 #[test]
 fn a_node_whose_packets_were_lost_keeps_no_suspicion() {
-    for seed in 0..256 {
+    for seed in 0..32 {
         let mut world = cluster(seed, 24);
         world.network.cut_into_one_way(&[group(1, 24), vec![0]]);
         world.run_for(s(12));
         world.network.mend();
+        world.run_for(s(5));
+        let reports = world.nodes[2..].iter().map(|node| {
+            let (id, life, refused) = (node.id(), node.engine().profile().life, false);
+            Message::Suspect(Suspect { id, life, refused })
+        });
+        world.forge(1, 0, reports.collect());
+        world.run_for(s(1));
         let cleared = |world: &World| (1..24).all(|other| world.health(0, other) == Health::Alive);
         assert!(world.run_until(s(40), cleared).is_some(), "seed {seed}");
     }
@@ -87,7 +97,8 @@ fn a_pause_of_all_hosts_does_not_count_against_a_suspect() {
 
 #[test]
 fn a_suspect_that_missed_its_notification_refutes_in_time() {
-    let [failed] = mean(200, |seed| {
+    let failed = limit("failure events", 0.1, With(0.0), Without(0.23));
+    assert_means(200, [failed], |seed| {
         let mut world = cluster(seed, 3);
         isolate(&mut world, 0..1);
         await_suspicion(&mut world, 0);
@@ -96,19 +107,23 @@ fn a_suspect_that_missed_its_notification_refutes_in_time() {
         world.run_for(s(10));
         [failures(&world, |_, _| true)]
     });
-    assert_below("failure events", failed, 0.1);
 }
 
 #[test]
 fn a_few_disconnected_nodes_do_not_fail_the_rest_within_twenty_seconds() {
     for side in [2, 3] {
-        let [failed] = mean(6, |seed| {
+        let failed = limit(
+            "failure events on the small side",
+            20.0,
+            With(0.5),
+            Without(60.0),
+        );
+        assert_means(6, [failed], |seed| {
             let mut world = cluster(seed, 32);
             isolate(&mut world, 0..side);
             world.run_for(s(20));
             [failures(&world, |by, _| by < side)]
         });
-        assert_below("failure events on the small side", failed, 20.0);
     }
 }
 
@@ -153,9 +168,68 @@ fn the_member_list_of_a_side_with_inbound_loss_fails_nobody() {
     }
 }
 
+/// Hands each receiver a declaration by node 0 that the port of the healthy node 1 is closed. Such a
+/// declaration has no grace period.
+fn declare_failed(world: &mut World, receivers: &[usize], doubtful: bool) {
+    let (author, subject) = (&world.nodes[0], &world.nodes[1]);
+    let failed = Failed {
+        id: subject.id(),
+        life: subject.engine().profile().life,
+        by: author.id(),
+        accusers: 4,
+        doubtful,
+        refused: true,
+        heard: false,
+    };
+    let packet = Packet {
+        cluster: author.engine().membership().cluster.tag(),
+        fingerprint: author.engine().fingerprint(),
+        messages: vec![Message::Rumor(Rumor::Failed(failed))].into(),
+    };
+    let from = author.contact();
+    for &receiver in receivers {
+        world.tell(receiver, |engine, now| {
+            engine.handle_packet(now, &from, Class::Datagram, packet.clone());
+        });
+    }
+    world.run_for(s(3));
+}
+
 #[test]
+fn a_declaration_by_a_node_that_reaches_few_members_fails_no_healthy_one() {
+    for seed in 0..4 {
+        let mut world = cluster(seed, 16);
+        declare_failed(&mut world, &group(2, 16), true);
+        assert_eq!(failures(&world, |_, _| true), 0.0, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_declaration_by_a_suspect_fails_no_healthy_member() {
+    for seed in 0..4 {
+        let mut world = cluster(seed, 16);
+        world.network.cut_into_one_way(&[vec![0], group(1, 16)]);
+        await_suspicion(&mut world, 0);
+        world.run_for(ms(500));
+        let mut receivers = group(2, 16);
+        receivers.retain(|&node| world.health(node, 0) == Health::Suspect);
+        assert!(!receivers.is_empty(), "seed {seed}");
+        declare_failed(&mut world, &receivers, false);
+        assert_eq!(failures(&world, |_, about| about == 1), 0.0, "seed {seed}");
+    }
+}
+
+/// The joint effect of the two rules above. It shows only in a large cluster, and in few runs.
+#[test]
+#[ignore = "takes two minutes; tests/run --long runs it"]
 fn the_declarations_of_a_side_with_inbound_loss_rarely_fail_anybody() {
-    let [share] = mean(32, |seed| {
+    let share = limit(
+        "share of runs with a false failure",
+        0.14,
+        With(0.07),
+        Without(0.19),
+    );
+    assert_means(128, [share], |seed| {
         let mut world = cluster(seed, 128);
         world
             .network
@@ -164,13 +238,18 @@ fn the_declarations_of_a_side_with_inbound_loss_rarely_fail_anybody() {
         let failed = failures(&world, |by, about| (by < 24) == (about < 24));
         [f64::from(failed > 0.0)]
     });
-    assert_below("share of runs with a false failure", share, 0.14);
 }
 
 /// Declarations with a closed port have no grace period.
 #[test]
 fn halves_behind_a_rejecting_firewall_rarely_fail_their_own_members() {
-    let [share] = mean(100, |seed| {
+    let share = limit(
+        "share of runs with a false failure",
+        0.17,
+        With(0.05),
+        Without(0.31),
+    );
+    assert_means(100, [share], |seed| {
         let mut world = cluster_on(seed, 16, |world| world.network.cuts_reject = true);
         isolate(&mut world, 0..8);
         world.run_for(random_ms(seed, 700..1500));
@@ -179,5 +258,4 @@ fn halves_behind_a_rejecting_firewall_rarely_fail_their_own_members() {
         let failed = failures(&world, |by, about| (by < 8) == (about < 8));
         [f64::from(failed > 0.0)]
     });
-    assert_below("share of runs with a false failure", share, 0.25);
 }

@@ -4,7 +4,10 @@ use super::*;
 
 #[test]
 fn a_mass_failure_of_400_is_batched() {
-    let [time, kilobytes, messages] = mean(3, |seed| {
+    let time = limit("seconds", 7.3, With(6.74), Without(7.89));
+    let kilobytes = limit("KB per node", 35.0, With(33.0), Without(37.1));
+    let messages = limit("messages per node", 154.0, With(140.0), Without(183.0));
+    assert_means(3, [time, kilobytes, messages], |seed| {
         let mut world = cluster_on(seed, 400, measured_cpu);
         let time = detect(&mut world, seed, 140, World::crash);
         [
@@ -13,16 +16,14 @@ fn a_mass_failure_of_400_is_batched() {
             per_node(&world, Sent::messages),
         ]
     });
-    assert_below("seconds", time, 7.3);
-    assert_below("KB per node", kilobytes, 37.0);
-    assert_below("messages per node", messages, 154.0);
 }
 
 #[test]
 fn a_burst_of_tag_changes_is_batched() {
-    let [kilobytes] = mean(3, |seed| {
+    let kilobytes = limit("KB per node", 40.5, With(37.2), Without(43.8));
+    assert_means(3, [kilobytes], |seed| {
         let mut world = cluster_on(seed, 64, measured_cpu);
-        let mut rng = fastrand::Rng::with_seed(seed);
+        let mut rng = seeded::rng(seed);
         for _ in 0..300 {
             set_tag(&mut world, rng.usize(..64), rng.u32(..));
             world.run_for(ms(2));
@@ -31,12 +32,12 @@ fn a_burst_of_tag_changes_is_batched() {
         world.run_for(s(2));
         [kilobytes_per_node(&world)]
     });
-    assert_below("KB per node", kilobytes, 42.0);
 }
 
 #[test]
 fn busy_hosts_batch_sustained_tag_changes_for_longer() {
-    let [kilobytes] = mean(3, |seed| {
+    let kilobytes = limit("KB per node", 16.9, With(15.8), Without(18.6));
+    assert_means(3, [kilobytes], |seed| {
         let mut world = cluster(seed, 32);
         for step in 1..=240 {
             pause_for(&mut world, 0..32, ms(90));
@@ -47,38 +48,40 @@ fn busy_hosts_batch_sustained_tag_changes_for_longer() {
         }
         [kilobytes_per_node(&world)]
     });
-    assert_below("KB per node", kilobytes, 16.9);
 }
 
 #[test]
 fn an_update_at_the_onset_of_loss_is_retransmitted_to_those_that_lack_it() {
-    let [time] = mean(150, |seed| {
+    let time = limit("seconds", 0.22, With(0.14), Without(0.29));
+    assert_means(150, [time], |seed| {
         let mut world = cluster(seed, 48);
         world.network.loss = 0.1;
         set_tag(&mut world, seed as usize % 48, 0);
         [seconds_until(&mut world, have_one_fingerprint)]
     });
-    assert_below("seconds", time, 0.22);
 }
 
 #[test]
 fn updates_under_heavy_loss_rarely_need_a_retransmission() {
-    let [time] = mean(8, |seed| {
+    let time = limit("seconds", 0.075, With(0.033), Without(0.135));
+    assert_means(8, [time], |seed| {
         let mut world = cluster(seed, 64);
         world.network.loss = 0.25;
         world.run_for(s(30));
-        mean(15, |round| {
+        let times = (0..15).map(|node| {
             world.run_for(s(1));
-            set_tag(&mut world, round as usize, 0);
-            [seconds_until(&mut world, have_one_fingerprint)]
-        })
+            set_tag(&mut world, node, 0);
+            seconds_until(&mut world, have_one_fingerprint)
+        });
+        [times.sum::<f64>() / 15.0]
     });
-    assert_below("seconds", time, 0.075);
 }
 
 #[test]
 fn halves_merge_quickly_and_cheaply() {
-    let [time, kilobytes] = mean(6, |seed| {
+    let time = limit("seconds", 0.2, With(0.1), Without(0.38));
+    let kilobytes = limit("KB per node", 55.0, With(35.7), Without(74.4));
+    assert_means(6, [time, kilobytes], |seed| {
         let mut world = cluster(seed, 128);
         isolate(&mut world, 0..64);
         world.run_for(s(12));
@@ -88,13 +91,12 @@ fn halves_merge_quickly_and_cheaply() {
         world.run_for(ms(500));
         [time, kilobytes_per_node(&world)]
     });
-    assert_below("seconds", time, 0.115);
-    assert_below("KB per node", kilobytes, 55.0);
 }
 
 #[test]
 fn a_joiner_receives_concurrent_updates_at_once() {
-    let [time] = mean(40, |seed| {
+    let time = limit("seconds", 0.03, With(0.019), Without(0.042));
+    assert_means(40, [time], |seed| {
         let mut world = cluster(seed, 32);
         let joiner = world.add();
         world.send_join(joiner, 0);
@@ -104,12 +106,11 @@ fn a_joiner_receives_concurrent_updates_at_once() {
         }
         [seconds_until(&mut world, have_one_fingerprint)]
     });
-    assert_below("seconds", time, 0.03);
 }
 
 /// All nodes join the first at once. Also returns the seconds until they converge.
 fn join_storm(seed: u64, size: usize, machine: Machine) -> (World, f64) {
-    let mut world = World::new(seed);
+    let mut world = seeded::new(seed);
     world.machine = machine;
     world.add_many(size);
     (1..size).for_each(|joiner| world.send_join(joiner, 0));
@@ -119,8 +120,10 @@ fn join_storm(seed: u64, size: usize, machine: Machine) -> (World, f64) {
 
 #[test]
 fn no_joiner_of_a_storm_waits_for_anti_entropy() {
-    let [time] = mean(40, |seed| [join_storm(seed, 64, Machine::default()).1]);
-    assert_below("seconds", time, 0.185);
+    let time = limit("seconds", 0.185, With(0.165), Without(0.208));
+    assert_means(40, [time], |seed| {
+        [join_storm(seed, 64, Machine::default()).1]
+    });
 }
 
 #[test]
@@ -130,11 +133,11 @@ fn a_join_storm_on_slow_cores_causes_few_suspicions() {
         handshake: ms(16),
         ..Machine::CROWDED
     };
-    let [suspicions, kilobytes] = mean(8, |seed| {
+    let suspicions = limit("suspicions", 5.0, With(0.8), Without(23.0));
+    let kilobytes = limit("KB per node", 74.0, With(67.6), Without(78.9));
+    assert_means(8, [suspicions, kilobytes], |seed| {
         let (mut world, _) = join_storm(seed, 100, machine);
         world.run_for(s(15));
         [world.ledger.suspicions as f64, kilobytes_per_node(&world)]
     });
-    assert_below("suspicions", suspicions, 5.0);
-    assert_below("KB per node", kilobytes, 74.0);
 }

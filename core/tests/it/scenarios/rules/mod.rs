@@ -1,7 +1,6 @@
 //! Scenarios that fail without one of the rules listed in `docs/protocol.md`.
 //!
-//! Most compare a mean over several seeds with a limit that lies about halfway between the results
-//! with and without the rule.
+//! `tests/without-rule` checks that, by the edits in `switches.txt`.
 
 mod detection;
 mod false_failures;
@@ -14,7 +13,8 @@ use std::time::Duration;
 use convoke_core::sim::{Health, Machine, Sent};
 use convoke_core::{Config, Event};
 
-use super::{World, ms, reset_packet_counters, s, sum};
+use super::limits::{With, Without, assert_means, limit};
+use super::{World, ms, reset_packet_counters, s, seeded, sum};
 
 /// A settled cluster with the LAN defaults, whose traffic is counted from now on.
 fn cluster(seed: u64, size: usize) -> World {
@@ -23,7 +23,7 @@ fn cluster(seed: u64, size: usize) -> World {
 
 /// The same, on hosts or a network that `prepare` sets up.
 fn cluster_on(seed: u64, size: usize, prepare: impl FnOnce(&mut World)) -> World {
-    let mut world = World::empty(seed, Config::lan());
+    let mut world = seeded::empty(seed, Config::lan());
     prepare(&mut world);
     world.settle_cluster(size);
     world.run_for(s(20));
@@ -31,22 +31,9 @@ fn cluster_on(seed: u64, size: usize, prepare: impl FnOnce(&mut World)) -> World
     world
 }
 
-/// The mean of each measurement over the first `seeds` seeds.
-fn mean<const N: usize>(seeds: u32, mut run: impl FnMut(u64) -> [f64; N]) -> [f64; N] {
-    (0..seeds).fold([0.0; N], |means, seed| {
-        let values = run(seed.into());
-        std::array::from_fn(|at| means[at] + values[at] / f64::from(seeds))
-    })
-}
-
-#[track_caller]
-fn assert_below(what: &str, value: f64, limit: f64) {
-    assert!(value < limit, "{what}: {value:.3}, limit {limit}");
-}
-
 /// A random time in this range of milliseconds.
 fn random_ms(seed: u64, range: std::ops::Range<u64>) -> Duration {
-    ms(fastrand::Rng::with_seed(seed).u64(range))
+    ms(seeded::rng(seed).u64(range))
 }
 
 /// Seconds until a condition holds.
@@ -56,15 +43,31 @@ fn seconds_until(world: &mut World, holds: impl Fn(&World) -> bool) -> f64 {
     took.expect("the condition holds in time").as_secs_f64()
 }
 
-/// Stops `count` random members, and returns the seconds until all others have marked them failed.
-fn detect(world: &mut World, seed: u64, count: usize, stop: fn(&mut World, usize)) -> f64 {
+/// Stops `count` random members, and returns them.
+fn stop_some(
+    world: &mut World,
+    seed: u64,
+    count: usize,
+    stop: fn(&mut World, usize),
+) -> Vec<usize> {
     let mut victims = world.running();
-    fastrand::Rng::with_seed(seed).shuffle(&mut victims);
+    seeded::rng(seed).shuffle(&mut victims);
     victims.truncate(count);
     victims.iter().for_each(|&victim| stop(world, victim));
+    victims
+}
+
+/// Seconds until all others have marked these members failed.
+fn await_failures(world: &mut World, victims: &[usize]) -> f64 {
     seconds_until(world, |world| {
         (victims.iter()).all(|&victim| world.all_hold(victim, Health::Failed))
     })
+}
+
+/// Stops `count` random members, and returns the seconds until all others have marked them failed.
+fn detect(world: &mut World, seed: u64, count: usize, stop: fn(&mut World, usize)) -> f64 {
+    let victims = stop_some(world, seed, count, stop);
+    await_failures(world, &victims)
 }
 
 /// Disconnects these nodes from all others.

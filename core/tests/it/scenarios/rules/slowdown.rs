@@ -17,67 +17,67 @@ fn slowed(seed: u64, size: usize) -> World {
 
 fn starve(seed: u64, resource: Resource) -> Run {
     let setup = setup(Scenario::Steady, 32, Params::default());
-    sim::run_overload(&setup, resource, seed, &mut |_| {})
+    sim::run_overload(&setup, resource, seeded::shift(seed), &mut |_| {})
 }
 
 #[test]
 fn loss_adds_little_traffic_to_a_slowed_cluster() {
-    let [kilobytes] = mean(8, |seed| {
+    let kilobytes = limit("KB per node", 77.0, With(69.4), Without(85.5));
+    assert_means(12, [kilobytes], |seed| {
         let mut world = slowed(seed, 32);
         world.network.loss = 0.2;
         world.run_for(s(60));
         [kilobytes_per_node(&world)]
     });
-    assert_below("KB per node", kilobytes, 78.5);
 }
 
 #[test]
 fn a_mass_failure_in_a_slowed_cluster_opens_few_connections() {
-    let [dials] = mean(4, |seed| {
+    let dials = limit("dials per node", 2.05, With(1.55), Without(3.0));
+    assert_means(4, [dials], |seed| {
         let mut world = slowed(seed, 32);
         detect(&mut world, seed, 10, World::crash);
         [per_node(&world, |sent| sent.dials)]
     });
-    assert_below("dials per node", dials, 2.05);
 }
 
 #[test]
 fn a_long_pause_in_a_slowed_cluster_is_refuted_promptly() {
-    let [time] = mean(6, |seed| {
+    let time = limit("seconds", 1.8, With(1.03), Without(3.23));
+    assert_means(6, [time], |seed| {
         let mut world = slowed(seed, 16);
         pause_for(&mut world, [0], s(13));
         let time = seconds_until(&mut world, World::is_converged);
         assert_eq!(failures(&world, |_, _| true), 0.0, "seed {seed}");
         [time]
     });
-    assert_below("seconds", time, 1.8);
 }
 
 #[test]
 fn handshakes_do_not_prolong_cpu_starvation() {
-    let [time] = mean(6, |seed| {
+    let time = limit("seconds", 105.0, With(79.0), Without(132.0));
+    assert_means(30, [time], |seed| {
         [starve(seed, Resource::Cpu).healed[0].as_secs_f64()]
     });
-    assert_below("seconds", time, 105.0);
 }
 
 #[test]
 fn bandwidth_starvation_causes_few_suspicions() {
-    let [suspicions] = mean(3, |seed| {
+    let suspicions = limit("suspicions", 200.0, With(40.0), Without(583.0));
+    assert_means(3, [suspicions], |seed| {
         [starve(seed, Resource::Bandwidth).suspicions as f64]
     });
-    assert_below("suspicions", suspicions, 200.0);
 }
 
 #[test]
 fn a_host_that_drops_most_packets_slows_down() {
-    let [kilobytes] = mean(4, |seed| {
+    let kilobytes = limit("KB per node", 330.0, With(252.0), Without(431.0));
+    assert_means(4, [kilobytes], |seed| {
         let mut world = cluster(seed, 12);
         world.network.host_loss.push((0, 0.85, 0.85));
         world.run_for(s(120));
         [kilobytes_per_node(&world)]
     });
-    assert_below("KB per node", kilobytes, 330.0);
 }
 
 #[test]
