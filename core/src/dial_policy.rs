@@ -13,6 +13,11 @@ pub const RETRANSMIT_AFTER: Duration = Duration::from_millis(300);
 pub const LAST_TRY_DIVISOR: u32 = 3;
 /// Maximum number of packets queued for one dial.
 pub const PACKETS_MAX: usize = 16;
+/// Dials that may be in their first [`STARTING_TIME`]. A burst of handshakes would keep a process
+/// that gets little CPU time from answering probes for seconds.
+pub const STARTING_MAX: usize = 4;
+/// See [`STARTING_MAX`].
+pub const STARTING_TIME: Duration = Duration::from_millis(10);
 /// Idle timeout. The protocol uses every connection that it needs more often than this.
 pub const IDLE_MAX: Duration = Duration::from_secs(30);
 

@@ -33,6 +33,14 @@ const SAMPLE_AGE_MAX: Duration = Duration::from_secs(10);
 const LATENESS_WEIGHT: u32 = 8;
 /// A host is busy if timers are usually this late.
 const BUSY_LATENESS: Duration = Duration::from_millis(10);
+/// A timer waits for one turn on the CPU. A member that starts, or proposes a vote, may need this many.
+const PATIENCE_TURNS: u32 = 1000;
+/// Timers are up to this late on an idle host, because of their resolution.
+const IDLE_LATENESS: Duration = Duration::from_millis(2);
+/// A shorter wait for the CPU is ordinary, however low `suspicion_min` is.
+const PATIENCE_MIN: Duration = Duration::from_secs(3);
+/// A host that is always busy still detects a silent member after this time.
+const PATIENCE_MAX: Duration = Duration::from_secs(60);
 /// Shorter delays are ordinary jitter, however low `probe_timeout_min` is.
 const LATE_MIN: Duration = Duration::from_millis(100);
 /// Time between two dials, per unit of slowdown.
@@ -53,6 +61,8 @@ pub(crate) struct Overload {
     refuted: Option<Instant>,
     /// How late timers are, on average.
     lateness: Duration,
+    /// The recent maximum of that average. Others need time to catch up after the load has fallen.
+    lateness_peak: Duration,
     /// When the last timely ack arrived.
     timely: Option<Instant>,
     /// When the last ack arrived, or a ping was sent to get one.
@@ -81,6 +91,7 @@ impl Default for Overload {
             saturated: None,
             refuted: None,
             lateness: Duration::ZERO,
+            lateness_peak: Duration::ZERO,
             timely: None,
             measured: Instant::ORIGIN,
             stalled: Instant::ORIGIN,
@@ -113,9 +124,29 @@ impl Overload {
         self.lateness
     }
 
+    /// The part of that wait which an idle host would not have.
+    pub(crate) fn cpu_wait(&self) -> Duration {
+        self.lateness.saturating_sub(IDLE_LATENESS)
+    }
+
     /// Whether the node is slowed, or usually waits for the CPU.
     pub(crate) fn is_busy(&self) -> bool {
         self.is_slowed() || self.lateness >= BUSY_LATENESS
+    }
+
+    /// For how long a running member may be silent, if it waits for the CPU as the local node does.
+    /// Zero if the usual suspicion timeout covers that.
+    pub(crate) fn patience(&self, config: &Config) -> Duration {
+        let patience = self.lateness_peak.saturating_sub(IDLE_LATENESS) * PATIENCE_TURNS;
+        match patience > config.suspicion_min.max(PATIENCE_MIN) {
+            true => patience.min(PATIENCE_MAX),
+            false => Duration::ZERO,
+        }
+    }
+
+    /// Whether timers are later than their resolution explains, so that others' replies are too.
+    pub(crate) fn waits_for_cpu(&self) -> bool {
+        self.lateness_peak > IDLE_LATENESS * 2
     }
 
     pub(crate) fn dial_factor(&self) -> u32 {
@@ -181,6 +212,7 @@ impl Overload {
     pub(crate) fn on_timer(&mut self, config: &Config, late: Duration) {
         let late = late.min(late_min(config));
         self.lateness = (self.lateness * (LATENESS_WEIGHT - 1) + late) / LATENESS_WEIGHT;
+        self.lateness_peak = self.lateness_peak.max(self.lateness);
     }
 
     /// Keeps a single stall that is ending from also counting once per ping in flight.
@@ -221,6 +253,7 @@ impl Overload {
     }
 
     pub(crate) fn sweep(&mut self, now: Instant) {
+        self.lateness_peak -= self.lateness_peak / LATENESS_WEIGHT;
         let half_life = match self.timely > Some(self.changed) {
             true => HALF_LIFE,
             false => SILENT_HALF_LIFE,
@@ -310,6 +343,20 @@ mod tests {
             acks(&mut overload, 0..3, 0, delay);
             let found = (overload.factor(), overload.is_saturated(at(delay)));
             assert_eq!(found, (factor, saturated), "{delay} ms");
+        }
+    }
+
+    #[test]
+    fn patience_follows_the_wait_for_the_cpu_and_ends_after_it() {
+        for (late, patience) in [(0, 0), (4, 0), (22, 19), (150, 60)] {
+            let mut overload = Overload::default();
+            (0..100).for_each(|_| overload.on_timer(&CONFIG, Duration::from_millis(late)));
+            assert_eq!(overload.patience(&CONFIG).as_secs(), patience, "{late} ms");
+            for second in 0..40 {
+                overload.on_timer(&CONFIG, Duration::ZERO);
+                overload.sweep(at(second * 1000));
+            }
+            assert!(overload.patience(&CONFIG).is_zero() && !overload.waits_for_cpu());
         }
     }
 

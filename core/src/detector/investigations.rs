@@ -10,7 +10,7 @@ use super::decision::Decision;
 use super::observations::Observations;
 use super::report::{Report, Source};
 use super::suspects::{Expiry, Suspects};
-use super::{escalation, peers};
+use super::{escalation, patience, peers};
 use crate::case::{Way, What};
 use crate::context::Context;
 use crate::member::Life;
@@ -231,7 +231,13 @@ impl Investigations {
             .confirmations
             .on_timer(cx, seen, &mut self.suspects, id)?;
         let (life, refused) = (failed.life, seen.ports.is_refused(id, failed.started));
-        match failed.reason {
+        let is_patient = patience::with_each(cx, seen, &self.suspects) > cx.config.suspicion_min;
+        let reason = match failed.reason {
+            // On a busy host, one missed reply proves nothing.
+            Reason::Declaration { refused: false } if !refused && is_patient => Reason::Report,
+            reason => reason,
+        };
+        match reason {
             Reason::Report => {
                 let source = Source::Local(Way::Trial);
                 let report = Report {

@@ -13,6 +13,7 @@
 //! 2. A suspicion is about one version of a live member, and ends when the member refutes or goes.
 //! 3. It declares a failure only after a recent probe of its own went unanswered.
 //! 4. Time in which the local node was paused or received nothing does not count against others.
+//! 5. While it waits for the CPU, it allows for others doing the same.
 //!
 //! Sources: SWIM §4.1 to §4.3; Lifeguard §IV.
 
@@ -27,6 +28,7 @@ mod history;
 mod investigations;
 mod observations;
 mod paths;
+mod patience;
 mod peers;
 mod port_check;
 mod probe;
@@ -49,6 +51,7 @@ use crate::member::Life;
 use crate::message::{Ack, Contact, Failed, Ping, PingRequest, Rumor, SeqNo, Suspect};
 use crate::name::NodeId;
 use crate::output::Class;
+use crate::overload::Overload;
 use crate::time::Instant;
 pub(crate) use decision::Decision;
 use declarations::{Declarations, Received, Released};
@@ -94,7 +97,9 @@ impl Detector {
         self.hints = Hints::default();
     }
 
-    pub(crate) fn sweep(&mut self, cx: &mut Context<'_>) {
+    /// `has_votes`: votes decide the node's quorum.
+    pub(crate) fn sweep(&mut self, cx: &mut Context<'_>, has_votes: bool) {
+        self.seen.has_votes = has_votes;
         self.seen.ports.sweep(cx.now);
         self.investigations.sweep(cx);
         self.declarations.sweep(cx);
@@ -129,9 +134,11 @@ impl Detector {
         self.seen.paths.are_short()
     }
 
-    /// Whether peers are near, no probe was lost recently and no member is suspected.
-    pub(crate) fn is_calm(&self) -> bool {
-        self.seen.paths.are_short_and_lossless() && self.suspect_count() == 0
+    /// Whether peers are near, no probe was lost recently and no member is suspected. A node that waits
+    /// for the CPU cannot tell, and more packets would only add to the load.
+    pub(crate) fn is_calm(&self, overload: &Overload) -> bool {
+        (self.seen.paths.are_short_and_lossless() && self.suspect_count() == 0)
+            || (overload.waits_for_cpu() && !self.is_lossy())
     }
 
     /// Whether this member is a suspect, or a declaration about it is in its grace period.
@@ -155,6 +162,11 @@ impl Detector {
     /// Whether most recent probes failed.
     pub(crate) fn may_be_cut_off(&self, cx: &Context<'_>) -> bool {
         self.seen.may_be_cut_off(cx)
+    }
+
+    /// See [`patience::may_hide_partition`].
+    pub(crate) fn may_hide_partition(&self, cx: &Context<'_>) -> bool {
+        patience::may_hide_partition(cx, &self.seen, self.suspects())
     }
 
     /// Whether a suspect kept sending without refuting, which suggests a one-way partition.
@@ -305,7 +317,7 @@ impl Detector {
                         .collect();
                 }
                 // Under overload a refutation is slow. Otherwise it is awaited, to count as a flap.
-                Acked::Late if cx.overload.is_slowed() && self.suspects().get(from).is_some() => {
+                Acked::Late if self.expects_delays(cx) && self.suspects().get(from).is_some() => {
                     return vec![self.withdraw(cx, from)];
                 }
                 _ => {}
@@ -391,6 +403,11 @@ impl Detector {
             self.prober
                 .on_reported(cx, &mut self.seen, suspects, report.id);
         }
+    }
+
+    /// Whether overload explains a late reply.
+    fn expects_delays(&self, cx: &Context<'_>) -> bool {
+        cx.overload.is_slowed() || !patience::with_one(cx, &self.seen).is_zero()
     }
 
     /// Drops the suspicion of a member that answered late.

@@ -22,6 +22,8 @@ pub(super) struct Observations {
     pub(super) paths: Paths,
     pub(super) history: History,
     pub(super) ports: PortChecks,
+    /// Whether votes decide the node's quorum.
+    pub(super) has_votes: bool,
     /// When the node last lacked witnesses.
     lacked_witnesses: Option<Instant>,
     /// Until when gossip shows a mass failure.
@@ -46,6 +48,7 @@ impl Observations {
             paths: Paths::default(),
             history: History::default(),
             ports: PortChecks::default(),
+            has_votes: false,
             lacked_witnesses: None,
             mass_failure_until: None,
         }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::flaps::Flaps;
 use super::hints::REFUSED_WAIT;
 use super::observations::{Observations, unconfirmed_wait};
+use super::patience;
 use super::peers::{failure_quorum, send_control_ping};
 use super::report::{Report, Source};
 use super::suspicion::Suspicion;
@@ -70,6 +71,14 @@ impl Suspects {
     pub(super) fn failed_probe_within(&self, id: NodeId, window: Duration, now: Instant) -> bool {
         let failed = self.get(id).and_then(|suspicion| suspicion.probe_failed);
         failed.is_some_and(|at| now.since(at) < window)
+    }
+
+    /// The number of suspects that have had `time` to refute.
+    pub(super) fn count_older(&self, time: Duration, now: Instant) -> usize {
+        let suspicions = self.suspicions.values();
+        suspicions
+            .filter(|it| now.since(it.since()) >= time)
+            .count()
     }
 
     /// Starts a suspicion that has no reporter yet.
@@ -152,7 +161,8 @@ impl Suspects {
             .may_declare(since, refused, present, cx.config, now);
         // The slowdown may have begun after the timer was set.
         let is_early = cx.overload.is_slowed() && now < deadline(cx, &self.flaps, id, suspicion);
-        let is_overloaded = is_early || cx.overload.is_saturated(now);
+        let may_be_starved = !refused && now.since(since) < patience::with_each(cx, seen, self);
+        let is_overloaded = is_early || may_be_starved || cx.overload.is_saturated(now);
         if !connected && cx.requests.is_idle_for(cx.config.silence_min, now) {
             // A node whose neighbors start all probes gets no reply unless it asks for one.
             send_control_ping(cx, id);

@@ -46,6 +46,8 @@ const HOPS: u32 = 5;
 /// A single leave is not batched at any hop, so a copy that is missing after the gossip interval
 /// divided by this was probably lost.
 const REPAIR_DIVISOR: u32 = 5;
+/// For this many turns on the CPU, a leave waits for others.
+const LEAVE_TURNS: u32 = 10;
 
 #[derive(Debug)]
 pub(crate) struct Dissemination {
@@ -141,7 +143,7 @@ impl Dissemination {
             Rumor::Alive(_) if traits.restated && !cx.overload.is_busy() => Duration::ZERO,
             Rumor::Alive(_) => self.batching_delay(cx),
             Rumor::Failed(_) => Duration::ZERO,
-            _ => overload_delay(cx),
+            _ => overload_delay(cx).max(cpu_delay(cx)),
         };
         let pacing = self.backlog.pacing();
         let is_immediate = hold.is_zero() && pacing.is_immediate(&rumor, cx.now);
@@ -380,6 +382,12 @@ impl Dissemination {
 /// The minimum batching delay under overload.
 fn overload_delay(cx: &Context<'_>) -> Duration {
     cx.overload.extra(cx.config.gossip_interval)
+}
+
+/// The minimum batching delay for leaves on a host that is short of CPU time. Without it, each turn on
+/// the CPU would forward a single leave.
+fn cpu_delay(cx: &Context<'_>) -> Duration {
+    (cx.overload.cpu_wait() * LEAVE_TURNS).min(cx.config.gossip_interval * 2)
 }
 
 /// Bytes available for messages in one datagram.

@@ -425,7 +425,8 @@ impl Engine {
         self.shared.overload.sweep(now);
         self.shared.requests.sweep(now);
         self.shared.outbox.sweep(now);
-        self.detector.sweep(&mut self.shared.at(now));
+        let has_votes = self.quorum.is_voting();
+        self.detector.sweep(&mut self.shared.at(now), has_votes);
         self.dissemination.sweep(now);
         self.sweep_formation(now);
         self.sweep_sides(now);

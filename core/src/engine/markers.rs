@@ -43,7 +43,10 @@ impl Engine {
     }
 
     pub(super) fn on_markers_timer(&mut self, now: Instant) {
-        let (calm, lossy) = (self.detector.is_calm(), self.detector.is_lossy());
+        let (calm, lossy) = (
+            self.detector.is_calm(&self.shared.overload),
+            self.detector.is_lossy(),
+        );
         self.dissemination
             .send_markers(&mut self.shared.at(now), calm, lossy);
     }

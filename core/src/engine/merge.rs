@@ -136,7 +136,7 @@ impl Engine {
                 covered,
                 restated,
                 urgent,
-                routine: is_routine && !urgent && self.detector.is_calm(),
+                routine: is_routine && !urgent && self.detector.is_calm(&self.shared.overload),
                 near: self.detector.are_peers_near(),
             };
             self.queue(now, rumor.clone(), from, traits);

@@ -218,6 +218,9 @@ impl Engine {
         if self.size() > OBSERVERS_MAX + 1 && self.detector.may_be_cut_off(&self.shared.at(now)) {
             self.vote(now, VotingState::on_neighbours_silent);
         }
+        if self.detector.may_hide_partition(&self.shared.at(now)) {
+            self.vote(now, VotingState::demand_renewal);
+        }
         // Stale rings and a joiner's rings lead to cold connections; a later sweep is soon enough.
         let rings = &self.shared.rings;
         let is_warm = !rings.is_stale()

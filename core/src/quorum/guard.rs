@@ -1,8 +1,9 @@
 //! Withholds quorum while overload may be hiding a partition.
 //!
 //! A minority must lose quorum within `quorum_overlap_max`, and a slowed detector takes longer than
-//! that to find all unreachable members. A slowed node therefore acts on the first signs. The voter
-//! set is unaffected, so quorum returns without a vote, and no split-brain policy applies.
+//! that to find all unreachable members. A slowed node therefore acts on the first signs. A busy
+//! host postpones declarations, so its sign is an overdue vote, of which the whole side hears. The
+//! voter set is unaffected, so quorum returns without a vote, and no split-brain policy applies.
 
 use super::Evidence;
 use crate::config::QuorumRule;
@@ -14,6 +15,8 @@ use crate::time::Instant;
 const UNRESPONSIVE_MIN: usize = 3;
 /// Failures are gossiped from the whole cluster, so they must also be one in this many members.
 const FAILED_ONE_IN: usize = 50;
+/// The turns on the CPU that it may take until a whole side has noticed a partition.
+const TURNS_TO_NOTICE: u32 = 300;
 
 #[derive(Debug, Default)]
 pub(super) struct Guard {
@@ -31,7 +34,8 @@ impl Guard {
         self.withholds
     }
 
-    pub(super) fn update(&mut self, cx: &Context<'_>, evidence: Evidence<'_>) {
+    /// `is_overdue`: this side is late with the vote that would prove its quorum.
+    pub(super) fn update(&mut self, cx: &Context<'_>, evidence: Evidence<'_>, is_overdue: bool) {
         let (present, failed) = (cx.roster.present(), cx.roster.failed());
         let window = cx.config.quorum_overlap_max();
         let is_slowed = cx.overload.is_slowed();
@@ -53,6 +57,8 @@ impl Guard {
         let members = present + failed;
         let unresponsive = evidence.suspects + failed - self.failed_before;
         let has_signs = (is_slowed && evidence.suspects >= UNRESPONSIVE_MIN)
+            || cx.overload.lateness() >= window / TURNS_TO_NOTICE
+            || (is_overdue && !cx.overload.patience(cx.config).is_zero())
             || (failed > self.failed_before
                 && unresponsive >= UNRESPONSIVE_MIN.max(members / FAILED_ONE_IN));
         // In a small cluster the node probes every member itself, and needs no declarations.

@@ -73,6 +73,7 @@ impl Evidence<'_> {
             restarting: cx.roster.has_unseen(),
             slowdown: cx.overload.factor(),
             busy: cx.overload.is_busy(),
+            patience: cx.overload.patience(cx.config),
         }
     }
 }
@@ -186,7 +187,8 @@ impl Quorum {
 
     /// Computes quorum without an event.
     pub(crate) fn initialize(&mut self, cx: &Context<'_>, evidence: Evidence<'_>) {
-        self.guard.update(cx, evidence);
+        let is_overdue = self.outcome().is_some_and(|it| it.overdue);
+        self.guard.update(cx, evidence, is_overdue);
         self.held =
             !self.guard.withholds() && Rule::choose(cx, evidence, self.voting()).has_quorum();
     }

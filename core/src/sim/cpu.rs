@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use super::protocol::Protocol;
 use super::world::World;
+use crate::dial_policy::{STARTING_MAX, STARTING_TIME};
 use crate::time::Instant;
 
 /// Maximum number of shared cores.
@@ -67,6 +68,8 @@ pub struct SharedHost {
     pub start: Duration,
     /// CPU time to wake up for a timer.
     pub wake: Duration,
+    /// For how long each other runnable process on the core delays one that wakes up.
+    pub slice: Duration,
     /// CPU time to publish and log a membership event.
     pub event: Duration,
     /// CPU time per member to write the node's state.
@@ -80,6 +83,7 @@ impl SharedHost {
     pub const AGENTS: Self = Self {
         start: Duration::from_millis(30),
         wake: Duration::from_micros(100),
+        slice: Duration::from_micros(750),
         event: Duration::from_micros(40),
         write: Duration::from_micros(5),
         others: 0,
@@ -126,13 +130,33 @@ impl<P: Protocol> World<P> {
                 while runnable.first().is_some_and(|&(end, _)| end <= now) {
                     runnable.pop_first();
                 }
-                runnable.remove(&(process.busy_until, node));
+                runnable.remove(&(process.runnable_until, node));
                 let load = (runnable.len() + 1 + host.others) as f64 / cores as f64;
-                let end = begin + cost.mul_f64(load.max(1.0));
-                runnable.insert((end, node));
-                end
+                let load = load.max(1.0);
+                // The wait for a first turn uses no CPU time, so it does not add to the load.
+                process.runnable_until = process.runnable_until.max(now) + cost.mul_f64(load);
+                runnable.insert((process.runnable_until, node));
+                let wait = match process.busy_until < now {
+                    true => host.slice.mul_f64(load - 1.0),
+                    false => Duration::ZERO,
+                };
+                begin + wait + cost.mul_f64(load)
             }
         };
+    }
+
+    /// Starts a dial on a [`SharedHost`] if the transport's pacing allows one. Returns whether it did,
+    /// and when to continue.
+    pub(super) fn try_start_dial(&mut self, node: usize, cost: Duration) -> (bool, Instant) {
+        let (now, process) = (self.now, self.nodes[node].process_mut());
+        let free = process.busy_until.max(process.next_dial);
+        if free > now {
+            // The packets that are waiting by then come first.
+            return (false, free + Duration::from_micros(1));
+        }
+        process.next_dial = now + STARTING_TIME / STARTING_MAX as u32;
+        self.spend(node, cost);
+        (true, self.nodes[node].process_mut().busy_until)
     }
 
     /// Charges one of the costs of a [`SharedHost`], if there is one.

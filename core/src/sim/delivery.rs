@@ -62,6 +62,8 @@ pub(super) struct Dial<P: Protocol> {
     /// The timeout while only datagrams wait. With a stream, `timeout` applies.
     pub(super) datagram_timeout: Duration,
     pub(super) timeout: Duration,
+    /// Whether it still waits for its turn to start.
+    is_queued: bool,
     tries: u32,
     /// When to send the next packet.
     pub(super) next: Instant,
@@ -486,6 +488,7 @@ impl<P: Protocol> World<P> {
         let (now, cost) = (self.now, self.machine.handshake);
         let named = matches!(flight.to, Target::Node(_));
         let probes_first = named && self.had_recent_timeout(from);
+        let is_queued = self.host.is_some();
         let process = self.nodes[from].process_mut();
         let (time, engine) = (process.clock(now), process.engine.as_engine());
         let slowdown = engine.as_ref().map_or(1, |engine| engine.dial_slowdown());
@@ -500,6 +503,7 @@ impl<P: Protocol> World<P> {
             begun: now,
             datagram_timeout,
             timeout: DIAL_TIMEOUT * slowdown,
+            is_queued,
             tries: 0,
             next: now,
             probes_sent: probes_first.then_some(0),
@@ -511,7 +515,7 @@ impl<P: Protocol> World<P> {
             dial.waiting.push(flight);
         }
         if begins {
-            if !probes_first {
+            if !probes_first && !is_queued {
                 self.spend(from, cost);
             }
             let at = self.nodes[from].process_mut().busy_until.max(now);
@@ -533,6 +537,16 @@ impl<P: Protocol> World<P> {
         if process.is_frozen() {
             // Continue after the process resumes.
             let at = self.now + RETRANSMIT_AFTER;
+            return self.queue.schedule(at, Scheduled::Dial { from, to });
+        }
+        if dial.is_queued {
+            let cost = match dial.probes_sent {
+                Some(_) => Duration::ZERO,
+                None => self.machine.handshake,
+            };
+            let (has_started, at) = self.try_start_dial(from, cost);
+            let dial = self.dials.get_mut(&(from, to)).expect("found above");
+            (dial.is_queued, dial.begun) = (!has_started, self.now);
             return self.queue.schedule(at, Scheduled::Dial { from, to });
         }
         if let Some(probes_sent) = dial.probes_sent {

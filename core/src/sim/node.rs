@@ -91,6 +91,10 @@ pub struct Process<P: Protocol> {
     pub(super) works: bool,
     /// When the CPU finishes its queued work.
     pub(super) busy_until: Instant,
+    /// Until when that work competes for the cores of a [`SharedHost`](super::SharedHost).
+    pub(super) runnable_until: Instant,
+    /// The earliest start of its next dial on such a host.
+    pub(super) next_dial: Instant,
     /// The engine's next timeout, by the world's clock.
     pub(super) wake: Option<Instant>,
     /// Whether the CPU time for the next timeout has been charged.
@@ -264,6 +268,8 @@ impl<P: Protocol> Node<P> {
             inbox: VecDeque::new(),
             works: false,
             busy_until: now,
+            runnable_until: now,
+            next_dial: now,
             is_waking: false,
             wake: None,
             preparing: false,

@@ -1,6 +1,8 @@
 //! The read-only view of membership that voting works from.
 
 use super::voters::{Voter, VoterSet};
+use std::time::Duration;
+
 use crate::config::{Config, QuorumTie};
 use crate::member::{Member, Profile, State};
 use crate::members::Roster;
@@ -29,6 +31,8 @@ pub(crate) struct Fleet<'a> {
     pub(crate) slowdown: u32,
     /// The host has no CPU time to spare.
     pub(crate) busy: bool,
+    /// See [`Overload::patience`](crate::overload::Overload::patience).
+    pub(crate) patience: Duration,
 }
 
 impl Fleet<'_> {

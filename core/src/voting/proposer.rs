@@ -28,6 +28,8 @@ const GROWTH_DELAY_MAX: Duration = Duration::from_millis(10);
 const GROWTH_BUSY_FACTOR: u32 = 4;
 /// Limit for the rank times the slowdown.
 const STAGGER_STEPS_MAX: u32 = 512;
+/// Later ranks get no longer allowance for a busy host.
+const BUSY_RANK_MAX: usize = 4;
 /// Smaller sets admit new voters without that delay.
 const GROWTH_VOTERS_MIN: usize = 12;
 
@@ -134,6 +136,7 @@ impl Proposer {
         let since = self.review.map_or(fleet.now, |(since, _)| since);
         let steps = rank.min(VOTERS_MAX) as u32 * fleet.slowdown;
         let stagger = fleet.config.probe_timeout_max * steps.min(STAGGER_STEPS_MAX);
+        let stagger = stagger + busy_allowance(fleet) * rank.min(BUSY_RANK_MAX) as u32;
         let turn = (since + self.batch(fleet)).max(self.highest.1) + stagger;
         self.review = Some((since, turn));
         fleet.now >= turn
@@ -197,6 +200,13 @@ impl Proposer {
 
 fn timeout(fleet: Fleet<'_>, ballot: Ballot) -> Duration {
     fleet.config.probe_interval * ballot.round.saturating_add(1).min(8).max(fleet.slowdown)
+        + busy_allowance(fleet)
+}
+
+/// How much longer a proposer on a busy host needs to reach all voters. Without this allowance the
+/// next one would start as well, and add as much work again.
+fn busy_allowance(fleet: Fleet<'_>) -> Duration {
+    fleet.patience * fleet.roster.present().min(VOTERS_MAX) as u32 / VOTERS_MAX as u32
 }
 
 impl Attempt {

@@ -78,6 +78,8 @@ pub(crate) struct Outcome {
     pub(crate) majority: bool,
     /// The member list shows a quorum that the voters have not confirmed.
     pub(crate) doubtful: bool,
+    /// This side was asked to prove its quorum by a vote, and is late with it.
+    pub(crate) overdue: bool,
     /// Another node is known to have this voter set.
     pub(crate) shared: bool,
     /// For how long in all the node should stay after it began to leave or resign.
@@ -364,7 +366,14 @@ impl VotingState {
     /// Nearly all of the node's recent probes went unanswered. Under overload a vote would add to
     /// the load, so quorum is withheld instead.
     pub(crate) fn on_neighbours_silent(&mut self, fleet: Fleet<'_>) {
-        if self.outcome.confirmed && fleet.now >= self.demand_after && fleet.slowdown == 1 {
+        if fleet.slowdown == 1 {
+            self.demand_renewal(fleet);
+        }
+    }
+
+    /// Asks this side to prove its quorum by a vote, at most once per `suspicion_max`.
+    pub(crate) fn demand_renewal(&mut self, fleet: Fleet<'_>) {
+        if self.outcome.confirmed && fleet.now >= self.demand_after {
             self.demand_after = fleet.now + fleet.config.suspicion_max;
             self.require_renewal(fleet, fleet.now);
         }
@@ -506,6 +515,7 @@ impl VotingState {
             confirmed,
             majority,
             doubtful: looks_quorate && !confirmed,
+            overdue: self.renewal.is_overdue(),
             shared: self.outcome.shared,
             hand_over: Duration::ZERO,
             missing: base.without(side),

@@ -9,7 +9,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use convoke_core::dial_policy::{DIAL_TIMEOUT, PACKETS_MAX};
+use convoke_core::dial_policy::{DIAL_TIMEOUT, PACKETS_MAX, STARTING_MAX, STARTING_TIME};
 use convoke_core::{Class, Config as EngineConfig, Instant, NodeId, Target};
 use quinn::ClientConfig;
 use tokio::sync::Semaphore;
@@ -27,10 +27,6 @@ use crate::reachability::reset_probe::ProbePolicy;
 
 /// Concurrent outgoing handshakes. Each costs about a millisecond of CPU time.
 const DIALS_MAX: usize = 64;
-/// Dials that may be in their first [`STARTING_TIME`]. A burst of handshakes would keep a process
-/// that gets little CPU time from answering probes for seconds.
-const STARTING_MAX: usize = 4;
-const STARTING_TIME: Duration = Duration::from_millis(10);
 /// Dials that may be running or queued. Packets for further peers are dropped and counted.
 const WAITING_MAX: usize = 4096;
 /// Minimum time between two dials to replace a peer's stale connection.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use convoke_core::sim::{Health, Machine, SharedHost};
 use convoke_core::{Config, Departure, Signal};
 
-use super::{World, ms, s, settled};
+use super::{World, ms, reset_packet_counters, s, settled};
 
 /// A settled fleet on two cores that are `slowness` times slower than the measured ones.
 fn fleet(seed: u64, size: usize, slowness: u32) -> World {
@@ -107,6 +107,78 @@ fn a_busy_host_still_detects_a_killed_process_at_once_and_a_frozen_one() {
         let is_known = |node| move |world: &World| world.all_hold(node, Health::Failed);
         assert!(run_until(&mut world, s(3), is_known(0)), "seed {seed}");
         world.pause(1);
-        assert!(run_until(&mut world, s(60), is_known(1)), "seed {seed}");
+        // The longest patience, and the time to suspect the member and to tell all others.
+        assert!(
+            run_until(&mut world, s(60 + 20), is_known(1)),
+            "seed {seed}"
+        );
     }
+}
+
+/// The packets that all nodes send in the next 10 s.
+fn traffic(world: &mut World) -> u64 {
+    reset_packet_counters(world);
+    world.run_for(s(10));
+    let sent = world.nodes.iter().map(|node| &node.sent);
+    sent.map(|sent| sent.datagrams + sent.reliable).sum()
+}
+
+fn have_quorum(world: &World, mut nodes: Range<usize>) -> bool {
+    nodes.all(|node| world.nodes[node].engine().has_quorum())
+}
+
+/// Without patience, each wave has hundreds of false failure events: restarted members and the proposer
+/// fall behind by more than the suspicion timeout.
+#[test]
+fn restarts_on_a_saturated_host_fail_no_running_member_and_the_fleet_returns_to_idle() {
+    for (seed, size, slowness) in [(1, 160, 8), (2, 100, 12)] {
+        let mut world = fleet(seed, size, slowness);
+        world.run_for(s(20));
+        let (idle, began) = (traffic(&mut world), world.now);
+        for wave in 0..2 {
+            restart(&mut world, wave * 25..(wave + 1) * 25);
+        }
+        let is_idle = (0..12).any(|_| {
+            traffic(&mut world) < idle * 3 / 2
+                && world.is_converged()
+                && have_quorum(&world, 0..size)
+        });
+        assert_eq!(world.wrong_failures(began).len(), 0, "{size} nodes");
+        assert!(is_idle, "{size} nodes: {}", world.describe());
+    }
+}
+
+#[test]
+fn a_minority_on_a_busy_host_loses_quorum_in_time_and_the_majority_has_it_afterwards() {
+    for others in [12, 40, 70, 150, 500] {
+        for (size, minority) in [(16, 7), (48, 3), (48, 23)] {
+            let mut world = fleet(others as u64, size, 1);
+            set_other_processes(&mut world, others);
+            world.run_for(s(20));
+            let sides = [(0..minority).collect(), (minority..size).collect()];
+            world.network.cut_into(&sides);
+            world.run_for(world.config.quorum_overlap_max());
+            let case = format!("{minority} of {size} beside {others} processes");
+            let claims =
+                |world: &World| (0..minority).any(|node| have_quorum(world, node..node + 1));
+            assert!(!run_until(&mut world, s(20), claims), "{case}");
+            set_other_processes(&mut world, 0);
+            let serves = |world: &World| have_quorum(world, minority..size);
+            assert!(run_until(&mut world, s(120), serves), "{case}");
+        }
+    }
+}
+
+/// A node sends about 40 packets for a wave, and 120 without the batching of leaves.
+#[test]
+fn a_busy_host_batches_the_leaves_of_a_wave() {
+    let mut world = fleet(1, 384, 1);
+    world.run_for(s(20));
+    reset_packet_counters(&mut world);
+    for wave in 0..3 {
+        restart(&mut world, wave * 25..(wave + 1) * 25);
+    }
+    let sent = world.nodes[75..].iter().map(|node| &node.sent);
+    let packets = sent.map(|sent| sent.datagrams + sent.reliable).sum::<u64>() / (309 * 3);
+    assert!(packets < 75, "{packets}");
 }
