@@ -17,6 +17,8 @@ const POLL_MIN: Duration = Duration::from_millis(2);
 /// Agents are numbered from 0, which is the seed.
 pub(super) struct Agents {
     launcher: Launcher,
+    /// Only the seed's start is waited for.
+    burst: bool,
     members: BTreeMap<usize, Member>,
     running: HashSet<usize>,
     /// Agents that were stopped at some time and that others may still rightly declare failed.
@@ -34,9 +36,10 @@ struct Member {
 }
 
 impl Agents {
-    pub(super) fn new(launcher: Launcher) -> Self {
+    pub(super) fn new(launcher: Launcher, burst: bool) -> Self {
         Self {
             launcher,
+            burst,
             members: BTreeMap::new(),
             running: HashSet::new(),
             excused: HashSet::new(),
@@ -61,10 +64,13 @@ impl Agents {
         std::mem::take(&mut self.false_failures)
     }
 
-    /// Starts or restarts an agent, and waits until it reports that it runs.
+    /// Starts or restarts an agent, and, except in a burst, waits until it reports that it runs.
     pub(super) fn start(&mut self, number: usize) -> anyhow::Result<()> {
         let seed = self.launcher.kind.seed(0);
-        let (agent, log) = self.launcher.start(number, Some(&seed))?;
+        let (agent, log) = match self.burst && number > 0 {
+            true => self.launcher.launch(number, Some(&seed))?,
+            false => self.launcher.start(number, Some(&seed))?,
+        };
         let view = HashSet::new();
         self.members.insert(number, Member { agent, log, view });
         self.running.insert(number);

@@ -1,6 +1,6 @@
 //! Measures agents as they are deployed: one process per node, with default settings and log files.
 //!
-//! Each subject and size runs through all `phases` once, in its own network and PID namespace and at
+//! Each subject and size runs through all `phases` once per round, in its own network and PID namespace and at
 //! the lowest priority. A watchdog ends the namespace, and so every agent, at the deadline. Figures
 //! are reported as they are measured, so a run that is cut short keeps its earlier ones.
 
@@ -46,6 +46,12 @@ struct Args {
     /// Minimum time between two starts in the boot, in milliseconds
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=60_000))]
     pace: u64,
+    /// Start agents as fast as they spawn, without waiting until the previous one runs
+    #[arg(long)]
+    burst: bool,
+    /// Runs of each fleet; the table has their median and range
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=100))]
+    rounds: u32,
     /// Agents that the restart phase stops at once [default: an eighth of the fleet]
     #[arg(long)]
     wave: Option<NonZeroUsize>,
@@ -78,7 +84,7 @@ pub fn main() -> anyhow::Result<()> {
                 Duration::from_secs(args.seconds),
             );
             // The kernel ends all agents at once with this process. One by one, they would start a storm.
-            let mut agents = ManuallyDrop::new(Agents::new(launcher));
+            let mut agents = ManuallyDrop::new(Agents::new(launcher, args.burst));
             phases::run(&mut agents, nodes, pace, args.wave, &args.phases, duration)
         },
     );
@@ -88,20 +94,26 @@ pub fn main() -> anyhow::Result<()> {
     if let Some(keep) = &args.keep {
         fs::create_dir(keep).with_context(|| format!("cannot create {}", keep.display()))?;
     }
-    let mut runs = Vec::new();
+    let mut fleets = Vec::new();
     for &nodes in &args.nodes {
         for &kind in &args.subjects {
             let name = format!("{kind:?}").to_lowercase();
-            let keep = args
-                .keep
-                .as_ref()
-                .map(|keep| keep.join(format!("{name}-{nodes}")));
-            let task = (kind, nodes, keep.map(std::path::absolute).transpose()?);
-            let mut run = Run::new(format!("{name}, {nodes}"));
-            namespace::supervise(&mut run, task, Duration::from_secs(args.deadline))?;
-            runs.push(run);
+            fleets.push((kind, nodes, Run::new(format!("{name}, {nodes}")), name));
         }
     }
+    // Subjects alternate, so that a change in the machine's speed affects all of them.
+    for round in 1..=args.rounds {
+        for (kind, nodes, run, name) in &mut fleets {
+            let folder = match args.rounds {
+                1 => format!("{name}-{nodes}"),
+                _ => format!("{name}-{nodes}-{round}"),
+            };
+            let keep = args.keep.as_ref().map(|keep| keep.join(folder));
+            let task = (*kind, *nodes, keep.map(std::path::absolute).transpose()?);
+            namespace::supervise(run, task, Duration::from_secs(args.deadline))?;
+        }
+    }
+    let runs = Vec::from_iter(fleets.into_iter().map(|(_, _, run, _)| run));
     report::print(&runs);
     if let Some(path) = &args.svg {
         let written = fs::write(path, plot::bars(&runs)?);

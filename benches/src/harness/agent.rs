@@ -101,8 +101,7 @@ impl Launcher {
 
     /// Starts or restarts an agent that logs to a file, and blocks until it runs.
     pub(crate) fn start(&self, number: usize, seed: Option<&str>) -> anyhow::Result<(Agent, Log)> {
-        let path = self.folder.join(format!("{number}.log"));
-        let output = File::options().create(true).append(true).open(&path)?;
+        let (path, output) = self.open_log(number)?;
         let (mut startup, log) = (Log::from_end(&path)?, Log::from_end(&path)?);
         let mut agent = self.spawn(number, seed, output.into())?;
         while !startup.any(|line| self.kind.is_started(&line)) {
@@ -112,6 +111,19 @@ impl Launcher {
             thread::sleep(POLL);
         }
         Ok((agent, log))
+    }
+
+    /// Like [`Self::start`], but does not wait until the agent runs.
+    pub(crate) fn launch(&self, number: usize, seed: Option<&str>) -> anyhow::Result<(Agent, Log)> {
+        let (path, output) = self.open_log(number)?;
+        let log = Log::from_end(&path)?;
+        Ok((self.spawn(number, seed, output.into())?, log))
+    }
+
+    fn open_log(&self, number: usize) -> io::Result<(PathBuf, File)> {
+        let path = self.folder.join(format!("{number}.log"));
+        let file = File::options().create(true).append(true).open(&path)?;
+        Ok((path, file))
     }
 
     /// Starts an agent whose log lines go to `on_line` without delay, and blocks until it runs.
