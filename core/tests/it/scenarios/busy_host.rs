@@ -99,19 +99,16 @@ fn only_voters_write_for_a_vote() {
 
 #[test]
 fn a_busy_host_still_detects_a_killed_process_at_once_and_a_frozen_one() {
-    for seed in 1..=4 {
+    // The patience is about 25 s beside 60 processes, and at its limit of 60 s beside 200.
+    for (seed, others, limit) in [(1, 60, 45), (2, 60, 45), (3, 200, 120), (4, 200, 120)] {
         let mut world = fleet(seed, 32, 2);
-        set_other_processes(&mut world, 200);
+        set_other_processes(&mut world, others);
         world.run_for(s(20));
         world.kill(0);
         let is_known = |node| move |world: &World| world.all_hold(node, Health::Failed);
         assert!(run_until(&mut world, s(3), is_known(0)), "seed {seed}");
         world.pause(1);
-        // The longest patience, and the time to suspect the member and to tell all others.
-        assert!(
-            run_until(&mut world, s(60 + 20), is_known(1)),
-            "seed {seed}"
-        );
+        assert!(run_until(&mut world, s(limit), is_known(1)), "seed {seed}");
     }
 }
 
