@@ -23,7 +23,8 @@ pub(crate) use demo::DemoArgs;
 pub(crate) use elections::{LeadArgs, LeaderArgs};
 pub(crate) use hints::{print_usage_error, suggest_command};
 pub(crate) use measure::MeasureArgs;
-pub(crate) use operate::{HealthArgs, RemoteArgs, StopArgs};
+use operate::hidden_selectors;
+pub(crate) use operate::{HealthArgs, LocalArgs, RemoteArgs, StopArgs};
 pub(crate) use run::RunArgs;
 pub(crate) use security::{CaArgs, CaCommand, RotateArgs};
 pub(crate) use services::{
@@ -46,9 +47,8 @@ pub(crate) use simulate::{NetArg, ProtocolArg, ScenarioArg, SimulateArgs, share,
      exit 0)."
 )]
 pub(crate) struct Cli {
-    /// Local node to connect to [default: $CONVOKE_NODE_NAME, or the only running node]
-    #[arg(long, global = true, value_name = "NAME", display_order = 900)]
-    pub(crate) node: Option<String>,
+    #[command(flatten)]
+    pub(crate) local: LocalArgs,
 
     #[command(flatten)]
     pub(crate) remote: RemoteArgs,
@@ -64,6 +64,7 @@ pub(crate) enum Command {
     /// On SIGTERM or SIGINT the node leaves the cluster gracefully and exits. SIGHUP reloads
     /// node.tags, node.checks, handlers.*, log.level, cluster.autoclean, cluster.expect, cluster.founder,
     /// cluster.static.seeds and security.*; other changes require a restart.
+    #[command(args = hidden_selectors())]
     Start(Box<StartArgs>),
     /// Stop a node gracefully, as SIGTERM does, and wait until it has exited
     Stop(StopArgs),
@@ -131,6 +132,7 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Secret(SecretCommand),
     /// Create a certificate authority for pki mode, and issue or revoke node certificates
+    #[command(args = hidden_selectors())]
     Ca(CaArgs),
     /// Show which secrets and CAs each member uses, and when its certificate expires
     Credentials {
@@ -139,18 +141,22 @@ pub(crate) enum Command {
         json: bool,
     },
     /// Validate, show or import the configuration, or print a template
-    #[command(subcommand)]
+    #[command(subcommand, args = hidden_selectors())]
     Config(ConfigCommand),
     /// Run a demo cluster on loopback through join, leave, crash, silence, partition and heal
+    #[command(args = hidden_selectors())]
     Demo(DemoArgs),
     /// Simulate crashes, partitions and packet loss in a large cluster, in virtual time
+    #[command(args = hidden_selectors())]
     Simulate(Box<SimulateArgs>),
     /// Print shell completions
+    #[command(args = hidden_selectors())]
     Completions {
         /// Shell to generate completions for
         shell: clap_complete::Shell,
     },
     /// Print a manual page
+    #[command(args = hidden_selectors())]
     Man {
         /// Command to document, such as `cluster join` [default: the top-level page]
         command: Vec<String>,
@@ -270,6 +276,7 @@ pub(crate) struct DiagnoseArgs {
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum SecretCommand {
     /// Generate a random cluster secret or HTTP token
+    #[command(args = hidden_selectors())]
     Generate {
         /// Write the secret to a new file (mode 0600) instead of stdout; never overwrites
         #[arg(long, value_name = "FILE")]
@@ -285,6 +292,7 @@ pub(crate) enum SecretCommand {
     /// command again on any member.
     Rotate(RotateArgs),
     /// Print the secret's fingerprint, which is safe to share and compare across nodes
+    #[command(args = hidden_selectors())]
     Fingerprint {
         /// Secret file [default: the file that `start` would use]
         file: Option<PathBuf>,
@@ -449,7 +457,52 @@ mod tests {
             "convoke --node a cluster leave",
             "convoke cluster leave --node a",
         ] {
-            assert_eq!(parse(line).unwrap().node.as_deref(), Some("a"), "{line}");
+            assert_eq!(
+                parse(line).unwrap().local.node.as_deref(),
+                Some("a"),
+                "{line}"
+            );
+        }
+    }
+
+    #[test]
+    fn help_lists_the_node_selectors_only_for_commands_that_connect_to_a_node() {
+        let listed = |command: &str| {
+            let line = format!("convoke {command} --help");
+            let help = Cli::try_parse_from(line.split(' '))
+                .unwrap_err()
+                .to_string();
+            ["--node <", "--url <", "--token-file <", "--ca-file <"].map(|it| help.contains(it))
+        };
+        for command in ["stop", "cluster join", "diagnose", "secret rotate"] {
+            assert_eq!(listed(command), [true; 4], "{command}");
+        }
+        for command in [
+            "start",
+            "demo",
+            "simulate",
+            "ca",
+            "ca issue",
+            "config",
+            "config show",
+            "secret generate",
+            "secret fingerprint",
+            "completions",
+            "man",
+        ] {
+            assert_eq!(listed(command), [false; 4], "{command}");
+        }
+    }
+
+    #[test]
+    fn hidden_selectors_are_still_parsed_so_that_a_refusal_can_explain() {
+        for command in ["start", "config show"] {
+            let flags = "--node a --url b";
+            for line in [format!("{flags} {command}"), format!("{command} {flags}")] {
+                let cli = parse(&format!("convoke {line}")).unwrap();
+                assert_eq!(cli.local.node.as_deref(), Some("a"), "{line}");
+                assert_eq!(cli.remote.url.as_deref(), Some("b"), "{line}");
+            }
         }
     }
 

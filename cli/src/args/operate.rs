@@ -1,13 +1,20 @@
-//! Arguments for reaching a remote node, and those of `health` and `stop`.
+//! Arguments that select a running node, and those of `health` and `stop`.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Arg, Args};
 
 use super::{Command, SecretCommand};
 use crate::config::cli_duration;
 use crate::exit::{Code, Exit};
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct LocalArgs {
+    /// Local node to connect to [default: $CONVOKE_NODE_NAME, or the only running node]
+    #[arg(long, global = true, value_name = "NAME", display_order = 900)]
+    pub(crate) node: Option<String>,
+}
 
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct RemoteArgs {
@@ -44,6 +51,14 @@ impl RemoteArgs {
         let message = format!("--url, --token-file and --ca-file select a running node: {advice}");
         Err(Exit::new(Code::Usage, message))
     }
+}
+
+/// Hidden copies of the global flags, for a command that connects to no node. They take the place of
+/// the inherited ones, so the flags are still parsed but its help does not offer them.
+pub(super) fn hidden_selectors() -> Vec<Arg> {
+    let selectors = RemoteArgs::augment_args(LocalArgs::augment_args(clap::Command::default()));
+    let selectors = selectors.get_arguments();
+    selectors.map(|arg| arg.clone().hide(true)).collect()
 }
 
 #[derive(Clone, Debug, Args)]

@@ -53,7 +53,7 @@ pub(crate) fn run(cli: Cli) -> anyhow::Result<()> {
     let out = &mut io::stdout().lock();
     cli.remote.check(&cli.command)?;
     let wanted = Wanted {
-        node: cli.node,
+        node: cli.local.node,
         remote: cli.remote,
     };
     match cli.command {
