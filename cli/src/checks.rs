@@ -15,6 +15,7 @@ pub(crate) use self::configured::Configured;
 use self::damper::Damper;
 pub(crate) use self::group::{Group, Reports};
 use self::probe::Prober;
+pub(crate) use self::probe::verify_ca_files;
 use crate::config::checks::Check;
 use crate::model::holds::{CheckReport, CheckState, bounded};
 

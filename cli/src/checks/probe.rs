@@ -25,6 +25,17 @@ const SUPERVISOR_MARGIN: Duration = Duration::from_secs(2);
 /// How much of a command's output is read. A report then keeps its start.
 const COMMAND_OUTPUT_BYTES_MAX: usize = 64 << 10;
 
+/// Loads the CA files that `checks` name, so that a command can refuse an unusable one before it starts
+/// anything. Blocks.
+pub(crate) fn verify_ca_files(checks: &[Check]) -> anyhow::Result<()> {
+    for check in checks {
+        if let (Probe::Http(url), Some(ca_file)) = (&check.probe, &check.ca_file) {
+            Connector::new(url.host().unwrap_or_default(), Some(ca_file))?;
+        }
+    }
+    Ok(())
+}
+
 pub(super) struct Prober {
     node: Option<String>,
     /// Kept while probes succeed, so a corrected CA file is picked up.

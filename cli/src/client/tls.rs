@@ -36,7 +36,8 @@ impl Connector {
         let trusted = match ca_file {
             Some(path) => Pem::read(path)
                 .and_then(|pem| pem.certificates())
-                .with_context(|| format!("cannot use {}", path.display()))?,
+                // The message already includes its source, which a context would repeat.
+                .map_err(|error| anyhow!("cannot use {}: {error}", path.display()))?,
             None => rustls_native_certs::load_native_certs().certs,
         };
         let (usable, unusable) = roots.add_parsable_certificates(trusted.iter().cloned());

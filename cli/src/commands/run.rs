@@ -18,7 +18,7 @@ use super::Wanted;
 use super::hold::Hold;
 use super::lead::{Job, Order, Outcome, Signals, Stage, report, status_after};
 use crate::args::RunArgs;
-use crate::checks::Group;
+use crate::checks::{Group, verify_ca_files};
 use crate::config::checks::{Check, add_tags};
 use crate::config::show_duration;
 use crate::exit::{Code, Exit, Status};
@@ -33,6 +33,7 @@ pub(super) async fn run(args: &RunArgs, wanted: &Wanted) -> anyhow::Result<()> {
     add_tags(&mut tags, args.tags.clone()).map_err(|it| Exit::new(Code::Usage, it))?;
     let program = Path::new(&args.command[0]).file_name().unwrap_or_default();
     let checks = args.checks.checks(&program.to_string_lossy())?;
+    verify_ca_files(&checks)?;
     let client = wanted.client().await?;
     let node = wanted.pinned_to(&client).node;
     let mut hold = Hold::new(wanted, &client, tags, args.ttl);

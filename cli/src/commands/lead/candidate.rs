@@ -13,7 +13,7 @@ use super::campaign::{self, Grant};
 use super::report;
 use super::resignation::Resignation;
 use crate::args::LeadArgs;
-use crate::checks::{Group, Reports};
+use crate::checks::{Group, Reports, verify_ca_files};
 use crate::client::Client;
 use crate::commands::Wanted;
 use crate::commands::hold::Hold;
@@ -39,6 +39,7 @@ pub(super) struct Candidate<'a> {
 impl<'a> Candidate<'a> {
     pub(super) async fn new(args: &'a LeadArgs, wanted: &Wanted) -> anyhow::Result<Self> {
         let checks = args.checks.checks(args.name.as_str())?;
+        verify_ca_files(&checks)?;
         let (has_checks, client) = (!checks.is_empty(), wanted.client().await?);
         let wanted = wanted.pinned_to(&client);
         let checks = Group::start(checks, wanted.node.as_deref(), |_| ());

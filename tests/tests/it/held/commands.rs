@@ -109,6 +109,14 @@ fn collisions_and_mistakes_are_refused_before_the_command_starts() {
         refused.expect_code(code).expect_complaint(&[complaint]);
         assert_eq!(refused.stdout, "");
     }
+    for command in ["run --tag a=1", "lead job"] {
+        let check = "--check-http https://127.0.0.1:1/ --check-ca-file /missing.pem";
+        let line = format!("{command} {check} -- echo started");
+        let refused = node.convoke(&Vec::from_iter(line.split(' ')));
+        (refused.expect_code(1)).expect_complaint(&["cannot use /missing.pem"]);
+        assert_eq!(refused.stderr.matches("No such file").count(), 1);
+        assert_eq!(refused.stdout, "");
+    }
     let deleted = node.convoke(&["tags", "delete", "role"]);
     deleted.expect_code(1).expect_complaint(&["is held"]);
     node.convoke(&["run", "--tag", "role=web", "--", "sh", "-c", "exit 7"])
