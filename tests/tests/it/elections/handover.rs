@@ -72,7 +72,8 @@ fn a_resignation_that_is_still_pending_does_not_hold_up_the_reader_of_the_output
     let (_fleet, node) = start_single();
     let details = node.api().send("GET /v1/node", "").unwrap().body;
     let agent = &details.parse::<serde_json::Value>().unwrap()["pid"];
-    let script = format!("kill -KILL {agent}; echo done");
+    // `lead` sends SIGTERM when it notices that the agent is gone, which can be before the `echo`.
+    let script = format!("trap '' TERM; kill -KILL {agent}; echo done");
     let lead = node.command(&[
         "lead", "job", "--lease", "60s", "--wait", "0", "--", "sh", "-c", &script,
     ]);
@@ -82,7 +83,8 @@ fn a_resignation_that_is_still_pending_does_not_hold_up_the_reader_of_the_output
             &lead,
         ))
     };
-    assert!(without_expiry(piped).stdout.contains("done"));
+    let output = without_expiry(piped);
+    assert!(output.stdout.contains("done"), "{output:?}");
 }
 
 #[test]
