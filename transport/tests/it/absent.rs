@@ -252,6 +252,8 @@ async fn a_full_record_is_sent_in_pages_and_its_overflow_is_reported_once() {
     }
 
     for warnings in [1, 0] {
+        // A node that was stalled, as by a record of this size, regains quorum after a round trip.
+        voted(&world.running).await;
         let rotated = world.running[0].rotate_secret(false, drop).await.unwrap();
         assert_eq!(rotated.skipped.len(), RECORDED_MAX);
         assert!(rotated.skipped.iter().all(|it| it.node != names[0]));

@@ -4,7 +4,7 @@
 use std::future::{Ready, pending};
 use std::sync::Arc;
 
-use crate::common::{PATIENCE, all_hold, fleet};
+use crate::common::{PATIENCE, all_hold, fleet, panic_quietly};
 use convoke::faults::FaultyNetwork;
 use convoke::{Callbacks, Change, LeaveError, MemberState};
 use tokio::time::timeout;
@@ -38,7 +38,7 @@ async fn a_leave_that_a_shutdown_overtakes_does_not_report_success() {
 async fn a_callback_that_panics_before_it_returns_a_future_blocks_nothing() {
     let (report, mut resumed) = tokio::sync::mpsc::channel(2);
     let callbacks = Callbacks::default()
-        .on_prepare(|_| -> Ready<()> { panic!("in a callback") })
+        .on_prepare(|_| -> Ready<()> { panic_quietly() })
         .on_resume(move |change, _| {
             report.try_send(change).unwrap();
             async {}

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io, thread};
 
-use crate::common::{PATIENCE, fleet, until, voted};
+use crate::common::{PATIENCE, fleet, panic_quietly, until, voted};
 use convoke::faults::FaultyNetwork;
 use convoke::{EngineConfig, ForceLeaveError, Health, StoreError};
 use tokio::time::timeout;
@@ -45,7 +45,9 @@ struct PanickingLog;
 
 impl io::Write for PanickingLog {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        assert!(!String::from_utf8_lossy(line).contains("member removed"));
+        if String::from_utf8_lossy(line).contains("member removed") {
+            panic_quietly();
+        }
         Ok(line.len())
     }
 

@@ -11,12 +11,12 @@ use convoke::{EngineConfig, Event, MemberState, Node, NodeName, Options, Peer, R
 /// A node on its own thread, which a test can block.
 struct Stallable {
     node: Node,
-    stalls: mpsc::Sender<Duration>,
+    stalls: mpsc::Sender<Box<dyn FnOnce() + Send>>,
 }
 
 impl Stallable {
     fn start(options: Options, seed: Peer) -> Self {
-        let (stalls, stall) = mpsc::channel::<Duration>();
+        let (stalls, stall) = mpsc::channel::<Box<dyn FnOnce() + Send>>();
         let (started, node) = mpsc::channel();
         thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread()
@@ -29,7 +29,7 @@ impl Stallable {
                 loop {
                     match stall.try_recv() {
                         // Blocks every task of this thread's runtime.
-                        Ok(stall) => thread::sleep(stall),
+                        Ok(stall) => stall(),
                         Err(mpsc::TryRecvError::Empty) => {
                             tokio::time::sleep(Duration::from_millis(5)).await;
                         }
@@ -44,8 +44,9 @@ impl Stallable {
         }
     }
 
-    fn stall(&self, stall: Duration) {
-        self.stalls.send(stall).unwrap();
+    /// Blocks the node until `stall` returns.
+    fn stall(&self, stall: impl FnOnce() + Send + 'static) {
+        self.stalls.send(Box::new(stall)).unwrap();
     }
 }
 
@@ -95,7 +96,7 @@ async fn a_two_second_stall_causes_no_failure_on_either_side() {
         .map(Node::subscribe)
         .collect();
     for _ in 0..3 {
-        slow.stall(Duration::from_secs(2));
+        slow.stall(|| thread::sleep(Duration::from_secs(2)));
         tokio::time::sleep(Duration::from_millis(4500)).await;
     }
     for events in &mut events {
@@ -108,10 +109,13 @@ async fn a_node_that_failed_during_a_stall_rejoins_by_itself() {
     let (nodes, slow) = fleet(EngineConfig::lan()).await;
     let name = slow.node.name().clone();
     let mut events = slow.node.subscribe();
-    slow.stall(Duration::from_secs(10));
+    // The stall lasts for 10 s, or until the others have declared the failure if that takes longer.
+    let (resume, resumed) = mpsc::channel();
+    slow.stall(move || resumed.recv().unwrap());
     let resumes = Instant::now() + Duration::from_secs(10);
     all_hold(&nodes, &name, Some(MemberState::Failed)).await;
     tokio::time::sleep_until(resumes.into()).await;
+    resume.send(()).unwrap();
     let all: Vec<_> = nodes.iter().chain([&slow.node]).cloned().collect();
     until("it is back", || {
         let view = nodes.iter().find(|node| node.view().size() != all.len());

@@ -16,6 +16,12 @@ pub(crate) fn name(text: &str) -> NodeName {
     text.parse().unwrap()
 }
 
+/// Panics without running the panic hook. With `RUST_BACKTRACE` set, the hook blocks the thread, and so
+/// every node on it, while it resolves symbols.
+pub(crate) fn panic_quietly() -> ! {
+    std::panic::resume_unwind(Box::new("a deliberate panic"))
+}
+
 pub(crate) fn any_port() -> Option<SocketAddr> {
     Some(SocketAddr::from(([127, 0, 0, 1], 0)))
 }

@@ -10,7 +10,7 @@ use convoke::{CallError, Identity, Node, Payload, Secret};
 use tokio::sync::Semaphore;
 
 use super::in_time;
-use crate::common::{PATIENCE, address, fleet, name, options, until};
+use crate::common::{PATIENCE, address, fleet, name, options, panic_quietly, until};
 
 #[tokio::test]
 async fn a_call_returns_the_response_or_a_typed_error() {
@@ -19,7 +19,7 @@ async fn a_call_returns_the_response_or_a_typed_error() {
     let handler = async |call: convoke::Call| match call.payload.as_str() {
         Some("who") => Ok(Payload::from(call.from.as_str())),
         Some("fail") => Err("as asked"),
-        Some("panic") => panic!("as asked"),
+        Some("panic") => panic_quietly(),
         Some("huge") => Ok(vec![0; CALL_BYTES_MAX + 1].into()),
         _ => Ok(call.payload),
     };
