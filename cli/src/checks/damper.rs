@@ -120,11 +120,11 @@ mod tests {
         assert!(recovered.ends_with("ppfp"), "{recovered}");
     }
 
-    /// 1,000 members if `TESTS_LONG` is 1, and otherwise 128.
+    /// 1,000 members if `TESTS_LONG` is 1, and otherwise 64.
     #[test]
     fn a_check_that_flaps_on_every_member_causes_bounded_traffic_and_no_false_failure() {
         let is_long = std::env::var_os("TESTS_LONG").is_some_and(|value| value == "1");
-        let size = if is_long { 1000 } else { 128 };
+        let size = if is_long { 1000 } else { 64 };
         let mut world = World::<Engine>::empty(1, Config::lan());
         world.settle_cluster(size);
         world.run_for(Duration::from_secs(20));

@@ -83,11 +83,14 @@ impl Scope {
     }
 }
 
+fn is_long() -> bool {
+    std::env::var_os("TESTS_LONG").is_some_and(|value| value == "1")
+}
+
 /// Explores each scope under each of its rules. Together they must reach every witness.
 fn verify(scopes: &[(Scope, &[Rule])], long: &[(Scope, &[Rule])]) {
-    let is_long = std::env::var_os("TESTS_LONG").is_some_and(|value| value == "1");
     let mut reached = BTreeSet::new();
-    for &(scope, rules) in scopes.iter().chain(long.iter().filter(|_| is_long)) {
+    for &(scope, rules) in scopes.iter().chain(long.iter().filter(|_| is_long())) {
         for &rule in rules {
             reached.extend(verify_scope(Scope { rule, ..scope }));
         }

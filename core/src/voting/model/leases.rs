@@ -16,6 +16,8 @@
 //! voter, and by one that has adopted the successor and crashes before it has stored that. It may be
 //! relayed. A grant may be released as such, or as a claim, as it is after a restart. The first set
 //! may be a backup of a history that went on.
+//!
+//! `TESTS_LONG=1` adds the second list of scopes of each test.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -599,8 +601,11 @@ fn bounds(first: Nodes, successor: Nodes) -> Bounds {
     clippy::print_stdout,
     reason = "`--nocapture` shows the size of each search"
 )]
-fn verify(scopes: &[Bounds]) {
-    for &bounds in scopes {
+fn verify(scopes: &[Bounds], long: &[Bounds]) {
+    for &bounds in scopes
+        .iter()
+        .chain(long.iter().filter(|_| super::is_long()))
+    {
         let explored = Search::explore(bounds);
         let (states, witnesses) =
             explored.unwrap_or_else(|found| panic!("{found:?} in {bounds:?}"));
@@ -626,38 +631,44 @@ fn renewals_across_a_change_of_voters_leave_one_leader() {
         renews: true,
         ..bounds(first, successor)
     };
-    verify(&[
-        renewing(0b111, 0b111),
-        renewing(0b111, 0b100),
-        renewing(0b001, 0b111),
-        Bounds {
-            rule: Rule::OldestBreaksTies,
-            ..renewing(0b011, 0b110)
-        },
-        Bounds {
-            rule: Rule::KeepOldest,
-            ..renewing(0b111, 0b110)
-        },
-    ]);
+    verify(
+        &[
+            renewing(0b111, 0b100),
+            Bounds {
+                rule: Rule::OldestBreaksTies,
+                ..renewing(0b011, 0b110)
+            },
+        ],
+        &[
+            renewing(0b111, 0b111),
+            renewing(0b001, 0b111),
+            Bounds {
+                rule: Rule::KeepOldest,
+                ..renewing(0b111, 0b110)
+            },
+        ],
+    );
 }
 
 #[test]
 fn releases_and_a_lost_record_leave_one_leader() {
-    verify(&[
-        Bounds {
-            resigns: [true, false],
-            ..bounds(0b111, 0b110)
-        },
-        Bounds {
+    verify(
+        &[
+            Bounds {
+                resigns: [true, false],
+                ..bounds(0b111, 0b110)
+            },
+            Bounds {
+                may_lose: 0b010,
+                ..bounds(0b111, 0b110)
+            },
+        ],
+        &[Bounds {
             resigns: [true; 2],
             renews: true,
             ..bounds(0b011, 0b100)
-        },
-        Bounds {
-            may_lose: 0b010,
-            ..bounds(0b111, 0b110)
-        },
-    ]);
+        }],
+    );
 }
 
 #[test]
@@ -666,25 +677,28 @@ fn relayed_renewals_and_a_future_voter_that_loses_its_record_leave_one_leader() 
         renews: true,
         ..bounds(first, successor)
     };
-    verify(&[
-        Bounds {
+    verify(
+        &[Bounds {
             is_indirect: true,
             resigns: [true, false],
             ..renewing(0b011, 0b110)
-        },
-        Bounds {
+        }],
+        &[Bounds {
             may_lose: 0b010,
             ..renewing(0b001, 0b111)
-        },
-    ]);
+        }],
+    );
 }
 
 #[test]
 fn one_right_clock_in_every_quorum_outruns_a_lost_history() {
-    verify(&[Bounds {
-        restored: 0b011,
-        ..bounds(0b111, 0b111)
-    }]);
+    verify(
+        &[Bounds {
+            restored: 0b011,
+            ..bounds(0b111, 0b111)
+        }],
+        &[],
+    );
 }
 
 #[test]
@@ -693,13 +707,16 @@ fn tokens_rise_whatever_the_clocks() {
         clocks_hold: false,
         ..bounds(first, successor)
     };
-    verify(&[
-        timeless(0b111, 0b111),
-        Bounds {
-            may_lose: 0b010,
-            ..timeless(0b111, 0b100)
-        },
-    ]);
+    verify(
+        &[
+            timeless(0b111, 0b111),
+            Bounds {
+                may_lose: 0b010,
+                ..timeless(0b111, 0b100)
+            },
+        ],
+        &[],
+    );
 }
 
 #[test]
