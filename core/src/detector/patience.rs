@@ -1,0 +1,51 @@
+//! How long silence proves nothing on a busy host.
+//!
+//! The scheduler gives each runnable process the same share. An idle observer is then a little late,
+//! while a member with much work falls behind by seconds, so late timers predict long silences. A closed
+//! port needs no patience.
+//!
+//! A minority must still lose quorum in time. Several silent members are more likely cut off than all
+//! short of CPU time, and get less patience. If even that is too long, the side is asked for a vote.
+
+use std::time::Duration;
+
+use super::observations::Observations;
+use super::suspects::Suspects;
+use crate::context::Context;
+use crate::members::OBSERVERS_MAX;
+
+/// Number of long-silent suspects that suggests a partition.
+const SEVERAL: usize = 3;
+/// Several suspects get this fraction of the patience.
+const SEVERAL_DIVISOR: u32 = 4;
+
+/// The patience with a single member. A small cluster has no work that takes long, and without votes
+/// only declarations tell a side that it has lost quorum.
+pub(super) fn with_one(cx: &Context<'_>, seen: &Observations) -> Duration {
+    match seen.has_votes && cx.roster.present() > OBSERVERS_MAX + 1 {
+        true => cx.overload.patience(cx.config),
+        false => Duration::ZERO,
+    }
+}
+
+/// The patience with each of the current suspects.
+pub(super) fn with_each(cx: &Context<'_>, seen: &Observations, suspects: &Suspects) -> Duration {
+    let patience = with_one(cx, seen);
+    match patience.is_zero() || !(seen.is_mass_failure(cx.now) || has_several(cx, suspects)) {
+        true => patience,
+        false => patience / SEVERAL_DIVISOR,
+    }
+}
+
+/// Whether the declarations that would reveal a partition come too late for the quorum bound.
+pub(super) fn may_hide_partition(
+    cx: &Context<'_>,
+    seen: &Observations,
+    suspects: &Suspects,
+) -> bool {
+    with_each(cx, seen, suspects) > cx.config.suspicion_max * 2 / 3 && has_several(cx, suspects)
+}
+
+fn has_several(cx: &Context<'_>, suspects: &Suspects) -> bool {
+    suspects.count_older(cx.config.suspicion_min / 2, cx.now) >= SEVERAL
+}
