@@ -148,6 +148,8 @@ fn a_member_may_be_removed_at_any_moment_of_the_vote_that_seats_it() {
         world.add_many(2);
         world.set_disk(0, Disk::Slow(ms(30)));
         world.join(1, 0).unwrap();
+        // The join can end while the joiner's profile is still on its way to the seed.
+        world.run_until(s(1), World::is_converged).unwrap();
         world.run_for(ms(millis));
         remove(&mut world, 0, 1);
         world.run_for(s(30));
