@@ -104,7 +104,7 @@ fn idle_traffic_returns_to_normal_after_workers_came_and_went() {
         super::sum(world, |(sent, _)| sent.bytes)
     };
     let growth = limit("times the earlier traffic", 1.25, With(1.12), Without(5.8));
-    assert_means(4, [growth], |seed| {
+    assert_means(10, [growth], |seed| {
         let mut world = super::settled(seed, 3, config.clone());
         let before = bytes_in(&mut world, s(600));
         for worker in 0..50 {

@@ -39,7 +39,7 @@ fn wan_settings_detect_quickly_between_nearby_hosts() {
         world.network.delay = Delay::Uniform(ms(1), ms(1));
     };
     let time = limit("seconds", 2.25, With(1.92), Without(2.67));
-    assert_means(60, [time], |seed| detect_killed(seed, 16, 3, prepare));
+    assert_means(120, [time], |seed| detect_killed(seed, 16, 3, prepare));
 }
 
 #[test]

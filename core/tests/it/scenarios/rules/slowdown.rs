@@ -44,7 +44,7 @@ fn a_mass_failure_in_a_slowed_cluster_opens_few_connections() {
 #[test]
 fn a_long_pause_in_a_slowed_cluster_is_refuted_promptly() {
     let time = limit("seconds", 1.8, With(1.03), Without(3.23));
-    assert_means(6, [time], |seed| {
+    assert_means(30, [time], |seed| {
         let mut world = slowed(seed, 16);
         pause_for(&mut world, [0], s(13));
         let time = seconds_until(&mut world, World::is_converged);
