@@ -178,10 +178,12 @@ impl Suspects {
         }
         // The suspect, or the local node's connectivity, may have recovered since the last probe.
         let recent = cx.config.suspicion_min * EVIDENCE_AGE_MAX;
-        let age_max = if unconfirmed {
-            cx.config.suspicion_min
-        } else {
-            recent
+        // A slowed probe takes so long that it may have begun before the last refutation.
+        let may_predate = cx.overload.is_slowed() && seen.history.was_refuted_within(wait, now);
+        let age_max = match unconfirmed {
+            true if may_predate && !refused => Duration::ZERO,
+            true => cx.config.suspicion_min,
+            false => recent,
         };
         let cut_off = seen
             .lacked_witnesses_at()

@@ -56,6 +56,11 @@ fn a_slow_node_does_not_drown_in_its_own_quorum_queries() {
 }
 
 #[test]
+fn a_slowed_node_does_not_act_on_a_probe_from_before_its_link_recovered() {
+    assert_eq!(run(&Schedule::draw(2385)).violations, []);
+}
+
+#[test]
 fn a_node_that_was_blocked_comes_to_rest() {
     for seed in [199, 920, 934] {
         assert_eq!(run(&Schedule::draw(seed)).violations, [], "seed {seed}");
