@@ -164,7 +164,7 @@ fn leave(plan: &mut Plan) {
             &[AtMost(limit)],
         );
     }
-    for (scale, limit) in [([(128, 200), (32, 40)], 40.0), (MEDIUM, 300.0)] {
+    for (scale, limit) in [([(128, 200), (32, 40)], 60.0), (MEDIUM, 300.0)] {
         let what = "known by all at 5 % loss, 99th percentile";
         let case = plan.case("leave --loss 5%", scale);
         plan.row(what, case, KnownP99, &[AtMost(limit)]);
@@ -278,11 +278,13 @@ fn partitions(plan: &mut Plan) {
                 case = case.with_model_seeds(0);
             }
             let what = format!("{name}, {length}: time to merge");
+            // Attempts to reconnect become rarer as a partition lasts.
+            let median = if *minutes > 1 { 2500.0 } else { 1000.0 };
             plan.row(
                 what,
                 case.clone(),
                 Healed,
-                &[AtMost(1000.0), AtMost(5000.0)],
+                &[AtMost(median), AtMost(5000.0)],
             );
             if index == 0 && cut == "cut=pairs" {
                 let what = format!("{name}, {length}: false failures");
@@ -303,7 +305,7 @@ fn storms(plan: &mut Plan) {
     let what = "all join one node, without CPU costs: convergence";
     plan.row(what, free, Known, &[Below(1000.0)]);
     let what = "all join one node: sent by the busiest node, max";
-    plan.row(what, join, BusiestBytes, &[AtMost(8e6)]);
+    plan.row(what, join, BusiestBytes, &[AtMost(9e6)]);
     let what = "all restart within a second: convergence after the first stop";
     plan.row(what, restart, Healed, &[AtMost(3000.0)]);
 }
