@@ -5,6 +5,7 @@ use super::downing::Downing;
 use super::sides::Sides;
 use crate::config::{QuorumRule, SplitBrain};
 use crate::context::{Context, Timer};
+use crate::members::OBSERVERS_MAX;
 use crate::voting::{Outcome, VotingState};
 
 pub(super) struct ByVote<'a> {
@@ -86,7 +87,9 @@ impl ByVote<'_> {
         let mut sides = self.census.sides();
         let is_majority = self.census.roster.cluster_size() < 2 * least as usize;
         if is_majority && !self.outcome.confirmed {
-            sides.alone |= self.outcome.doubtful;
+            // On a small side the node probes every member itself, and needs no confirmation.
+            let is_first_hand = self.voting.has_voters() && sides.present <= OBSERVERS_MAX + 1;
+            sides.alone |= self.outcome.doubtful && !is_first_hand;
             let unproven = match self.voting.has_voters() {
                 true => self.census.unproven(),
                 false => self.census.evidence.suspects,

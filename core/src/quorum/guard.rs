@@ -23,6 +23,10 @@ pub(super) struct Guard {
     withholds: bool,
     /// When the node was last slowed.
     slowed: Option<Instant>,
+    /// When it last waited too long for the CPU to notice a partition in time.
+    starved: Option<Instant>,
+    /// Since when it has known that a vote is overdue.
+    overdue: Option<Instant>,
     /// The number of failed members, and when it last grew.
     failed: (usize, Instant),
     /// That number before the current series of failures.
@@ -54,11 +58,20 @@ impl Guard {
             false => failed,
         };
 
+        if cx.overload.lateness() >= window / TURNS_TO_NOTICE {
+            self.starved = Some(cx.now);
+        }
+        let was_starved = (self.starved).is_some_and(|at| cx.now.since(at) < window / 2);
+        // A returning minority brings its overdue vote along, which the majority gets time to hold.
+        self.overdue = is_overdue.then(|| self.overdue.unwrap_or(cx.now));
+        let stays_overdue =
+            (self.overdue).is_some_and(|at| cx.now.since(at) >= cx.config.suspicion_min);
+
         let members = present + failed;
         let unresponsive = evidence.suspects + failed - self.failed_before;
         let has_signs = (is_slowed && evidence.suspects >= UNRESPONSIVE_MIN)
-            || cx.overload.lateness() >= window / TURNS_TO_NOTICE
-            || (is_overdue && !cx.overload.patience(cx.config).is_zero())
+            || was_starved
+            || (stays_overdue && !cx.overload.patience(cx.config).is_zero())
             || (failed > self.failed_before
                 && unresponsive >= UNRESPONSIVE_MIN.max(members / FAILED_ONE_IN));
         // In a small cluster the node probes every member itself, and needs no declarations.

@@ -163,7 +163,15 @@ impl Quorum {
         }
         status.is_spare |= rule == QuorumRule::None && config.split_brain == SplitBrain::Off;
         let by_vote = status.awaited.clone();
-        let by_vote = by_vote.filter(|_| rule == QuorumRule::Majority);
+        // A static quorum that has enough members also waits for the voters.
+        let awaits_voters = match rule {
+            QuorumRule::Static(least) => {
+                roster.healthy_ids().count() >= least as usize
+                    && self.outcome().is_some_and(|it| it.doubtful)
+            }
+            _ => rule == QuorumRule::Majority,
+        };
+        let by_vote = by_vote.filter(|_| awaits_voters);
         status.reason = match by_vote {
             _ if self.held => None,
             None | Some(NoQuorum::Unconfirmed(_)) if self.guard.withholds() => {

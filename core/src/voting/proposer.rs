@@ -170,6 +170,11 @@ impl Proposer {
         }
     }
 
+    /// Stops waiting for the current ballot, which lacked a quorum until an operator removed voters.
+    pub(super) fn abandon(&mut self, now: Instant) {
+        (self.attempt, self.highest.1) = (None, now);
+    }
+
     /// A ballot that is still running completed a phase or a write, and gets its full time again.
     pub(super) fn on_progress(&mut self, fleet: Fleet<'_>) {
         let (ballot, deadline) = &mut self.highest;

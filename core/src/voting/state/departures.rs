@@ -129,6 +129,7 @@ impl VotingState {
             }
             Basis::Voters(set) if set.seat(id).is_some() => {
                 self.tally.override_base(fleet, set);
+                self.proposer.abandon(fleet.now);
                 self.review_soon(fleet, true);
             }
             _ => {}

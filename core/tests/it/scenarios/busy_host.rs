@@ -179,3 +179,19 @@ fn a_busy_host_batches_the_leaves_of_a_wave() {
     let packets = sent.map(|sent| sent.datagrams + sent.reliable).sum::<u64>() / (309 * 3);
     assert!(packets < 75, "{packets}");
 }
+
+#[test]
+fn a_minority_that_returns_takes_no_quorum_from_a_busy_majority() {
+    for (seed, minority) in [(1, 2), (2, 2), (3, 4), (4, 4)] {
+        let mut world = fleet(seed, 16, 1);
+        set_other_processes(&mut world, 40);
+        world.run_for(s(20));
+        let sides = [(0..minority).collect(), (minority..16).collect()];
+        world.network.cut_into(&sides);
+        world.run_for(s(30));
+        world.network.mend();
+        let has_lost = |world: &World| !have_quorum(world, minority..16);
+        assert!(!run_until(&mut world, s(30), has_lost), "seed {seed}");
+        assert!(have_quorum(&world, 0..16), "seed {seed}");
+    }
+}

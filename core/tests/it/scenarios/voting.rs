@@ -290,6 +290,46 @@ fn force_leave_of_the_named_voters_restores_quorum() {
     }
 }
 
+/// Of three voters, one has crashed and one has returned with an empty disk.
+fn with_one_intact_voter(seed: u64, quorum: QuorumRule) -> World {
+    let config = Config {
+        quorum,
+        ..Config::lan()
+    };
+    let mut world = settled(seed, 3, config);
+    (1..3).for_each(|node| world.crash(node));
+    world.forget(1, ClusterId(99));
+    world.start(1);
+    world.join(1, 0).expect("the seed admits it");
+    world
+}
+
+#[test]
+fn force_leave_does_not_wait_for_the_votes_that_failed_before_it() {
+    for seed in 0..16 {
+        let mut world = with_one_intact_voter(seed, QuorumRule::Majority);
+        world.run_for(s(40) + ms(seed * 700));
+        assert!(with_quorum(&world).is_empty());
+        let name = world.nodes[2].name.clone();
+        let removed = world.tell(seed as usize % 2, |engine, now| {
+            engine.force_leave(now, &name)
+        });
+        removed.unwrap();
+        world.run_for(s(1));
+        assert_eq!(with_quorum(&world), [0, 1], "seed {seed}");
+    }
+}
+
+#[test]
+fn a_static_quorum_counts_a_member_that_lost_its_disk() {
+    let mut world = with_one_intact_voter(1, QuorumRule::Static(2));
+    world.run_for(s(20));
+    for _ in 0..60 {
+        assert_eq!(with_quorum(&world), [0, 1]);
+        world.run_for(s(1));
+    }
+}
+
 #[test]
 fn a_voter_that_lost_its_disk_does_not_sustain_a_quorum() {
     let mut world = settled(9, 3, Config::lan());
