@@ -29,6 +29,7 @@ mod connection;
 mod convoke;
 mod cpu;
 mod delivery;
+mod dial;
 mod differences;
 mod elections;
 mod hint;

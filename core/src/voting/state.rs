@@ -5,6 +5,7 @@ mod departures;
 mod founding;
 mod histories;
 mod leases;
+mod messages;
 mod paxos;
 
 use std::collections::BTreeSet;
@@ -16,10 +17,10 @@ use super::bootstrap::Bootstrap;
 use super::change::Change;
 use super::confirm::Inquiry;
 use super::disks::Disks;
-use super::disputes::{Disputes, Rules};
+use super::disputes::Disputes;
 use super::fleet::{Fleet, cannot_vote};
 use super::leaving::Leaving;
-use super::message::{Body, Sender, Vote, VotePacket};
+use super::message::VotePacket;
 use super::outbox::Outbox;
 use super::proposer::Proposer;
 use super::record::{Basis, Origin, VoteRecord};
@@ -530,98 +531,6 @@ impl VotingState {
         }
     }
 
-    // ---- messages ----
-
-    pub(crate) fn on_vote(&mut self, fleet: Fleet<'_>, from: &Contact, mut packet: VotePacket) {
-        let is_from_proposer = matches!(packet.vote.body, Body::Amended(_));
-        if let Body::Amended(amendment) = &packet.vote.body {
-            // Without the sender's set, the versions are compared as for any query.
-            let full = self.record.set().and_then(|set| amendment.apply(set));
-            packet.vote.body = full.unwrap_or(Body::Query(0));
-        }
-        if !self.non_voting.is_empty() || !packet.vote.is_consistent() {
-            return;
-        }
-        let (Vote { sender, body }, before) = (packet.vote, self.record.version());
-        if let Some(rules) = packet.rules {
-            self.disputes.on_rules(fleet, from.id(), rules);
-        }
-        let handover = packet.handover.as_ref();
-        self.on_version(fleet, from, sender, &body, handover);
-        if let Body::Chosen(set) = &body
-            && is_from_proposer
-            && self.record.version() != before
-        {
-            let voters = set.voters.iter().map(Voter::id);
-            self.spread
-                .on_told(voters.filter(|&id| fleet.is_healthy(id)));
-        }
-        if self.disks.merge(fleet, &packet.disks) {
-            self.on_disks_changed(fleet);
-        }
-        let agrees = sender.version == self.record.version();
-        if agrees && from.id() != fleet.me() {
-            self.on_agreement(fleet, from.id(), sender, &body);
-            if sender.overdue == self.renewal.is_overdue()
-                && (packet.disks == *self.disks.reports() || fleet.ignores_disks(from.id()))
-            {
-                self.spread.on_agreed(from.id());
-            }
-        }
-        if agrees && matches!(body, Body::Accepted(_)) && self.proposer.is_attempting() {
-            self.inherit_leases(fleet, handover);
-        }
-        if agrees && matches!(body, Body::Query(_)) && !sender.confirmed {
-            self.update_returning(fleet, from.id());
-        }
-        let reply = match body {
-            Body::Lease(message) => self.on_lease(fleet, from, sender, *message),
-            Body::Query(nonce) => Some(Body::Status(Some(nonce))),
-            Body::Fetch => self.offer(sender).map(Body::Chosen),
-            // A member is still waiting for its seeds.
-            Body::Status(None) if agrees && self.is_bootstrapping() => {
-                self.proposer.restart_wait(fleet);
-                None
-            }
-            Body::Status(_) => None,
-            Body::Chosen(_) => Some(Body::Status(None)),
-            _ if !agrees => Some(Body::Status(None)),
-            Body::Prepare(_) | Body::Accept(_) if self.abstains(fleet) => Some(Body::Status(None)),
-            Body::Prepare(_) if self.knows_more(fleet, packet.known.as_deref()) => {
-                Some(Body::Status(None))
-            }
-            body => self.on_paxos(fleet, from.id(), sender, body),
-        };
-        reply
-            .into_iter()
-            .for_each(|body| self.reply(fleet, from, body));
-    }
-
-    /// A peer has the same voter set.
-    fn on_agreement(&mut self, fleet: Fleet<'_>, from: NodeId, sender: Sender, body: &Body) {
-        if sender.overdue {
-            self.require_renewal(fleet, fleet.now.before(fleet.config.suspicion_min));
-        } else if !sender.intact {
-            self.require_renewal(fleet, fleet.now);
-        }
-        if let Some(leaving) = &mut self.leaving {
-            leaving.on_message(from, sender, body);
-        }
-        if !std::mem::replace(&mut self.outcome.shared, true) {
-            self.review_soon(fleet, false);
-        }
-        match &mut self.inquiry {
-            Some(inquiry) if *body == Body::Status(Some(inquiry.nonce())) => {
-                inquiry.on_answer(from, sender);
-            }
-            // A late answer must not cause another query, or a slow node would never catch up.
-            Some(_) if sender.confirmed && !matches!(body, Body::Status(Some(_))) => {
-                self.query(fleet, vec![from]);
-            }
-            _ => {}
-        }
-    }
-
     // ---- changing the voter set ----
 
     fn on_basis_changed(&mut self, fleet: Fleet<'_>) {
@@ -668,51 +577,6 @@ impl VotingState {
             abstains: self.abstains(fleet),
             waited: self.proposer.waited(fleet.now),
             renewing: self.renewal != Renewal::Unneeded || self.needs_tokens(fleet),
-        }
-    }
-
-    // ---- sending ----
-
-    fn sender(&self, fleet: Fleet<'_>) -> Sender {
-        Sender {
-            version: self.record.version(),
-            confirmed: self.outcome.confirmed,
-            intact: self.record.is_intact(fleet.me()),
-            pending: self.record.accepted().is_some(),
-            overdue: self.renewal.is_overdue(),
-        }
-    }
-
-    fn query(&mut self, fleet: Fleet<'_>, targets: Vec<NodeId>) {
-        let nonce = self.inquiry.as_ref().map_or(0, Inquiry::nonce);
-        self.send(fleet, targets, &Body::Query(nonce));
-    }
-
-    fn send(&mut self, fleet: Fleet<'_>, targets: impl IntoIterator<Item = NodeId>, body: &Body) {
-        for to in targets
-            .into_iter()
-            .filter_map(|id| fleet.roster.contact(id))
-        {
-            self.reply(fleet, &to, body.clone());
-        }
-    }
-
-    fn reply(&mut self, fleet: Fleet<'_>, to: &Contact, body: Body) {
-        if self.non_voting.is_empty() {
-            let sender = self.sender(fleet);
-            let handover = body.hands_over().then(|| self.handover(fleet));
-            let vote = Vote { sender, body };
-            self.outbox.push(
-                to.clone(),
-                VotePacket {
-                    cluster: fleet.cluster,
-                    rules: vote.states_rules().then(|| Rules::of(fleet.config)),
-                    known: vote.states_members().then(|| self.known(fleet)).flatten(),
-                    vote,
-                    disks: self.disks.reports().clone(),
-                    handover,
-                },
-            );
         }
     }
 }
