@@ -27,6 +27,7 @@ const INTERVAL: Duration = Duration::from_secs(3600);
 /// Members that start together spread their fetches over this time for each of them. Replacing a
 /// node takes longer, so the first new disk has the record before the last old one is gone.
 const SPREAD_PER_MEMBER: Duration = Duration::from_millis(50);
+const OVERLOAD_POLL: Duration = Duration::from_millis(500);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const SOURCES: usize = 2;
 /// Further members are asked in place of those that give no list.
@@ -64,6 +65,10 @@ async fn fetch_periodically(shared: &Arc<Shared>, published: &Published) {
     let mut delay = DELAY_MIN;
     loop {
         sleep(delay).await;
+        // Handshakes are scarce under overload. Waiting for its end is no failure, and adds no backoff.
+        while shared.slowdown() > 1 {
+            sleep(OVERLOAD_POLL).await;
+        }
         let share = f64::from(u16::from_le_bytes(random())) / f64::from(u16::MAX);
         let members = published.view.load().size() as f64;
         sleep(SPREAD_PER_MEMBER.mul_f64(share * members)).await;
@@ -80,10 +85,6 @@ async fn fetch_periodically(shared: &Arc<Shared>, published: &Published) {
 
 /// Returns `None` if it has to be repeated.
 async fn fetch(shared: &Arc<Shared>, view: &View) -> Option<()> {
-    // Under overload, handshakes are scarce.
-    if shared.slowdown() > 1 {
-        return None;
-    }
     let known = ask_driver(shared, Command::ListAbsent).await?.digest();
     let (rpc, mut theirs) = (RpcClient::new(shared.clone()), Absentees::default());
     let (mut lists, mut failures) = (0, 0);
