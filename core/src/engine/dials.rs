@@ -11,6 +11,12 @@ impl Engine {
         self.shared.overload.factor()
     }
 
+    /// Whether the node is new and still waits for its seeds. It takes a seed's silence as a sign
+    /// that no cluster runs there, so the driver must report silence only after a full handshake.
+    pub fn awaits_seeds(&self) -> bool {
+        self.lifecycle.awaits_seeds()
+    }
+
     /// The factor by which the driver should stretch its handshake timeouts. A handshake that is
     /// abandoned because of queueing delay wastes CPU time at both ends.
     pub fn dial_slowdown(&self) -> u32 {

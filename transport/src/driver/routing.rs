@@ -15,6 +15,8 @@ use crate::quic::link::Link;
 
 impl Driver {
     pub(super) fn transmit(&mut self, now: Instant, to: Target, class: Class, bytes: Vec<u8>) {
+        // A seed with another name or secret ignores reset probes, and would count as silent.
+        self.dials.allow_reset_probes(!self.engine.awaits_seeds());
         let Target::Node(contact) = &to else {
             return self.dials.send(to, class, bytes);
         };

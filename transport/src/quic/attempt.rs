@@ -83,6 +83,7 @@ pub(super) struct Attempt {
     pub(super) waiting: Arc<Waiting>,
     pub(super) checker: Arc<PeerChecker>,
     pub(super) probe_policy: Arc<ProbePolicy>,
+    pub(super) may_probe: bool,
     pub(super) candidates: Arc<Candidates>,
 }
 
@@ -182,8 +183,9 @@ impl Attempt {
 
     /// Whether the target answers a reset probe. None is sent while all peers respond.
     async fn is_there(&self) -> bool {
+        let probes = self.may_probe && self.probe_policy.is_active(self.shared.now());
         match &self.target {
-            Target::Node(contact) if self.probe_policy.is_active(self.shared.now()) => {
+            Target::Node(contact) if probes => {
                 self.checker
                     .answers_reset_probe(contact, self.datagram_timeout)
                     .await

@@ -48,6 +48,7 @@ pub(crate) struct Dials {
     datagram_timeout: Duration,
     checker: Arc<PeerChecker>,
     probe_policy: Arc<ProbePolicy>,
+    may_probe: bool,
     candidates: Arc<Candidates>,
     redialed: HashMap<NodeId, Instant>,
 }
@@ -88,6 +89,7 @@ impl Dials {
             datagram_timeout: engine.cold_patience().min(DIAL_TIMEOUT),
             checker,
             probe_policy: Arc::default(),
+            may_probe: true,
             redialed: HashMap::new(),
         }
     }
@@ -129,6 +131,11 @@ impl Dials {
     /// probe.
     pub(crate) fn expect_silence(&self, now: Instant) {
         self.probe_policy.note(now);
+    }
+
+    /// Sets whether the dials that start from now on may begin with a reset probe.
+    pub(crate) fn allow_reset_probes(&mut self, may_probe: bool) {
+        self.may_probe = may_probe;
     }
 
     fn begin(&mut self, key: Key, target: Target, packets: Packets, class: Class) {
@@ -222,6 +229,7 @@ impl Dials {
                 waiting: open.waiting.clone(),
                 checker: self.checker.clone(),
                 probe_policy: self.probe_policy.clone(),
+                may_probe: self.may_probe,
                 candidates: self.candidates.clone(),
             };
             self.running += 1;

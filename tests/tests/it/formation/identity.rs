@@ -31,7 +31,9 @@ fn new_nodes_with_another_secret_or_wrong_seed_names_form_no_second_cluster() {
     let _cluster = form(&network, |launch| launch);
     let start = |hosts: [u8; 2], prefix: &str, change: fn(Launch) -> Launch| {
         let old = (1..=3).map(|n| format!("{prefix}{}", Network::name(n)));
-        let seeds = Vec::from_iter(old.chain(hosts.map(Network::name))).join(",");
+        // Silent seeds must not make the refusing ones look silent too.
+        let absent = (8..=12).map(Network::name);
+        let seeds = Vec::from_iter(old.chain(hosts.map(Network::name)).chain(absent)).join(",");
         Node::start_all(hosts.into_iter().map(|n| {
             let launch = short_timers(network.launch(n)).args(&["--seed", &seeds]);
             change(launch.env("CONVOKE_CLUSTER_EXPECT", "3"))
@@ -44,8 +46,12 @@ fn new_nodes_with_another_secret_or_wrong_seed_names_form_no_second_cluster() {
         expect_unreached(&new);
     }
     for (node, cause) in [(&new[0], "secret"), (&new[2], "is another node")] {
-        let status = node.convoke(&["cluster", "status"]).stdout;
-        assert!(status.contains(cause), "{status}");
+        eventually("the status names the cause for each old node", || {
+            let status = node.convoke(&["cluster", "status"]).stdout;
+            let is_cause = |line: &&str| line.contains("cannot join seed") && line.contains(cause);
+            let count = status.lines().filter(is_cause).count();
+            (count == 3).then_some(()).ok_or(status)
+        });
     }
 }
 
