@@ -20,7 +20,7 @@ use crate::model::services::KvEntry;
 
 /// The largest state that can be configured.
 pub(crate) const STATE_BYTES_MAX: usize = 256 << 20;
-/// Of the file as UTF-8.
+/// Size limit of the file, measured as UTF-8.
 const FILE_BYTES_MAX: usize = 2 * STATE_BYTES_MAX;
 /// The largest value with every byte escaped, and room for the other fields.
 const ENTRY_BYTES_MAX: usize = 8 * VALUE_BYTES_MAX;

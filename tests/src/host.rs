@@ -39,7 +39,7 @@ impl Host {
         self.namespace.nft(lines)
     }
 
-    /// Runs these lines of `ip` on it.
+    /// Runs these `ip` commands on the host, one per line.
     pub fn ip(&self, lines: &str) {
         self.namespace.ip(lines);
     }

@@ -1,7 +1,7 @@
 //! Prometheus metrics of a node.
 //!
 //! Values come from published snapshots and counters, so a scrape never waits for the protocol
-//! task. No label names a peer, so its cost does not depend on the cluster's size.
+//! task. No label names a peer, so the cost of a scrape does not depend on the cluster's size.
 
 mod collect;
 mod security;

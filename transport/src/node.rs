@@ -148,7 +148,8 @@ impl Node {
     /// Unless the node is [`Health::Running`], this is its last view, with [`View::quorum`] false and
     /// an [uncertainty](View::uncertainty).
     pub fn view(&self) -> Arc<View> {
-        // In this order: a lease covers the view that was published before it.
+        // Read the health first: a heartbeat shows only that the view published before it is
+        // current.
         let is_current = self.health() == Health::Running;
         let mut view = self.0.started.published.view.load_full();
         if !is_current {

@@ -1,4 +1,4 @@
-//! One round of each figure.
+//! Runs one round of a benchmark, with one method for each kind of `Figure`.
 
 use std::time::{Duration, Instant};
 
@@ -170,7 +170,7 @@ impl<S: Subject> Round<'_, S> {
         Ok(since)
     }
 
-    /// Splits the nodes into `count` that the seed selects, and the others.
+    /// Selects `count` nodes at random, using the seed. Returns them and the remaining nodes.
     fn select(&self, count: usize) -> (Vec<usize>, Vec<usize>) {
         let mut selected = self.all.clone();
         fastrand::Rng::with_seed(self.task.seed).shuffle(&mut selected);

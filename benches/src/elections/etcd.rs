@@ -111,11 +111,13 @@ impl Etcd {
 }
 
 impl Cluster for Etcd {
-    /// `elect` has a fixed lease of 60 s. `lock` waits in the same way, and takes a lease.
+    /// Uses `etcdctl lock`, because `elect` has a fixed lease of 60 s. `lock` waits in the same
+    /// way, and its lease is configurable.
     fn candidate(&self, number: usize) -> Command {
         let mut command = self.etcdctl(number);
         command.args(["lock", "bench", &format!("--ttl={}", LEASE.as_secs())]);
-        // With a command it would not hand over on SIGTERM, which only the first one gets.
+        // `etcdctl lock` does not hand over on SIGTERM while it runs a command. Only the first
+        // candidate gets SIGTERM, so that one runs no command.
         if number > 0 {
             command.arg("--").args(COMMAND);
         }

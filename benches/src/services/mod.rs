@@ -43,7 +43,7 @@ struct Scale {
     event_nodes: usize,
     key_nodes: usize,
     load_nodes: usize,
-    /// Each round has another sender.
+    /// Number of rounds. Each uses a different sender.
     rounds: usize,
     writes: usize,
     /// Time for joins and votes to finish before measuring.

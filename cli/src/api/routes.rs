@@ -105,8 +105,9 @@ fn guarded_routes(service: Service, extra: Router) -> Router {
         .layer(map_response(restrict_browsers))
 }
 
-/// A reverse proxy may serve the API under a sub-path, so its clients get a relative `Link`. nginx
-/// names itself in no header by default, but sends `Connection` in HTTP/1.0.
+/// A reverse proxy may serve the API under a sub-path, so its clients get a relative `Link`. By
+/// default nginx adds no proxy header, so it is recognized by an HTTP/1.0 request with a
+/// `Connection` header.
 async fn relative_links(request: Request, next: Next) -> Response {
     let headers = request.headers();
     let has = |name: &&str| headers.contains_key(*name);

@@ -20,13 +20,15 @@ use crate::config::show_duration;
 use crate::model::holds::OUTPUT_BYTES_MAX;
 use crate::supervision::{Input, Program};
 
-/// Time for a command's supervisor to start and to report. It enforces the timeout itself.
+/// Time for a command's supervisor to start and to report. The supervisor enforces the check's
+/// timeout itself.
 const SUPERVISOR_MARGIN: Duration = Duration::from_secs(2);
-/// How much of a command's output is read. A report then keeps its start.
+/// How much of a command's output is read. A check's report keeps only the first
+/// [`OUTPUT_BYTES_MAX`] bytes.
 const COMMAND_OUTPUT_BYTES_MAX: usize = 64 << 10;
 
-/// Loads the CA files that `checks` name, so that a command can refuse an unusable one before it starts
-/// anything. Blocks.
+/// Loads the CA files that `checks` name, so that a `convoke` subcommand can reject an unusable
+/// file before it starts anything. Blocks.
 pub(crate) fn verify_ca_files(checks: &[Check]) -> anyhow::Result<()> {
     for check in checks {
         if let (Probe::Http(url), Some(ca_file)) = (&check.probe, &check.ca_file) {
@@ -38,7 +40,7 @@ pub(crate) fn verify_ca_files(checks: &[Check]) -> anyhow::Result<()> {
 
 pub(super) struct Prober {
     node: Option<String>,
-    /// Kept while probes succeed, so a corrected CA file is picked up.
+    /// Dropped after a failed probe, so that the next probe picks up a corrected CA file.
     tls: Option<Connector>,
 }
 
@@ -112,7 +114,8 @@ impl Prober {
                 start.extend(frame.into_data().unwrap_or_default());
             }
         };
-        // The body is only quoted, so one that stalls or is cut short fails nothing.
+        // The body is only quoted in the output, so a stalled or truncated body does not fail the
+        // check.
         let _ = timeout(check.timing.timeout / 4, read).await;
         let output = match String::from_utf8_lossy(&start).trim() {
             "" => format!("HTTP {}", head.status),

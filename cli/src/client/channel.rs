@@ -86,7 +86,7 @@ impl Channel {
         let (true, Self::Remote(_), Ok(probe)) = (is_open, self, get("/livez")) else {
             return is_open;
         };
-        // A reverse proxy outlives the node.
+        // A reverse proxy still accepts connections after the node has stopped, but answers 502.
         let response = timeout(READ_TIMEOUT, self.exchange(probe)).await;
         !matches!(response, Ok(Ok(it)) if it.status() == StatusCode::BAD_GATEWAY)
     }

@@ -1,4 +1,5 @@
-//! Passes a handler's signals to its parent on to the agent or monitor that runs it.
+//! Forwards the signals that a handler sends to its parent. They go to the runner: the agent or
+//! monitor that runs the handler.
 //!
 //! A handler's parent is its supervisor, but `kill -HUP $PPID` is meant for the runner. Signals from
 //! other processes are ignored. One that is sent to every `convoke` process must neither leave the
@@ -71,10 +72,11 @@ impl Drop for Relay {
     }
 }
 
-/// A process that has ended counts as one: `/bin/kill` and many handlers exit right after sending.
+/// A process that has ended counts as a descendant, because `/bin/kill` and many handlers exit
+/// right after sending a signal.
 fn may_be_descendant(mut process: i32) -> bool {
     for _ in 0..GENERATIONS_MAX {
-        // Process 0 is the parent of process 1, and any sender outside this PID namespace.
+        // PID 0 stands for the parent of process 1, or for a sender outside this PID namespace.
         if process == 0 {
             return false;
         }

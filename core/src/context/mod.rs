@@ -212,9 +212,10 @@ impl Context<'_> {
         seq
     }
 
-    /// Of two clusters that discovery brings together, the one with less of this moves. New nodes
-    /// have none, so that no number of them draws members out of a running cluster. One that has
-    /// moved to a cluster already counts, or the others would draw it back.
+    /// When discovery brings two clusters together, the one with the lower weight joins the other.
+    /// New nodes have weight 0, so that even many of them cannot draw members out of a running
+    /// cluster. A new node that has already moved to another cluster has weight 1, or the other new
+    /// nodes would draw it back.
     pub(crate) fn merge_weight(&self) -> u32 {
         match self.local.is_forming() {
             true => u32::from(self.local.has_moved()),

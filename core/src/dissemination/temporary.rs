@@ -10,15 +10,17 @@ use crate::name::NodeId;
 use crate::time::Instant;
 
 const PEERS_MAX: usize = 64;
-/// Limit for adding a member whose return was only gossiped. Each peer costs every node a handshake
-/// and a copy of all rumors, which delays a merge on busy hosts. Without any, sides merge slowly.
+/// A member whose return is known only from gossip is added only if there are fewer temporary peers
+/// than this. Each peer costs every node a handshake and a copy of all rumors, which delays a merge
+/// on busy hosts. Without any, sides merge slowly.
 const INDIRECT_MAX: usize = 1;
 /// Approximate number of nodes that add such a member. Handshakes from all could overload it.
 const INDIRECT_SAMPLE: usize = 16;
-/// Limit for adding a joiner. In a join storm more would cost the seed megabytes.
+/// A joiner is added only if there are fewer temporary peers than this. In a join storm, a higher
+/// limit would cost the seed megabytes of traffic.
 const JOINERS_MAX: usize = 8;
 
-/// Each peer, and until when it is one.
+/// The temporary peers, each with its expiry time.
 #[derive(Debug, Default)]
 pub(super) struct TemporaryPeers(BTreeMap<NodeId, Instant>);
 

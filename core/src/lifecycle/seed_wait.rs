@@ -5,8 +5,9 @@
 //! to be no part of the cluster, or has been silent for [`Config::suspicion_max`]. The founding vote
 //! then asks each member.
 //!
-//! A seed that refuses the node is awaited for as long as it does. One with other credentials or an
-//! unexpected name cannot say whether it has a cluster, so those count only if they are enough to be one.
+//! The node waits for a seed for as long as that seed refuses it. A seed with other credentials or
+//! an unexpected name cannot say whether it has a cluster, so such seeds count only if there are
+//! enough of them to be a cluster.
 //!
 //! [`Config::suspicion_max`]: crate::Config::suspicion_max
 

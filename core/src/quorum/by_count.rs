@@ -23,7 +23,8 @@ impl ByCount<'_> {
         let Some(changed) = reach.changed else {
             return downing.restore(cx);
         };
-        // A last missing member has crashed, or is isolated and goes down within this time.
+        // If only one member is still missing, either it has crashed, or it is isolated and takes
+        // itself down within this time.
         let wait = cx.config.suspicion_max + cx.config.stable_after;
         let given_up = reach.one_left_since.map(|since| since + wait);
         if self.keeps(given_up.is_none_or(|at| cx.now < at)) {

@@ -56,7 +56,8 @@ impl Downing {
         }
     }
 
-    /// Brings the node up without persisting that. Returns whether it was down.
+    /// Brings the node up without asking the driver to store the change. Returns whether it was
+    /// down.
     pub(super) fn reset(&mut self, cx: &mut Context<'_>) -> bool {
         let was_down = std::mem::take(self).down.is_some();
         if was_down {

@@ -31,7 +31,7 @@ pub(crate) struct RunId {
 }
 
 impl RunId {
-    /// The share of a position in this run in an order-independent sum.
+    /// Hashes a sequence number of this run, for use as one term of an order-independent sum.
     pub(super) fn digest(self, sequence: u64) -> u64 {
         xxh3_64_with_seed(&sequence.to_le_bytes(), self.random)
     }

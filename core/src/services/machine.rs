@@ -22,8 +22,8 @@ use crate::time::Instant;
 
 /// How long an out-of-order broadcast waits for its predecessors before they are fetched.
 const REORDER_WAIT: Duration = Duration::from_millis(200);
-/// Sync intervals without agreement with any peer after which the keys are out of sync. Each node
-/// receives a digest at least every 22.
+/// The keys count as out of sync after this many sync intervals without agreement with any peer.
+/// Each node receives a digest at least once in 22 intervals.
 const OUT_OF_SYNC_INTERVALS: u32 = 30;
 /// Sync intervals for which a node still announces keys after the last one was deleted. Every change
 /// of the announcement is gossiped to all members.
@@ -93,14 +93,15 @@ impl Services {
         }
     }
 
-    /// Takes the keys that this node owns from its peers, because its stored state was damaged.
-    /// Otherwise a node without stored state deletes them.
+    /// Makes this node recover its own keys from its peers. Call it if the stored state was
+    /// damaged. Without this call, a node that has no stored state deletes those keys.
     pub fn recover_owned_keys(&mut self) {
         self.kv.recover_owned_keys();
     }
 
-    /// Like [`Services::set_peers`], from ids and whether each member is suspected. Without their
-    /// profiles, the node uses only the messages of release 0.1.1, and counts as synchronized.
+    /// Like [`Services::set_peers`], but takes only each member's id and whether it is suspected.
+    /// Without the members' profiles, the node uses only the messages of release 0.1.1, and counts
+    /// as synchronized.
     pub fn set_members(&mut self, now: Now, members: impl IntoIterator<Item = (NodeId, bool)>) {
         self.readiness.assume();
         self.set_peers(now, members.into_iter().map(Peer::unknown), true);
@@ -115,7 +116,8 @@ impl Services {
         self.kv.on_members(&mut self.cx, &before);
         self.queries.on_members(&self.cx);
         self.readiness.on_members(&self.cx, &before, has_quorum);
-        // Every new member is some node's new successor, and has no other way to learn of the data.
+        // A new member learns that there is data only from a digest. Every new member becomes some
+        // node's successor on the ring, so that node sends the digest.
         if let Some(&successor) = self.cx.peers.neighbours().first()
             && before.neighbours().first() != Some(&successor)
         {
@@ -187,8 +189,8 @@ impl Services {
         }
     }
 
-    /// Like [`Services::drain`], but accepts this node's own writes, events and queries until that is
-    /// called, so that a leader can finish its work.
+    /// Like [`Services::drain`], but accepts this node's own writes, events and queries until
+    /// `drain` is called, so that a leader can finish its work.
     pub fn drain_after_handover(&mut self, now: Now) {
         if !self.cx.is_draining {
             self.drain(now);

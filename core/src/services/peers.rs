@@ -10,7 +10,7 @@
 use crate::member::Instance;
 use crate::name::NodeId;
 
-/// Up to this many peers are all neighbours, so no message depends on a relay.
+/// With at most this many peers, every peer is a neighbour, so no message depends on a relay.
 const DIRECT_MAX: usize = 8;
 /// Build metadata that a node appends to its version while it holds keys. A profile has no room for
 /// a new field, and older releases relay the version intact.

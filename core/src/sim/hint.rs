@@ -21,7 +21,8 @@ pub(super) struct Hint {
     observer: usize,
     life: Life,
     at: Contact,
-    /// Whether the process ended. Otherwise a middlebox closed the connection and refused the next.
+    /// Whether the process ended. Otherwise a middlebox closed the connection and refused the
+    /// reconnection.
     is_genuine: bool,
 }
 

@@ -2,7 +2,7 @@
 //!
 //! After a start, a pause or a partition, both the member list and the voter set may be stale. The
 //! node queries its ring neighbours, and is confirmed by any that is confirmed itself. The
-//! first-ranked voters also query all voters, for the case that no node is.
+//! first-ranked voters also query all voters, in case no node is confirmed yet.
 
 use super::fleet::Fleet;
 use super::message::Sender;

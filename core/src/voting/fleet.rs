@@ -48,14 +48,14 @@ impl Fleet<'_> {
         self.roster.member(id).is_some_and(Member::is_healthy)
     }
 
-    /// Whether `force-leave` ended the membership that this voter was seated for.
+    /// Whether `force-leave` ended the admission that this voter had when it was voted in.
     pub(super) fn is_removed(&self, voter: &Voter) -> bool {
         self.roster
             .ended(voter.id(), voter.life.admission)
             .is_some()
     }
 
-    /// The profile of a live voter that has restarted or rejoined since it was seated.
+    /// The profile of a live voter that has restarted or rejoined since it was voted in.
     pub(super) fn restarted(&self, voter: &Voter) -> Option<&Profile> {
         let member = self
             .roster
@@ -126,7 +126,8 @@ impl Fleet<'_> {
     }
 }
 
-/// Whether a member runs the release that predates voting and counts in that release's quorum.
+/// Whether a member runs release 0.1.0, which predates voting, and has not left. That release still
+/// counts such a member for quorum.
 pub(super) fn cannot_vote(member: &Member) -> bool {
     &*member.profile.version == "0.1.0" && member.standing.state != State::Left
 }

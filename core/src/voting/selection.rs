@@ -149,7 +149,8 @@ fn stays(fleet: Fleet<'_>, voter: &Voter, tally: &Tally) -> bool {
     }
 }
 
-/// A voter that restarted or rejoined is seated again, which dates it and vouches for its record.
+/// A voter that restarted or rejoined is voted in again. That updates its age and marks its vote
+/// record as intact.
 fn renewed(fleet: Fleet<'_>, record: &VoteRecord, voter: &Voter) -> Voter {
     let lost_record = voter.id() == fleet.me() && !record.is_intact(fleet.me());
     let profile = lost_record

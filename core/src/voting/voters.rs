@@ -93,7 +93,8 @@ impl Version {
         }
     }
 
-    /// The same version, starting a history unless a vote has. Running alone earns no seniority.
+    /// The same version, with a new founding time unless a vote has already started its history.
+    /// Running alone earns no seniority.
     pub(super) fn found(self, now: Instant, random: u64) -> Self {
         let now_ms = (now.as_micros() / 1000).min(CLOCK_SECONDS_MAX * 1000);
         let founded = self

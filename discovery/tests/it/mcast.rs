@@ -45,7 +45,7 @@ fn node(n: u8, port: u16) -> Mcast {
 }
 
 async fn found(strategy: &Mcast) -> BTreeSet<String> {
-    let seeds = strategy.discover().await.expect("the group can be asked");
+    let seeds = strategy.discover().await.expect("discovery succeeds");
     seeds.iter().map(Seed::to_string).collect()
 }
 
@@ -181,7 +181,7 @@ async fn a_replayed_query_gets_no_reply_and_yields_no_seed() {
         thief.send_to(&question, (GROUP, port)).unwrap();
     }
     let heard = tokio::task::spawn_blocking(move || thief.recv(&mut [0; 1024]).is_ok());
-    assert!(!heard.await.unwrap(), "it was answered before");
+    assert!(!heard.await.unwrap(), "a replay must get no reply");
     // Replayed packets yield no seed.
     assert_eq!(found(&listening).await, addresses(&[]));
     expect_found(&asker, &[1]).await;
@@ -216,7 +216,7 @@ async fn noise_is_read_at_a_limited_rate_and_breaks_nothing() {
     assert!(read > 0, "of {sent}");
     assert!(
         read as f64 <= limit,
-        "{read} of {sent} were read, of {limit} at most"
+        "{read} of {sent} packets were read, but the limit is {limit}"
     );
     // The noise that is left in the socket buffer is soon read.
     expect_found(&asker, &[1]).await;

@@ -8,7 +8,8 @@ const WILDCARD: &[&str] = &["--listen", "0.0.0.0"];
 const HOSTS: &str = "10.77.0.1 box1\n10.77.0.2 box2\n";
 const MOVED: &str = "10.77.1.1 box1\n10.77.1.2 box2\n";
 
-/// Also rewrites the hosts file under a running node.
+/// Prepares node `n` as `convoke@boxN` with this hosts file. If the node is already running, the
+/// call replaces its hosts file.
 fn named(network: &Network, n: u8, hosts: &str) -> Launch {
     network
         .launch_named(n, &format!("convoke@box{n}"))

@@ -155,7 +155,7 @@ fn a_merge_with_a_duplicate_name_leaves_the_younger_process_alone() {
     let five = found(fleet.launch(5), &[&fleet.name(4)]).start();
     Node::wait_until_one(&[&twin, &four, &five]);
     let cluster = one[0].view().cluster.id;
-    assert_eq!(twin.view().cluster.id, cluster, "discovery begins in one");
+    assert_eq!(twin.view().cluster.id, cluster, "the groups share an id");
 
     // One node learns of the other group.
     assert_eq!(four.terminate().0, Some(0));
@@ -165,14 +165,14 @@ fn a_merge_with_a_duplicate_name_leaves_the_younger_process_alone() {
     let place = format!("{}:4373", fleet.address(3));
     assert!(
         twin.log().contains(&place) && twin.log().contains("an older process"),
-        "it is told why: {}",
+        "the log explains the name conflict: {}",
         twin.log()
     );
     assert!(!twin.log().contains("force-leave"), "{}", twin.log());
     let merged = [&one[0], &one[1], &four, &five];
     Node::wait_until_one(&merged);
     wait_until_found_at(&merged, &one[1].name, &place);
-    assert_eq!(one[1].view().cluster.id, cluster, "the first one stays");
+    assert_eq!(one[1].view().cluster.id, cluster, "the older process stays");
     // A node that had the younger process in its member list can report the conflict.
     let why = four.convoke(&["why", one[1].name.as_str()]);
     let told = format!("saw another process at {place} take over the name");
@@ -197,7 +197,7 @@ fn a_paused_node_gets_its_name_back_after_a_takeover() {
     wait_until_apart(&newcomer, &cluster);
     assert!(
         newcomer.log().contains("an older process"),
-        "it is told why: {}",
+        "the log explains the name conflict: {}",
         newcomer.log()
     );
     let all: Vec<&Node> = members.iter().collect();

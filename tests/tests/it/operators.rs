@@ -213,7 +213,7 @@ fn a_node_that_leaves_is_seen_as_left_and_continues_alone() {
         "a new cluster id"
     );
 
-    // Eight discovery intervals, on both sides.
+    // Watch both the cluster and the node that left for eight discovery intervals.
     throughout("the leaver stays out", Duration::from_secs(4), || {
         let (inside, outside) = (nodes[0].status()?, nodes[2].status()?);
         let apart = inside.running_nodes.len() == 2 && outside.running_nodes.len() == 1;

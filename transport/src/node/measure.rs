@@ -37,8 +37,8 @@ impl Node {
     /// Dropping it ends the measurement.
     ///
     /// # Errors
-    /// At once, if an option is invalid, a measurement is running, or no other member is. From the
-    /// future, if the node stops or changes its cluster.
+    /// This call fails if an option is invalid, a measurement is in progress, or no other member is
+    /// running. The returned future fails if the node stops or changes its cluster.
     pub fn measure<P: FnMut(f64) + Send>(
         &self,
         options: MeasureOptions,

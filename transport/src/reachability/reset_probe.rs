@@ -132,8 +132,8 @@ impl ProbePolicy {
         is_due
     }
 
-    /// Records the result of such a dial. If the peer answered it, reset probes are unreliable on
-    /// this network.
+    /// Records the result of a dial that followed an unanswered reset probe. If the peer answered
+    /// it, reset probes are unreliable on this network.
     pub(crate) fn on_try(&self, answered: bool) {
         let every = match answered {
             true => 1,

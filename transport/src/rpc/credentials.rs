@@ -36,7 +36,7 @@ impl RpcClient {
         }
     }
 
-    /// Whether a member has connections that are draining. Release 0.1.1 never has.
+    /// Whether a member has connections that are draining. Always false for release 0.1.1.
     pub(crate) async fn is_draining(
         &self,
         view: &View,

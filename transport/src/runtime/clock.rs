@@ -47,8 +47,9 @@ impl Clock {
         self.origin + (at - Instant::ORIGIN)
     }
 
-    /// Follows a step of the system clock, and returns whether there was one. `before` is any
-    /// recent engine time: bracketing the reading keeps a stall from looking like a step.
+    /// Follows a step of the system clock, and returns whether there was one. `before` is an engine
+    /// time from shortly before `system` was read. Any reading between `before` and now is
+    /// expected, so a stall does not look like a step.
     pub(crate) fn follow(&mut self, before: Instant, system: SystemTime) -> bool {
         let after = self.now();
         let expected = self.wall(before) - STEP_MIN..=self.wall(after) + STEP_MIN;

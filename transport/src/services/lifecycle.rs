@@ -202,7 +202,7 @@ impl Handle {
         let _ = timeout_at(deadline, finished).await;
         let status = self.links.status.borrow().clone();
         let mut abandoned = status.abandoned(self.links.calls.len());
-        // A copy on a member that is stopping too reaches nobody who is cut off.
+        // If the copy is on a member that is also stopping, unreachable members will never get it.
         if !status.work.is_replicated {
             abandoned.unreachable = self.count_unreachable().await;
             abandoned.is_copy_unconfirmed |=

@@ -1,7 +1,8 @@
 //! Releases a lease whose command has ended.
 //!
-//! Only the command's parent knows that it has. `lead` resigns as soon as it is told. If it cannot,
-//! because it was killed or its agent is down, the supervisor does.
+//! Only the command's parent knows that the command has ended. `lead` resigns as soon as the parent
+//! reports that. If `lead` cannot, because it was killed or its agent is down, the supervisor
+//! resigns instead.
 
 use std::ffi::OsString;
 use std::time::Duration;

@@ -2,8 +2,8 @@
 //!
 //! It is this program, started again with [`ARGUMENT`], the numbers of two inherited pipes and the
 //! command. Its standard streams are the command's. It ends the command before the last deadline
-//! that it was given, and at once when `lead` is gone. Then it resigns, unless `lead` has.
-//! The command of `run` has no deadline, and nothing to resign from.
+//! that it was given, and at once when `lead` is gone. Then it resigns, unless `lead` has already
+//! resigned. The command of `run` has no deadline, and nothing to resign from.
 
 use std::ffi::OsString;
 use std::fs::File;

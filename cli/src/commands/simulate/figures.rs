@@ -237,7 +237,7 @@ struct Outcome {
     /// Runs that healed, but had not converged at their end.
     healed_then_diverged: u64,
     false_failed_events: u64,
-    /// Those of the events that healthy nodes raised.
+    /// The number of `false_failed_events` that healthy nodes raised.
     false_failed_events_at_healthy: u64,
     false_failed_members: u64,
     suspicions: u64,

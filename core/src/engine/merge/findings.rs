@@ -15,10 +15,10 @@ pub(super) struct Before {
     pub(super) instance: Option<Instance>,
     /// Its name and version, unless the rumor carries a live profile.
     pub(super) identity: Option<MemberEvent>,
-    /// Whether only the version in the rumor's profile is new.
+    /// Whether the rumor repeats the known profile at a later incarnation, as a refutation does.
     pub(super) restated: bool,
     address: Option<SocketAddr>,
-    /// Its entry in the address book, if the rumor is a removal, which erases that.
+    /// Its address book entry. Set only for a removal, because merging one erases the entry.
     stored: Option<MemberEvent>,
 }
 

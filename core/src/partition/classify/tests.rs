@@ -204,7 +204,7 @@ fn a_single_member_that_names_its_side_was_cut_off() {
         assert_eq!(
             watch.look(CONNECTED, 31),
             Transition::Same,
-            "it is told once"
+            "the change is reported only once"
         );
         seen
     };

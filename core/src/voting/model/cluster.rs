@@ -35,7 +35,7 @@ pub(super) struct Answer {
     body: Body,
 }
 
-/// What a node that has a set shows of its record.
+/// The externally visible part of a node's vote record, if the node has a voter set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Shown {
     /// An index into [`History::chosen`].
@@ -64,7 +64,7 @@ pub(super) enum Witness {
     BallotRejected,
     EarlierProposalResumed,
     AcceptedProposalLost,
-    /// A side was confirmed that needed the voter without a record.
+    /// A side was confirmed only with the help of the voter that lost its record.
     ConfirmedWithLostRecord,
 }
 

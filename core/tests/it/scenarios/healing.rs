@@ -52,7 +52,7 @@ fn halves_that_were_apart_for_a_minute_are_one_again_in_seconds() {
         for number in 0..size {
             assert!(
                 healed(&world, number, begun),
-                "{size}: n{number} tells of the heal"
+                "{size}: n{number} reports that the partition healed"
             );
         }
     }

@@ -35,14 +35,14 @@ pub(crate) fn agrees(
     let mut told = Vec::new();
     for &number in side {
         let verdict = last_partition(world, number, since);
-        let (at, verdict) = verdict.unwrap_or_else(|| panic!("n{number} tells of no partition"));
+        let (at, verdict) = verdict.unwrap_or_else(|| panic!("n{number} reported no partition"));
         assert_eq!(
             (verdict.kind, &verdict.unreachable),
             (kind, &names),
             "n{number}"
         );
         let standing = world.nodes[number].engine().partition();
-        let standing = standing.unwrap_or_else(|| panic!("n{number} sees none any more"));
+        let standing = standing.unwrap_or_else(|| panic!("n{number} has no active partition"));
         assert_eq!(
             (standing.kind, &standing.unreachable),
             (kind, &names),
@@ -117,7 +117,7 @@ pub(crate) fn splits_for(length: Duration, seed: u64, groups: &[Vec<usize>]) {
         engines.all(|engine| engine.partition().is_none())
     };
     let over = world.run_until(s(5), well);
-    assert!(over.is_some_and(|t| t <= s(1)), "shown for long: {over:?}");
+    assert!(over.is_some_and(|t| t <= s(1)), "cleared late: {over:?}");
     world.run_for(s(3));
     // The losing side may first have to fetch a newer voter set.
     assert!(world.nodes.iter().all(|node| node.engine().has_quorum()));
@@ -188,9 +188,9 @@ fn a_node_that_joins_during_a_partition_sees_it_as_the_others_do() {
     assert_eq!(world.join(12, 0), Ok(()));
     world.run_for(s(5));
     let old = world.nodes[3].engine().partition().cloned();
-    let old = old.expect("it stands");
+    let old = old.expect("the partition is active");
     let new = world.nodes[12].engine().partition().cloned();
-    let new = new.expect("it is told of it");
+    let new = new.expect("the joiner learns of the partition");
     assert_eq!((new.kind, new.unreachable), (old.kind, old.unreachable));
     assert!(
         new.since.since(old.since) < s(3),
@@ -240,7 +240,7 @@ fn all_nodes_report_the_one_way_isolation_of_a_member_when_it_returns() {
         world.network.cut_into_one_way(&sides);
         world.run_for(s(30));
         let told = (0..11).any(|n| last_partition(&world, n, since).is_some());
-        assert!(!told, "until it is back it could as well have crashed");
+        assert!(!told, "one missing node looks like a crash");
         world.network.mend();
         let took = world.run_until(s(10), World::is_converged);
         assert!(took.is_some(), "{}", world.describe());
@@ -301,7 +301,7 @@ fn a_node_with_outbound_loss_notices_it_about_when_it_is_declared_failed() {
         assert_eq!(partition.kind, PartitionKind::OneWay, "seed {seed}");
         world.run_for(s(60));
         let mute = world.nodes[0].engine();
-        let partition = mute.partition().expect("it stands");
+        let partition = mute.partition().expect("the partition is active");
         assert_eq!(partition.kind, PartitionKind::OneWay, "seed {seed}");
     }
 }
@@ -343,8 +343,9 @@ fn a_healing_two_way_partition_is_not_reported_as_one_way() {
     }
 }
 
-/// Members return one by one, more slowly under loss, and those that were audible throughout may be
-/// first. The remainder must not be reported as a two-way partition.
+/// Members return one by one, more slowly under loss, and those whose packets arrived throughout
+/// may return first. The members that are still missing must not be reported as a two-way
+/// partition.
 #[test]
 fn a_healing_one_way_partition_is_not_reported_as_two_way() {
     for seed in 0..40 {
@@ -416,7 +417,7 @@ fn even_split(seed: u64, size: usize, tie: QuorumTie) -> (bool, bool, bool) {
         let all: Vec<_> = side.map(|n| world.nodes[n].engine().has_quorum()).collect();
         assert!(
             all.iter().all(|has| *has == all[0]),
-            "a side is at one: {all:?}"
+            "the nodes of a side agree on quorum: {all:?}"
         );
         all[0]
     };

@@ -149,7 +149,7 @@ fn one_that_was_removed_while_it_was_down_is_not_let_in_by_discovery_either() {
         world.run_for(s(5));
         assert_eq!(world.nodes[5].engine().size(), 1, "{}", world.describe());
     }
-    assert!(was_removed(&world, 5), "it is told");
+    assert!(was_removed(&world, 5), "the node learns of its removal");
     assert!(world.agree(&[0, 1, 2, 3, 4, 6, 7]), "{}", world.describe());
 }
 
@@ -367,7 +367,7 @@ fn of_two_processes_of_one_name_the_one_that_started_later_goes_on_alone() {
         };
         assert!(
             world.nodes[twin].signals.iter().any(told),
-            "seed {seed}: it is told why"
+            "seed {seed}: the duplicate learns of the conflict"
         );
         let mut ends = world.nodes[twin]
             .events

@@ -35,7 +35,7 @@ fn launch(fleet: &Fleet, release: &str) -> Launch {
     launch.env("CONVOKE_NODE_DATA_DIR", data)
 }
 
-/// Without quorum the node is not ready, and lists only on request what it has.
+/// Without quorum the node is not ready, and lists its keys only with `--stale`.
 fn wait_for_keys(node: &Node, prefix: &str, expected: &Value) {
     eventually("the keys are listed", || {
         let listed = node.convoke(&["kv", "list", prefix, "--json", "--stale"]);

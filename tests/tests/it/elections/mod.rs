@@ -75,7 +75,7 @@ impl Process {
         });
     }
 
-    /// The number in the line `LABEL NUMBER` with this index among those of its label.
+    /// Waits for output lines of the form `LABEL NUMBER`, and returns the number at `index`.
     #[track_caller]
     pub(crate) fn number(&self, label: &str, index: usize) -> u64 {
         eventually(&format!("it prints {label} {index}"), || {
@@ -106,7 +106,8 @@ impl Drop for Process {
     }
 }
 
-/// Runs a handover of a lease of 60 s. Without a release it would take two thirds of that at least.
+/// Runs `handover`, and asserts that the 60 s lease was released. Waiting for the lease to expire
+/// would take at least 40 s.
 #[track_caller]
 fn without_expiry<T>(handover: impl FnOnce() -> T) -> T {
     let (began, result) = (Instant::now(), handover());

@@ -109,7 +109,8 @@ fn a_failed_member_blocks_the_rotation_and_force_locks_it_out() {
     Node::wait_until_one(&nodes.each_ref());
 }
 
-/// Rotates the secret as soon as that is possible. Returns who is locked out, and whether reaped.
+/// Rotates the secret as soon as that is possible. Returns the name of each member that is locked
+/// out, and whether that member was reaped.
 fn locked_out(leader: &Node) -> Value {
     let rotation: Value = eventually("the rotation succeeds", || {
         let run = leader.convoke(&["secret", "rotate", "--json"]);

@@ -7,7 +7,8 @@ use convoke_tests::{Fleet, Node, eventually};
 use super::{json, launch, released_binary, start_joined, wait_until_healthy};
 use crate::elections::Process;
 
-/// Appends its token to a file while it holds a lock, which another holder would find taken.
+/// A job that takes a file lock and appends its fencing token to a file. If another leader's job
+/// still holds the lock, it also appends `overlap`.
 const JOB: &str = r#"exec 9>>lock; flock -n 9 || echo overlap >>tokens; echo "$CONVOKE_FENCING_TOKEN" >>tokens; exec sleep 600"#;
 
 #[test]

@@ -73,7 +73,7 @@ fn hang(node: &Node) -> impl Fn() -> usize + use<> {
 }
 
 async fn until_running(running: &impl Fn() -> usize, wanted: usize) {
-    until("so many calls run", || {
+    until("the expected number of calls are running", || {
         (running() != wanted).then(|| running().to_string())
     })
     .await;
@@ -181,7 +181,8 @@ async fn a_restarted_or_removed_member_releases_all_its_connections() {
     node.call(member.name(), "ping", "", PATIENCE)
         .await
         .unwrap();
-    // These two answer, like a successor that has connected before it appeared in the view.
+    // These two connections stay responsive. They imitate a restarted member that connects before
+    // its new process appears in the view.
     let early = [in_time(connect()).await, in_time(connect()).await];
     member.halt().await;
     settings.listen = Some(member.gossip_address());

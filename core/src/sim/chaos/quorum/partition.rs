@@ -48,7 +48,8 @@ struct Run {
     sides: Vec<usize>,
     /// When the network last changed, or a node last appeared on it.
     disturbed: Instant,
-    /// Whether a node has lost its record. The guarantee assumes that no whole quorum does.
+    /// Whether a node has lost its record. The guarantee assumes that the voters of a quorum never
+    /// all lose theirs.
     erased: bool,
     /// Voters that may have been a quorum on their own, and so must keep their records.
     decisive: BTreeSet<NodeId>,

@@ -24,7 +24,8 @@ const UNPROMISED: [&str; 7] = [
     "UnwindSafe",
 ];
 
-/// Lists the facts about `crates`, naming each item as the oldest of `releases` that has it does.
+/// Lists the facts about `crates`. Each item keeps its name from the oldest of `releases` that has
+/// the item.
 pub(super) fn list(crates: &Crates, releases: &[Listing]) -> Listing {
     let exports = crates.exports();
     let names = choose_names(crates, &exports, releases);

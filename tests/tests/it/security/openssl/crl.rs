@@ -5,7 +5,8 @@ use convoke_tests::{Fleet, Launch, Node, eventually};
 use super::shell;
 use crate::security::{check, credentials, expect_clean, in_pki_mode, metric};
 
-/// Node 1 is from the intermediate `middle`, and node 2 from `issuer`. `$peer` is node 2.
+/// Issues node 1's certificate from the intermediate CA `middle`, and node 2's from `issuer`. The
+/// returned function runs a script in which `$peer` is node 2's name.
 fn prepare(issuer: &str) -> (Fleet, impl Fn(&Fleet, &str)) {
     let fleet = Fleet::new();
     let [own, peer] = [1, 2].map(|n| fleet.name(n));
