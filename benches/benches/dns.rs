@@ -1,4 +1,4 @@
-//! Queries to the DNS interface, from their bytes to those of the response over TCP.
+//! Queries to the DNS interface, measured from the query's bytes to the bytes of the TCP response.
 
 use std::sync::Arc;
 
@@ -50,7 +50,7 @@ fn answer(c: &mut Criterion) {
         let (mut group, query) = (c.benchmark_group(name), query(name, kind));
         for (size, zone) in SIZES.iter().zip(&mut zones) {
             let response = zone.respond(&query).expect("the query is valid");
-            assert!(records.contains(&response[7]), "the records of {name}");
+            assert!(records.contains(&response[7]), "record count of {name}");
             group.bench_function(BenchmarkId::from_parameter(size), |b| {
                 b.iter(|| zone.respond(&query));
             });

@@ -12,7 +12,7 @@ fn differences(c: &mut Criterion) {
         let mut engines = apart(MEMBERS, differences);
         compare(&mut engines, question.clone());
         let [one, other] = engines.map(|engine| engine.fingerprint());
-        assert_eq!(one, other, "a comparison makes them equal");
+        assert_eq!(one, other, "anti-entropy makes the fingerprints equal");
         group.throughput(Throughput::Elements(u64::from(differences)));
         group.bench_function(BenchmarkId::from_parameter(differences), |b| {
             b.iter_batched_ref(

@@ -32,8 +32,8 @@ fn come_and_go(c: &mut Criterion) {
     group.finish();
 }
 
-/// Starts from the members of `first`, then cycles through `changes`. Each publishes one member's
-/// state in one engine.
+/// Starts from the members of `first`, then cycles through `changes`. Each change publishes a
+/// member's state as the given engine sees it.
 fn measure(
     group: &mut BenchmarkGroup<'_, WallTime>,
     first: &Engine,

@@ -17,7 +17,7 @@ fn items(members: u32) -> Vec<(NodeId, Standing)> {
     items
 }
 
-/// Two engines with the same members. The first has newer versions of `differences` of them.
+/// Two engines with the same members. For `differences` members, the first engine has a newer version.
 pub fn apart(members: u32, differences: u32) -> [Engine; 2] {
     let [mut one, other] = [engine(members), engine(members)];
     for n in 2..2 + differences {

@@ -137,7 +137,8 @@ impl Agent {
         let main = Handle::current();
         let subscribed = thread.spawn(async move {
             let (node, notices) = starting.await?;
-            // The node's one thread cannot deliver an event before the handlers have subscribed.
+            // This runs on the node's only thread, so the node cannot deliver an event before the
+            // handlers have subscribed.
             let _main = main.enter();
             let (log, journal) = Journal::keep(notices);
             leaders::log(&node);
@@ -160,7 +161,7 @@ impl Agent {
         let api = match Api::start(service, &settings.http, &places) {
             Ok(api) => api,
             Err(error) => {
-                // Other members may already know this node.
+                // Leave gracefully, because other members may already know this node.
                 node.shutdown().await;
                 return Err(error);
             }
@@ -221,7 +222,7 @@ impl Agent {
     }
 
     /// Reloads the configuration and applies the reloadable keys. `running` is the configuration
-    /// from the start.
+    /// that the agent started with.
     async fn reload(&mut self, sources: &Sources, running: &Effective, level: &LevelHandle) {
         self.api.reload_certificate();
         let changed = config::load(sources)
@@ -261,7 +262,8 @@ impl Agent {
             error!("cannot apply the security settings, keeping the current ones: {error}");
         }
         self.node.set_autoclean(reloaded.cluster.autoclean.0).await;
-        // A change of strategy waits for a restart, and must not lift the wait for seeds before it.
+        // A new discovery strategy takes effect only at a restart. Until then, it must not end the
+        // node's wait for its seeds.
         if reloaded.cluster.expect.is_some()
             || reloaded.cluster.discovery == running.cluster.discovery
         {
@@ -269,8 +271,8 @@ impl Agent {
         }
     }
 
-    /// A tag may move between `node.tags` and a check in either direction, so the tags get a second
-    /// attempt after the checks.
+    /// A tag may move between `node.tags` and a check in either direction, so tags that fail to
+    /// apply are applied again after the checks have been reloaded.
     async fn reload_tags_and_checks(&mut self, reloaded: &Settings) {
         let (before, configured) = (self.node.tags(), reloaded.tags());
         let mut applied = self.node.set_configured_tags(configured.clone()).await;
@@ -394,7 +396,7 @@ pub(crate) fn details(
 }
 
 /// Refuses a name that already runs on this host, because commands find a node by name. If the data
-/// directory is the same too, its lock refuses the start instead.
+/// directory is also the same, the start fails on that directory's lock instead.
 async fn refuse_duplicate_name(
     places: &Places,
     name: &NodeName,

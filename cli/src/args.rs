@@ -530,7 +530,7 @@ mod tests {
             .unwrap()
             .command
         else {
-            panic!("start is start");
+            panic!("expected the start command");
         };
         assert_eq!(
             args.flags(),

@@ -135,7 +135,7 @@ impl Client {
         self.channel.stream(binary(method, url, body)?).await
     }
 
-    /// Opens the event stream after the event numbered `last`, or else at the present.
+    /// Opens the event stream after the event numbered `last`, or at the present if `last` is `None`.
     pub(crate) async fn events_after(&self, last: Option<u64>) -> anyhow::Result<Incoming> {
         let mut request = channel::get("/v1/events")?;
         if let Some(last) = last {

@@ -14,7 +14,8 @@ use convoke_core::{
 
 /// The gossip port of every member.
 pub(super) const PORT: u16 = 4371;
-/// The length of a slot of `Ping::taken`, in the unit of `Ack::turn`, and the first one to offer.
+/// The length of a probe slot of `Ping::taken`, in the unit of `Ack::turn`. `FIRST_SLOT` is the
+/// earliest slot that an ack offers.
 const SLOT_TURNS: u16 = 35;
 const FIRST_SLOT: u32 = 3;
 const CLUSTER_NAME: &str = "convoke";
@@ -66,7 +67,7 @@ impl Cluster {
         cluster
     }
 
-    /// Whether the agent is a member and last showed the same member list.
+    /// Whether the agent has joined, and its last packet had this engine's fingerprint.
     pub(super) fn is_in_sync(&self) -> bool {
         self.agent_has == Some(self.engine.fingerprint())
     }
@@ -150,7 +151,8 @@ impl Cluster {
         }
     }
 
-    /// Time passes a thousand times more slowly here, or the overdue timers would look like a pause.
+    /// The engine's clock runs a thousand times more slowly than real time. Otherwise the engine
+    /// would mistake its overdue timers for a pause of the process.
     fn now(&self) -> Instant {
         Instant::ORIGIN + self.started.elapsed() / 1000
     }
@@ -170,7 +172,7 @@ pub(super) fn name_at(ip: Ipv4Addr) -> NodeName {
     format!("node@{ip}").parse().expect("a valid name")
 }
 
-/// The address of a member. The agent has the one before the seed's.
+/// The address of a member. The agent's address is just below the seed's.
 pub(super) fn address(number: u32) -> Ipv4Addr {
     crate::harness::address(number as usize + 1)
 }

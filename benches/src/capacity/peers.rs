@@ -16,7 +16,7 @@ use super::cluster::{self, Cluster, PORT};
 /// The number of neighbors from which a node receives each update.
 const COPIES: usize = 4;
 
-/// The connections take turns with the one engine, and nothing is awaited under the lock.
+/// All connections share one engine behind a lock, which is never held across an await.
 #[derive(Clone)]
 pub(super) struct Peers(Arc<Mutex<State>>);
 

@@ -15,11 +15,12 @@ use crate::harness::meter::{Cost, Meter, Scope};
 use crate::harness::namespace::report;
 
 const POLL: Duration = Duration::from_millis(10);
-/// Time for the log and the state file to catch up with the join. It counts towards its CPU time.
+/// Time for the log and the state file to catch up with the join. CPU used during this time counts
+/// towards the join.
 const SETTLE_TIME: Duration = Duration::from_secs(8);
-/// Members replaced without gossip, for anti-entropy to find: one in this many.
+/// One in this many members is replaced without gossip, for anti-entropy to find.
 const MISSED_ONE_IN: u32 = 1000;
-/// Under churn, this many members take a minute to replace one.
+/// Under churn, one in this many members is replaced each minute.
 const CHURN_ONE_IN: u32 = 100;
 const SCRAPES: u32 = 100;
 

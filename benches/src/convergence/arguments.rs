@@ -147,7 +147,8 @@ impl Arguments {
         }
         times.join = self.join_within.map_or(times.join, Duration::from_secs);
         times.idle = self.idle.map_or(times.idle, Duration::from_secs);
-        // All engines idle for whole multiples of the longest interval, once the first has begun.
+        // All engines idle for a whole multiple of the longest full sync interval. They first
+        // settle for at least `FULL_SYNC_INTERVAL`, so that full syncs have begun.
         let intervals = self
             .subjects()
             .filter_map(|it| it.full_sync_interval(nodes));
@@ -168,7 +169,8 @@ impl Arguments {
             } else {
                 at_once
             },
-            // As in the agent. A cluster that is too large to join at once needs all cores.
+            // Idle nodes share one thread, as a node in the agent has only one. A cluster that is
+            // too large to join at once needs all cores.
             one_thread: figure == Figure::Idle && at_once >= nodes,
             seed: self.seed.wrapping_add(round),
             times,

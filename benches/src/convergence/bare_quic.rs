@@ -25,9 +25,9 @@ const SLOT: Duration = Duration::from_millis(350);
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 /// From this size on, a Convoke node has 10 connections. Among 16 nodes it has 8.
 const LARGE: usize = 64;
-/// The fanout of a leave message. Convoke sends a little more than three per node.
+/// The fanout of a leave message. Convoke sends a little more than three leave messages per node.
 const FANOUT: usize = 3;
-/// The size of Convoke's leave message. It holds the node's number and padding.
+/// The size of Convoke's leave message. Here the message holds the node's number and padding.
 const LEAVE_BYTES: usize = 40;
 
 /// Nodes with Convoke's certificates and QUIC settings, and a fixed member list. Each sends a

@@ -63,7 +63,7 @@ impl Figure {
         }
     }
 
-    /// Why it cannot be measured for an engine, if so.
+    /// Why this figure cannot be measured for `engine`, or `None` if it can.
     pub(super) fn obstacle(self, engine: Engine) -> Option<&'static str> {
         match (self, engine) {
             (Self::Idle | Self::Leave, Engine::BareQuic) => None,
@@ -78,7 +78,7 @@ impl Figure {
         }
     }
 
-    /// How long the nodes may take to learn of it, or to recover from it.
+    /// How long the nodes may take to learn of the change, or to recover from it.
     pub(super) fn timeout(self) -> Duration {
         Duration::from_secs(match self {
             Self::Join | Self::Idle | Self::Leave => 60,

@@ -78,7 +78,7 @@ impl<S: Subject> Round<'_, S> {
         Ok(())
     }
 
-    /// Reports the cost even of a cluster that has not converged, but fails the round then.
+    /// If the cluster has not converged, the cost is still reported, but the round fails.
     async fn idle(&self) -> anyhow::Result<()> {
         self.cluster.settle(self.task).await;
         let converged = self.cluster.check_converged();
@@ -159,7 +159,8 @@ impl<S: Subject> Round<'_, S> {
         self.cluster.check_converged()
     }
 
-    /// Restores the network and waits for convergence. Returns when it was restored.
+    /// Restores the network and waits for convergence. Returns the time at which the network was
+    /// restored.
     async fn recover(&self) -> anyhow::Result<Instant> {
         let (views, timeout) = (&self.cluster.views, self.task.figure.timeout());
         let since = Instant::now();

@@ -78,7 +78,7 @@ fn run(args: &Arguments) -> anyhow::Result<()> {
     ensure!(has_results(&runs), "nothing was measured");
     write_files(args, &runs)?;
     for path in args.json.iter().chain(&args.html) {
-        // Cargo runs a benchmark in its package's directory.
+        // Print the absolute path, because Cargo runs a benchmark in its package's directory.
         progress(format!("written: {}", absolute(path)?.display()));
     }
     let missed: usize = runs.iter().map(Run::missed).sum();
@@ -129,7 +129,7 @@ fn limit_memory() {
             namespace::note(format!("ended for using more than {MEMORY_MAX} GB"));
             std::process::exit(1);
         }
-        // Among 16 idle nodes, this thread would be 5% of the CPU time.
+        // With 16 idle nodes, this thread would otherwise account for 5% of the measured CPU time.
         meter::exclude_this_thread();
         thread::sleep(MEMORY_INTERVAL);
     }
@@ -174,7 +174,7 @@ fn check_files(args: &Arguments) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Keeps earlier reports until there is a result.
+/// Does not overwrite existing report files until there is a result.
 fn write_files(args: &Arguments, runs: &[Run]) -> anyhow::Result<()> {
     if !has_results(runs) {
         return Ok(());

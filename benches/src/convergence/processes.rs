@@ -32,7 +32,8 @@ impl Processes {
     pub(super) fn new(kind: Kind, task: &Task, namespace: &Namespace) -> anyhow::Result<Self> {
         let launcher = Launcher::new(kind, &task.program, namespace.folder().into())?;
         // The kernel maps about 2 MB more of a fully cached executable into each process, so evict
-        // it as a reboot would. A join reports no memory, and should not wait for the disk.
+        // it as a reboot would. The join figure skips this: it reports no memory, and should not
+        // wait for the disk.
         if task.figure != Figure::Join
             && let Ok(file) = File::open(&launcher.program)
         {
@@ -84,7 +85,7 @@ impl Subject for Processes {
     }
 
     fn abort(node: &Self::Node) {
-        // Fails only if it has already exited.
+        // Fails only if the agent has already exited.
         let _ = node.agent.signal(Signal::KILL);
     }
 

@@ -9,11 +9,11 @@ use serde::{Deserialize, Serialize};
 use super::views::Watcher;
 use crate::harness::meter::Scope;
 
-/// More processes than this would measure the machine.
+/// With more processes than this, the figures would show the machine's limits rather than the engine's.
 const PROCESSES_MAX: usize = 20;
 /// How often foca and memberlist exchange their whole state, at their LAN defaults.
 pub(super) const FULL_SYNC_INTERVAL: Duration = Duration::from_secs(30);
-/// Above this size, memberlist adds one interval for each doubling.
+/// Above this size, memberlist lengthens its interval by 30 s for each doubling of the cluster.
 const FULL_SYNC_NODES: usize = 32;
 
 /// An adapter for one implementation.

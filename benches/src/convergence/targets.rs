@@ -12,7 +12,7 @@ use crate::harness::report::Run;
 pub(super) const LARGE: usize = 1000;
 pub(super) const LARGE_AT_ONCE: usize = 32;
 
-/// The most that a quantity may be, in its unit, at each of these sizes.
+/// Each entry is a figure, a quantity, the cluster sizes, and the upper limit in the quantity's unit.
 const TARGETS: [(Figure, Quantity, &[usize], f64); 18] = [
     (Figure::Join, ALL_KNOW, &[128], 1000.0),
     (Figure::Join, ALL_KNOW, &[256], 2000.0),
@@ -40,7 +40,8 @@ pub(super) fn sizes(figure: Figure) -> Vec<usize> {
     Vec::from_iter(BTreeSet::from_iter(targets.flat_map(|it| it.2).copied()))
 }
 
-/// Adds the task's targets to its run. False failures count by the worst round.
+/// Adds the task's targets to its run. The target for false failures applies to the worst round,
+/// and the others to the median.
 pub(super) fn apply(task: &Task, run: &mut Run) {
     for (figure, quantity @ (name, unit), sizes, most) in TARGETS {
         if (task.engine, task.figure) == (Engine::Convoke, figure) && sizes.contains(&task.nodes) {

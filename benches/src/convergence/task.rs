@@ -31,7 +31,8 @@ pub(super) struct Task {
 pub(super) struct Times {
     /// The timeout for all nodes to join.
     pub(super) join: Duration,
-    /// The pause after the join. A cluster that has diverged by its end gets as long again.
+    /// The pause after the join. If the cluster has not converged after the pause, the round waits
+    /// up to the same time again.
     pub(super) settle: Duration,
     pub(super) idle: Duration,
     pub(super) loss: Duration,
@@ -48,8 +49,8 @@ impl Times {
         partition: Duration::from_secs(60),
     };
 
-    /// For the largest size that has targets. The work that its join defers saturates the host for
-    /// another 20 s.
+    /// For the largest size that has targets. At that size, work deferred during the join saturates
+    /// the host for another 20 s.
     pub(super) const LARGE: Self = Self {
         join: Duration::from_secs(300),
         settle: Duration::from_secs(60),

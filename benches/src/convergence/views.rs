@@ -60,7 +60,8 @@ impl Views {
     }
 
     /// For each observer and each other node in `members`, the milliseconds from `since` until the
-    /// node got the wanted status. Four significant digits bound the number of distinct samples.
+    /// node got the wanted status. Times are rounded up to four significant digits, which bounds
+    /// the number of distinct samples.
     pub(super) fn times(
         &self,
         observers: &[usize],
@@ -91,7 +92,8 @@ impl Views {
         })
     }
 
-    /// The number of failure events since the last call, and of the members that they were about.
+    /// The number of failure events since the last call, and the number of members that those
+    /// events were about.
     pub(super) fn take_failures(&self) -> (u32, usize) {
         let mut totals = vec![0; self.rows.len()];
         for observer in 0..self.rows.len() {

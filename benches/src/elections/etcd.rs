@@ -1,7 +1,7 @@
 //! Three members of Debian's etcd, with its default settings.
 //!
-//! etcd does not bind its outgoing connections, so on loopback a filter cannot tell whose they are.
-//! The first member therefore has a network namespace of its own, behind a veth pair.
+//! etcd does not bind its outgoing connections, so on loopback a filter cannot tell which member
+//! opened them. The first member therefore has a network namespace of its own, behind a veth pair.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -20,7 +20,7 @@ pub(super) struct Etcd {
     ip: PathBuf,
     /// A process in the first member's namespace.
     host: Child,
-    /// Each with the command that starts it.
+    /// Each server process, with the command that restarts it.
     servers: Vec<(Child, Command)>,
 }
 
@@ -135,7 +135,8 @@ impl Cluster for Etcd {
         Ok(())
     }
 
-    /// Frames for an unknown hardware address are dropped, and neither sender learns of it.
+    /// Gives both ends of the veth pair a wrong hardware address for the other end. Their frames
+    /// are then dropped without any error for the sender.
     fn isolate_first(&self, _: &Namespace) -> anyhow::Result<()> {
         let lose = |n, device| {
             format!(

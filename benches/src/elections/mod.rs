@@ -1,5 +1,5 @@
-//! Measures how long a successor takes to lead, beside etcd. `benches/docs/elections.md` describes
-//! the method.
+//! Measures how long a successor takes to lead, compared with etcd. `benches/docs/elections.md`
+//! describes the method.
 
 mod etcd;
 
@@ -75,7 +75,7 @@ impl Fault {
         }
     }
 
-    /// Convoke's limit, besides the time of etcd.
+    /// A fixed limit for Convoke's takeover time, which must also not exceed etcd's.
     fn goal_ms(self) -> f64 {
         match self {
             Self::Kill => 100.0,
@@ -89,7 +89,8 @@ impl Fault {
 struct Round {
     is_etcd: bool,
     fault: Fault,
-    /// Spreads the faults evenly between two renewals.
+    /// Extra wait before the fault. It differs by round, to spread the faults evenly between two
+    /// lease renewals.
     delay: Duration,
 }
 
@@ -168,7 +169,7 @@ fn measure(cluster: &mut dyn Cluster, round: &Round, namespace: &Namespace) -> a
     );
     let signal = |signal| kill_process(Pid::from_child(&first), signal);
     let mut began = Instant::now();
-    // A server is killed before its client, so that it does not learn of the client's end.
+    // A server is killed before its client, so that the server does not notice the client's exit.
     match round.fault {
         Fault::Stop => signal(Signal::TERM)?,
         Fault::Crash => {
@@ -197,7 +198,7 @@ fn measure(cluster: &mut dyn Cluster, round: &Round, namespace: &Namespace) -> a
     Ok(())
 }
 
-/// Sends the time at which it first leads. The process ends with the namespace.
+/// When the candidate first leads, sends the time to `leaders`. The process ends with the namespace.
 fn start_candidate(
     cluster: &dyn Cluster,
     number: usize,
@@ -212,7 +213,7 @@ fn start_candidate(
         if lines.next().is_some() {
             let _ = leaders.send(Instant::now());
         }
-        // A closed pipe would end the candidate.
+        // Keep reading, because a closed pipe would end the candidate.
         lines.for_each(drop);
     });
     Ok(child)

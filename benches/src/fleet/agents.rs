@@ -10,14 +10,15 @@ use rustix::process::Signal;
 use crate::harness::agent::{Agent, Launcher};
 use crate::harness::log::{Log, Status};
 
-/// Time between two readings of all logs, per agent. It is the resolution of measured times.
+/// All logs are read at an interval of this time multiplied by the number of agents. That interval
+/// is the resolution of measured times.
 const POLL_PER_AGENT: Duration = Duration::from_micros(50);
 const POLL_MIN: Duration = Duration::from_millis(2);
 
 /// Agents are numbered from 0, which is the seed.
 pub(super) struct Agents {
     launcher: Launcher,
-    /// Only the seed's start is waited for.
+    /// If set, `start` waits only for the seed, and not for other agents.
     burst: bool,
     members: BTreeMap<usize, Member>,
     running: HashSet<usize>,

@@ -83,7 +83,8 @@ pub fn main() -> anyhow::Result<()> {
                 Duration::from_millis(args.pace),
                 Duration::from_secs(args.seconds),
             );
-            // The kernel ends all agents at once with this process. One by one, they would start a storm.
+            // Never dropped, so the kernel ends all agents at once when this process exits. Killing
+            // them one by one would cause a storm of failure reports.
             let mut agents = ManuallyDrop::new(Agents::new(launcher, args.burst));
             phases::run(&mut agents, nodes, pace, args.wave, &args.phases, duration)
         },

@@ -19,7 +19,8 @@ const WAVES: usize = 8;
 const CHURN_INTERVAL: Duration = Duration::from_secs(1);
 /// Covers deferred work: the last vote on new voters, and the idle timeout of unused connections.
 const SETTLE_TIME: Duration = Duration::from_secs(30);
-/// Busy threads per core during starvation. Each outweighs 68 agents.
+/// Busy threads per core during starvation. The scheduler gives each thread the weight of 68
+/// agents, which run at the lowest priority.
 const BUSY_THREADS_PER_CORE: usize = 16;
 /// The period over which traffic is measured before and after starvation.
 const TRAFFIC_WINDOW: Duration = Duration::from_secs(5);
@@ -105,7 +106,8 @@ fn report_false_failures(name: &str, agents: &mut Agents) {
     report(format!("{name}: false failure events"), "", count);
 }
 
-/// Recovery ends with the first window that begins with exact views and has idle traffic.
+/// The fleet has recovered when every agent lists exactly the running agents, and traffic in the
+/// following `TRAFFIC_WINDOW` is at the idle level.
 fn starve(agents: &mut Agents, duration: Duration) -> anyhow::Result<()> {
     let traffic = || Cost::of_waiting(TRAFFIC_WINDOW).map(|cost| cost.bytes / cost.seconds);
     // Lets the traffic of the previous phase end.

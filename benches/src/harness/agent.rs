@@ -24,9 +24,10 @@ use super::{address, program};
 pub(crate) const HTTP_PORT: u16 = 18083;
 const POLL: Duration = Duration::from_millis(2);
 const READY_POLL: Duration = Duration::from_millis(50);
-/// A file of defaults beside the data directories. It keeps the host's own configuration out.
+/// A configuration file without settings, beside the data directories. It keeps agents from loading
+/// the host's own configuration.
 const CONFIG: &str = "convoke.toml";
-/// The agents never leave their network namespace.
+/// A fixed key is safe, because the agents' traffic never leaves their network namespace.
 const SERF_KEY: &str = "Y29udm9rZS1mbGVldC1iZW5jaG1hcmstb25seS1rZXk=";
 /// Joins the seed, after which `global` completes the mesh, and logs each change.
 const ERLANG_AGENT: &str = r#"
@@ -47,7 +48,8 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// The path of the program, checked by running it. Only Convoke's is given.
+    /// The path of the program, checked by running it. The caller gives Convoke's path, and the
+    /// other programs are looked up in `PATH`.
     pub(crate) fn find(self, convoke: &Path) -> anyhow::Result<PathBuf> {
         let (path, flag) = match self {
             Self::Convoke => (convoke.to_owned(), "--version"),
@@ -153,7 +155,8 @@ impl Launcher {
         bail!("agent {number}: {}{output}", agent.wait()?)
     }
 
-    /// Starts Convoke agents one by one, each once the previous one has joined the first.
+    /// Starts Convoke agents one at a time. Each must have joined the first agent before the next
+    /// one starts.
     pub(crate) async fn cluster(&self, numbers: Range<usize>) -> anyhow::Result<Vec<Agent>> {
         let (seed, mut agents) = (self.kind.seed(numbers.start), Vec::new());
         for number in numbers {
@@ -312,7 +315,7 @@ impl Agent {
 
 impl Drop for Agent {
     fn drop(&mut self) {
-        // Fails only if it has already exited.
+        // Fails only if the agent has already exited.
         let _ = self.child.kill().and_then(|()| self.child.wait());
     }
 }

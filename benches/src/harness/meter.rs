@@ -16,7 +16,8 @@ use super::namespace::report;
 /// Nanoseconds of CPU that [`Scope::Own`] does not count.
 static EXCLUDED_NANOS: AtomicU64 = AtomicU64::new(0);
 
-/// The processes whose CPU time and memory are counted. Traffic is always the whole namespace's.
+/// The processes whose CPU time and memory are counted. Traffic is always counted for the whole
+/// namespace.
 #[derive(Clone, Debug)]
 pub(crate) enum Scope {
     /// This process.
@@ -126,7 +127,7 @@ impl Cost {
         meter.read()
     }
 
-    /// The same while this process sleeps.
+    /// What all other processes in the namespace use while this process sleeps for `duration`.
     pub(crate) fn of_waiting(duration: Duration) -> anyhow::Result<Self> {
         Self::of(|| {
             std::thread::sleep(duration);

@@ -36,7 +36,7 @@ pub(crate) fn progress(line: impl Display) {
     let _ = writeln!(io::stderr(), "{line}");
 }
 
-/// Prints the error, if there is one, and exits with 1 for it.
+/// On an error, prints it and returns exit code 1.
 pub(crate) fn exit_code(result: anyhow::Result<()>) -> ExitCode {
     result.map_or_else(
         |error| {

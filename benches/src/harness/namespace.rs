@@ -1,8 +1,8 @@
 //! Runs a measurement in its own network and PID namespace, and ends it at a deadline.
 //!
-//! The program starts itself again, with a task in its environment. That process is the first of the
-//! namespace, so the kernel kills its agents when it exits. It sends each record on stdout as soon as
-//! it is measured, so a run that is cut short keeps its earlier ones.
+//! The program starts itself again, with a task in its environment. That process is the first of
+//! the namespace, so the kernel kills its agents when it exits. It sends each record on stdout as
+//! soon as it is measured, so a run that is cut short keeps its earlier records.
 
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::os::unix::process::CommandExt as _;
@@ -40,10 +40,10 @@ enum Message {
     Note(String),
 }
 
-/// Has a new process carry out `task`, and adds its records to `run`. It gets the same arguments.
+/// Runs `task` in a new process with the same command-line arguments, and adds its records to `run`.
 ///
 /// A measurement that fails or exceeds `limit` is counted in [`Run::failures`]. An error means that
-/// none can be started.
+/// no measurement can be started.
 pub(crate) fn supervise(
     run: &mut Run,
     task: impl Serialize,
@@ -63,7 +63,8 @@ pub(crate) fn supervise(
         .arg(env::current_exe()?)
         .args(env::args_os().skip(1))
         .env(ORDER, serde_json::to_string(&order)?)
-        // Ctrl-C reaches only the watchdog, so that the other process can remove the folder.
+        // Ctrl-C reaches only the watchdog, so that the supervised process survives to remove the
+        // folder.
         .process_group(0)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -92,7 +93,7 @@ pub(crate) fn supervise(
             Err(RecvTimeoutError::Disconnected) => break,
         }
     }
-    // `wait` would close stdin, which tells the child to exit with an error.
+    // Keep stdin open. `wait` would close it, and the child would then exit with an error.
     let _stdin = child.stdin.take();
     let status = child.wait()?;
     run.failures += u32::from(!status.success());
@@ -157,7 +158,8 @@ impl Namespace {
         &self.folder
     }
 
-    /// Replaces the nftables rules for incoming packets. A sender learns nothing of a drop there.
+    /// Replaces the nftables rules for incoming packets. Dropping a packet on input gives its
+    /// sender no error.
     pub(crate) fn filter(&self, rules: &str) -> anyhow::Result<()> {
         let table = "table inet benchmark";
         let script = format!(

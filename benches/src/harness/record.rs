@@ -142,7 +142,7 @@ impl Samples {
         self.quantile(0.5).midpoint(self.nth(self.count() / 2 + 1))
     }
 
-    /// The smallest sample that at least this share of all does not exceed.
+    /// The smallest sample such that at least `share` of all samples are less than or equal to it.
     pub(crate) fn quantile(&self, share: f64) -> f64 {
         self.nth((share * self.count() as f64).ceil() as u64)
     }

@@ -20,7 +20,7 @@ pub(crate) struct Run {
     /// Consecutive runs of the same section share a table.
     pub(crate) section: String,
     pub(crate) title: String,
-    /// The title of the run in the same section that this one's ratios refer to.
+    /// The title of the run in the same section against which this run's ratios are computed.
     pub(crate) baseline: Option<String>,
     pub(crate) records: Vec<Record>,
     /// Each remark, and how often it was made.
@@ -100,7 +100,8 @@ impl Run {
     }
 }
 
-/// The whole of a benchmark with one measurement. Exits with 1 for a missed target, 2 for a failure.
+/// Runs a benchmark that has a single measurement, and prints its results. Returns exit code 1 for
+/// a missed target, and 2 for a failure.
 pub(crate) fn check_targets(limit: Duration) -> ExitCode {
     let mut run = Run::new("Result");
     if let Err(error) = namespace::supervise(&mut run, (), limit) {

@@ -78,7 +78,8 @@ async fn idle_cpu(off: &Launcher, on: &Launcher, span: Duration) -> anyhow::Resu
     Ok(())
 }
 
-/// Compares the probes between two nodes without and with load on one, in alternating windows.
+/// Compares the probe RTT between two nodes with and without HTTP load on one of them, in
+/// alternating windows.
 async fn probe_rtt(launcher: &Launcher, span: Duration) -> anyhow::Result<()> {
     let pair = launcher.cluster(0..2).await?;
     let address = (address(0), HTTP_PORT).into();

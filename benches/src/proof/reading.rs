@@ -3,7 +3,8 @@
 use super::simulate::{Outcome, Percentiles};
 use crate::harness::record::NEVER;
 
-/// Times are in milliseconds, and are the median and the maximum unless the name says otherwise.
+/// Times are in milliseconds. A reading of times shows their median and maximum, unless its name
+/// says otherwise.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Reading {
     Known,
@@ -91,7 +92,7 @@ impl Reading {
         }
     }
 
-    /// The distribution that a time comes from, and its number of timeouts.
+    /// The distribution that this reading's times come from, and its number of timeouts.
     fn times(self, of: &Outcome) -> (&Percentiles, u64) {
         let times = &of.including_timeouts;
         match self {

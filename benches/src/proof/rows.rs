@@ -63,7 +63,8 @@ pub(super) struct Plan {
     rows: Vec<Row>,
 }
 
-/// The rows of these groups, or of all if there is none. `seeds` replaces every row's own count.
+/// The rows of these groups, or of all groups if `groups` is empty. `seeds` replaces every row's
+/// own count.
 pub(super) fn plan(groups: &[u8], quick: bool, seeds: Option<u64>) -> Vec<Row> {
     let mut plan = Plan {
         quick,
@@ -146,7 +147,7 @@ impl Plan {
         self.case(scenario, [(128, 1), (48, 1)])
     }
 
-    /// Returns the row's title too.
+    /// Returns the row's title and its case.
     fn loss(&self, percent: u32) -> (String, Case) {
         let minutes = self.pick([10, 2]);
         let what = format!("{percent} % loss for {minutes} minutes: false failures");
@@ -252,7 +253,8 @@ fn partitions(plan: &mut Plan) {
     let minutes = plan.pick([30, 5]);
     let long = (format!("{minutes} minutes"), minutes);
     let short = ("60 s".to_owned(), 1);
-    // The number of seeds for cuts whose sides find each other again by chance, in the full table.
+    // The last number of each entry is the seed count, in the full table, for partitions whose
+    // sides find each other again by chance.
     let series = [
         (&short, [(256, 5), (48, 2)], 5),
         (&short, [(1000, 5), (100, 1)], 5),
@@ -273,7 +275,8 @@ fn partitions(plan: &mut Plan) {
         ] {
             let scenario = format!("partition --set {cut} --set duration={minutes}m");
             let mut case = plan.case(scenario, scale);
-            // The models do not reconnect to failed members, which one row shows.
+            // The memberlist and SWIM models do not reconnect to failed members. One row shows
+            // that, and the other rows omit the models.
             if (index, name) != (0, "halves") {
                 case = case.with_model_seeds(0);
             }

@@ -11,7 +11,8 @@ use serde::Deserialize;
 use super::rows::Row;
 use crate::harness::progress;
 
-/// Clusters of this size take one core and most of the memory, so they run beside the smaller ones.
+/// A cluster of at least this size takes one core and most of the memory. Such clusters run one at
+/// a time, in parallel with the smaller ones.
 const LARGE: usize = 5000;
 
 /// The result of each command, by its arguments. A command that failed has none.

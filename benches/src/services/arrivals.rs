@@ -19,7 +19,7 @@ const ROUND_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) struct Observer(usize, mpsc::UnboundedSender<(usize, usize, Instant)>);
 
 impl Observer {
-    /// Takes any text; one that ends with `round-N` is an arrival.
+    /// Records an arrival if `text` ends with `round-N`, and ignores any other text.
     pub(super) fn saw(&self, text: &str) {
         let round = text
             .rsplit_once("round-")
@@ -51,8 +51,9 @@ impl Arrivals {
         Observer(node, self.sender.clone())
     }
 
-    /// Has `send(node, name)` send each round's message. Returns, for each round, the time until the
-    /// last node has it: from the returned instant, or else from the first arrival.
+    /// Calls `send(node, name)` to send each round's message. Returns, for each round, the time
+    /// until the last node has the message. That time starts at the instant that `send` returns, or
+    /// at the first arrival if it returns `None`.
     pub(super) async fn rounds(
         mut self,
         scale: &Scale,

@@ -1,4 +1,5 @@
-//! A key among chitchat nodes in one process, from the write to each node's listener.
+//! Measures how fast a key spreads among chitchat nodes in one process, from the write to each
+//! node's listener.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

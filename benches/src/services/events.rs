@@ -1,4 +1,4 @@
-//! A user event among agent processes.
+//! Measures how fast a user event spreads among agent processes.
 
 use std::time::{Duration, Instant};
 
@@ -33,7 +33,7 @@ pub(super) async fn convoke(launcher: &Launcher, scale: &Scale) -> anyhow::Resul
     arrivals.rounds(scale, send).await
 }
 
-/// From the sender's log line to each node's.
+/// From the sender's log line to each node's log line.
 pub(super) async fn serf(launcher: &Launcher, scale: &Scale) -> anyhow::Result<Vec<Duration>> {
     let (nodes, seed) = (scale.event_nodes, launcher.kind.seed(0));
     let (arrivals, mut agents) = (Arrivals::new(nodes), Vec::new());

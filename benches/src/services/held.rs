@@ -1,4 +1,4 @@
-//! The end of a held tag among agent processes.
+//! Measures how fast the withdrawal of a held tag spreads among agent processes.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;
@@ -26,7 +26,8 @@ const RUN: [&str; 7] = [
     "echo $$; exec sleep 60",
 ];
 
-/// From SIGKILL for the command of `convoke run` until no agent names its node as an owner.
+/// The time from killing the command of `convoke run` with SIGKILL until no agent lists that
+/// command's node as an owner.
 pub(super) async fn measure(launcher: &Launcher, scale: &Scale) -> anyhow::Result<Vec<Duration>> {
     let agents = Arc::new(launcher.cluster(0..scale.load_nodes).await?);
     let arrivals = Arrivals::new(agents.len());
@@ -57,7 +58,7 @@ pub(super) async fn measure(launcher: &Launcher, scale: &Scale) -> anyhow::Resul
     arrivals.rounds(scale, kill).await
 }
 
-/// Has no time limit: the round's, or else the watchdog, ends the run.
+/// Has no time limit of its own: the round's timeout or the watchdog ends the run.
 async fn wait_for_owner(agent: &Agent, is_expected: bool) {
     let owners = async || agent.send("GET", "/v1/owners/key?tag=role=web", "").await;
     while !(owners().await).is_ok_and(|it| it.contains("name") == is_expected) {

@@ -1,4 +1,5 @@
-//! A key among Convoke nodes in one process, from the write to each node's watch.
+//! Measures how fast a key spreads among Convoke nodes in one process, from the write to each
+//! node's watch.
 
 use std::time::{Duration, Instant};
 

@@ -81,7 +81,7 @@ fn join_idle_and_leave_are_measured_on_four_nodes() {
 #[test]
 fn the_bare_quic_baseline_is_measured() {
     let runs = measure("--nodes 9 --figures idle,leave,crash --subjects bare-quic").runs;
-    // It has no failure detector, so the crash is skipped.
+    // Bare QUIC has no failure detector, so the crash is skipped.
     let [idle, leave] = &runs[..] else {
         panic!("{runs:#?}")
     };
@@ -89,7 +89,7 @@ fn the_bare_quic_baseline_is_measured() {
     // Each node dials four others, and is dialed by four.
     assert_eq!(median(idle, "Connections per node"), 8.0);
     assert!(median(idle, "Packets per node") > 0.0);
-    // The leaver tells three of eight, so the message is forwarded.
+    // The leaver tells only three of the eight other nodes, so the rest learn later, by forwarding.
     assert!(median(leave, "First node knows") < median(leave, "All nodes know"));
 }
 

@@ -7,7 +7,7 @@ mod proof;
 
 use std::process::Command;
 
-/// Builds the `convoke` program beside the benchmarks, unless the test runner has.
+/// Builds the `convoke` program beside the benchmarks, unless the test runner has already built it.
 fn build_convoke() {
     if std::env::var_os("TESTS_BINARY_BUILT").is_none() {
         let mut cargo = Command::new(env!("CARGO"));

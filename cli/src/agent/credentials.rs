@@ -1,4 +1,4 @@
-//! Turns the `[security]` settings into the library's, at the start and on a reload.
+//! Turns the `[security]` settings into the library's `Security`, at startup and on a reload.
 
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use convoke::{Secret, SecretError};
 use crate::config::Settings;
 use crate::exit::{Code, Exit};
 
-/// What was found at the start.
+/// What the agent found in its secret file at startup.
 #[derive(Default)]
 pub(crate) struct Credentials {
     /// A pipe can be read only once, so its secrets are kept.
@@ -31,7 +31,7 @@ impl Credentials {
         } else if create && !security.uses_pki() {
             match Secret::load_or_create(&path) {
                 Ok((_, is_new)) => credentials.secret_is_new = is_new,
-                // The node reports this, with the line.
+                // The node reports this error when it starts, with the line number.
                 Err(SecretError::Content { .. }) => {}
                 Err(error) => return Err(refuse(&error)),
             }

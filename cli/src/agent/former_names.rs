@@ -1,7 +1,7 @@
 //! Finds the data that a host left under another node name.
 //!
-//! The default data directory is named after the node, so a host whose name or address changed starts
-//! with an empty one beside its old one.
+//! The default data directory is named after the node, so a host whose name or address changed
+//! starts with an empty directory beside its old one.
 
 use std::fs::{self, File, TryLockError};
 use std::path::Path;
@@ -14,8 +14,8 @@ const ENTRIES_MAX: usize = 4096;
 /// The most directories that are reported.
 const REPORTED_MAX: usize = 3;
 
-/// Warnings about the data directories beside `data_dir` that no node has used since it was created.
-/// Call it before the node creates the directory.
+/// Warnings about the data directories beside `data_dir` that no node has used since `data_dir` was
+/// created. Call this before the node creates `data_dir`.
 pub(super) fn warnings(name: &NodeName, data_dir: &Path) -> Vec<String> {
     let created = match fs::metadata(data_dir.join("lock")) {
         Ok(lock) => lock.created().unwrap_or(SystemTime::UNIX_EPOCH),

@@ -1,11 +1,11 @@
 //! Decides which TCP requests are allowed.
 //!
-//! Local clients may read without a token, unless `http.trust_loopback` is off: nothing tells them
-//! from a proxy that connects over loopback and adds no header.
+//! Local clients may read without a token, unless `http.trust_loopback` is off. That setting exists
+//! because a proxy that connects over loopback and adds no header looks like a local client.
 //!
 //! Any web page open in a local browser is a local client. The `Origin` check stops cross-site
 //! requests, and the `Host` check stops DNS rebinding. A rebinding page has no token, so a request
-//! with one may use any `Host`, as scrapers do.
+//! with a token may use any `Host`, as scrapers do.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -31,8 +31,8 @@ pub(super) const PROXY_HEADERS: [&str; 6] = [
     "x-real-ip",
 ];
 /// Sent by the dashboard. A browser lets a page add a header to a request for another origin only
-/// after a CORS preflight, which always fails here. So it proves the same origin even behind a
-/// proxy that replaces `Host`.
+/// after a CORS preflight, which always fails here. So this header proves a same-origin request,
+/// even behind a proxy that replaces `Host`.
 const SAME_ORIGIN_HEADER: &str = "x-convoke-dashboard";
 
 /// Who sent a request. Every request carries one as an extension.
@@ -99,7 +99,7 @@ impl Policy {
         })
     }
 
-    /// What [`Policy::load`] would refuse of the configured files. Writes nothing.
+    /// Fails if [`Policy::load`] would refuse the configured token files. Writes nothing.
     pub(super) fn check(settings: &Http) -> anyhow::Result<()> {
         match &mut open_configured(settings)? {
             [Some(operator), Some(reader)] => ensure_different(operator, reader),

@@ -5,8 +5,8 @@
 //! the node.
 //!
 //! Invariant: a lease is released only when its client has resigned or every promise has run out.
-//! Tokens are public, so the client identifies itself by a random id. That begins with the grant's
-//! key, which lets it resign to a restarted agent.
+//! Tokens are public, so the client identifies itself by a random id. The id begins with the
+//! grant's key, so the client can resign even after the agent has restarted.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -24,18 +24,18 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::model::elections::CampaignEvent;
 
-/// Lets a waiting client tell a silent node from a long wait.
+/// Interval at which `waiting` is repeated, so that a client can tell a long wait from a silent node.
 const WAITING_INTERVAL: Duration = Duration::from_secs(5);
-/// The least time for a client's first renewal. It gets a third of the lease if that is longer.
+/// The least time for a client's first renewal. The client gets a third of the lease if that is longer.
 const ACCEPT_TIME_MIN: Duration = Duration::from_secs(1);
 /// For how long renewals succeed after another client has asked for a handover.
 const STEP_DOWN_TIME: Duration = Duration::from_secs(15);
 const STEP_DOWN_REASON: &str = "another client asked for a handover";
-/// The call by which another member passes on such a request. Its payload is a [`GrantId`], and its
-/// response says whether this node holds that. Both are JSON.
+/// The call by which another member forwards a request for a handover. Its payload is a
+/// [`GrantId`], and its response says whether this node holds that grant. Both are JSON.
 const STEP_DOWN_CALL: &str = "convoke.step-down";
 const STEP_DOWN_CALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Unread events of one campaign, of which further ones are dropped, and its waiting requests.
+/// Limit on a campaign's unread events, and on its queued requests. Further events are dropped.
 const QUEUE_MAX: usize = 16;
 
 type Update = Result<CampaignEvent, ElectionError>;
@@ -65,7 +65,7 @@ impl Holder {
 /// The effect of a request to resign.
 pub(super) enum Resignation {
     Released,
-    /// The caller is not the holder, which has been asked to step down.
+    /// The caller is not the holder, so the holder has been asked to step down.
     Requested,
     NotHeld,
 }
@@ -73,7 +73,8 @@ pub(super) enum Resignation {
 enum Request {
     /// Gets no reply if the lease is lost.
     Renew(oneshot::Sender<Duration>),
-    /// Gets no reply if the lease was lost, because the guard may not have released it then.
+    /// Gets no reply if the lease was lost, because the `Leadership` guard may not release a lost
+    /// lease.
     Resign(oneshot::Sender<()>),
     StepDown(oneshot::Sender<()>),
 }
@@ -97,7 +98,8 @@ impl Campaigns {
         campaigns
     }
 
-    /// Starts a campaign. Dropping the receiver withdraws it, unless time has been promised.
+    /// Starts a campaign. Dropping the receiver withdraws it, unless a renewal has already promised
+    /// the client time.
     pub(super) fn start(
         &self,
         node: Node,
@@ -195,14 +197,14 @@ impl Campaigns {
         }
     }
 
-    /// Why a campaign waits. `Err` if that usually ends within a round trip, because a client that
-    /// tries only once gives up at the first reason.
+    /// Why a campaign waits. A reason that usually ends within a round trip is an `Err`, and is not
+    /// reported at once: a client that tries only once gives up at the first reason that it gets.
     fn obstacle(&self, node: &Node, name: &ElectionName) -> Result<String, WaitReason> {
         if self.holders.borrow().keys().any(|(held, _)| held == name) {
             return Ok("another client of this node leads".into());
         }
         match node.elections().campaign(name) {
-            // A member that is not a voter has yet to hear from one.
+            // The view has quorum, so this node is a non-voter that has not heard from a voter yet.
             Some(CandidacyState::Waiting(WaitReason::NoQuorum)) if node.view().quorum() => {
                 Err(WaitReason::NoQuorum)
             }
@@ -222,7 +224,7 @@ pub(super) async fn ask_to_step_down(
 ) -> Result<bool, CallError> {
     let payload = serde_json::to_vec(grant).expect("a grant is plain data");
     match (node.call(holder, STEP_DOWN_CALL, payload, STEP_DOWN_CALL_TIMEOUT)).await {
-        // Its drain has asked already.
+        // A draining member has already asked its client to step down.
         Err(CallError::Draining(_)) => Ok(true),
         response => Ok(*response? == *b"true"),
     }
@@ -257,7 +259,8 @@ impl Drop for Held {
     }
 }
 
-/// Serves renewals until the lease may be released. Returns why, and whom to answer then.
+/// Serves renewals until the lease may be released. Returns the reason and, if the client resigned,
+/// the sender for the reply to that request.
 async fn hold(
     leadership: &Leadership,
     lease: Duration,

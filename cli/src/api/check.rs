@@ -1,4 +1,4 @@
-//! What opening the TCP listener would refuse, found without opening it.
+//! Finds errors in the settings of the TCP listener without opening it.
 
 use convoke_core::NodeName;
 

@@ -5,7 +5,8 @@
 //! handshake, to send its request or to read a response counts as idle.
 //!
 //! A health probe must also get through when the process has no file descriptor left, whatever
-//! holds them. So each listener keeps a spare one, and closes it or an idle connection to accept.
+//! holds them. So each listener keeps a spare descriptor. To accept a client, it closes the spare
+//! or an idle connection.
 
 use std::convert::Infallible;
 use std::fs::File;
@@ -34,7 +35,8 @@ use super::write_timeout::WriteTimeout;
 use crate::model::problem::Problem;
 use crate::token::is_out_of_descriptors;
 
-/// Delay before a listener tries again after an error, during which it cannot wait for a client.
+/// Delay before a listener tries again after an error. While the error lasts, `accept` fails at
+/// once instead of waiting for a client.
 const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 /// Limit on the request line and headers.
 const HEAD_BYTES_MAX: usize = 32 * 1024;
@@ -58,13 +60,13 @@ pub(crate) type Server = AbortOnDropHandle<()>;
 pub(super) struct Connections {
     router: Router,
     open: Vec<(Server, watch::Receiver<Activity>)>,
-    /// A file descriptor that is held only to be closed when there is no other.
+    /// A file descriptor that is held in reserve, and closed when the process runs out of descriptors.
     spare: Option<File>,
     /// Whether an error of the listener has been logged since it last had its spare descriptor.
     has_warned: bool,
 }
 
-/// What a connection is doing, and since when. The minimum is evicted first.
+/// What a connection is doing, and since when. The connection with the lowest value is evicted first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Activity {
     Idle(Instant),
@@ -255,7 +257,7 @@ async fn serve_http(
 struct Busy(watch::Sender<Activity>);
 
 impl Busy {
-    /// Begins as soon as the whole body has arrived.
+    /// Marks the connection as busy as soon as the whole request body has arrived.
     fn begin_after(&self, body: Incoming) -> Body {
         let activity = self.0.clone();
         let begin = move || activity.send_replace(Activity::Busy(Instant::now()));

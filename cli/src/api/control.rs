@@ -105,7 +105,7 @@ impl ControlSocket {
     }
 
     fn repair(&mut self) -> anyhow::Result<()> {
-        // First, because the socket may be in the registry's directory.
+        // Restore the registry entry first, because the socket may be in the registry's directory.
         let registered = self.registration.restore();
         let path = self.registration.socket();
         if !path.exists() {

@@ -67,7 +67,8 @@ impl HttpAddresses {
                 lookups.push((member.clone(), entry));
             }
         }
-        // Unresponsive members must not use up the time of those that were never asked.
+        // Members that were never asked go first, so that unresponsive members cannot use up the
+        // time limit.
         lookups.sort_by_key(|(_, entry)| entry.map(|entry| entry.asked_at));
         let answers = stream::iter(lookups)
             .map(|(member, entry)| look_up(node, member, entry))

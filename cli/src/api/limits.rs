@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use super::access::{Caller, Role};
 use crate::model::problem::Problem;
 
-/// Per listener, with the usual limit of 1,024 open files or more.
+/// Connections per listener, if the limit on open files is the usual 1,024 or higher.
 const CONNECTIONS_MAX: usize = 256;
 const CONNECTIONS_MIN: usize = 8;
 const BODY_BYTES_MAX: usize = 64 * 1024;
@@ -29,7 +29,7 @@ const RESPONSES_BYTES_MAX: usize = 32 << 20;
 pub(super) const SMALL_RESPONSE_BYTES: usize = 64 << 10;
 
 /// The connections that one listener may hold: a quarter of the current limit on open files. Both
-/// listeners together leave half of it to storage, handlers, DNS and crash hints.
+/// listeners together leave half of that limit to storage, handlers, DNS and crash hints.
 pub(super) fn connections_max() -> usize {
     let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     let quarter = usize::try_from(files / 4).unwrap_or(usize::MAX);
@@ -113,7 +113,8 @@ pub(super) async fn charge_response(
             let _permit = &permit;
             error
         })),
-        // The connection drops a buffered body at once, but keeps its bytes.
+        // The connection drops a buffered body at once but keeps its bytes, so the bytes own the
+        // permit.
         None => {
             let bytes = body
                 .collect()
@@ -156,7 +157,8 @@ impl StreamLimits {
     pub(super) fn acquire(&self, role: Role) -> Result<OwnedSemaphorePermit, Problem> {
         let (budget, limit) = (&self.0[role as usize], streams_max(role));
         let permit = budget.clone().try_acquire_owned().ok();
-        // The limit follows that on open files, so the semaphore only counts.
+        // The stream limit changes with the limit on open files, so it is enforced here. The
+        // semaphore only counts the streams.
         let permit = permit.filter(|_| CONNECTIONS_MAX - budget.available_permits() <= limit);
         permit.ok_or_else(|| {
             let detail = format!(

@@ -1,4 +1,4 @@
-//! The certificate of the TCP listener, which follows its files.
+//! The certificate of the TCP listener, which is reloaded when its files change.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -50,7 +50,7 @@ pub(crate) struct Tls {
 
 struct State {
     certificate: Certificate,
-    /// Why the files cannot replace it.
+    /// Why the current files cannot replace `certificate`.
     failure: Option<FileError>,
 }
 
@@ -76,7 +76,8 @@ impl Tls {
         self.state.borrow().certificate.config.clone().into()
     }
 
-    /// Why clients will refuse the certificate at this time. That is no reason to stop a node.
+    /// Why clients will refuse the certificate at this time. This is only a warning, and does not
+    /// stop the node.
     pub(crate) fn warning(&self) -> Option<String> {
         let problem = match self.state.borrow().certificate.check_at(UnixTime::now())? {
             CertificateError::ExpiredContext { not_after, .. } => {
@@ -108,7 +109,7 @@ impl Tls {
         self.state.borrow().failure.is_some()
     }
 
-    /// Has the files read now.
+    /// Triggers an immediate reload of the files.
     pub(super) fn reload(&self) {
         self.reload.notify_one();
     }
@@ -200,7 +201,8 @@ impl Certificate {
         Ok(Self { chain, config })
     }
 
-    /// The first objection of a client that trusts no CA. Validity and purpose precede the issuer.
+    /// The first error that a client without any trusted CA would report at `time`. The validity
+    /// period and purpose are checked before the issuer.
     fn check_at(&self, time: UnixTime) -> Option<CertificateError> {
         let leaf = ParsedCertificate::try_from(&self.chain[0]).ok()?;
         let roots = RootCertStore::empty();

@@ -33,8 +33,8 @@ const EQUIVALENTS: &[(&str, &[&str])] = &[
     ("watch", &["monitor", "kv watch"]),
 ];
 
-/// Replaces clap's suggestion by spelling when the unknown subcommand has an equivalent, or a group
-/// has a subcommand of exactly that name. `arguments` are those after the program's name.
+/// Replaces clap's spelling-based suggestion when the unknown subcommand has an equivalent, or a
+/// group has a subcommand of exactly that name. `arguments` are those after the program's name.
 pub(crate) fn suggest_command(
     mut error: Error,
     arguments: impl Iterator<Item = OsString>,
@@ -77,13 +77,13 @@ pub(crate) fn print_usage_error(mut error: Error) {
     });
     let replacements: Vec<_> = unsafe_values.collect();
     if replacements.is_empty() {
-        // Where stderr is closed, there is nobody left to tell.
+        // If stderr is closed, the write error cannot be reported anywhere.
         return drop(error.print());
     }
     for (kind, value) in replacements {
         error.insert(kind, value);
     }
-    // These tips repeat the argument.
+    // Remove clap's tips, which repeat the argument unescaped.
     error.remove(ContextKind::Suggested);
     logging::print_error(&error.render().to_string());
 }

@@ -53,8 +53,8 @@ impl RemoteArgs {
     }
 }
 
-/// Hidden copies of the global flags, for a command that connects to no node. They take the place of
-/// the inherited ones, so the flags are still parsed but its help does not offer them.
+/// Hidden copies of the global flags, for a command that connects to no node. They take the place
+/// of the inherited ones, so the flags are still parsed but the command's help does not list them.
 pub(super) fn hidden_selectors() -> Vec<Arg> {
     let selectors = RemoteArgs::augment_args(LocalArgs::augment_args(clap::Command::default()));
     let selectors = selectors.get_arguments();

@@ -34,7 +34,8 @@ impl Configured {
     }
 
     /// A check with the same name and probe keeps its state, so that a fleet-wide change of an
-    /// interval or a tag takes no service out. Returns whether anything has changed.
+    /// interval or a tag does not take a service out of rotation. Returns whether anything has
+    /// changed.
     pub(crate) fn reload(&mut self, checks: &[Check]) -> bool {
         let count = self.running.len();
         self.running.retain(|running| {

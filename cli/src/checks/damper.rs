@@ -1,15 +1,16 @@
 //! Turns the results of probes into the state of a check.
 //!
 //! Every change of a tag is gossiped to the whole cluster, so a service that flaps must not cause
-//! many. A fall is never delayed. The return is: not at all after the first fall, and twice as long
-//! after each further one, as in BGP's route flap damping (RFC 2439).
+//! many changes. A fall (from passing to failing) is never delayed. The recovery after the first
+//! fall is not delayed either. Later recoveries are delayed, and the delay doubles with each fall,
+//! as in BGP's route flap damping (RFC 2439).
 
 use std::time::{Duration, Instant};
 
 use crate::config::checks::Timing;
 use crate::model::holds::CheckState;
 
-/// The least time from the second fall to the return.
+/// The least time from the second fall to the recovery.
 const HOLD_DOWN_MIN: Duration = Duration::from_secs(2);
 /// The longest delay. A check that has passed for this long has its earlier falls forgiven.
 const HOLD_DOWN_MAX: Duration = Duration::from_secs(60);
@@ -19,7 +20,8 @@ pub(super) struct Damper {
     phase: Phase,
     /// Consecutive successes.
     passes: u32,
-    /// Consecutive failures. While starting, all failures, so that this phase ends.
+    /// Consecutive failures. While starting, a success does not reset the count, so that a flapping
+    /// check still leaves that phase.
     failures: u32,
     /// The delay that follows the next fall.
     hold_down: Duration,
@@ -86,7 +88,7 @@ mod tests {
 
     use super::*;
 
-    /// A check that follows every probe.
+    /// A timing with which a single probe result can change the state.
     fn nervous() -> Timing {
         Timing {
             passes: 1,

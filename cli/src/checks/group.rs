@@ -69,7 +69,8 @@ impl Reports {
         }
     }
 
-    /// Waits until all checks pass, or one has a result other than that. Returns that one.
+    /// Waits until all checks pass, or one is failing or damped. Returns that check's report as the
+    /// error.
     pub(crate) async fn settled(&mut self) -> Result<(), CheckReport> {
         loop {
             let mut others = self.latest();

@@ -113,7 +113,7 @@ impl Channel {
         format!("cannot parse the response from {self}: use the same convoke version as the node")
     }
 
-    /// The body of a successful `GET`, which may be long. The time limit applies to each part.
+    /// The body of a successful `GET`, which may be long. The time limit applies to each frame.
     pub(super) async fn download(&self, path: &str) -> anyhow::Result<SpooledTempFile> {
         let mut body = Limited::new(self.stream(get(path)?).await?, DOWNLOAD_BYTES_MAX);
         let (mut spool, mut length) = (SpooledTempFile::new(usize::MAX), 0);
@@ -123,7 +123,7 @@ impl Channel {
                 frame.map_err(|error| anyhow!("cannot read the response from {self}: {error}"))?;
             let bytes = frame.into_data().unwrap_or_default();
             if (length..length + bytes.len()).contains(&SPOOL_BYTES) {
-                // Without a writable directory, as in many containers, it stays in memory.
+                // Without a writable directory, as in many containers, the download stays in memory.
                 let _ = spool.roll();
             }
             length += bytes.len();
@@ -267,7 +267,8 @@ impl fmt::Display for Channel {
     }
 }
 
-/// A node that is not ready holds a read of keys for up to 15 s.
+/// Reading keys gets a longer limit, because a node that is not ready delays its response for up to
+/// 15 s.
 fn read_timeout(request: &Request) -> Duration {
     match request.uri().path().starts_with("/v1/kv") {
         true => CHANGE_TIMEOUT,

@@ -22,7 +22,7 @@ pub(crate) fn for_each<T: DeserializeOwned, E>(
     }
 }
 
-/// Its function returns whether to continue.
+/// Passes each element to `F`, which returns whether to continue.
 struct Elements<F, T>(F, PhantomData<T>);
 
 impl<'de, T: DeserializeOwned, F: FnMut(T) -> bool> Visitor<'de> for Elements<F, T> {

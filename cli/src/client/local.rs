@@ -58,7 +58,7 @@ async fn running_in(mut run_dirs: Vec<PathBuf>) -> Vec<Entry> {
     running
 }
 
-/// `node.data_dir` from the environment or the default file. An invalid configuration has none.
+/// `node.data_dir` from the environment or the default file. `None` if the configuration is invalid.
 fn configured_data_dir() -> Option<PathBuf> {
     let sources = Sources {
         environment: Environment::of_process(),

@@ -28,7 +28,7 @@ pub(crate) struct Connector {
 }
 
 impl Connector {
-    /// Trusts only the certificates in `ca_file`, or without one those of the system. Blocks.
+    /// Trusts only the certificates in `ca_file`, or the system's certificates if it is `None`. Blocks.
     pub(crate) fn new(host: &str, ca_file: Option<&Path>) -> anyhow::Result<Self> {
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
         let name = name.context("the URL's host cannot be the name in a certificate")?;
@@ -87,7 +87,7 @@ fn explain(error: &io::Error) -> anyhow::Error {
         Some(Error::InvalidMessage(_)) => {
             anyhow!("it does not speak TLS: use http://, or set http.cert and http.key on the node")
         }
-        // This may quote names in the certificate.
+        // Escaped, because the error may quote names from the certificate.
         _ => anyhow!("{}", escape::line(&error.to_string())),
     }
 }
@@ -100,7 +100,8 @@ fn is_untrusted(error: &Error) -> bool {
     ) || is_ca(error)
 }
 
-/// Whether a certificate is within its validity period, which is checked first, but marked as a CA.
+/// Whether the server's certificate was rejected for being marked as a CA. The validity period is
+/// checked first, so such a certificate is within that period.
 fn is_ca(error: &Error) -> bool {
     matches!(error, Error::InvalidCertificate(CertificateError::Other(other))
         if matches!(other.0.downcast_ref(), Some(webpki::Error::CaUsedAsEndEntity)))

@@ -66,7 +66,7 @@ fn check(effective: &Effective, default_secret: Option<&Path>) -> Result<(), Exi
         .as_deref()
         .or(default_secret)
         .filter(|_| effective.settings.security.uses_secret());
-    // Reading a pipe would take the secret from the node.
+    // A pipe is not read, because that would consume the secret before the node gets it.
     if let Some(Err(error)) = file.filter(|file| !is_pipe(file)).map(Keyring::load) {
         let problem = Problem::of_key(
             effective.origin(SECRET_FILE),
@@ -74,7 +74,7 @@ fn check(effective: &Effective, default_secret: Option<&Path>) -> Result<(), Exi
             error.to_string(),
         );
         match error {
-            // A start generates it, except during a change of mode.
+            // `start` generates a missing secret file, except during a change of security mode.
             KeyringError::File(SecretError::Missing { .. }) => {
                 if effective.settings.security.uses_pki() {
                     warn(&problem);

@@ -14,16 +14,17 @@ use crate::checks::Reports;
 use crate::client::{Client, Url};
 use crate::model::holds::{CheckReport, HoldEvent, HoldRequest, HoldUpdate};
 
-/// Adds to the time for which the tags are missing after an agent's restart.
+/// Delay before reconnecting. It adds to the time for which the tags are missing after an agent's
+/// restart.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
-/// The same after a refusal, such as a collision.
+/// Delay before reconnecting after a refusal, such as a conflict with another tag.
 const REFUSED_RETRY_DELAY: Duration = Duration::from_secs(1);
-/// So that three updates in a row may be late.
+/// Updates sent per TTL, so that three in a row may be late.
 const UPDATES_PER_TTL: u32 = 4;
 /// How long the node may take to send the first event.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Dropping it closes the connection, on which the node withdraws the tags.
+/// Dropping it closes the connection, which makes the node withdraw the tags.
 pub(super) struct Hold {
     wanted: Wanted,
     client: Client,
@@ -116,7 +117,7 @@ impl Hold {
                     client = self.wanted.client().await?;
                     sent = client.post_for_stream(url.as_str(), &update).await;
                 }
-                // After a failure, closing the connection is the sure way to withdraw.
+                // After a failure, closing the connection is the reliable way to withdraw the tags.
                 drop(sent?);
                 on_update();
                 let _ = timeout(self.ttl / UPDATES_PER_TTL, checks.changed()).await;

@@ -19,7 +19,7 @@ use crate::target::Target;
 /// A join that takes this long is diagnosed while it continues, so that a silent target is
 /// explained within 10 s.
 const DIAGNOSE_AFTER: Duration = Duration::from_secs(5);
-/// How long the error of a join waits for the diagnosis, which usually takes at most 3 s.
+/// After a failed join, how long to wait for the diagnosis, which usually takes at most 3 s.
 const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(client: &Client, targets: &[Target]) -> anyhow::Result<Done> {
@@ -43,7 +43,7 @@ pub(super) async fn run(client: &Client, targets: &[Target]) -> anyhow::Result<D
         // The local node did not respond, or the join took effect.
         None | Some(Some("incomplete" | "not-persisted")) => return Err(error),
         Some(Some("unreachable" | "timeout")) => {}
-        // The target may have been silent when the early diagnosis ran.
+        // Diagnose again, because the target may have been silent when the early diagnosis ran.
         Some(_) => diagnosis.set(maybe_done(diagnose::ask(client, target))),
     }
     let _ = timeout(DIAGNOSIS_TIMEOUT, diagnosis.as_mut()).await;
@@ -90,7 +90,8 @@ async fn request(client: &Client, target: &Target) -> anyhow::Result<Done> {
     })
 }
 
-/// A target that is already a member ends the search: a later one could be in another cluster.
+/// Whether to try the next target. A target that is already in this node's cluster ends the search,
+/// because a later target could be in another cluster.
 fn is_failed_attempt(error: &anyhow::Error) -> bool {
     let member = JoinError::AlreadyInCluster.to_string();
     refusal(error).is_some_and(|exit| !exit.message.contains(&member))

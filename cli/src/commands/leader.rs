@@ -15,9 +15,10 @@ use crate::exit::{Code, Exit, problem};
 use crate::model::elections::{Leader, Leaders, TokenFloor};
 use crate::{escape, logging};
 
-/// What `--json` prints if the node cannot tell, as a string.
+/// The string that `--json` prints if the node cannot tell who leads.
 const UNKNOWN: &str = "unknown";
-/// A holder can renew for 15 s after it was asked to step down, and that last lease may run out.
+/// A holder can renew for 15 s after it was asked to step down, and may then let its last lease
+/// expire instead of resigning.
 const STEP_DOWN_TIMEOUT: Duration = LEASE_MAX.saturating_add(Duration::from_secs(30));
 
 pub(super) async fn run(

@@ -121,7 +121,8 @@ impl Wanted {
         Client::new(self.channel().await?).await
     }
 
-    /// Names the node if it is local: while it restarts, another one may be the only one on the host.
+    /// Selects the client's node by name if it is local. Otherwise, while that node restarts,
+    /// another node could be selected as the only one running on the host.
     fn pinned_to(&self, client: &Client) -> Self {
         let is_local = matches!(client.channel(), Channel::Local { .. });
         Self {

@@ -1,7 +1,7 @@
 //! `convoke run`: holds tags while a command runs and its checks pass.
 //!
-//! The command runs under the supervisor of [`lead`](super::lead), without a deadline. So it outlives
-//! the agent, and ends with this process, whose connection holds the tags.
+//! The command runs under the supervisor of [`lead`](super::lead), without a deadline. So the
+//! command outlives the agent, and ends with this process, whose connection holds the tags.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -23,8 +23,8 @@ use crate::config::checks::{Check, add_tags};
 use crate::config::show_duration;
 use crate::exit::{Code, Exit, Status};
 
-/// Time between SIGTERM and SIGKILL for processes that outlive the command's own, such as a server
-/// that a shell script has started.
+/// Time between SIGTERM and SIGKILL for processes that outlive the command's own process, such as a
+/// server that a shell script has started.
 const BACKGROUND_GRACE: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(args: &RunArgs, wanted: &Wanted) -> anyhow::Result<()> {

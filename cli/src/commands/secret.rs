@@ -40,8 +40,8 @@ fn show_fingerprint(file: Option<&Path>, out: &mut dyn Write) -> anyhow::Result<
     )?)
 }
 
-/// A secret ends its line, so that another can be appended for a rotation. A token does not:
-/// Kubernetes passes a file's bytes on untrimmed, and a header cannot hold a newline.
+/// A secret ends with a newline, so that another secret can be appended for a rotation. A token
+/// does not: Kubernetes passes a file's bytes on untrimmed, and a header cannot hold a newline.
 fn generate(file: Option<&Path>, is_token: bool, out: &mut dyn Write) -> anyhow::Result<()> {
     let name = file.and_then(Path::file_name).unwrap_or_default();
     let (kind, end) = match is_token || name.to_string_lossy().to_lowercase().contains("token") {

@@ -16,7 +16,7 @@ const PORT: u16 = 7946;
 #[derive(Debug)]
 pub(super) struct Chitchat;
 
-/// chitchat takes its seed at the start, so every node but the seed starts when it joins.
+/// chitchat takes its seeds only at startup, so every node except the seed is started by `join`.
 #[derive(Clone)]
 pub(super) struct Node {
     watcher: Watcher,

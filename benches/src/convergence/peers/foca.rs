@@ -36,7 +36,7 @@ pub(super) struct Foca {
 pub(super) struct Node {
     identity: Address,
     commands: mpsc::Sender<Command>,
-    /// Whether it knows any other member.
+    /// Whether the node knows any other member.
     met: watch::Receiver<bool>,
     task: AbortHandle,
 }
@@ -47,7 +47,7 @@ enum Command {
     Leave,
 }
 
-/// The identity of a node. One that is declared failed rejoins with the next `life`.
+/// The identity of a node. A node that is declared failed rejoins with the next `life`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Address {
     address: SocketAddr,

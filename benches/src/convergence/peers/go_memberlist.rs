@@ -47,7 +47,7 @@ pub(super) struct GoMemberlist {
 struct Shared {
     input: Mutex<ChildStdin>,
     watchers: Mutex<HashMap<usize, Watcher>>,
-    /// Receivers of an answer's line, by `COMMAND NUMBER`.
+    /// The calls that wait for an answer line, keyed by `COMMAND NUMBER`.
     pending: Mutex<HashMap<String, oneshot::Sender<String>>>,
 }
 
@@ -138,7 +138,7 @@ impl Shared {
         locked(&self.pending).clear();
     }
 
-    /// Uses the event's own time, which the pipe does not delay.
+    /// Uses the event's own timestamp, so that the delay of the pipe is not measured.
     fn record(&self, nanos: &str, observer: &str, member: &str, status: &str) -> Option<()> {
         let at = SystemTime::UNIX_EPOCH + Duration::from_nanos(nanos.parse().ok()?);
         let at = Instant::now().checked_sub(at.elapsed().unwrap_or_default())?;

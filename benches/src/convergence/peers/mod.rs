@@ -14,7 +14,7 @@ use super::task::Task;
 use crate::harness::namespace::Namespace;
 use go_memberlist::GoMemberlist;
 
-/// Builds the Go program if a task needs it. It lasts as long as the returned directory.
+/// Builds the Go program if a task needs it. Dropping the returned directory deletes the program.
 pub(super) fn prepare(tasks: &mut [Task]) -> anyhow::Result<Option<TempDir>> {
     let is_go = |task: &Task| task.engine == Engine::GoMemberlist;
     if !tasks.iter().any(is_go) {

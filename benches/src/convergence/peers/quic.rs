@@ -1,4 +1,4 @@
-//! A self-signed certificate that all nodes of a QUIC peer present and trust.
+//! A self-signed certificate that all nodes present and trust when memberlist runs over QUIC.
 
 use std::sync::Arc;
 

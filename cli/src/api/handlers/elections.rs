@@ -78,7 +78,7 @@ pub(in crate::api) async fn watch_leaders(
     let is_stale = is_stale(&uri)?;
     let permit = service.streams.acquire(caller.role)?;
     if !is_stale {
-        // Waits for a voter's first answer. Without one, the first item says that it is incomplete.
+        // Waits for a voter's first answer. If none answers, the first item is marked as incomplete.
         let _ = service.node.leaders().await;
     }
     let mut last = None;
@@ -231,7 +231,7 @@ pub(in crate::api) async fn raise_floor(
     Ok(Json(TokenFloor { floor }))
 }
 
-/// Takes a request to step down to the member that holds the grant.
+/// Forwards a step-down request to the member that holds the grant.
 async fn pass_on(node: &Node, grant @ (name, token): &GrantId) -> Result<StatusCode, Problem> {
     let leader = node.leader(name).await?.filter(|it| it.token == *token);
     let Some(holder) = leader.map(|it| it.holder) else {

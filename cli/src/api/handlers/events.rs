@@ -41,7 +41,7 @@ pub(in crate::api) async fn events(
     headers: HeaderMap,
     uri: Uri,
 ) -> Result<Response, Problem> {
-    // Release 0.1.0 ignores other parameters.
+    // Unknown parameters are ignored, as in release 0.1.0.
     let parameters = Parameters::parse(&uri)?;
     let filter = parameters.one("filter", EventFilter::for_stream)?;
     let replies = parameters

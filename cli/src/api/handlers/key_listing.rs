@@ -1,7 +1,8 @@
 //! The response to `GET /v1/kv`.
 //!
-//! A listing refers to its entries weakly, so that a slow reader does not keep overwritten values in
-//! memory. When it reaches one that is gone, it continues in the current state.
+//! A listing refers to its entries weakly, so that a slow reader does not keep overwritten values
+//! in memory. When the listing reaches an entry that is gone, it reads the remaining entries from
+//! the current state.
 
 use std::sync::{Arc, Weak};
 use std::vec;
@@ -48,7 +49,7 @@ pub(super) async fn respond(node: Node, uri: &Uri) -> Result<Response, Problem> 
     let items = stream::try_unfold(keys, |mut keys| async move {
         Ok(keys.next().await?.map(|entry| (KvEntry::of(&entry), keys)))
     });
-    // `entries` keeps the first chunk from changing.
+    // `entries` still holds strong references, so no entry is gone while the first chunk is encoded.
     Ok((headers, listing::respond(items, held_bytes).await?).into_response())
 }
 
@@ -57,7 +58,7 @@ struct KeyListing {
     prefix: String,
     owner: Option<NodeName>,
     after: Cursor,
-    /// The end of the page, if there is a next one.
+    /// The last key of this page, if another page follows.
     last: Option<Key>,
     rest: vec::IntoIter<Weak<Entry>>,
 }
@@ -91,7 +92,7 @@ fn weak(entries: &[Arc<Entry>]) -> vec::IntoIter<Weak<Entry>> {
     Vec::from_iter(entries.iter().map(Arc::downgrade)).into_iter()
 }
 
-/// What a listing continues after.
+/// The position after which a listing continues.
 enum Cursor {
     /// Every entry with this key, whoever owns it. No key is empty.
     Name(String),

@@ -14,11 +14,12 @@ use serde::Serialize;
 use crate::api::limits::{HeldBytes, SMALL_RESPONSE_BYTES};
 use crate::model::problem::Problem;
 
-/// A chunk ends with the item that reaches this size.
+/// A chunk ends as soon as an item brings it to this size.
 const CHUNK_BYTES: usize = SMALL_RESPONSE_BYTES;
 
-/// Reduces sorted `items` to the first `limit` that are `after` the request's cursor, and returns the
-/// page's headers. `cursor` gives the parameters, all named `after…`, that continue after an item.
+/// Reduces sorted `items` to the first `limit` that are `after` the request's cursor, and returns
+/// the page's headers. `cursor` returns the query parameters that resume the listing after an item.
+/// Their names must start with `after`.
 pub(super) fn paginate<T>(
     uri: &Uri,
     items: &mut Vec<T>,

@@ -44,7 +44,7 @@ impl MembersQuery {
             "forgotten" => self.forgotten = value.parse().or(Err("expected true or false"))?,
             "limit" => self.limit = Some(value.parse().or(Err("expected a positive integer"))?),
             "after" => self.after = Some(local_name(value).map_err(|error| error.to_string())?),
-            // Release 0.1.0 ignores other parameters, such as cache busters.
+            // Unknown parameters, such as cache busters, are ignored, as in release 0.1.0.
             _ => {}
         }
         Ok(())

@@ -1,4 +1,5 @@
-//! What a start would refuse or warn of beyond the configuration itself, by the code that it runs.
+//! Finds the errors and warnings that `start` would report about addresses, certificates and other
+//! files. It runs the same checks as `start`.
 //!
 //! A configuration is often checked on another host or as another user. So a file that cannot be
 //! read here is only a warning, and so is a mismatch with a node name that the file does not set.
@@ -95,7 +96,8 @@ impl Findings {
         }
     }
 
-    /// Takes the warnings of a check or its error, which fails the command if it `is_certain`.
+    /// Records a check's warnings or its error. The error fails the command if `is_certain`, and is
+    /// otherwise a warning.
     fn outcome(
         &mut self,
         outcome: Result<impl IntoIterator<Item = String>, impl ToString>,

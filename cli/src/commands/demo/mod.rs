@@ -31,7 +31,7 @@ use watch::{Known, Knows, failures, until_known};
 const NEWS_WAIT: Duration = Duration::from_secs(10);
 /// Time limit for detecting a failure, a partition or its end.
 const DETECTION_WAIT: Duration = Duration::from_secs(40);
-/// How long the crash waits for crash hint connections. Without them, probes detect it.
+/// How long the crash step waits for crash hint connections. Without them, probes detect the crash.
 const HINTS_WAIT: Duration = Duration::from_secs(10);
 /// Time limit of the whole demo with up to 16 nodes. Each further node adds [`WAIT_PER_NODE`].
 const TOTAL_WAIT: Duration = Duration::from_secs(85);
@@ -69,7 +69,7 @@ struct Demo<'a> {
     rows: Vec<Row>,
 }
 
-/// Whether an observer may declare a member failed during a step. The arguments are in that order.
+/// Whether an observer (the first argument) may declare a member (the second) failed during a step.
 type MayFail<'f> = &'f dyn Fn(&NodeName, &NodeName) -> bool;
 
 fn nobody(_: &NodeName, _: &NodeName) -> bool {
@@ -196,7 +196,8 @@ impl Demo<'_> {
         Ok(victim)
     }
 
-    /// The node's packets are dropped and its sockets stay open, so only timeouts can tell.
+    /// The node's packets are dropped and its sockets stay open, so only timeouts can detect the
+    /// failure.
     async fn silence(&mut self) -> anyhow::Result<Participant> {
         let since = self.begin("silent host");
         let victim = self.cluster.take(1);
@@ -209,7 +210,8 @@ impl Demo<'_> {
         Ok(victim)
     }
 
-    /// Waits until all nodes have declared a member failed, and no other.
+    /// Waits until all nodes have declared `name` failed, and checks that no other member was
+    /// declared failed.
     async fn fails(&mut self, name: &NodeName, how: &str, since: Instant) -> anyhow::Result<()> {
         let dead = name.clone();
         let fails =

@@ -38,7 +38,7 @@ pub(super) struct Row {
 }
 
 impl<'a> Screen<'a> {
-    /// `out` must be stdout, which decides on colors and live progress.
+    /// `out` must be stdout, because colors and live progress depend on whether stdout is a terminal.
     pub(super) fn new(out: &'a mut dyn Write) -> Self {
         let stdout = io::stdout();
         let colour = colour(&stdout);

@@ -11,7 +11,7 @@ use crate::exit::{Code, Exit};
 use crate::model::diagnosis::Diagnosis;
 use crate::model::{Member, NodeRequest};
 
-/// Concurrent checks. One of an unreachable member takes about three seconds.
+/// Maximum number of concurrent checks. Checking an unreachable member takes about three seconds.
 const CHECKS_MAX: usize = 16;
 
 /// Members that left are skipped: they are not expected to answer.

@@ -15,7 +15,7 @@ use crate::commands::monitor::Events;
 use crate::exit::problem;
 use crate::model::elections::{CampaignEvent, Renewal};
 
-/// Four of the intervals at which a node repeats `waiting`.
+/// How long to wait for an event: four times the interval at which a node repeats `waiting`.
 const SILENCE_MAX: Duration = Duration::from_secs(20);
 /// Delay before a failed renewal is repeated.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -30,7 +30,7 @@ pub(super) struct Grant {
 }
 
 pub(super) enum Update {
-    /// No other command leads before this [`system::now`].
+    /// No other command leads before [`system::now`] reaches this value.
     Deadline(Duration),
     /// The command must stop, for this reason.
     Stop(String),
@@ -74,7 +74,8 @@ pub(in crate::commands) fn is_refusal(error: &anyhow::Error) -> bool {
 }
 
 impl Grant {
-    /// Renews whenever the node has, and ends when the lease is lost.
+    /// Requests a new deadline whenever the node has renewed the lease. The stream ends when the
+    /// lease is lost.
     pub(super) fn updates(self) -> impl Stream<Item = Update> {
         stream::unfold(Some(self), |grant| async {
             let mut grant = grant?;

@@ -18,9 +18,9 @@ use crate::client::Client;
 use crate::commands::Wanted;
 use crate::commands::hold::Hold;
 
-/// Delay before a campaign that follows a failed one or a term.
+/// Delay before campaigning again, after a failed campaign or after leading.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
-/// How long a shorter `--wait` waits for the outcome of its first claim.
+/// How long to wait for the outcome of the first claim, even if `--wait` is shorter.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the node shows the checks of a frozen process.
 const REPORT_TTL: Duration = Duration::from_secs(10);
@@ -29,7 +29,8 @@ pub(super) struct Candidate<'a> {
     args: &'a LeadArgs,
     wanted: Wanted,
     client: Client,
-    /// Only the refusal of the first campaign is final, so that a service outlasts an upgrade.
+    /// Whether the node has accepted a campaign. After that, refusals are retried, so that a
+    /// service outlasts an upgrade.
     was_accepted: bool,
     checks: Group,
     /// Shows the checks in the node's status.
@@ -136,7 +137,8 @@ impl<'a> Candidate<'a> {
                 Err(error) => waiting(&format!("{error:#}")),
             }
             sleep(RETRY_DELAY).await;
-            // A restarted node may have another socket or token. Otherwise the next campaign fails.
+            // A restarted node may have another socket or token. If the node cannot be found, the
+            // old client stays and the next campaign reports the error.
             if let Ok(client) = self.wanted.client().await {
                 self.client = client;
             }

@@ -21,13 +21,14 @@ use crate::supervision::{Descendants, this_program};
 
 const SEND_TIMEOUT: Duration = Duration::from_millis(10);
 
-/// Dropping it kills the command, and leaves a lease that has not been released to the supervisor.
+/// Dropping it kills the command. If the lease has not been released yet, the supervisor releases it.
 pub(in crate::commands) struct Job {
     link: Link,
     /// The supervisor, and the processes that it leaves behind if it dies.
     descendants: Descendants,
     group: Option<Pid>,
-    /// The last one that the supervisor has acknowledged. If it passes, the supervisor is frozen.
+    /// The last deadline that the supervisor has acknowledged. If it passes without an outcome, the
+    /// supervisor is frozen.
     deadline: Option<Duration>,
     is_overdue: bool,
     /// The supervisor has ended without an outcome.
@@ -56,7 +57,7 @@ impl Job {
         fcntl_setfd(&their_output, FdFlags::empty())?;
         let mut command = Command::new(this_program()?);
         command
-            // `pkill -9 -f convoke` must not match it, or nothing would end the command.
+            // `pkill -9 -f convoke` must not match the supervisor, or nothing would end the command.
             .arg0("supervisor")
             .arg(ARGUMENT)
             .args([their_input.as_raw_fd(), their_output.as_raw_fd()].map(|fd| fd.to_string()))
@@ -64,7 +65,7 @@ impl Job {
             .envs(election.map(|name| ("CONVOKE_ELECTION", name)))
             .env_remove("CONVOKE_NODE_NAME")
             .envs(node.map(|node| ("CONVOKE_NODE_NAME", node)))
-            // Ctrl-Z, and signals for this process's group, must not reach it.
+            // Ctrl-Z, and signals for this process's group, must not reach the supervisor.
             .process_group(0);
         let (descendants, _) = Descendants::spawn(&mut command)?;
         Ok(Self {
@@ -94,8 +95,8 @@ impl Job {
         let _ = tokio::time::timeout(SEND_TIMEOUT, self.link.send(order)).await;
     }
 
-    /// Waits until all of the command's processes have ended, also if it fails. Before
-    /// [`Order::Start`], it only fails. Cancel safe.
+    /// Waits until all of the command's processes have ended, even when it returns an error. Before
+    /// [`Order::Start`], it can return only an error. Cancel safe.
     pub(in crate::commands) async fn outcome(&mut self) -> anyhow::Result<Outcome> {
         loop {
             tokio::select! {
@@ -114,7 +115,8 @@ impl Job {
                     self.is_overdue = true;
                     self.kill();
                 }
-                // Also reaps the supervisors of earlier runs, and what process 1 inherits.
+                // Also reaps the supervisors of earlier runs, and the orphans that this process
+                // inherits if it is process 1.
                 () = self.descendants.ended().then(|()| pending()) => {}
             }
         }
@@ -132,7 +134,7 @@ impl Job {
         }
     }
 
-    /// Kills the supervisor too, which makes the command's other processes children of this one.
+    /// Kills the supervisor too, which makes the command's other processes children of this process.
     fn kill(&mut self) {
         self.stage.send_replace(Stage::Ended);
         self.descendants.kill();

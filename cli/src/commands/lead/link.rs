@@ -23,13 +23,14 @@ pub(in crate::commands) enum Order {
         token: u64,
         deadline: Duration,
     },
-    /// Instead of the two above: starts a command that needs no lease.
+    /// Starts a command that needs no lease. Sent instead of `Hold` and `Start`.
     Run {
         /// Time between SIGTERM and SIGKILL for the processes that the command leaves behind.
         grace: Duration,
     },
     Extend(Duration),
-    /// Sends SIGTERM, unless one has been forwarded. The command may take for as long as its deadline is extended.
+    /// Sends SIGTERM, unless a SIGTERM has already been forwarded. The command may keep running for
+    /// as long as its deadline is extended.
     Stop,
     Signal(i32),
     /// The node has answered the resignation.
@@ -45,7 +46,7 @@ pub(super) enum Report {
     Extended(Duration),
     /// The command's own process has exited. Others may remain.
     Exited,
-    /// None of its processes runs any more.
+    /// All of the command's processes have ended.
     Finished(Outcome),
 }
 
@@ -55,7 +56,8 @@ pub(in crate::commands) enum Outcome {
     Exited(u8),
     /// By [`Order::Stop`] or the deadline.
     Stopped(u8),
-    /// By `lead`, together with a supervisor that had not reported by the deadline.
+    /// `lead` killed the command and the supervisor, because the supervisor had not reported by the
+    /// deadline.
     Killed,
     NotRun {
         code: u8,

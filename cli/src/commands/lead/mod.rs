@@ -1,10 +1,10 @@
 //! `convoke lead`: runs a command on one member at a time.
 //!
-//! Three processes take part. The agent holds the lease. This one campaigns and renews through it
-//! (`campaign`), and passes each new deadline to a `supervisor`, which is the command's parent. Only
-//! the supervisor has to be running for the command to end in time. If it dies or stops
-//! acknowledging deadlines, this process ends the command instead. Whichever of the two has seen
-//! the command end releases the lease (`resignation`).
+//! Three processes take part. The agent holds the lease. This process campaigns and renews through
+//! the agent (`campaign`), and passes each new deadline to a `supervisor`, which is the command's
+//! parent. Only the supervisor has to be running for the command to end in time. If it dies or
+//! stops acknowledging deadlines, this process ends the command instead. Whichever of the two has
+//! seen the command end releases the lease (`resignation`).
 
 mod campaign;
 mod candidate;
@@ -56,7 +56,8 @@ pub(super) async fn run(args: &LeadArgs, wanted: &Wanted) -> anyhow::Result<()> 
             Err(error) = job.outcome() => return Err(error),
             signal = signals.ending() => break status_after(signal),
         };
-        // Before the first renewal, after which only a resignation releases the lease.
+        // The supervisor gets the resignation request before the first renewal. After that renewal,
+        // only a resignation releases the lease early.
         let resignation = candidate.resignation(&grant);
         job.order(&Order::Hold {
             lease: args.lease,
@@ -86,7 +87,7 @@ pub(super) async fn run(args: &LeadArgs, wanted: &Wanted) -> anyhow::Result<()> 
     Status::result(code)
 }
 
-/// Returns the exit code. That of `--wait` means that the command has not run.
+/// Returns the exit code. It is `--wait-exit-code` only if the command has never run.
 fn give_up(args: &LeadArgs, has_led: bool, reason: &str) -> u8 {
     let name = &args.name;
     if has_led {

@@ -15,11 +15,11 @@ use crate::args::RemoteArgs;
 use crate::client::{Client, Url};
 use crate::commands::Wanted;
 
-/// Without a resignation, the successor only waits longer.
+/// Time limit for one attempt. If no attempt succeeds, the successor only waits longer.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Adds to the takeover after an agent's restart.
+/// Delay between attempts. It adds to the takeover time after an agent's restart.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
-/// The same after an outage of more than a lease.
+/// Delay between attempts once the outage has lasted longer than a lease.
 const LATE_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The request, and all that another process needs to send it.
@@ -29,7 +29,8 @@ pub(in crate::commands) struct Resignation {
     node: Option<String>,
     address: Option<String>,
     ca_file: Option<OsString>,
-    /// The token file may be a pipe, which can be read only once.
+    /// The header itself is passed on, because the token file may be a pipe, which can be read only
+    /// once.
     authorization: Option<String>,
 }
 
@@ -51,8 +52,9 @@ impl Resignation {
         answer.is_ok_and(|answer| answer.err().is_none_or(|error| is_refusal(&error)))
     }
 
-    /// Tries until the node answers, also after its restart. Voters that restart extend the lease,
-    /// so this goes on beyond one lease while `is_campaigning`.
+    /// Tries until the node answers, even across a restart of the node. Voters that restart extend
+    /// the lease, so attempts continue beyond one lease for as long as `is_campaigning` returns
+    /// true.
     pub(super) async fn deliver(&self, lease: Duration, is_campaigning: impl Fn() -> bool) {
         let began = Instant::now();
         loop {

@@ -26,7 +26,7 @@ use crate::supervision::Descendants;
 
 /// The first argument of a supervisor. It is not a command for users.
 pub(crate) const ARGUMENT: &str = "supervise-leader";
-/// How long `lead` has to resign, in case it is frozen.
+/// How long the supervisor waits for `lead` to resign before resigning itself. `lead` may be frozen.
 const RESIGN_WAIT: Duration = Duration::from_millis(250);
 
 /// Supervises one run, in a process that was started with [`ARGUMENT`].
@@ -96,7 +96,8 @@ async fn has_resigned(link: &mut Link) -> bool {
     false
 }
 
-/// Lets the reader of the command's output finish. After an error, it waits for this process.
+/// Lets the reader of the command's output see its end. If this fails, the reader waits until this
+/// process exits.
 fn close_standard_streams() {
     if let Ok(null) = File::options().read(true).write(true).open("/dev/null") {
         let _ = (dup2_stdin(&null), dup2_stdout(&null), dup2_stderr(&null));
@@ -173,7 +174,7 @@ impl Plan {
     }
 
     /// A quarter of the lease before the deadline. A renewal leaves at least 0.57 of the lease, so
-    /// the next one may be late by 0.32 of it.
+    /// the next renewal may be late by 0.32 of the lease.
     fn terminate_at(&self) -> Duration {
         self.deadline.saturating_sub(self.lease / 4)
     }
@@ -194,7 +195,7 @@ struct Run {
 impl Run {
     async fn finish(mut self, link: &mut Link) -> Outcome {
         let status = self.run_command(link).await;
-        // Also if `lead` has killed it at the deadline.
+        // The command also counts as stopped if `lead` has killed it at the deadline.
         let was_stopped = self.plan.is_stopping || system::now() >= self.plan.deadline;
         if status.is_some() {
             link.send(&Report::Exited).await;
@@ -215,7 +216,7 @@ impl Run {
         }
     }
 
-    /// Returns when the command's own process has exited, or `None` when it must be killed.
+    /// Returns the exit status of the command's own process, or `None` when the command must be killed.
     async fn run_command(&mut self, link: &mut Link) -> Option<ExitStatus> {
         loop {
             self.terminal.serve(&self.descendants);
@@ -260,14 +261,15 @@ impl Run {
         }
     }
 
-    /// A second SIGTERM would abort the cleanup of many programs.
+    /// Sends SIGTERM unless the command has already had one. A second SIGTERM would abort the
+    /// cleanup of many programs.
     fn terminate(&mut self) {
         if !std::mem::replace(&mut self.plan.is_stopping, true) && !self.plan.got_sigterm {
             self.forward(Signal::TERM.as_raw());
         }
     }
 
-    /// The command gets a second SIGTERM only if `lead` has got two.
+    /// The command gets a second SIGTERM only if `lead` has received two.
     fn forward_sigterm(&mut self) {
         if std::mem::replace(&mut self.plan.got_sigterm, true) || !self.plan.is_stopping {
             self.forward(Signal::TERM.as_raw());
@@ -277,7 +279,7 @@ impl Run {
     fn forward(&self, number: i32) {
         if let Some(signal) = Signal::from_named_raw(number) {
             self.descendants.signal_group(signal);
-            // A stopped process would not act on it.
+            // A stopped process would not act on the signal.
             self.descendants.signal_group(Signal::CONT);
         }
     }

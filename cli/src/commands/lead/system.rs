@@ -13,7 +13,7 @@ pub(super) fn now() -> Duration {
 }
 
 impl Timer {
-    /// Completes when [`now`] has reached `due`; without one, never. Cancel safe.
+    /// Completes when [`now`] has reached `due`; never completes if `due` is `None`. Cancel safe.
     pub(super) async fn sleep_until(&mut self, due: Option<Duration>) {
         let due = due.unwrap_or(Duration::MAX);
         while let Some(left) = due.checked_sub(now()).filter(|left| !left.is_zero()) {
@@ -74,9 +74,9 @@ mod imp {
 
     use rustix::time::ClockId;
 
-    /// On macOS it includes sleep.
+    /// On macOS this clock keeps counting while the host sleeps.
     pub(super) const CLOCK: ClockId = ClockId::Monotonic;
-    /// Tokio's timers do not, so the clock is read this often.
+    /// Tokio's timers do not count the host's sleep, so the clock is read this often.
     pub(super) const SLEEP_MAX: Duration = Duration::from_millis(50);
 
     pub(in crate::commands::lead) struct Timer;

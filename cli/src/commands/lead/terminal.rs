@@ -1,8 +1,8 @@
 //! Lends the terminal to a command that asks for it.
 //!
 //! The command has its own process group, so the kernel stops it when it reads from the terminal or
-//! changes its settings. It then becomes the foreground group, in place of that of `lead`. A command
-//! that never asks leaves the terminal to the rest of the pipeline.
+//! changes its settings. The command's group then replaces the group of `lead` as the foreground
+//! group. A command that never asks leaves the terminal to the rest of the pipeline.
 
 use std::fs::File;
 use std::io;
@@ -32,8 +32,8 @@ impl Terminal {
             .ok()
             .zip(group.and_then(|it| Pid::from_raw(it.as_raw())));
         if device.is_some() {
-            // Under tmux these are ignored, so the command would get errors instead of being stopped.
-            // A handler, unlike that, is not inherited.
+            // Under tmux these signals are ignored. The command would inherit that, and get errors
+            // instead of being stopped. So install handlers, which the command does not inherit.
             for signal in [Signal::TTIN, Signal::TTOU] {
                 drop(unix::signal(SignalKind::from_raw(signal.as_raw()))?);
             }
@@ -59,7 +59,8 @@ impl Terminal {
         };
         match command.take_stop() {
             Some(Signal::TTIN | Signal::TTOU) => self.is_wanted = true,
-            // After Ctrl-Z, the shell would keep waiting for `lead`, and the lease would idle.
+            // Undo Ctrl-Z. Otherwise the shell would keep waiting for `lead`, which would hold the
+            // lease for a stopped command.
             Some(Signal::TSTP) => command.signal_group(Signal::CONT),
             _ => {}
         }
@@ -92,7 +93,7 @@ fn foreground(device: &File) -> Option<Pid> {
 
 /// Errors mean that the terminal or the group is gone.
 fn set_foreground(device: &File, group: Pid, settings: Option<&Termios>) {
-    // This process is in the background, so both calls would stop it.
+    // This process is in the background, so both calls would stop it unless SIGTTOU is blocked.
     if SigSet::from(signal::Signal::SIGTTOU).thread_block().is_ok() {
         let _ = settings.map(|it| tcsetattr(device, OptionalActions::Now, it));
         let _ = tcsetpgrp(device, group);

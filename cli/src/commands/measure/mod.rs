@@ -1,4 +1,4 @@
-//! `convoke measure`: has a node measure how fast its updates spread, and presents the result.
+//! `convoke measure`: asks a node to measure how fast its updates spread, and presents the result.
 
 mod plot;
 mod report;
@@ -20,7 +20,8 @@ use crate::config::show_duration;
 use crate::exit::{Code, Exit};
 use crate::model::measure::{Convergence, MeasureEvent};
 
-/// A node reports progress after each member, and gives up on a member sooner than this.
+/// Time limit for the next event. A node reports progress after each member, and gives up on a
+/// member sooner than this.
 const EVENT_WAIT: Duration = Duration::from_secs(20);
 
 pub(super) async fn run(

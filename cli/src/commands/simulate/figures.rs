@@ -99,7 +99,7 @@ impl Figures {
         self.bytes_of_busiest = self.bytes_of_busiest.max(run.bytes_of_busiest);
         self.add_load(run);
         // A parameter grid runs several simulations in turn, so the measured time can exceed the
-        // last one's end.
+        // end time of the last simulation.
         self.simulated += run.ended.since(Instant::ORIGIN).max(run.measured);
         self.trace = Some(self.trace.map_or(run.trace, |trace| fold(trace, run.trace)));
         self.record_failure(run);

@@ -173,7 +173,7 @@ mod tests {
         ] {
             let error = Target::new(&folder.path().join(name)).expect_err(name);
             assert!(error.to_string().contains(expected), "{name}: {error}");
-            let exit = error.downcast_ref::<Exit>().expect("told at the door");
+            let exit = error.downcast_ref::<Exit>().expect("an exit code");
             assert_eq!(exit.code, Code::Usage, "{name}");
         }
     }

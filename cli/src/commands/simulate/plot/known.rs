@@ -134,8 +134,8 @@ pub(in crate::commands) fn draw(
     Ok(())
 }
 
-/// Places a label above and left of a point, or else below and right. A rising curve leaves both
-/// free.
+/// Places a label above and left of a point, or else below and right. A rising curve passes through
+/// neither position.
 fn label(area: &Area<'_>, (x, y): (i32, i32), text: &str) -> anyhow::Result<()> {
     let style = regular(BODY, TEXT);
     if x - LEFT > width(text, BODY) + 12 {

@@ -11,7 +11,7 @@ use super::theme::{
 
 /// Pixels between the labels and the chart below them.
 pub(super) const GAP: i32 = 2;
-/// Lines are thinned to this number, because a scenario may act every second for hours.
+/// At most this many lines are drawn, because a scenario may act every second for hours.
 const LINES_MAX: usize = 240;
 /// Maximum number of label rows.
 const ROWS_MAX: usize = 3;
