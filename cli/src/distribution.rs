@@ -75,13 +75,13 @@ impl Distribution {
         }
     }
 
-    /// Like [`Self::percentiles`], with timeouts as the longest samples. A percentile that falls on
-    /// one is null.
+    /// Like [`Self::percentiles`], but counts each timeout as a sample that is longer than all
+    /// others. A percentile that falls on a timeout is null.
     pub(crate) fn percentiles_with(&self, timeouts: u64) -> Percentiles {
         let (finished, samples) = (self.len() as f64, self.len() + timeouts);
         let at = |share: f64| {
             let rank = (share * samples as f64).ceil();
-            // Half a sample below the rank, so that rounding cannot select the next one.
+            // Aim half a sample below the rank, so that rounding cannot select the next sample.
             let time = (rank <= finished).then(|| self.quantile((rank - 0.5) / finished));
             time.flatten().map(millis)
         };

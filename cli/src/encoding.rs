@@ -31,7 +31,7 @@ pub(crate) fn to_utf8<'a>(mut input: impl Read + 'a) -> io::Result<Box<dyn Read 
     })
 }
 
-/// What to say of NUL bytes, which UTF-16 without a byte order mark has.
+/// The error message for NUL bytes, which are typical of UTF-16 without a byte order mark.
 pub(crate) const HAS_NUL: &str =
     "the file has NUL bytes, so it is not UTF-8 text: save it as UTF-8";
 const NOT_UTF_16: &str = "the file is not UTF-8 or valid UTF-16: save it as UTF-8";

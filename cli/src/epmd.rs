@@ -20,12 +20,12 @@ use crate::environment::Environment;
 use crate::exit::{Code, Exit};
 use crate::model::EpmdState;
 
-/// How long a lookup is retried, which is as long as a dial. It lets nodes that start together find
-/// each other, even if one asks before the other has registered.
+/// How long a lookup is retried, which equals the dial timeout. Retrying lets nodes that start
+/// together find each other, even if one asks before the other has registered.
 const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Delay between two attempts of a lookup.
 const LOOK_UP_PAUSE: Duration = Duration::from_millis(100);
-/// Shortest time limit of a request. With less, a busy host would blame a responsive epmd.
+/// Minimum timeout of a request. With a shorter one, a busy host would time out on a responsive epmd.
 const REQUEST_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 /// Maximum number of names in an error message.
 const NAMES_SHOWN: usize = 10;
@@ -102,7 +102,8 @@ impl PortMap for Epmd {
         Ok(self.ports.clone())
     }
 
-    /// The conventional RPC port, or a free one if the name's number is too large for that.
+    /// The conventional RPC port, or 0 (any free port) if the name's number is too large for a port
+    /// offset.
     fn rpc_port(&self, own: &NodeName) -> Result<u16, OffsetError> {
         Ok(own.port_offset().map_or(0, |offset| RPC_PORT_BASE + offset))
     }

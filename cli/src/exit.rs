@@ -15,7 +15,7 @@ pub(crate) enum Code {
     Refused = 1,
     /// The command line is invalid.
     Usage = 2,
-    /// No node is running on this host, or the named one is not.
+    /// No node is running on this host, or the named node is not running.
     NoNode = 3,
     /// A wait timed out.
     Timeout = 4,
@@ -114,7 +114,7 @@ pub(crate) fn report(result: anyhow::Result<()>) -> ExitCode {
     ExitCode::from(code(&error) as u8)
 }
 
-/// Formats an error with its causes. Line breaks are kept only in this program's own root message.
+/// Formats an error with its causes. Line breaks are kept only in a root cause that this program wrote.
 /// Elsewhere they are escaped, because contexts and library errors quote file names and arguments.
 pub(crate) fn describe(error: &anyhow::Error) -> String {
     let (root, text) = (error.root_cause(), error.root_cause().to_string());

@@ -6,8 +6,8 @@ pub use crate::config::fuzzing::{configuration, hocon};
 use crate::key_backup::{Backup, STATE_BYTES_MAX};
 use crate::{escape, exit};
 
-/// Reads `input` as a file for `kv import`, in UTF-16 too. If it is a stored record, also reads
-/// the backup that a node would write of it.
+/// Reads `input` as a file for `kv import`, both unchanged and converted to UTF-16. If `input` is a
+/// stored record, also reads the backup that a node would write for that record.
 pub fn key_backups(input: &[u8]) {
     let read = |bytes: &[u8]| Backup::read(bytes, STATE_BYTES_MAX);
     let backup = read(input).inspect_err(|error| {

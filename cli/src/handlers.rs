@@ -35,7 +35,7 @@ pub(crate) struct Handler {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Style {
     Convoke,
-    /// With the filter as it was written.
+    /// Serf's conventions. Holds the filter as the user wrote it.
     Serf(String),
 }
 
@@ -66,7 +66,7 @@ impl Handler {
 pub(crate) struct Limits {
     /// How long one run may take.
     pub(crate) timeout: Duration,
-    /// Programs that run at a time.
+    /// Maximum number of programs that run at a time.
     pub(crate) concurrency: usize,
 }
 

@@ -17,7 +17,8 @@ use tracing::{info, warn};
 use crate::model::holds::{CheckReport, CheckState, CheckStatus, HoldUpdate, bounded, show_tags};
 use crate::model::rfc3339;
 
-/// Added to a time to live, so that an agent that was paused first reads the updates that wait.
+/// Added to a time to live, so that an agent that was paused reads the pending updates before it
+/// lets a hold expire.
 const EXPIRY_GRACE: Duration = Duration::from_millis(250);
 
 type Tags = BTreeMap<String, String>;
@@ -39,7 +40,8 @@ pub(crate) struct Holder {
 
 struct Entry {
     tags: Tags,
-    /// An error is retried at each update.
+    /// The reserved tags, or why they could not be reserved. A failed reservation is retried at
+    /// each update.
     held: Result<HeldTags, ServiceError>,
     is_active: bool,
     checks: Vec<CheckStatus>,
@@ -63,8 +65,8 @@ impl Holders {
         self.insert(tags.clone(), self.node.reserve_tags(tags))
     }
 
-    /// Returns a future that waits until the node's view shows the update, which is applied even
-    /// without it; or `None` if there is no such holder.
+    /// Applies the update at once, and returns a future that waits until the node's view shows it.
+    /// The future need not be awaited. Returns `None` if there is no such holder.
     pub(crate) fn update(
         &self,
         id: &str,
@@ -100,7 +102,7 @@ impl Holders {
     }
 
     fn insert(&self, tags: Tags, held: Result<HeldTags, ServiceError>) -> Holder {
-        // Random, so that an update from before a restart finds no holder.
+        // The id is random, so that an update from before a restart finds no holder.
         let id = format!("{:016x}", RandomState::new().hash_one(()));
         let updated = Arc::<Notify>::default();
         let entry = Entry {
@@ -124,8 +126,9 @@ impl Holders {
 }
 
 impl Holder {
-    /// Exchanges its tags if it can, and otherwise releases those that are not among the new ones. That
-    /// makes room for other holders that change at the same time. [`Self::replace`] has to follow.
+    /// Replaces the holder's tags if possible. Otherwise releases the current tags that are not in
+    /// `tags`, which makes room for other holders that change at the same time. Call
+    /// [`Self::replace`] afterwards.
     pub(crate) fn prepare(&self, tags: &Tags) {
         if let Some(entry) = self.holders.lock().get(&self.id)
             && let Ok(held) = &entry.held
@@ -138,7 +141,7 @@ impl Holder {
         }
     }
 
-    /// Exchanges its tags without a gap. If the new ones cannot be held, it has none.
+    /// Replaces the holder's tags in one step. If the new tags cannot be held, it holds no tags at all.
     pub(crate) fn replace(&self, tags: Tags) {
         if let Some(entry) = self.holders.lock().get_mut(&self.id) {
             if let Ok(Err(error)) = entry.held.as_ref().map(|it| it.replace(tags.clone())) {
@@ -183,7 +186,8 @@ impl Drop for Holder {
 }
 
 impl Entry {
-    /// Continues the history of the check with that name, and logs a change of its state.
+    /// Turns a report into a status, carrying over `since` and `falls` from the previous status of
+    /// the same check. Logs a change of state.
     fn status(&self, mut report: CheckReport) -> CheckStatus {
         if let Err(error) = &self.held {
             (report.state, report.output) = (CheckState::Blocked, error.to_string());

@@ -18,13 +18,13 @@ use crate::client::elements;
 use crate::encoding;
 use crate::model::services::KvEntry;
 
-/// The largest state that can be configured.
+/// The largest size limit that can be configured for the key-value state.
 pub(crate) const STATE_BYTES_MAX: usize = 256 << 20;
 /// Size limit of the file, measured as UTF-8.
 const FILE_BYTES_MAX: usize = 2 * STATE_BYTES_MAX;
-/// The largest value with every byte escaped, and room for the other fields.
+/// Size limit of one entry: enough for the largest value with every byte escaped, plus the other fields.
 const ENTRY_BYTES_MAX: usize = 8 * VALUE_BYTES_MAX;
-/// What an entry counts for besides its key and value.
+/// Bytes that each entry adds to the size of the state, besides its key and value.
 const OVERHEAD_BYTES: usize = 128;
 
 /// The content of a file.
@@ -49,7 +49,7 @@ struct FileEntry {
     flags: Option<u64>,
 }
 
-/// Even a null shows that the file is Consul's.
+/// Reads a null as `Some(0)`, because the mere presence of the field shows that the file is Consul's.
 fn flags<'de, D: Deserializer<'de>>(field: D) -> Result<Option<u64>, D::Error> {
     Ok(Some(Option::deserialize(field)?.unwrap_or(0)))
 }
@@ -130,7 +130,8 @@ impl Backup {
     }
 }
 
-/// Fails when the file or the current entry is too long. The parser would buffer a string of any length.
+/// A reader that fails when the file or the current entry is too long. Without it, the parser would
+/// buffer a string of any length.
 struct Limited<'a, R> {
     input: R,
     file_bytes: usize,

@@ -56,7 +56,8 @@ use self::commands::lead;
 /// start, 79 downed by `cluster.split_brain`.
 pub fn run() -> ExitCode {
     let _flush = logging::FlushOnExit;
-    // Not a subcommand, so that it stays out of help, completions and suggestions.
+    // The supervisor arguments are not subcommands, so that they stay out of help, completions and
+    // suggestions.
     match std::env::args_os().nth(1).unwrap_or_default().to_str() {
         Some(supervision::supervisor::ARGUMENT) => {
             return exit::report(supervision::supervisor::main());

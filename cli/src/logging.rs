@@ -86,7 +86,8 @@ impl std::error::Error for LevelError {}
 /// # Errors
 /// If the text is malformed.
 pub(crate) fn filter(level: &str) -> Result<Targets, LevelError> {
-    // The parser would take an unknown word for a module name, and an empty one for "error".
+    // Check bare words first, because the parser would read an unknown word as a module name, and
+    // an empty word as "error".
     let bare = level.split(',').filter(|part| !part.contains('='));
     for word in bare {
         let parsed = word.trim().parse::<LevelFilter>();
@@ -98,14 +99,14 @@ pub(crate) fn filter(level: &str) -> Result<Targets, LevelError> {
     let own = named.default_level().unwrap_or(LevelFilter::OFF);
     let mut quiet = named.clone().with_default(own.min(LevelFilter::WARN));
     if !named.iter().any(|(target, _)| target == "quinn_udp") {
-        // While a link is down, it warns about every datagram that cannot be sent.
+        // While a link is down, `quinn_udp` warns about every datagram that cannot be sent.
         quiet = quiet.with_target("quinn_udp", own.min(LevelFilter::ERROR));
     }
     if !named
         .iter()
         .any(|(target, _)| target.starts_with("kube_client"))
     {
-        // It logs every failed attempt, whereas discovery logs a failure once.
+        // `kube_client` logs every failed attempt, whereas discovery logs a failure once.
         quiet = quiet.with_target("kube_client", LevelFilter::OFF);
     }
     let own_is_named = named

@@ -6,7 +6,8 @@ use anyhow::Context as _;
 use rustix::process::{WaitOptions, getpid, wait};
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Lets code that waits for its own child, such as a kubeconfig's credential plugin, do so first.
+/// Delay before reaping. It lets code that started a child, such as a kubeconfig's credential
+/// plugin, collect the exit status first.
 const REAP_DELAY: Duration = Duration::from_secs(1);
 
 /// Reaps children for as long as the current runtime runs, if this is process 1.

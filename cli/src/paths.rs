@@ -77,8 +77,8 @@ impl Places {
         }
     }
 
-    /// Where a node registers, in this order, if it cannot write to [`Places::run_dir`]. With a
-    /// read-only root, only the volume with its data may be writable.
+    /// The directories that a node tries, in order, if it cannot register in [`Places::run_dir`].
+    /// With a read-only root file system, the data volume may be the only writable place.
     pub(crate) fn fallback_run_dirs(&self, data_dir: Option<&Path>) -> Vec<PathBuf> {
         let parents = [self.data_root()]
             .into_iter()
@@ -93,8 +93,8 @@ impl Places {
     }
 }
 
-/// The control socket of a node: in its data directory, or in its run directory if that path is too
-/// long for the system.
+/// The path of a node's control socket. It is in the data directory, unless that path would be too
+/// long for a Unix socket. Then it is in the run directory.
 pub(crate) fn control_socket(name: &NodeName, data_dir: &Path, run_dir: &Path) -> PathBuf {
     let beside = data_dir.join("control.sock");
     match beside.as_os_str().len() <= SOCKET_PATH_BYTES_MAX {

@@ -20,7 +20,7 @@ use tokio::net::UnixStream;
 pub(crate) const REPAIR_INTERVAL: Duration = Duration::from_secs(5);
 /// Time limit for connecting to a control socket. A timeout does not make its entry stale.
 const ANSWER_WAIT: Duration = Duration::from_secs(1);
-/// Further entries are ignored.
+/// Maximum number of entries that are read. Further entries are ignored.
 const ENTRIES_MAX: usize = 4096;
 /// Size limit of an entry's file.
 const ENTRY_BYTES_MAX: u64 = 64 * 1024;
@@ -95,7 +95,8 @@ impl Registry {
             .mode(0o600)
             .open(&draft)?;
         file.write_all(&serde_json::to_vec_pretty(entry).map_err(io::Error::other)?)?;
-        // On a file system without locks, the socket alone shows that the node is running.
+        // An error is ignored: on a file system without locks, the socket alone shows that the node
+        // is running.
         let _ = file.try_lock();
         fs::rename(&draft, path)?;
         Ok(file)
@@ -164,7 +165,7 @@ pub(crate) enum Liveness {
     Dead,
     /// The socket file does not exist.
     Missing,
-    /// It is inaccessible, as another user's is, or it did not respond in time.
+    /// It is inaccessible, for example because another user owns it, or it did not respond in time.
     Unknown,
 }
 

@@ -25,8 +25,8 @@ pub(crate) struct Signals {
 }
 
 impl Signals {
-    /// Installs the handlers. A second SIGINT or SIGTERM exits with 128 plus its number, from within
-    /// the handler and so without the help of any runtime.
+    /// Installs the handlers. A second SIGINT or SIGTERM exits the process with code 128 plus the
+    /// signal's number. The handler itself exits, so this does not depend on any runtime.
     ///
     /// # Errors
     /// If a handler cannot be installed.

@@ -1,7 +1,8 @@
 //! Readiness, status and watchdog notifications for systemd, as in `sd_notify(3)`.
 //!
 //! The watchdog is fed from the agent's thread, and only while the engine's thread makes progress,
-//! so a hang of either one restarts the service. Quorum plays no part: a restart cannot restore it.
+//! so a hang of either one restarts the service. The watchdog ignores quorum, because a restart
+//! cannot restore quorum.
 
 mod socket;
 
@@ -43,7 +44,8 @@ impl Notifier {
         notifier
     }
 
-    /// Reports the start of the shutdown, which systemd limits with its stop timeout instead.
+    /// Reports the start of the shutdown and stops feeding the watchdog. From then on, systemd
+    /// applies its stop timeout instead.
     pub(crate) fn stopping(self) {
         if let Some(watchdog) = &self.watchdog {
             watchdog.abort();

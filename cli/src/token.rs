@@ -84,14 +84,15 @@ impl TokenFile {
         Ok(Self { path, cache })
     }
 
-    /// Generates the file, with mode 0600, if it is missing. One that holds no token is set aside first.
+    /// Generates the file, with mode 0600, if it is missing. An existing file without a valid token
+    /// is renamed, and a new one is generated.
     pub(crate) fn open_or_create(
         directory: &Path,
         name: &str,
         warnings: &mut Vec<String>,
     ) -> anyhow::Result<Self> {
         let path = directory.join(name);
-        // An error of the file system says nothing about the content.
+        // Keep the file after an I/O error, which says nothing about its content.
         if path.is_file() && Token::read(&path).is_err_and(|error| !error.is::<io::Error>()) {
             let aside = set_aside(directory, name)
                 .with_context(|| format!("cannot set aside {}", path.display()))?;
@@ -117,7 +118,7 @@ impl TokenFile {
 
     /// Cancel safe.
     pub(crate) async fn accepts(&self, presented: &Token) -> bool {
-        // Held during the read, so that concurrent requests share one.
+        // The lock is held while the file is read, so that concurrent requests share one read.
         let mut cached = self.cache.lock().await;
         if cached.read_at.elapsed() >= CACHE_TTL {
             let path = self.path.clone();
@@ -163,7 +164,7 @@ fn read_regular(path: &Path) -> anyhow::Result<Token> {
     Token::read(path)
 }
 
-/// Renames a file as the library does with its damaged files. Returns the new name.
+/// Renames a file to `NAME.damaged`, as the library does with its damaged files. Returns the new name.
 fn set_aside(directory: &Path, name: &str) -> io::Result<String> {
     let (mut aside, mut number) = (format!("{name}.damaged"), 1_u64);
     while directory.join(&aside).try_exists()? {

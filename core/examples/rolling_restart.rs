@@ -9,7 +9,7 @@ use convoke_core::Engine;
 use convoke_core::sim::{Sent, World};
 
 const NODES_DEFAULT: usize = 128;
-/// How long each node stays down, and how long the next one waits.
+/// How long each node stays down, and the pause between its restart and the next node's shutdown.
 const INTERVAL: Duration = Duration::from_secs(2);
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

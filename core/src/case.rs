@@ -125,8 +125,8 @@ pub enum What {
         /// The gossip address of the process that now has the name.
         at: SocketAddr,
     },
-    /// The member was stored before this node restarted and has not been seen since. This node
-    /// marked it failed.
+    /// The member was in the stored state when this node restarted, and has not been seen since.
+    /// This node marked it failed.
     Missed {
         /// Whether a port check found the member's port closed.
         refused: bool,

@@ -159,7 +159,7 @@ pub fn decode_vote(bytes: &[u8]) -> Result<Option<VotePacket>, DecodeError> {
     let packet = body.and_then(|rest| {
         let mut reader = Reader { rest };
         let vote: Vote = reader.take()?;
-        // The reports are optional, and a vote counts whatever follows it.
+        // The fields after the vote are optional. The vote is accepted even if they are malformed.
         let disks = reader.take().ok();
         let (handover, rules, known) = match disks {
             None => (None, None, None),

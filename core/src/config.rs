@@ -108,14 +108,14 @@ pub enum SplitBrain {
     /// All sides stay up.
     Off,
     /// The side with a majority stays up, counted as for [`QuorumRule::Majority`].
-    /// [`Config::quorum_tie`] decides an even split. With more than two sides, none may have a
-    /// majority.
+    /// [`Config::quorum_tie`] decides an even split. With more than two sides, it is possible that
+    /// no side has a majority.
     KeepMajority,
-    /// Every side with at least this many members stays up. That is at most one side while the
-    /// cluster has fewer than twice as many members.
+    /// Every side with at least this many members stays up. At most one side can qualify as long as
+    /// the cluster has fewer than twice this many members.
     StaticQuorum(u32),
-    /// The side with the oldest member stays up, however small it is, but an isolated node never
-    /// does. Age is defined as for [`QuorumTie::Oldest`].
+    /// The side with the oldest member stays up, however small it is, but an isolated node always
+    /// goes down. Age is defined as for [`QuorumTie::Oldest`].
     KeepOldest,
     /// All sides go down.
     DownAll,
@@ -221,8 +221,8 @@ impl Config {
         self.suspicion_max.max(self.leave_linger.saturating_mul(2))
     }
 
-    /// How long the driver should hold a datagram while it opens a connection. By then a probe has
-    /// moved on to other paths. It is 1.6 times [`Config::probe_timeout_max`], 0.8 s by default.
+    /// How long the driver should hold a datagram while it opens a connection. After this time, a probe
+    /// is already trying other paths. It is 1.6 times [`Config::probe_timeout_max`], 0.8 s by default.
     #[doc(alias = "dial timeout")]
     pub const fn cold_patience(&self) -> Duration {
         self.probe_timeout_max

@@ -40,8 +40,8 @@ pub(super) async fn run(
     Ok(writeln!(out, "Node {name} is stopped.")?)
 }
 
-/// Watches the process if it is visible, so that a `start` right afterwards finds everything
-/// released. Otherwise watches the listener, which the node closes last.
+/// Checks the process if it is visible in `/proc`, so that a `start` right after the stop finds all
+/// resources released. Otherwise checks the listener, which the node closes last.
 async fn is_running(channel: &Channel, process: Option<i32>) -> bool {
     match process.and_then(|pid| fs::read_to_string(format!("/proc/{pid}/status")).ok()) {
         Some(status) => !status.contains("\nState:\tZ"),

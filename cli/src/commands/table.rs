@@ -19,7 +19,7 @@ pub(super) fn print<const COLUMNS: usize>(
     }
     let aligned = table.into_inner().map_err(io::Error::other)?;
     let mut out = BufWriter::new(out);
-    // An empty last cell leaves the padding of the one before it.
+    // Trim each line, because an empty last cell leaves the previous cell's padding at its end.
     for line in aligned.split_inclusive(|&byte| byte == b'\n') {
         out.write_all(line.trim_ascii_end())?;
         out.write_all(b"\n")?;

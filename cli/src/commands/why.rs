@@ -75,7 +75,7 @@ pub(super) fn print(out: &mut dyn Write, account: &Account) -> anyhow::Result<()
     }
 }
 
-/// Whether a finding only repeats a suspicion that its origin also reports.
+/// Whether a finding only repeats a suspicion that the suspecting node's own finding also reports.
 fn is_duplicate(found: &Found, all: &[Found]) -> bool {
     let accuser = found.by.as_ref().filter(|_| found.finding == "accused");
     let told = |accuser: &NodeName| {

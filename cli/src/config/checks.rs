@@ -49,12 +49,12 @@ pub(crate) struct Timing {
     pub(crate) timeout: Duration,
     /// Consecutive successes after which the check passes.
     pub(crate) passes: u32,
-    /// Consecutive failures after which it no longer does.
+    /// Consecutive failures after which the check stops passing.
     pub(crate) failures: u32,
 }
 
 impl Default for Timing {
-    /// The same as HAProxy's.
+    /// The same defaults as HAProxy's.
     fn default() -> Self {
         Self {
             interval: Duration::from_secs(2),
@@ -87,7 +87,7 @@ impl Probe {
         text.parse().map(Self::Command)
     }
 
-    /// The name of its field and of its flag.
+    /// The kind of probe, as it is named in the configuration field and in the flag.
     pub(crate) fn kind(&self) -> &'static str {
         match self {
             Self::Http(_) => "http",
@@ -109,7 +109,8 @@ impl Probe {
     }
 }
 
-/// `Authority` also accepts a user name, and ignores a port that is out of range.
+/// Whether the address is a host with an optional valid port. Parsing an `Authority` is not enough:
+/// it accepts a user name, and ignores a port that is out of range.
 fn is_host_and_port(address: &Authority) -> bool {
     let has_port = address.port_u16().is_some_and(|port| port != 0);
     let (host, text) = (address.host(), address.as_str());
@@ -258,7 +259,7 @@ impl Draft {
     }
 }
 
-/// Fails if a key gets a second value.
+/// Adds `tags` to `all`. Fails if a key already has a different value.
 pub(crate) fn add_tags(all: &mut BTreeMap<String, String>, tags: Vec<Tag>) -> Result<(), String> {
     for Tag { key, value } in tags {
         if *all.entry(key.clone()).or_insert_with(|| value.clone()) != value {

@@ -74,7 +74,8 @@ macro_rules! declare_keys {
 
 convoke_core::detector_settings!(declare_keys);
 
-/// The first paragraph of a field's documentation, without links. Keys are built once.
+/// The first paragraph of a field's documentation, without links. Leaking the string is harmless,
+/// because the keys are built only once.
 fn description(lines: &[&str]) -> &'static str {
     let paragraph: String = lines
         .iter()

@@ -9,9 +9,10 @@ use super::http::{HostName, Listen};
 use super::key::{Key, key};
 use super::value::{Parse, Raw};
 
-/// The port at offset 0.
+/// The default port of a node whose port offset is 0.
 const PORT_BASE: u16 = 8600;
-/// Leaves room for members' names, and keeps each of its labels valid.
+/// This limit leaves room for members' names before the domain, and keeps each label of the domain
+/// within the DNS limit.
 const DOMAIN_BYTES_MAX: usize = 63;
 
 #[derive(Clone, Debug)]

@@ -8,7 +8,7 @@ use super::value::Raw;
 /// The key whose value is never printed.
 pub(super) const COOKIE: &str = "node.cookie";
 
-/// The key with the same meaning, if there is one.
+/// The Convoke key with the same meaning as this EMQX key, if there is one.
 pub(super) fn equivalent(path: &str) -> Option<&'static Key> {
     match path {
         "cluster.discovery_strategy" => key::find("cluster.discovery"),
@@ -23,7 +23,7 @@ pub(super) fn is_clustering(path: &str) -> bool {
     matches!(path.split('.').next(), Some("node" | "cluster"))
 }
 
-/// What replaces a key that has no direct equivalent.
+/// Advice on what to use instead of an EMQX key that has no direct equivalent.
 pub(super) fn advice(path: &str) -> Option<&'static str> {
     Some(match path {
         COOKIE => {
@@ -47,8 +47,8 @@ pub(super) fn is_placeholder(text: &str) -> bool {
     text.contains("${") || text.contains("{{")
 }
 
-/// The value that words stand for, unless the whitespace between them leaves it in doubt: EMQX 4
-/// keeps it, EMQX 5 drops it, and often a quote, comma or `=` is missing.
+/// Joins words into one value. Returns `None` if the whitespace between them makes the value ambiguous:
+/// EMQX 4 keeps whitespace, EMQX 5 drops it, and it often means that a quote, comma or `=` is missing.
 pub(super) fn join(words: &[String]) -> Option<String> {
     let text = words.concat();
     let is_clear = words.len() <= 1
@@ -81,7 +81,7 @@ pub(super) fn duration(text: &str) -> Option<Duration> {
     (!text.is_empty()).then(|| Duration::from_millis(millis.round() as u64))
 }
 
-/// Why a value has no certain meaning. It stops an import only if its setting would be converted.
+/// Why a value is ambiguous. Such a value stops an import only if its setting would be converted.
 #[derive(Clone, Copy)]
 pub(super) enum Unclear {
     SeveralWords,
@@ -90,7 +90,7 @@ pub(super) enum Unclear {
 }
 
 impl Unclear {
-    /// The reason, if a parser gave one in place of this value or of one of its entries.
+    /// The reason that a parser stored in place of this value, or of one of its list entries, if any.
     pub(super) fn of(raw: &Raw) -> Option<Self> {
         match raw {
             Raw::List(items) => items.iter().find_map(Self::of),

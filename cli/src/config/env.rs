@@ -83,7 +83,7 @@ impl Environment {
         }
     }
 
-    /// Variables that were probably meant for this node, but do not do what they suggest.
+    /// Warns of variables that were probably meant for this node, but lack the effect that they suggest.
     pub(super) fn warnings(&self, effective: &Effective) -> Vec<Problem> {
         let warning = |name: &String| {
             Some(Problem {
@@ -141,7 +141,7 @@ fn is_link(name: &str, value: &OsStr) -> bool {
     service_links::matches(name, &value.to_string_lossy())
 }
 
-/// Release 0.1.0 ignored these whatever their value, so they cannot stop a start.
+/// Release 0.1.0 ignored these variables whatever their value, so they must not prevent a start.
 fn is_tolerated(name: &str) -> bool {
     name == "CONVOKE_PORT"
         || name.starts_with("CONVOKE_PORT_")

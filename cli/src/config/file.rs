@@ -30,8 +30,8 @@ pub(super) struct Document {
     text: String,
 }
 
-/// The file to read: the one that the flag names, or else the variable, or else the first default
-/// file that exists.
+/// The file to read: the one named by the flag, or else the one named by the environment variable,
+/// or else the first default file that exists.
 pub(super) fn locate(flag: Option<&Path>, variable: Option<&str>) -> Option<PathBuf> {
     let named = flag
         .map(Path::to_path_buf)
@@ -129,7 +129,8 @@ impl Document {
         found
     }
 
-    /// Turns the `node.checks.*` entries into one table, or reports each wrong one at its own line.
+    /// Turns the `node.checks.*` entries into one table, or reports each invalid entry with its
+    /// line number.
     fn gather_checks(&self, entries: Vec<Entry>, problems: &mut Vec<Problem>) -> Vec<Entry> {
         let (fields, mut entries): (Vec<_>, Vec<_>) = entries
             .into_iter()
@@ -185,8 +186,8 @@ fn gather_tags(entries: Vec<Entry>) -> Vec<Entry> {
     entries
 }
 
-/// Reads at most one byte past the limit. The size in the metadata cannot replace this limit: it is
-/// zero for files in `/proc`.
+/// Reads at most one byte past the limit. Checking the size in the metadata is not enough, because
+/// that size is zero for files in `/proc`.
 fn read(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?

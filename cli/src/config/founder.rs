@@ -30,7 +30,8 @@ impl Parse for Founder {
         match raw.keyword().as_deref() {
             Some("any") => Ok(Self::Any),
             Some("none") => Ok(Self::None),
-            // A bare word would name a different node on each host, and a typing error would pass.
+            // Require the `@`: a bare word would name a different node on each host, and a
+            // misspelled keyword would be accepted as a name.
             Some(name) if name.contains('@') => <NodeName as Parse>::parse(raw).map(Self::Node),
             _ => Err(String::new()),
         }

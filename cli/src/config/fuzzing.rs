@@ -6,8 +6,8 @@ use super::file::{self, Document};
 use super::{Origin, check, import, show};
 use crate::paths::Places;
 
-/// Reads any bytes as a configuration file. Panics unless the result is a
-/// configuration that the engine accepts, or an error that says something.
+/// Reads any bytes as a configuration file. Panics unless the result is a configuration that the
+/// engine accepts, or an error with a non-empty message.
 pub fn configuration(input: &[u8]) {
     let Ok(text) = file::decode(input) else {
         return;
@@ -23,14 +23,14 @@ pub fn configuration(input: &[u8]) {
     }
 }
 
-/// Imports any bytes as an EMQX file, as they are and with a cookie setting in their middle.
-/// Panics unless the result is TOML or an error with a position, or if it shows the cookie.
+/// Imports any bytes as an EMQX file, both unchanged and with a cookie setting inserted in the middle.
+/// Panics if the result is neither TOML nor an error with a position, or if it shows the cookie.
 pub fn hocon(input: &[u8]) {
     const COOKIE: &str = "Zq7Kx2Vw9Jm4";
     let Ok(text) = file::decode(input) else {
         return;
     };
-    // A fuzzer learns the cookie from the comparisons below.
+    // Remove the cookie from the input, because a fuzzer can learn it from the comparisons below.
     let text = text.replace(COOKIE, "");
     let (before, after) = text.split_at(text.floor_char_boundary(text.len() / 2));
     for text in [

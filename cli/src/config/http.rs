@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use super::key::{Key, key};
 use super::value::{Parse, Raw};
 
-/// Settings of the TCP listener. Tokens are configured by path only, so settings never hold one.
+/// Settings of the TCP listener. They hold only the paths of token files, never a token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Http {
     pub(crate) listen: Option<Listen>,
@@ -55,7 +55,7 @@ pub(super) fn keys() -> Vec<Key> {
 }
 
 impl Http {
-    /// The key that is set without its counterpart, and the message.
+    /// If only one of `http.cert` and `http.key` is set, returns that key and an error message.
     pub(super) fn missing_file(&self) -> Option<(&'static str, String)> {
         let (set, unset) = match (&self.cert, &self.key) {
             (Some(_), None) => ("http.cert", "http.key"),
@@ -70,7 +70,7 @@ impl Http {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Listen<const EXAMPLE_PORT: u16 = 18083> {
     Off,
-    /// With the node's conventional port.
+    /// An IP address without a port. The node's conventional port is used.
     Ip(IpAddr),
     Address(SocketAddr),
 }

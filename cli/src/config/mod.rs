@@ -265,7 +265,8 @@ impl Effective {
         Ok(())
     }
 
-    /// Marks an unset target as derived if the other settings have moved it from its default.
+    /// Marks an unset target as derived if the other settings make its effective value differ from
+    /// the default.
     fn mark_derived_targets(&mut self) {
         let (engine, default) = (&self.settings.engine, Settings::default().engine);
         let knobs = [
@@ -358,7 +359,7 @@ fn unknown_key(path: &str, origin: Origin) -> Problem {
     Problem::of_key(origin, path, message)
 }
 
-/// The only key with the same name in another table.
+/// The key with the same name in another table, if there is exactly one.
 fn misplaced(path: &str) -> Option<&'static str> {
     let name = path.rsplit('.').next();
     let mut keys = paths().filter(|known| known.rsplit('.').next() == name);

@@ -29,7 +29,7 @@ impl Settings {
         // `security` names the credentials, so this secret is never used.
         let defaults = Options::new(node.name.clone(), Secret::generate());
         let port_map = port_map.unwrap_or_else(|| defaults.port_map.clone());
-        // Validation requires explicit ports for a name that gives none.
+        // If the name implies no port, validation requires explicit ports, so the fallback is unused.
         let rpc_port = port_map.rpc_port(&node.name).unwrap_or_default();
         let listen = node.listen.and_then(|address| address.socket());
         let gossip_ports = match listen {
@@ -37,7 +37,8 @@ impl Settings {
             None => port_map.gossip_ports(&node.name).ok(),
         };
         let mut engine = self.engine();
-        // The HTTP API may be configured for the TCP port of the same number, and then keeps it.
+        // Crash hints use the TCP port with the same number as the gossip port. If the HTTP API is
+        // configured for that port, the API gets it and crash hints are turned off.
         if let Some(Listen::Address(http)) = self.http.listen {
             let is_shared = gossip_ports.is_some_and(|ports| ports.contains(&http.port()));
             engine.crash_hints &= !is_shared || http.port() == 0;

@@ -9,7 +9,7 @@ use super::key::{Key, key};
 use super::value::{Parse, Raw};
 use crate::paths::Places;
 
-/// Credentials are configured by path only, so settings never hold one.
+/// The settings hold only the paths of credential files, never a credential.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Security {
     pub(crate) mode: SecurityMode,
@@ -56,7 +56,7 @@ impl Security {
         self.secret_file.clone().unwrap_or_else(default)
     }
 
-    /// The library's settings, which follow the secret file.
+    /// The settings for the library. They name the secret file, so that the node picks up changes to it.
     pub(crate) fn library(&self) -> library::Security {
         let files = || {
             Some(PkiFiles {
@@ -76,7 +76,8 @@ impl Security {
         }
     }
 
-    /// The key that requires files which are not configured, and the message.
+    /// If required certificate files are not configured, returns the key that requires them and an
+    /// error message.
     pub(super) fn missing_files(&self) -> Option<(&'static str, String)> {
         let files = [
             ("security.ca", &self.ca),
@@ -96,7 +97,7 @@ impl Security {
         (self.uses_pki() && !unset.is_empty()).then_some((key, message))
     }
 
-    /// Why a key of this table is unused, to follow "has no effect".
+    /// Why a key of this table is unused, as text to append to "has no effect".
     pub(super) fn unused(&self, path: &str) -> Option<&'static str> {
         match path.strip_prefix("security.")? {
             "ca" | "cert" | "key" | "crl" | "name_bindings" if !self.uses_pki() => {

@@ -37,7 +37,8 @@ impl Parse for Program {
     }
 }
 
-/// Unlike other lists, this one is not split at commas, which filters and commands contain.
+/// The list of handlers. Unlike other lists, it is not split at commas, because filters and
+/// commands may contain them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HandlerList(pub(crate) Vec<Handler>);
 

@@ -127,8 +127,8 @@ fn conventional(name: &NodeName, base: u16) -> Option<String> {
     at_host(name, base + name.port_offset().ok()?)
 }
 
-/// The host of `name` with a port. A domain name stays unresolved, because only a start resolves
-/// it.
+/// The host of `name` with a port. A domain name stays unresolved, because the node resolves it
+/// only when it starts.
 fn at_host(name: &NodeName, port: u16) -> Option<String> {
     let address = match name.host() {
         Host::Ip(ip) => std::net::SocketAddr::new(ip, port).to_string(),

@@ -22,7 +22,7 @@ pub(super) fn warnings(effective: &Effective) -> Vec<Problem> {
         .collect()
 }
 
-/// Why a key is unused, to follow "has no effect".
+/// Why a key is unused, as text to append to "has no effect".
 pub(super) fn reason(path: &str, settings: &Settings) -> Option<String> {
     let (node, cluster) = (&settings.node, &settings.cluster);
     let mut strategies = Discovery::WORDS.iter();

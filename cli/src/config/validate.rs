@@ -59,7 +59,7 @@ pub(super) fn problems(effective: &Effective) -> Vec<Problem> {
         .chain(contradictions(&effective.settings))
         .chain(seeds(effective))
         .collect();
-    // The library would repeat some of these findings.
+    // Run the library's check only if nothing was found, because it would repeat some findings.
     if found.is_empty() {
         found.extend(library(&effective.settings));
     }
@@ -262,7 +262,7 @@ fn tags(settings: &Settings) -> Option<Finding> {
     (!convoke_core::member::tags_fit(&tags)).then_some(("node.tags", message))
 }
 
-/// The tags of all checks must be able to be held at once.
+/// Checks that the tags of all health checks can be held at once, together with `node.tags`.
 fn held_tags(settings: &Settings) -> Option<Finding> {
     let mut all = settings.tags();
     for check in &settings.checks.0 {

@@ -62,7 +62,7 @@ impl Raw {
 pub(crate) enum Caveat {
     /// Worth a warning.
     Surprising(String),
-    /// Fails `config check`. A node only warns, because release 0.1.0 started with it.
+    /// Fails `config check`. A starting node only warns, because release 0.1.0 accepted the value.
     Ambiguous(String),
 }
 

@@ -13,7 +13,8 @@ const OUTPUT_BYTES_MAX: usize = 1 << 20;
 pub(super) struct Exec {
     program: Program,
     settings: settings::Exec,
-    /// The loop ends only between passes, and a stop must not wait for a slow program.
+    /// Cancels a running program, so that a stop does not wait for it. The discovery loop itself
+    /// ends only between passes.
     stopping: CancellationToken,
 }
 
@@ -50,7 +51,7 @@ impl Strategy for Exec {
         "exec"
     }
 
-    /// Without the arguments, which may hold credentials.
+    /// Names the program without its arguments, which may hold credentials.
     fn source(&self) -> String {
         format!("the output of {}", self.program.name())
     }
@@ -61,7 +62,8 @@ impl Strategy for Exec {
     }
 }
 
-/// One bad word fails them all: it shows that the output is not a list of seeds.
+/// Parses the program's output. One invalid word rejects the whole output, because it shows that
+/// the output is not a list of seeds.
 fn seeds(output: &[u8], port: u16) -> Result<Vec<Seed>, String> {
     if output.len() > OUTPUT_BYTES_MAX {
         return Err(format!("printed more than {OUTPUT_BYTES_MAX} bytes"));

@@ -39,7 +39,8 @@ impl Discovery {
             ..WatchOptions::default()
         };
         if settings.cluster.discovery == config::Discovery::Exec {
-            // The program's own limit comes first, and gives the better error.
+            // Extend the lookup timeout, so that the program's own timeout expires first. It gives
+            // the better error.
             options.timeout += settings.cluster.exec.timeout;
         }
         let attached = node.discover_with(implementation.clone(), options);

@@ -13,7 +13,8 @@ use super::counts_seeds;
 use super::exec::Exec;
 use crate::config::{self, Hidden, Settings, settings};
 
-/// Builds the configured strategy without querying it. A static one is also returned as a list.
+/// Builds the configured strategy without querying it. The static strategy is also returned as a
+/// `SeedList`.
 pub(super) fn choose(
     node: &Node,
     settings: &Settings,
@@ -36,7 +37,7 @@ pub(super) fn choose(
     (strategy, None)
 }
 
-/// The beacon keys follow the node's secrets and CAs.
+/// The beacon keys are derived from the node's current secrets and CAs, and change with them.
 fn mcast(settings: &Settings, me: &Me, node: &Node) -> Mcast {
     let keys = node.shared_keys("mcast discovery");
     let keys = move || keys().iter().map(|key| BeaconKey::new(key)).collect();
@@ -57,7 +58,8 @@ pub(crate) fn etcd_tls(settings: &settings::Etcd) -> Option<TlsFiles> {
 
 fn etcd(settings: &settings::Etcd, me: &Me) -> Etcd {
     let tls = etcd_tls(settings);
-    // A lookup reads the files only after it has connected, and they may still be corrected.
+    // Check the TLS files now, because a lookup reads them only after it has connected. Only warn,
+    // because they can still be corrected while the node runs.
     match tls.as_ref().map(TlsFiles::check) {
         Some(Ok(warnings)) => warnings.iter().for_each(|it| tracing::warn!("{it}")),
         Some(Err(error)) => tracing::warn!("cluster.etcd.ssl: {error}"),

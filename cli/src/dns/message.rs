@@ -9,7 +9,7 @@ use hickory_proto::serialize::binary::{BinDecodable as _, BinEncoder};
 
 /// The largest datagram that is read or sent. A response is also no larger than its client allows.
 pub(super) const DATAGRAM_BYTES_MAX: u16 = 4096;
-/// An OPT record without options.
+/// The size of an OPT record without options.
 const OPT_BYTES: u16 = 11;
 
 #[derive(Clone, Copy, Debug)]
@@ -18,7 +18,7 @@ pub(super) enum Transport {
     Tcp,
 }
 
-/// A message that deserves a response, if only an error.
+/// A message that gets a response, even if that response is only an error.
 pub(super) struct Request {
     /// Only the header, if the rest is malformed.
     message: Message,
@@ -54,13 +54,15 @@ impl Answer {
 }
 
 impl Request {
-    /// `None` without a header, and for a response: answering that could start a loop.
+    /// Returns `None` if the message has no header, or is itself a response. Answering a response
+    /// could start a loop.
     pub(super) fn parse(bytes: &[u8], transport: Transport) -> Option<Self> {
         let Header { metadata, counts } = Header::from_bytes(bytes).ok()?;
         if metadata.message_type == MessageType::Response {
             return None;
         }
-        // The decoder reserves memory for as many questions as the header claims.
+        // Decode only messages with at most one question, because the decoder reserves memory for
+        // as many questions as the header claims.
         let whole = (counts.queries <= 1).then(|| Message::from_vec(bytes).ok());
         let mut message = whole
             .flatten()
@@ -86,8 +88,9 @@ impl Request {
         }
     }
 
-    /// Encodes as many records as fit. Missing additional records are no truncation (RFC 2181 §9),
-    /// and the OPT record always fits; the library's encoder of whole messages does neither.
+    /// Encodes as many records as fit. Omitting additional records does not count as truncation
+    /// (RFC 2181 §9), and room is always reserved for the OPT record. The library's encoder for
+    /// whole messages follows neither rule.
     pub(super) fn respond(&self, answer: &Answer) -> Result<Response, ProtoError> {
         let bytes_max = match self.transport {
             Transport::Udp => self.message.max_payload().min(DATAGRAM_BYTES_MAX),

@@ -33,7 +33,7 @@ impl Metrics {
     }
 
     pub(crate) fn register(&self, registry: &mut Registry) {
-        // A series that begins at 0 shows its first increase.
+        // Create every series at 0, so that its first increase is visible.
         for (_, name) in CODES {
             drop(self.responses.get_or_create(&[("rcode", name)]));
         }

@@ -13,8 +13,9 @@ pub(super) const PREFERRING: &str = "prefer-local-zone";
 /// The names directly under the domain, which exist even if there is nothing below them.
 pub(super) const BRANCHES: [&str; 6] = ["leader", "members", "node", PREFERRING, "tag", "_tcp"];
 
-/// A name under the domain, in lower case: its labels from right to left, each after its length.
-/// The names below a name therefore begin with it, and follow it in a sorted map.
+/// A name under the domain, in lower case. Its labels are stored from right to left, each preceded
+/// by its length. A name's key is therefore a prefix of the keys of all names below it, and comes
+/// directly before them in a sorted map.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Key(Vec<u8>);
 
@@ -40,7 +41,7 @@ impl Key {
         })
     }
 
-    /// The name that this one repeats, if it asks to prefer the local zone.
+    /// If the name asks to prefer the local zone, returns the same name without that label.
     pub(super) fn without_preference(&self) -> Option<Self> {
         let mut labels = self.labels().peekable();
         labels.next_if_eq(&PREFERRING.as_bytes())?;
@@ -93,8 +94,9 @@ pub(super) fn records(member: &Profile, domain: &Name) -> Vec<(Key, Data)> {
     records
 }
 
-/// The member's own name: `app.10.0.0.1.node.DOMAIN` for `app@10.0.0.1`. Its id replaces a node name
-/// that is too long, or that has capitals and so could differ from another in case alone.
+/// The member's own DNS name: `app.10.0.0.1.node.DOMAIN` for `app@10.0.0.1`. The member's id is
+/// used instead if its node name is too long, or has capitals. DNS ignores case, so such a name
+/// could collide with another.
 pub(super) fn host(member: &NodeName, domain: &Name) -> Name {
     let is_exact = !member.as_str().contains(|c: char| c.is_ascii_uppercase());
     let labels: Option<Vec<_>> = member.as_str().split(['@', '.']).map(label).collect();
@@ -123,8 +125,8 @@ pub(super) fn service((key, value): (&String, &String)) -> Option<(String, u16)>
     Some((label(&format!("_{name}"))?, port))
 }
 
-/// Replaces ASCII punctuation by `-`. Text in other scripts has no label, because replacing its
-/// characters would merge unrelated values.
+/// Turns text into a label, replacing ASCII punctuation by `-`. Non-ASCII text has no label,
+/// because replacing its characters would give unrelated values the same label.
 fn label(text: &str) -> Option<String> {
     has_label(text).then(|| text.bytes().map(label_byte).map(char::from).collect())
 }

@@ -1,6 +1,6 @@
 //! Answers queries from the node's current view.
 //!
-//! The zone follows the view when a query arrives, so an agent that nobody asks does no work.
+//! The zone is updated from the view only when a query arrives, so an agent without queries does no work.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -14,8 +14,8 @@ use super::metrics::Metrics;
 use super::running;
 use super::zone::Zone;
 
-/// An update reads the whole member list. The next one waits this many times as long as it took, so
-/// that a large cluster that keeps changing does not occupy the thread.
+/// The pause after a zone update, as a multiple of the time that the update took. An update reads the
+/// whole member list, so without a pause a large cluster that keeps changing would occupy the thread.
 const UPDATE_PAUSE_FACTOR: u32 = 4;
 const UPDATE_PAUSE_MAX: Duration = Duration::from_secs(1);
 /// How long a query waits for a voter to name a leader. Resolvers retry after a second or more.
@@ -87,8 +87,8 @@ impl Responder {
         }
     }
 
-    /// `None` while the view cannot be trusted. A node that is out of contact lists only
-    /// itself, and a load balancer would drop every other server.
+    /// The state with an updated zone, or `None` while the view cannot be trusted. A node that is out of
+    /// contact lists only itself, and that answer would make a load balancer drop every other server.
     fn current(&self) -> Option<MutexGuard<'_, State>> {
         let (view, mut state, began) = (self.node.view(), self.state(), Instant::now());
         if view.uncertainty().is_some() {

@@ -1,6 +1,7 @@
 //! Names that select members by several tags, or prefer the local zone.
 //!
-//! A member has too many combinations of tags to index, so these names are read as a filter.
+//! A member has too many combinations of tags to index, so each of these names is evaluated as a
+//! filter over the members.
 
 use convoke::Profile;
 
@@ -17,7 +18,8 @@ enum Wanted<'a> {
     Addresses,
     /// The ports of a service, such as `_http`.
     Service(&'a [u8]),
-    /// No records: the name is `_tcp` or a tag's key, and exists if a name below it does.
+    /// A name without records, whose first label is `_tcp` or a tag's key. It exists if any name
+    /// below it exists.
     Parent(&'a [u8]),
 }
 
@@ -51,7 +53,8 @@ impl<'a> Selection<'a> {
         self.tags.len() <= 1 && !matches!(self.wanted, Wanted::Parent(label) if label != b"_tcp")
     }
 
-    /// The member's records under the name, or `None` if the member does not make the name exist.
+    /// The member's records for this name. `None` if the member matches neither this name nor any
+    /// name below it.
     pub(super) fn records(&self, member: &Profile) -> Option<Vec<Data>> {
         let has_tag = |&(key, value): &(&[u8], &[u8])| {
             (member.tags.iter()).any(|tag| is_label_of(key, tag.0) && is_label_of(value, tag.1))

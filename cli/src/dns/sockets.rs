@@ -17,11 +17,12 @@ use super::message::{DATAGRAM_BYTES_MAX, Transport};
 use super::responder::Responder;
 use crate::exit::{Code, Exit};
 
-/// UDP queries in progress. Further ones wait in the socket's buffer.
+/// Maximum number of UDP queries in progress. Further queries wait in the socket's buffer.
 const DATAGRAMS_MAX: usize = 256;
-/// A further connection closes the oldest, so that idle clients cannot lock others out.
+/// Maximum number of TCP connections. At the limit, a new connection closes the oldest, so that
+/// idle clients cannot lock others out.
 const CONNECTIONS_MAX: usize = 64;
-/// Time to send the next query over TCP and to read its response.
+/// Time limit for a TCP client to send its next query and read the response.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Bound, and not yet serving.
@@ -91,7 +92,7 @@ async fn serve_tcp(mut listener: TcpListener, responder: Arc<Responder>) {
     let mut open = VecDeque::<AbortOnDropHandle<()>>::new();
     loop {
         let (mut stream, _) = Listener::accept(&mut listener).await;
-        // Failure only delays responses.
+        // An error is ignored, because it would only delay responses.
         let _ = stream.set_nodelay(true);
         open.retain(|connection| !connection.is_finished());
         if open.len() >= CONNECTIONS_MAX {
@@ -109,7 +110,8 @@ async fn serve_tcp(mut listener: TcpListener, responder: Arc<Responder>) {
     }
 }
 
-/// One query and its response, each after its length (RFC 7766 §8). `None` ends the connection.
+/// Serves one query. Query and response are each preceded by their length (RFC 7766 §8). Returning
+/// `None` ends the connection.
 async fn exchange(stream: &mut TcpStream, responder: &Responder) -> Option<()> {
     let mut query = vec![0; stream.read_u16().await.ok()?.into()];
     stream.read_exact(&mut query).await.ok()?;

@@ -20,17 +20,18 @@ use super::names::{self, BRANCHES, Data, Key};
 use super::selection::Selection;
 use crate::config::dns::Dns;
 
-/// Records in one answer. A larger set is cut to its first ones.
+/// Maximum number of records in one answer. Only the first records of a larger set are sent.
 pub(super) const RECORDS_MAX: usize = 128;
-/// Results of scans that are kept. When there is no room for another, all are discarded.
+/// Maximum number of cached scan results. When there is no room for another, all are discarded.
 pub(super) const SELECTIONS_MAX: usize = 256;
 /// The types of a member's records, in the order that a query for ANY tries them.
 const TYPES: [RecordType; 3] = [RecordType::A, RecordType::AAAA, RecordType::SRV];
 
-/// The records of one name and type, each with the number of its sources.
+/// The records of one name and type, each with a reference count.
 ///
-/// They are sorted by a hash that is random for each process. An agent thus keeps giving the same
-/// part of a large set, which a load balancer needs, and different agents give different parts.
+/// They are sorted by a hash that is random for each process. An agent thus keeps answering with
+/// the same subset of a large set, which a load balancer needs, and different agents answer with
+/// different subsets.
 type Set = BTreeMap<(u64, Data), usize>;
 
 pub(super) struct Zone {
@@ -39,7 +40,7 @@ pub(super) struct Zone {
     server: Name,
     ttl: u32,
     members: HashMap<NodeId, Arc<Profile>>,
-    /// One set for each of [`TYPES`], not all of them empty.
+    /// For each name, one set for each of [`TYPES`]. A name is removed when all its sets are empty.
     sets: BTreeMap<Key, [Set; 3]>,
     /// The value of the local member's tag `zone`.
     local_zone: Option<String>,
@@ -68,7 +69,7 @@ impl Zone {
         }
     }
 
-    /// Makes these the members. Only those that differ are indexed again.
+    /// Replaces the members with `running`. Only new and changed members are indexed again.
     pub(super) fn update<'a>(&mut self, running: impl Iterator<Item = &'a Arc<Profile>>) {
         let room = HashMap::with_capacity(self.members.len());
         let mut previous = std::mem::replace(&mut self.members, room);
@@ -115,12 +116,12 @@ impl Zone {
         }
     }
 
-    /// The name's place in the zone, or `None` if it is outside.
+    /// The key of a name, or `None` if the name is outside the zone.
     pub(super) fn key(&self, name: &Name) -> Option<Key> {
         names::key(name, &self.domain)
     }
 
-    /// The place of a member's own name.
+    /// The key of a member's own DNS name.
     pub(super) fn key_of(&self, member: &NodeName) -> Option<Key> {
         self.key(&names::host(member, &self.domain))
     }
@@ -132,7 +133,7 @@ impl Zone {
         }
     }
 
-    /// Answers with the records of `key`, under the name that was asked, in the letter case it had.
+    /// Answers with the records of `key`. They carry the name from the question, with its letter case.
     pub(super) fn answer_from(&mut self, key: &Key, question: &Query) -> Answer {
         let (name, wanted) = (question.name(), question.query_type());
         let mut answer = Answer::empty(ResponseCode::NoError);
@@ -167,8 +168,9 @@ impl Zone {
         answer
     }
 
-    /// Makes sure that `selections` has the name, or returns false if the index answers for it.
-    /// `plain` is the name without its preference, if it has one.
+    /// Makes sure that `selections` has an entry for `key`, and returns true. Returns false instead
+    /// if the index can answer for the name. `plain` is the name without `prefer-local-zone`, if it
+    /// has that label.
     fn select(&mut self, key: &Key, plain: Option<&Key>) -> bool {
         if self.selections.contains_key(key) {
             return true;
@@ -193,7 +195,8 @@ impl Zone {
         true
     }
 
-    /// Each type of record falls back by itself, so a preference never empties an answer.
+    /// Collects the selected members' records, preferring those in `zone`. Each record type falls
+    /// back to the other zones separately, so a preference never empties an answer.
     fn scan(&self, selection: &Selection<'_>, zone: Option<&String>) -> Option<[Set; 3]> {
         let (mut local, mut others): ([Set; 3], [Set; 3]) = Default::default();
         let mut exists = false;
@@ -207,7 +210,8 @@ impl Zone {
             for data in records {
                 let set = &mut sets[type_index(&data)];
                 set.insert((self.hasher.hash_one(&data), data), 1);
-                // One more than an answer holds shows that it is limited.
+                // Keep one record more than an answer holds, so that `add` can tell that the answer
+                // is limited.
                 if set.len() > RECORDS_MAX + 1 {
                     set.pop_last();
                 }
@@ -234,20 +238,21 @@ impl Zone {
                         hosts.push(member.id());
                         answer.additionals.push(self.record(&host, (*ip).into()));
                     }
-                    // HAProxy sends no traffic to a weight of 0.
+                    // The weight is 1, because HAProxy sends no traffic to a target with weight 0.
                     RData::SRV(SRV::new(1, 1, *port, host))
                 }
             };
             answer.records.push(self.record(name, data));
         }
-        // Most clients take the first address, but choose among SRV records by themselves.
+        // Rotate addresses, because most clients take the first one. SRV records are not rotated,
+        // because clients choose among them by themselves.
         if answer.additionals.is_empty() {
             let first = self.hasher.hash_one(self.queries) as usize % answer.records.len();
             answer.records.rotate_left(first);
         }
     }
 
-    /// A name with nothing but names below it exists too (RFC 8020).
+    /// A name without records of its own still exists if there are names below it (RFC 8020).
     fn exists(&self, key: &Key) -> bool {
         let next = self.sets.range(key..).next();
         next.is_some_and(|(next, _)| key.covers(next))
@@ -266,7 +271,7 @@ impl Zone {
     }
 }
 
-/// The place in [`TYPES`].
+/// The index of the record's type in [`TYPES`].
 fn type_index(data: &Data) -> usize {
     match data {
         Data::Address(IpAddr::V4(_)) => 0,

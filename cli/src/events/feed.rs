@@ -18,8 +18,8 @@ use super::journal::Reader;
 use crate::model::services::{CALL, PayloadFields, QUERY, USER_EVENT, USER_EVENTS_MISSED};
 use crate::model::{Detail, EventObject};
 
-/// Queries that may wait for one client's reply; further ones fail. The same number may wait to be
-/// read.
+/// Maximum number of queries that wait for one client's reply. Further queries fail. The same limit
+/// applies to the queries that the client has not read yet.
 const HELD_MAX: usize = 256;
 
 pub(crate) struct Item {
@@ -31,16 +31,16 @@ pub(crate) struct Item {
 /// What the reader of a feed does with queries.
 #[derive(Clone, Copy)]
 pub(crate) enum Queries {
-    /// It only watches, so no sender waits for it.
+    /// The reader only watches, so no sender waits for its reply.
     Observe,
-    /// It replies, and reads without delay.
+    /// The reader replies, and reads without delay.
     Answer,
-    /// It replies, but may stall. Queries that its filter rejects must not wait for that.
+    /// The reader replies, but may stall. A stall must not delay the queries that its filter rejects.
     Forward,
 }
 
-/// The events that match, until the node stops. Only membership events are numbered and can be
-/// resumed; the others repeat the `seq` of the membership event before them.
+/// The events that match `filter`, until the node stops. Only membership events are numbered and
+/// can be resumed. Any other event carries the `seq` of the last membership event before it.
 pub(crate) fn merged(
     node: &Node,
     journal: Reader,

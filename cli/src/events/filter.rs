@@ -40,7 +40,7 @@ impl EventFilter {
         Self(vec![Term::Membership])
     }
 
-    /// A report of missed events matches wherever those events could have.
+    /// A report of missed events matches if the missed events themselves could have matched.
     pub(crate) fn matches(&self, event: &EventObject) -> bool {
         let name = event.detail.name.as_deref().unwrap_or_default();
         self.selects(&event.event, name)
@@ -75,7 +75,7 @@ impl EventFilter {
         self.names_leaders() || self.0.iter().any(|term| matches!(term, Term::All))
     }
 
-    /// Whether it asks for changes of leaders other than by `*`.
+    /// Whether the filter asks for leader events explicitly, not just through `*`.
     pub(crate) fn names_leaders(&self) -> bool {
         (self.0.iter()).any(|term| {
             matches!(

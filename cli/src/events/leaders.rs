@@ -8,8 +8,8 @@ use tracing::info;
 use crate::model::elections::{LEADER_ELECTED, LEADER_ENDED, Leader};
 use crate::model::{Detail, EventObject};
 
-/// The changes from now on, until the node stops. `observe` keeps a member that is not a voter
-/// informed, at the cost of one message a second.
+/// The leader changes from now on, until the node stops. With `observe`, even a node that is not a
+/// voter learns of them, at the cost of one message a second.
 pub(super) fn changes(node: &Node, observe: bool) -> BoxStream<'static, EventObject> {
     let mut known = Leader::all(&node.elections().leaders);
     let snapshots = match observe {
@@ -36,7 +36,8 @@ pub(crate) fn log(node: &Node) {
     );
 }
 
-/// A leader that is missing from an incomplete list has not ended, as far as the node knows.
+/// Updates `known` and returns the events for its changes. A leader that is missing from an
+/// incomplete list is not reported as ended.
 fn update(known: &mut Vec<Leader>, now: &Elections) -> Vec<EventObject> {
     let listed = Leader::all(&now.leaders);
     let has_ended = |leader: &mut Leader| {

@@ -26,18 +26,19 @@ pub(crate) struct Handlers {
 
 struct Running {
     dispatcher: Arc<Dispatcher>,
-    /// The reader replies when it has dispatched everything that the node has delivered.
+    /// Asks the reader task to reply once it has dispatched everything that the node has delivered.
     catch_up: mpsc::Sender<oneshot::Sender<()>>,
     is_stopping: Arc<AtomicBool>,
     /// The names of the calls that are served.
     calls: BTreeSet<String>,
-    /// Keeps the leaders current on a member that is not a voter, if a filter names them.
+    /// Observes the elections if a filter names leader events, so that a node that is not a voter
+    /// gets those events too.
     leaders: Option<AbortOnDropHandle<()>>,
     _reader: AbortOnDropHandle<()>,
 }
 
 impl Handlers {
-    /// Applies to the events from now on. Returns whether anything has changed.
+    /// Replaces the handlers and limits for future events. Returns whether anything has changed.
     pub(crate) fn reload(&mut self, handlers: &[Handler], limits: Limits) -> bool {
         match &mut self.running {
             Some(running) => {
@@ -79,7 +80,8 @@ impl Handlers {
         running.dispatcher.abandon()
     }
 
-    /// Starts the reader, unless there is no handler. `replays` begins at the node's first event.
+    /// Starts the reader task, unless there is no handler. With `replays`, it begins at the node's
+    /// first event.
     fn launch(&mut self, handlers: &[Handler], limits: Limits, replays: bool) {
         if handlers.is_empty() {
             return;
@@ -91,7 +93,7 @@ impl Handlers {
         let (catch_up, mut waiting) = mpsc::channel::<oneshot::Sender<()>>(1);
         let (target, node) = (dispatcher.clone(), self.node.clone());
         let mut members = serf::Members::default();
-        // The first one is the node's own join.
+        // The first of these events is the node's own join, which only a replay includes.
         let mut own_events = Box::pin(serf::own_events(&node).skip(usize::from(!replays)));
         let is_stopping = Arc::new(AtomicBool::new(false));
         let stopping = is_stopping.clone();
@@ -147,7 +149,7 @@ pub(crate) fn start(
         journal: journal.clone(),
         running: None,
     };
-    // From the first event, because a restarted node may have met members already.
+    // Replay from the first event, because a restarted node may have met members already.
     started.launch(handlers, limits, true);
     started
 }

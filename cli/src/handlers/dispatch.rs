@@ -20,9 +20,9 @@ use crate::model::EventObject;
 use crate::model::services::{CALL, QUERY, USER_EVENT, USER_EVENTS_MISSED};
 use crate::supervision::Input;
 
-/// Events that wait for one handler. Further ones are dropped and reported.
+/// Maximum number of events that wait for one handler. Further events are dropped and reported.
 const BACKLOG_MAX: usize = 1024;
-/// Queries and calls that are running or waiting. Further ones fail.
+/// Maximum number of queries and calls that are running or waiting. Further ones fail.
 const REQUESTS_MAX: usize = 256;
 
 /// Receives the output of every run, or why it failed or was skipped.
@@ -78,8 +78,9 @@ impl Dispatcher {
         dispatcher
     }
 
-    /// Applies to later events. An unchanged handler keeps its queue and so its order, and a removed
-    /// one finishes the events that it has been given. Returns whether anything has changed.
+    /// Replaces the handlers and limits for future events. An unchanged handler keeps its queue, so
+    /// its events stay in order. A removed handler finishes the events that are already queued for
+    /// it. Returns whether anything has changed.
     pub(crate) fn reconfigure(&self, handlers: &[Handler], limits: Limits) -> bool {
         let mut lanes = lock(&self.lanes);
         let mut old = std::mem::take(&mut *lanes);
@@ -117,7 +118,7 @@ impl Dispatcher {
         self.enqueue(event, |handler| !handler.is_serf());
     }
 
-    /// The same for the handlers in Serf's style, which need the member's address and tags.
+    /// Like `notify`, but for the handlers in Serf's style, which need the member's address and tags.
     pub(super) fn notify_serf(&self, event: EventObject) {
         self.enqueue(event, Handler::is_serf);
     }
@@ -133,9 +134,9 @@ impl Dispatcher {
         }
     }
 
-    /// Runs every handler that matches a query or call, and passes the first output to `reply`. If
-    /// there is none, passes a failure or else empty output. Dropping the future kills the programs
-    /// that are not detached.
+    /// Runs every handler that matches a query or call, and passes the first non-empty output to
+    /// `reply`. If there is no such output, passes a handler's failure, or empty output if no
+    /// handler failed. Dropping the future kills the programs that are not detached.
     pub(crate) fn request<F: FnOnce(Reply)>(
         &self,
         event: EventObject,
@@ -226,7 +227,7 @@ impl Runner {
         backlog
     }
 
-    /// Returns whether they have changed. A lower concurrency takes effect as runs end.
+    /// Returns whether the limits have changed. A lower concurrency takes effect as runs end.
     fn set_limits(self: &Arc<Self>, limits: Limits) -> bool {
         let old = std::mem::replace(&mut *lock(&self.limits), limits);
         (self.running).add_permits(limits.concurrency.saturating_sub(old.concurrency));
@@ -242,7 +243,8 @@ impl Runner {
         if !ticket.run.handler.is_detached {
             return self.run(ticket, Some(deadline)).await;
         }
-        // In a task, so that it counts against the concurrency limit after the sender has given up.
+        // Spawn a task, so that the run still counts against the concurrency limit after the sender
+        // has given up.
         let run = tokio::spawn(async move { self.run(ticket, Some(deadline)).await });
         run.await.unwrap_or_else(|error| Err(error.to_string()))
     }
@@ -266,7 +268,7 @@ impl Runner {
             (before(deadline.filter(|_| !handler.is_detached), run).await)
                 .ok_or("killed at the sender's deadline")?
         };
-        // `abandon` has reported it.
+        // An abandoned run returns early, because `abandon` has already reported it.
         let result = (abandoned.run_until_cancelled(run).await)
             .ok_or("abandoned, because the node is stopping")?;
         (self.report)(handler, event, result.as_deref().map_err(String::as_str));
@@ -309,7 +311,7 @@ impl Runner {
             stdin,
             timeout: lock(&self.limits).timeout,
             is_detached: handler.is_detached,
-            // A handler may be doing work that must not be cut short for what it prints.
+            // Too much output does not kill a handler, because its work may not be safe to interrupt.
             ends_at_output_limit: false,
             quotes_stdout: false,
             output_bytes_max: if kind == CALL {

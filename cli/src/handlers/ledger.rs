@@ -1,4 +1,4 @@
-//! The runs that a stop has to wait for, or else to abandon.
+//! The handler runs that a stopping agent must either wait for or abandon.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -71,7 +71,8 @@ impl Ledger {
 }
 
 impl Ticket {
-    /// A detached run leaves the ledger here, because it may be waiting for the stop.
+    /// Marks the run as started. A detached run leaves the ledger instead, because it may itself be
+    /// waiting for the agent to stop.
     pub(super) fn started(&self) {
         if self.run.handler.is_detached {
             return self.close();

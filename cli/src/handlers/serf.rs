@@ -18,7 +18,7 @@ const TAGS_CHANGED: &str = "tags_changed";
 const LEFT: &str = "member_left";
 const REMOVED: &str = "member_removed";
 const FORGOTTEN: &str = "member_forgotten";
-/// Each membership event that Serf has, with its name there.
+/// Each membership event that Serf also has, with Serf's name for it.
 const MEMBER_EVENTS: [(&str, &str); 6] = [
     (JOINED, "member-join"),
     (LEFT, "member-leave"),
@@ -53,7 +53,7 @@ pub(super) fn filter(text: &str) -> Result<EventFilter, String> {
     terms.join(",").parse()
 }
 
-/// A query's answer includes the standard error.
+/// The program to run for an event. For a query, standard error is included in the answer.
 pub(super) fn program(script: &Program, event: &EventObject) -> Program {
     match event.event.as_str() {
         QUERY => Program::shell(&format!("exec 2>&1; {script}")),
@@ -93,7 +93,7 @@ pub(super) fn environment(event: &EventObject, local: &Node) -> Vec<(String, Str
     variables.chain(tags).collect()
 }
 
-/// A member's line, or the payload with a final newline.
+/// The script's input: a line that describes the member, or else the payload with a final newline.
 pub(super) fn stdin(event: &EventObject) -> Vec<u8> {
     let detail = &event.detail;
     let (Some(name), Some(address), Some(tags)) = (&detail.node, detail.address, &detail.tags)
@@ -123,8 +123,8 @@ struct Member {
 }
 
 impl Members {
-    /// What Serf's handlers get for an event. The local node's departure is not reported: unless
-    /// the agent is stopping, its former peers leave instead.
+    /// The events that Serf-style handlers get for `event`. The local node's own departure is not
+    /// reported. Instead, each former peer is reported as having left, unless the agent is stopping.
     pub(super) fn translate(
         &mut self,
         event: &EventObject,
@@ -154,13 +154,13 @@ impl Members {
             .collect()
     }
 
-    /// Adds the member's address and tags. `None` for a query, for an event that Serf does not have,
-    /// and for the end of a member that was never reported.
+    /// Adds the member's address and tags. `None` for a query, for an event that Serf does not
+    /// have, and for the departure of a member that was never reported.
     fn complete(&mut self, event: &EventObject, view: &View) -> Option<EventObject> {
         let kind = event.event.as_str();
         match kind {
             USER_EVENT => return Some(event.clone()),
-            // The end of some members may have been among them.
+            // The missed events may have included removals, so drop the members that are not listed.
             "missed" => self.0.retain(|name, _| view.member(name).is_some()),
             _ => {}
         }

@@ -15,7 +15,7 @@ use crate::escape;
 
 /// How long the exit waits for queued log lines.
 const EXIT_WAIT: Duration = Duration::from_secs(2);
-/// How long the banner and a panic message wait to be written before their thread continues.
+/// How long a thread waits for the banner or a panic message to be written before it continues.
 const MESSAGE_WAIT: Duration = Duration::from_millis(200);
 
 static STDERR: OnceLock<Queue> = OnceLock::new();
@@ -40,13 +40,13 @@ pub(super) fn queue_stderr(format: LogFormat) -> io::Result<&'static Queue> {
     let queue = STDERR.get_or_init(|| queue);
     panic::set_hook(Box::new(move |panic| {
         queue.push(log_line(format, "ERROR", &describe(panic)).as_bytes());
-        // A panic that aborts never reaches `FlushOnExit`.
+        // Wait for the write here, because a panic that aborts never reaches `FlushOnExit`.
         queue.drain(MESSAGE_WAIT);
     }));
     Ok(queue)
 }
 
-/// Writes to stdout, in the background if it is blocked.
+/// Writes to stdout. If stdout is blocked, the write continues in the background.
 pub(crate) fn print(text: &str) -> io::Result<()> {
     let queue = Queue::start(duplicate(io::stdout())?, |_| String::new())?;
     queue.push(escape::lines(text).as_bytes());

@@ -10,7 +10,8 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Holds one line per member of a 10,000-member cluster. Lines that do not fit are dropped.
+/// The queue's capacity, enough for one line per member of a 10,000-member cluster. Lines that do
+/// not fit are dropped.
 const BYTES_MAX: usize = 2 << 20;
 /// Interval between reports of dropped lines while the backlog lasts.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);

@@ -52,6 +52,6 @@ impl Health {
     }
 }
 
-/// Also the final error of the process.
+/// The reason after an engine panic. The process also prints it as its final error.
 pub(crate) const PANICKED: &str =
     "the membership engine panicked: restart the node, and report the panic message in its log";

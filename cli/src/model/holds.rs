@@ -6,7 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// Per node in the configuration, and per hold.
+/// Maximum number of checks in a node's configuration, and in one hold.
 pub(crate) const CHECKS_MAX: usize = 32;
 pub(crate) const CHECK_NAME_BYTES_MAX: usize = 64;
 /// Longer output of a check is cut.

@@ -7,7 +7,7 @@ use convoke_core::NodeName;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// The most seed failures that an explanation lists. The JSON has all of them.
+/// Maximum number of seed failures in a printed explanation. The JSON has all of them.
 const SEEDS_SHOWN_MAX: usize = 8;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -58,7 +58,8 @@ impl Hazard {
 impl Voting {
     pub(crate) fn of(view: &View, seed_failures: Vec<SeedFailure>) -> Self {
         let status = view.quorum_status();
-        // Under the other rules a node has quorum while it still waits for its cluster.
+        // Under a rule other than `majority`, a node can have quorum while it still waits for its
+        // cluster. Report the reason for that wait too.
         let is_unreached = view.uncertainty() == Some(Uncertainty::NotReached);
         let awaited = status.awaited().filter(|_| is_unreached);
         Self {

@@ -1,9 +1,10 @@
-//! The process of a handler or of `lead`'s command, and everything that it starts, as its supervisor sees them.
-//! `lead` watches its own supervisor in the same way, so that it can stand in for it.
+//! A supervisor's view of the process of a handler or of `lead`'s command, and of everything that
+//! this process starts. `lead` tracks its own supervisor in the same way, so that it can take over
+//! if the supervisor dies.
 //!
-//! On Linux the supervisor is a subreaper: a process whose parent ends becomes its child. So all
-//! have ended when it has no children. An unreaped child keeps its id and that of its group, so a
-//! signal for either cannot hit another process.
+//! On Linux the supervisor is a subreaper: a descendant whose parent ends becomes the supervisor's child.
+//! So all descendants have ended once the supervisor has no children. The process id and group id of a
+//! child cannot be reused until it is reaped, so a signal to either id cannot hit another process.
 
 mod process;
 
@@ -20,14 +21,15 @@ use tokio::signal::unix::{self, SignalKind};
 
 use self::process::Process;
 
-/// How often a kill is repeated while a process survives it, because that may start others.
+/// Interval at which the kill is repeated while a process survives it, because the survivor may
+/// start new processes.
 const KILL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) struct Descendants {
     leader: Pid,
     leader_status: Option<ExitStatus>,
     exits: unix::Signal,
-    /// Children that this process had before, as after `helper & exec convoke lead`.
+    /// Children that this process had before the command started, as after `helper & exec convoke lead`.
     unrelated: Vec<Pid>,
     /// After [`Self::terminate_other_groups`], the groups that need no further SIGTERM.
     terminated: Option<Vec<Pid>>,
@@ -79,7 +81,7 @@ impl Descendants {
         }
     }
 
-    /// Completes when all have ended. Cancel safe.
+    /// Completes when all descendants have ended. Cancel safe.
     pub(crate) async fn ended(&mut self) {
         while self.reap() {
             if self.is_killed {
@@ -128,15 +130,17 @@ impl Descendants {
         for group in groups {
             if !terminated.contains(&group) {
                 terminated.push(group);
-                // A stopped process would not act on it. Errors are those of `signal_group`.
+                // Also send SIGCONT, because a stopped process would not act on SIGTERM. Errors are
+                // ignored for the same reasons as in `signal_group`.
                 let _ = kill_process_group(group, Signal::TERM);
                 let _ = kill_process_group(group, Signal::CONT);
             }
         }
     }
 
-    /// Kills all but daemons, unless those are [included](Self::including_daemons). Await
-    /// [`Self::ended`] or [`Self::jobs_ended`] to reach those that are adopted later.
+    /// Kills all descendants except daemons, and daemons too if they are
+    /// [included](Self::including_daemons). Await [`Self::ended`] or [`Self::jobs_ended`] to also
+    /// kill the processes that are adopted later.
     pub(crate) fn kill(&mut self) {
         self.is_killed = true;
         self.signal_group(Signal::KILL);
@@ -157,7 +161,8 @@ impl Descendants {
     }
 
     fn has_jobs(&self) -> bool {
-        // Every child is a job then, including one that `/proc` hides.
+        // With daemons included and no unrelated children, every child is a job, even one that
+        // `/proc` hides.
         (self.includes_daemons && self.unrelated.is_empty() && has_child(WaitId::All))
             || has_child(WaitId::Pgid(Some(self.leader)))
             || self.jobs().next().is_some()

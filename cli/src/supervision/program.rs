@@ -29,9 +29,9 @@ pub(crate) struct Input {
     pub(crate) stdin: Vec<u8>,
     /// Output is cut to one byte more than this, so that the excess is noticed.
     pub(crate) output_bytes_max: usize,
-    /// Whether that excess kills the program at once.
+    /// Whether exceeding `output_bytes_max` kills the program at once.
     pub(crate) ends_at_output_limit: bool,
-    /// Whether a failure without standard error quotes the standard output.
+    /// Whether the report of a failure quotes the standard output if the standard error is empty.
     pub(crate) quotes_stdout: bool,
     pub(crate) timeout: Duration,
     pub(crate) is_detached: bool,
@@ -66,7 +66,7 @@ impl Program {
             timeout: input.timeout,
             is_detached: input.is_detached,
         };
-        // A failure shows as a missing outcome.
+        // If the send fails, no outcome arrives, and that is reported below.
         let _ = supervisor::send(&mut socket, &job).await;
         drop(job);
         let mut group = None;
@@ -85,16 +85,17 @@ impl Program {
     }
 }
 
-/// Tokio reaps the process when it ends.
+/// Starts a supervisor and returns the socket to it. Tokio reaps the process when it ends.
 fn start_supervisor(input: &Input) -> io::Result<UnixStream> {
     let (ours, theirs) = UnixStream::pair()?;
-    // A detached handler may fail when there is no runner left to report it.
+    // A detached handler may fail after its runner has ended. The supervisor then reports the
+    // failure on the inherited stderr.
     let stderr = match input.is_detached {
         true => Stdio::inherit(),
         false => Stdio::null(),
     };
     Command::new(this_program()?)
-        // `pkill -9 -f convoke` must not match it, or nothing would end the handler.
+        // `pkill -9 -f convoke` must not match the supervisor, or nothing would end the handler.
         .arg0("supervisor")
         .arg(supervisor::ARGUMENT)
         .envs(input.environment.iter().cloned())
@@ -107,7 +108,8 @@ fn start_supervisor(input: &Input) -> io::Result<UnixStream> {
     Ok(ours)
 }
 
-/// The link in `/proc` still leads to this version after an upgrade has replaced the file.
+/// The path of this executable. Prefers the link in `/proc`, which still leads to this version
+/// after an upgrade has replaced the file.
 pub(crate) fn this_program() -> io::Result<PathBuf> {
     match Path::new("/proc/self/exe") {
         link if link.exists() => Ok(link.into()),

@@ -1,9 +1,10 @@
 //! Forwards the signals that a handler sends to its parent. They go to the runner: the agent or
 //! monitor that runs the handler.
 //!
-//! A handler's parent is its supervisor, but `kill -HUP $PPID` is meant for the runner. Signals from
-//! other processes are ignored. One that is sent to every `convoke` process must neither leave the
-//! handler unsupervised nor reach the agent twice, because a second SIGTERM skips the graceful leave.
+//! A handler's parent is its supervisor, but `kill -HUP $PPID` is meant for the runner. Signals
+//! from other processes are ignored. A signal that is sent to every `convoke` process must not end
+//! the supervisor, which would leave the handler unsupervised. Nor must it reach the agent twice,
+//! because a second SIGTERM skips the graceful leave.
 
 use std::convert::Infallible;
 use std::io;
@@ -23,7 +24,7 @@ const GENERATIONS_MAX: usize = 64;
 pub(super) struct Relay {
     /// Records the sender of each signal.
     received: SignalsInfo<WithOrigin>,
-    /// Wake the task that reads `received`.
+    /// These streams wake the task that reads `received`.
     arrivals: Vec<unix::Signal>,
     /// The process id of the runner, once it is known.
     pub(super) runner: Option<u32>,

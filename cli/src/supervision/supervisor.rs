@@ -1,12 +1,11 @@
 //! The process between a handler and its runner, which is the agent or `monitor --exec`.
 //!
-//! A runner that is killed cannot clean up, so each run has a supervisor: this program, started
-//! again with [`ARGUMENT`]. It starts the handler, enforces the time limit and reports the outcome.
-//! Then it stays for as long as the handler's background jobs do, to discard their output and reap
-//! them.
+//! A runner that is killed cannot clean up, so each run has a supervisor: this program, started again
+//! with [`ARGUMENT`]. It starts the handler, enforces the time limit and reports the outcome. Then it
+//! keeps running until the handler's background jobs have ended, to discard their output and reap them.
 //!
-//! Its standard output is a socket for one [`Job`] and its [`Progress`]; closing that early cancels
-//! the run. Its standard input is a pipe that closes when the runner's process ends.
+//! The supervisor's standard output is a socket for one [`Job`] and its [`Progress`]. Closing the socket
+//! early cancels the run. Its standard input is a pipe that closes when the runner's process ends.
 
 use std::fs::File;
 use std::future::pending;
@@ -34,7 +33,7 @@ use crate::logging;
 pub(crate) const ARGUMENT: &str = "supervise-handler";
 /// How much of the end of the standard error is kept for the report of a failure.
 const STDERR_BYTES_MAX: usize = 1024;
-/// How long output still counts after the exit. A background job may keep the pipes open.
+/// How long output is still read after the program has exited. A background job may keep the pipes open.
 const OUTPUT_LINGER: Duration = Duration::from_millis(100);
 
 /// One run of a program. It inherits the supervisor's environment.
@@ -44,14 +43,14 @@ pub(super) struct Job {
     pub(super) stdin: Vec<u8>,
     /// Output is cut to one byte more than this, so that the excess is noticed.
     pub(super) output_bytes_max: usize,
-    /// Whether that excess kills the program at once.
+    /// Whether exceeding `output_bytes_max` kills the program at once.
     pub(super) ends_at_output_limit: bool,
-    /// Whether a failure without standard error quotes the standard output.
+    /// Whether the report of a failure quotes the standard output if the standard error is empty.
     pub(super) quotes_stdout: bool,
     /// The process id of the runner.
     pub(super) runner: u32,
     pub(super) timeout: Duration,
-    /// Only the time limit ends it.
+    /// Whether the run continues without its runner. The time limit still applies.
     pub(super) is_detached: bool,
 }
 
@@ -141,8 +140,8 @@ async fn supervise_job(mut job: Job, mut runner: UnixStream) -> io::Result<()> {
     Ok(())
 }
 
-/// Explains why a script that exists was not found. The system reports its interpreter's absence
-/// as its own.
+/// Explains why a script that exists was reported as not found. The system gives the same error for
+/// a missing interpreter as for a missing script.
 fn missing_interpreter(program: &str) -> Option<String> {
     let file = if program.contains('/') {
         File::open(program).ok()?
@@ -162,7 +161,8 @@ fn missing_interpreter(program: &str) -> Option<String> {
     })
 }
 
-/// Waits for the program to exit, and kills it at the time limit or, if the job says so, the output limit.
+/// Waits for the program to exit. Kills it at the time limit, and also at the output limit if the
+/// job asks for that.
 async fn run(
     job: &Job,
     descendants: &mut Descendants,

@@ -1,4 +1,5 @@
-//! The service manager's datagram socket. The `sd-notify` crate cannot address an abstract one.
+//! The service manager's datagram socket. The `sd-notify` crate is not used, because it cannot
+//! address an abstract socket.
 
 use std::ffi::OsString;
 use std::io;

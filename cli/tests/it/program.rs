@@ -47,7 +47,7 @@ impl Running {
         let deadline = Instant::now() + WAIT;
         loop {
             if let Some(status) = self.child.try_wait().expect("the child is ours") {
-                return status.code().expect("it ended by itself");
+                return status.code().expect("no signal killed the node");
             }
             assert!(Instant::now() < deadline, "the node does not end");
             std::thread::sleep(Duration::from_millis(5));

@@ -45,7 +45,8 @@ pub(crate) fn on_compare(cx: &mut Context<'_>, from: &Contact, compare: &Compare
 
 pub(crate) fn on_summaries(cx: &mut Context<'_>, from: &Contact, summaries: &Summaries) {
     let mut answer = reconcile::answer_summaries(&cx.roster.sync_view(), summaries);
-    // A peer that was away while a member was reaped would hear of it from nobody else.
+    // If the peer lists an outdated state of a member that was reaped here, send the newer state instead
+    // of requesting the record. A peer that was away at the time would not learn it otherwise.
     let theirs: BTreeMap<_, _> = summaries.items.iter().copied().collect();
     let mut reaped = Vec::new();
     answer.want.retain(|&id| {

@@ -24,7 +24,8 @@ use trigger::Trigger;
 /// The shortest time that a sync waits for local rumors that have not been sent yet.
 const FRESH_WAIT: Duration = Duration::from_millis(50);
 
-/// Each `lag` argument is the extra time that gossip currently needs, and delays the sync.
+/// Decides when to sync. In its methods, `lag` is the extra time that gossip currently needs, and
+/// delays the sync.
 #[derive(Debug, Default)]
 pub(crate) struct AntiEntropy {
     trigger: Trigger,
@@ -40,7 +41,7 @@ impl AntiEntropy {
         self.trigger.agrees(peer, ours)
     }
 
-    /// Whether most recent peers have the local member list.
+    /// Whether most of the peers that were heard from recently have the same member list as this node.
     pub(crate) fn do_most_agree(&self, cx: &Context<'_>) -> bool {
         self.trigger.do_most_agree(cx.roster.fingerprint(), cx.now)
     }
@@ -59,7 +60,8 @@ impl AntiEntropy {
         schedule(cx, due, lag);
     }
 
-    /// Handles the digest of absent nodes in the ack of a peer with the same live members.
+    /// Handles the digest of absent nodes in an ack. The peer that sent it has the same live
+    /// members as this node.
     pub(crate) fn on_absent_digest(
         &mut self,
         cx: &mut Context<'_>,
@@ -84,7 +86,8 @@ impl AntiEntropy {
         self.trigger.forget(id);
     }
 
-    /// Returns the peer to sync with now. `has_fresh` postpones it until gossip has caught up.
+    /// Returns the peer to sync with now. With `has_fresh`, local rumors are still unsent, so the
+    /// sync is postponed until they have been gossiped.
     pub(crate) fn on_timer(&mut self, cx: &mut Context<'_>, has_fresh: bool) -> Option<NodeId> {
         if has_fresh {
             let flush = cx.timers.at(Timer::Flush).unwrap_or(cx.now);
@@ -132,7 +135,7 @@ mod tests {
         };
         exchange::on_compare(&mut behind.cx(), &contact(0), compare);
         let [(_, Message::Summaries(summaries))] = &behind.take().sent[..] else {
-            panic!("a small range is listed");
+            panic!("the members of a small range are listed");
         };
         exchange::on_summaries(&mut full.cx(), &contact(1), summaries);
         let record = Message::Records(vec![Rumor::Alive(profile(19))]);

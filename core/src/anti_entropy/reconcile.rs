@@ -15,7 +15,7 @@
 //! A range is a prefix of the id's bits. A node answers a range that differs in one of three ways:
 //!
 //! - If it has at most [`LISTED_MAX`] members in the range, it lists them.
-//! - Otherwise, if the peer has that few, it returns its own hash so that the peer lists them.
+//! - Otherwise, if the peer has at most that many, the node returns its hash so that the peer lists them.
 //! - Otherwise it splits the range into 16. That can happen at most 16 times.
 //!
 //! The functions are stateless, so either node may change or restart during an exchange. Answers
@@ -31,7 +31,7 @@ use crate::message::limits::{ITEMS_MAX, RANGES_MAX, RECORDS_MAX, WANT_MAX};
 use crate::message::{Compare, Range, RangeHash, Summaries};
 use crate::name::NodeId;
 
-/// Maximum number of members in a range that is listed and not split. Listing that many takes about
+/// A range with at most this many members is listed instead of split. Listing that many takes about
 /// as many bytes as the 16 hashes of a split.
 pub const LISTED_MAX: usize = 8;
 const SPLIT_BITS: u8 = 4;
@@ -126,7 +126,7 @@ impl CompareAnswer {
         self.has_room()
     }
 
-    /// Whether any answer for one more range would fit.
+    /// Whether the largest possible answer for one more range would still fit.
     fn has_room(&self) -> bool {
         self.compare.len() + (1 << SPLIT_BITS) <= RANGES_MAX
             && self.ranges.len() < RANGES_MAX

@@ -1,7 +1,7 @@
 //! When to start anti-entropy.
 //!
-//! Fingerprints differ whenever updates are in flight. A sync therefore starts after a random delay, later
-//! while the local view keeps changing, and only if the peer still differs.
+//! Fingerprints differ whenever updates are in flight. A sync therefore starts only after a random
+//! delay, and only if the peer still differs. Changes to the local view extend the delay.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,7 +26,7 @@ struct Due {
     peer: NodeId,
     /// When the difference was first seen.
     since: Instant,
-    /// Whether the digests of absent nodes differ. Equal fingerprints then do not cancel it.
+    /// Whether the digests of absent nodes differ. If so, equal fingerprints do not cancel the sync.
     about_absent: bool,
 }
 
@@ -148,7 +148,8 @@ impl Trigger {
 
     fn schedule(&mut self, due: Due, config: &Config, rng: &mut fastrand::Rng) -> Option<Instant> {
         if let Some(earlier) = &mut self.due {
-            // The latest peer to differ is the most likely to differ still.
+            // Switch to this peer, because the latest peer to differ is the most likely to still
+            // differ. Keep the scheduled time.
             *earlier = Due {
                 since: earlier.since,
                 ..due

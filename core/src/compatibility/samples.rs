@@ -1,7 +1,7 @@
 //! Samples of every released message kind and nested variant.
 //!
-//! Fields of one type have distinct values, so swapping two changes the bytes. A type with several
-//! flags has enough samples to distinguish each pair.
+//! Fields of the same type have distinct values, so swapping two of them changes the bytes. A type
+//! with several flags has enough samples to tell any two flags apart.
 
 use std::sync::Arc;
 

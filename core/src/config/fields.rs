@@ -27,8 +27,8 @@ macro_rules! detector_settings {
             probe_timeout_max: Duration [1, 3_600_000],
             /// Number of members asked to probe a target indirectly after a direct probe times out.
             ///
-            /// The target's primary observers are asked first. Up to a value of 3, a prober that is
-            /// not one of them may ask only two. Default 3.
+            /// The target's primary observers are asked first. If the value is at most 3, a prober
+            /// that is not itself a primary observer may ask only two members. Default 3.
             indirect_probes: usize [0, 32],
             /// Members to probe: observed (up to 10 hash ring neighbors, over existing connections)
             /// or all (round-robin, as in SWIM).
@@ -53,7 +53,7 @@ macro_rules! detector_settings {
             /// Time after which a node that still receives nothing resumes declaring members
             /// failed. Must be at least [`Config::silence_min`].
             ///
-            /// The node may be the last one running. Default 3 min.
+            /// It resumes because it may be the last node running. Default 3 min.
             silence_max: Duration [1, 3_600_000],
             /// Detect a crashed process in milliseconds through idle TCP connections on the gossip
             /// port's number. If false, this node opens no such connection and leaves that TCP port
@@ -95,8 +95,8 @@ macro_rules! detector_settings {
             cut_window: Duration [1, 3_600_000],
             /// Number of hash ring neighbors that receive each new update immediately.
             ///
-            /// One more is used under heavy packet loss. On a healthy LAN, joins, leaves and tags
-            /// go to at most two. Default 4.
+            /// One more neighbor is used under heavy packet loss. On a healthy LAN, joins, leaves
+            /// and tag changes go to at most two neighbors. Default 4.
             fanout: usize [1, 64],
             /// No effect: a leave message is gossiped with detector.fanout. Accepted for
             /// compatibility.
@@ -113,7 +113,7 @@ macro_rules! detector_settings {
             gossip_interval: Duration [1, 3_600_000],
             /// Maximum number of retransmissions of an update after it is first sent.
             ///
-            /// Each duplicate that the node receives counts as one. Default 3.
+            /// Each duplicate that the node receives counts as one retransmission. Default 3.
             retransmits_max: u8 [1, 255],
             /// Maximum payload of a gossip datagram, in bytes.
             ///
@@ -147,7 +147,8 @@ macro_rules! detector_settings {
             /// How long a recovered member receives all updates directly, in addition to normal
             /// gossip.
             ///
-            /// During that time its failure declarations are treated as suspicions. Default 3 s.
+            /// During that time, failure declarations from that member are treated as suspicions.
+            /// Default 3 s.
             #[doc(alias = "temporary gossip peer")]
             bridge: Duration [0, 3_600_000],
             /// Timeout for joining a cluster.
@@ -161,8 +162,8 @@ macro_rules! detector_settings {
             join_members_max: usize [1, 4096],
             /// How long a leaving node waits for its leave messages to be acknowledged.
             ///
-            /// A voter that has to be voted out waits up to twice as long, or [`Config::leave_max`]
-            /// if the others' quorum depends on it. Default 1 s.
+            /// A voter that has to be voted out waits up to twice as long, or up to [`Config::leave_max`]
+            /// if the other members' quorum depends on that vote. Default 1 s.
             leave_linger: Duration [0, 10_000],
             /// Maximum size of the member list. Further joins are refused.
             ///

@@ -21,11 +21,11 @@ use std::time::Duration;
 use super::{Config, PROBE_DURATION_MIN};
 
 /// The 98th percentile of the time from a crash to the next probe, in tenths of a probe interval.
-/// The median is half an interval. It is longer where two neighbors could not agree on an evenly
-/// spaced probe slot.
+/// The median is half an interval. The wait is longer where two neighbors could not agree on an
+/// evenly spaced probe slot.
 const PROBE_WAIT_TENTHS: u32 = 14;
-/// A safety margin for targets that are faster than the preset. It shortens the probe interval by a
-/// further fraction, which approaches this value as the target approaches zero.
+/// A safety margin for targets that are faster than the preset. The probe interval is shortened by an
+/// extra fraction, which grows from 0 at the preset's detection time to this value at a target of zero.
 const FAST_MARGIN: f64 = 0.35;
 /// The suspicion timeout with a single reporter, as a multiple of the minimum.
 const SUSPICION_MAX: u32 = 4;
@@ -82,8 +82,8 @@ pub enum TuningError {
 }
 
 impl Config {
-    /// Adjusts the timers to meet `tuning`. An empty `tuning` changes nothing, and neither do a
-    /// preset's own [`Config::detect_within`] and [`Config::tolerate_pause`].
+    /// Adjusts the timers to meet `tuning`. Nothing changes if `tuning` is empty, or if its targets
+    /// equal the preset's own [`Config::detect_within`] and [`Config::tolerate_pause`].
     ///
     /// # Errors
     /// The targets cannot be met with the configured probe timeouts.

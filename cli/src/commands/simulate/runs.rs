@@ -23,8 +23,8 @@ pub(super) type Runner<'a> = &'a (dyn Fn(&Setup, u64, &mut dyn FnMut(Progress)) 
 type Ended = (u64, Result<Run, String>);
 
 /// Runs all seeds of a plan on `threads` threads, and passes the runs to `each` in seed order. Only
-/// the first keeps its plot data. After a stop, `each` gets the runs before the first unfinished
-/// one.
+/// the first run keeps its plot data. After a stop, `each` gets only the runs that precede the
+/// first unfinished run.
 ///
 /// # Errors
 /// If the simulator panics, or a thread cannot be started.
@@ -175,7 +175,7 @@ mod tests {
     fn runs_come_in_the_order_of_their_seeds_however_long_each_takes() {
         let plan = seeds();
         let bar = Bar::new(SEEDS, "crash");
-        // The first run lasts until the others are as far ahead as they may be.
+        // The first run does not end until the other runs have got as far ahead as the buffer allows.
         let ran = AtomicUsize::new(0);
         let ahead = 4 * WAITING_PER_THREAD_MAX as usize - 1;
         let runner = |_: &Setup, seed: u64, progress: &mut dyn FnMut(Progress)| {
@@ -198,7 +198,7 @@ mod tests {
             .filter(|run| !run.marks.is_empty())
             .map(|run| run.seed)
             .collect();
-        assert_eq!(marked, [10], "only the first is drawn");
+        assert_eq!(marked, [10], "only the first run keeps its plot data");
     }
 
     #[test]

@@ -30,7 +30,7 @@ const ENGINE_KEYS: [&str; 4] = [
     "cluster.quorum_tie",
 ];
 
-/// The scenario parameters, each with the scenarios that use it. An empty list means all.
+/// The scenario parameters, each with the scenarios that use it. An empty list means all scenarios.
 const PARAMETERS: [(&str, &[Scenario]); 11] = {
     use Scenario::*;
     [
@@ -178,7 +178,7 @@ fn unused_warning(key: &str, scenario: Scenario) -> Option<String> {
     ))
 }
 
-/// The link failure modes that a scenario supports, its default first. Empty if it has none.
+/// The link failure modes that a scenario supports, with the default mode first. May be empty.
 const fn cuts(scenario: Scenario) -> &'static [Cut] {
     match scenario {
         Scenario::Partition => &[Cut::Both, Cut::OneWay, Cut::Pairs, Cut::Lossy],

@@ -40,7 +40,7 @@ pub(super) async fn poll_status(client: Client, updates: Sender<Update>) {
 
 pub(super) async fn follow_events(client: Client, updates: Sender<Update>) {
     while !updates.is_closed() {
-        // `poll_status` reports an unreachable node.
+        // The error is ignored, because `poll_status` already reports an unreachable node.
         let _ = stream_events(&client, &updates).await;
         sleep(INTERVAL).await;
     }

@@ -14,7 +14,7 @@ use crate::escape;
 use crate::model::holds::CheckStatus;
 use crate::model::{EventObject, Member, Status};
 
-/// Terminal width from which addresses and versions are shown.
+/// Minimum terminal width at which addresses and versions are shown.
 const WIDE: u16 = 110;
 
 pub(super) fn draw(frame: &mut Frame<'_>, state: &mut State, now: Timestamp) {
@@ -84,7 +84,8 @@ fn summary(status: &Status) -> Vec<Line<'static>> {
     vec![title.into(), counts.into()]
 }
 
-/// Takes at most a quarter of the screen, with the checks that do not pass first.
+/// The lines for the health checks, with the checks that do not pass first. They take at most a
+/// quarter of the screen.
 fn checks(status: &Status, height: u16, now: Timestamp) -> Vec<Line<'static>> {
     let mut checks = Vec::from_iter(&status.checks);
     checks.sort_by_key(|check| check.is_passing());

@@ -49,7 +49,7 @@ pub(super) enum Sort {
     Rtt,
 }
 
-/// Work that a key leaves to the caller.
+/// An action that the caller must perform after a key press.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Effect {
     Quit,

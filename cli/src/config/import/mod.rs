@@ -1,5 +1,5 @@
 //! Converts the node and cluster settings of an EMQX 4 or 5 file to a Convoke configuration.
-//! `serf` does the same for a configuration of Serf.
+//! The module `serf` does the same for a Serf configuration.
 
 mod serf;
 mod source;
@@ -86,7 +86,7 @@ struct Conversion {
     values: BTreeMap<&'static str, (String, Origin)>,
     skipped: Vec<Problem>,
     notes: Vec<Problem>,
-    /// The keys and tables that are set, to values that could not be converted.
+    /// The keys and tables whose values could not be converted.
     unknown: Vec<String>,
 }
 
@@ -125,7 +125,7 @@ impl Conversion {
         Ok(())
     }
 
-    /// Writes out the names that EMQX implies and Convoke would choose differently.
+    /// Sets the names that the file leaves to EMQX's defaults, where Convoke's defaults differ.
     fn add_emqx_defaults(&mut self) {
         let app = match self.values.contains_key("node.name") {
             true => self.settings.node.name.local_part().to_owned(),
@@ -147,7 +147,7 @@ impl Conversion {
         }
     }
 
-    /// Names what a node would take from an EMQX that keeps running on its host.
+    /// Adds a note for each port or etcd prefix that would conflict with an EMQX that keeps running.
     fn note_emqx_conflicts(&mut self) {
         let offset = self.settings.node.name.port_offset().unwrap_or_default();
         let beside = "if EMQX keeps running on this host";
@@ -166,7 +166,7 @@ impl Conversion {
         }
     }
 
-    /// `product` is what the settings come from.
+    /// `product` names the program that the settings come from: EMQX or Serf.
     fn finish(mut self, product: &str) -> Imported {
         self.drop_unused();
         self.skipped.sort_by_key(|problem| problem.origin.order());
@@ -222,7 +222,8 @@ fn target(setting: &Setting) -> &str {
     setting.key.map_or(&setting.path, |key| key.path)
 }
 
-/// A later value replaces the same key, every key below it, and a single value above it.
+/// A later setting overrides the same key and every key nested in it. It also overrides an
+/// enclosing key that was set to a single value.
 fn overrides(later: &Setting, earlier: &Setting) -> bool {
     is_within(&earlier.path, &later.path)
         || (earlier.key.is_some() && is_within(target(later), target(earlier)))

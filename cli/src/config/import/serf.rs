@@ -1,4 +1,4 @@
-//! Converts Serf's JSON configuration: one file, or a directory as for its `-config-dir`.
+//! Converts Serf's JSON configuration: one file, or a directory such as Serf's `-config-dir` takes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv6Addr;
@@ -18,20 +18,21 @@ use crate::config::{Origin, Parse as _, Raw, key};
 use crate::target::HOSTNAME;
 
 const FILES_MAX: usize = 32;
-/// Keys and list entries in all files together.
+/// Maximum number of keys and list entries in all files together.
 const VALUES_MAX: usize = 10_000;
-/// Serf's default port, which becomes Convoke's, so that both can run on a host.
+/// Serf's default port. It is replaced by Convoke's default, so that both can run on one host.
 const SERF_PORT: u16 = 7946;
 const CONVOKE_PORT: u16 = 4370;
 const SEEDS: &str = "cluster.static.seeds";
-/// The lists that several keys and files add to, with the most entries that a node accepts. A tag
-/// takes at least three bytes.
+/// The lists that several keys and files add to, each with the maximum number of entries that a
+/// node accepts. A tag takes at least three bytes.
 const LISTS: [(&str, usize); 3] = [
     (key::TAGS, TAGS_BYTES_MAX / 3),
     (SEEDS, LIST_MAX),
     ("handlers.run", HANDLERS_MAX),
 ];
-/// The keys that decide a node's name and address. A default cannot replace a refused value.
+/// The keys that decide a node's name and address. If the value of one is refused, the import is
+/// reported as incomplete instead of using a default.
 const ESSENTIAL: [&str; 4] = ["node_name", "bind", "advertise", "interface"];
 
 /// The keys that are converted.
@@ -130,7 +131,8 @@ pub(super) fn is_serf(document: &Document) -> bool {
         Ok(object) => object.keys().any(is_emqx),
         Err(_) => super::convert(document, |_| None).is_ok(),
     };
-    // JSON has no comments, but such a file should get the error for JSON.
+    // Skip leading comments. JSON does not allow them, but a Serf file that has them should get the
+    // error for invalid JSON.
     let mut lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
     let first = lines.find(|line| !line.is_empty() && !line.starts_with(['#', '/', '*']));
     first.is_some_and(|line| line.starts_with('{')) && known.any(|key| has(key)) && !is_emqx
@@ -160,7 +162,7 @@ pub(super) fn convert(documents: &[Document]) -> Result<Imported, ConfigError> {
     for document in documents {
         let origin = Origin::file(document.path());
         let mut settings = Vec::from_iter(parse(document)?);
-        // In Serf, this key overrides the tag.
+        // Apply `role` last, because in Serf it overrides the tag of the same name.
         settings.sort_by_key(|(name, _)| name.eq_ignore_ascii_case("role"));
         for (name, value) in settings {
             let name = name.to_ascii_lowercase();
@@ -198,7 +200,7 @@ fn parse(document: &Document) -> Result<Map<String, Value>, ConfigError> {
     }
 }
 
-/// Takes lists and tags apart, so that one bad entry does not cost the others.
+/// Splits lists and tags into single entries, so that one bad entry does not discard the others.
 fn entries(name: &str, value: Value) -> Vec<Value> {
     match (name, value) {
         ("start_join" | "retry_join" | "event_handlers", Value::Array(items)) => items,
@@ -215,11 +217,11 @@ struct Serf {
     conversion: Conversion,
     /// The lists that several keys and files add to, by Convoke's key.
     lists: BTreeMap<&'static str, (Vec<String>, Origin)>,
-    /// Those of [`ESSENTIAL`] whose last value was refused.
+    /// The [`ESSENTIAL`] keys whose last value was refused.
     refused: BTreeMap<String, Origin>,
-    /// The port of `bind`, unless it is Serf's default. Seeds without a port have it too.
+    /// The port of `bind`, unless it is Serf's default. It is also used for seeds without a port.
     bind_port: Option<u16>,
-    /// The ports that stay as they are, each with the first key that has it.
+    /// The ports that the conversion leaves unchanged, each with the first key that uses it.
     kept_ports: BTreeMap<u16, (String, Origin)>,
 }
 
@@ -349,7 +351,7 @@ impl Serf {
         self.conversion.values.contains_key(path)
     }
 
-    /// Whether the files have one of Serf's keys, even with a value that was refused.
+    /// Whether the files set the Serf key `name`, even to a value that was refused.
     fn is_given(&self, name: &str) -> bool {
         self.has(translate(name, "").0) || self.refused.contains_key(name)
     }
@@ -381,8 +383,9 @@ impl Serf {
         }
     }
 
-    /// In Serf, the name defaults to the host's and is only a label. A node on a wildcard address
-    /// advertises one of its machine, whether or not the name resolves.
+    /// Sets the name and address that Serf implies. In Serf, the node name defaults to the host
+    /// name and is only a label. A node that binds a wildcard address advertises an address of its
+    /// machine, whether or not the name resolves.
     fn imply_address(&mut self) {
         let is_named = self.is_given("node_name");
         if !is_named {
@@ -435,7 +438,8 @@ fn translate(name: &str, text: &str) -> (&'static str, String) {
     let on_default_port = host.filter(|_| port(text) == Some(SERF_PORT));
     let address = on_default_port.unwrap_or(text);
     match name {
-        // As the name part, a final number would shift the ports, and dots would be refused.
+        // Serf's name goes after the `@`. Before the `@`, a trailing number would shift the ports,
+        // and dots would be refused.
         "node_name" => ("node.name", format!("convoke@{text}")),
         "role" => (key::TAGS, format!("role={text}")),
         "tags" => (key::TAGS, text.into()),

@@ -11,7 +11,7 @@ use crate::config::syntax::{self, Entry, INCLUDE};
 use crate::config::value::unquote;
 use crate::config::{Origin, Raw};
 
-/// Also ends an include cycle.
+/// Maximum number of files to read. The limit also ends an include cycle.
 const FILES_MAX: usize = 32;
 /// Limit on `node` and `cluster` settings and includes together.
 const SETTINGS_MAX: usize = 1000;
@@ -19,7 +19,7 @@ const SETTINGS_MAX: usize = 1000;
 /// A `node` or `cluster` setting.
 pub(super) struct Setting {
     pub(super) path: String,
-    /// Its equivalent.
+    /// The equivalent Convoke key, if there is one.
     pub(super) key: Option<&'static Key>,
     pub(super) raw: Raw,
     pub(super) origin: Origin,
@@ -65,7 +65,8 @@ impl Source {
             if path != INCLUDE && !emqx::is_clustering(&path) {
                 let section = match path.split_once('.') {
                     Some((section, _)) => section,
-                    // A comma or a line break may have split the cookie.
+                    // A comma or a line break may have split the cookie. This key could then be
+                    // part of the cookie, so its name is not reported.
                     None if follows_cookie => {
                         was_cookie = true;
                         "other"
@@ -149,7 +150,8 @@ fn doubt(raw: &Raw) -> Option<&'static str> {
     unclear.or_else(|| has_cookie(raw, false).then_some(cookie))
 }
 
-/// Whether a misplaced quote or bracket has put the cookie's key among other words.
+/// Whether the value contains the key of the cookie setting among other words, which happens when a
+/// quote or bracket is misplaced.
 fn has_cookie(raw: &Raw, in_list: bool) -> bool {
     if let Raw::List(items) = raw {
         return items.iter().any(|item| has_cookie(item, true));

@@ -1,4 +1,4 @@
-//! The values of EMQX 4: the rest of the line up to `#`.
+//! The value syntax of EMQX 4, where a value is the rest of the line up to `#`.
 //!
 //! A file is read this way only if it is not valid HOCON, so it may also be an EMQX 5 file with a
 //! mistake. A line that looks like HOCON is therefore an error, and never one long value.
@@ -43,7 +43,7 @@ fn value(path: &str, line: &str, at: usize) -> Result<Raw, SyntaxError> {
     })
 }
 
-/// Whether the text goes on with a setting such as `, cluster.name = shop`.
+/// Whether the value is followed by another setting, such as `, cluster.name = shop`.
 fn has_clustering_field(text: &str) -> bool {
     text.match_indices(['=', ':', '{']).any(|(at, _)| {
         let before = text[..at].trim_end().trim_end_matches('"');

@@ -128,7 +128,8 @@ impl Parser<'_> {
             } else if self.input.is_at_end() || self.input.is_at("}") || self.input.is_at_field() {
                 return Err(self.input.error("missing `]`"));
             } else if self.input.is_at_object() {
-                // Its fields are not settings of the enclosing object.
+                // Discard the fields of an object in a list: they are not settings of the enclosing
+                // object.
                 let count = self.entries.len();
                 self.object("", depth + 1)?;
                 self.entries.truncate(count);

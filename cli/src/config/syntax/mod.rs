@@ -32,7 +32,8 @@ impl SyntaxError {
         Self { at, message }
     }
 
-    /// Of two parsers that both fail, the one that got further has the more useful error.
+    /// Picks the error that is later in the file. If two parsers both fail, the one that got
+    /// further has the more useful error.
     fn or_later(self, other: Self) -> Self {
         if other.at > self.at { other } else { self }
     }

@@ -157,7 +157,7 @@ fn show_names_every_value_with_its_origin_and_hides_passwords() {
         "{shown}"
     );
     assert_eq!(shown.lines().count(), key::all().len());
-    shown.parse::<toml::Table>().expect("what is shown is TOML");
+    shown.parse::<toml::Table>().expect("the output is TOML");
     assert!(
         line("detector.probe_interval").contains("= \"1s\""),
         "{shown}"

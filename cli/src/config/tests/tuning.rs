@@ -129,7 +129,7 @@ fn show_names_the_origin_of_derived_values() {
     let shown = |text: &str| {
         let places = Places::of(Environment::of(&[]), true);
         let shown = show(&from_text(&format!("[detector]\n{text}")).unwrap(), &places);
-        shown.parse::<toml::Table>().expect("what is shown is TOML");
+        shown.parse::<toml::Table>().expect("the output is TOML");
         let words = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");
         shown.lines().map(words).collect::<Vec<_>>()
     };

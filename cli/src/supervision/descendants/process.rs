@@ -35,7 +35,8 @@ impl Process {
         })
     }
 
-    /// Sends SIGKILL to a process that need not be a child, so its id may have been reused.
+    /// Sends SIGKILL, unless the id has been reused. That can happen because the process need not
+    /// be a child.
     pub(super) fn kill(self) -> Result<()> {
         kill_if(self.id, || {
             Self::read(self.id).is_some_and(|now| now.start_ticks == self.start_ticks)
@@ -50,7 +51,7 @@ pub(super) fn ids() -> impl Iterator<Item = Pid> {
 
 /// The descendants of `roots`, parents first.
 pub(super) fn below(roots: &[Pid]) -> Vec<Process> {
-    // The `/proc` of another PID namespace has other ids.
+    // Give up if `/proc` belongs to another PID namespace, because its ids would be wrong here.
     if roots.is_empty() || Process::read("self").is_none_or(|it| it.id != process::getpid()) {
         return Vec::new();
     }
@@ -68,7 +69,8 @@ pub(super) fn below(roots: &[Pid]) -> Vec<Process> {
     found
 }
 
-/// A pidfd keeps referring to the process that passed the check. Linux before 5.3 has none.
+/// Kills through a pidfd, which keeps referring to the process that `is_same` checked even if its
+/// id is reused. Falls back to the id on Linux before 5.3, which has no pidfds.
 #[cfg(target_os = "linux")]
 fn kill_if(id: Pid, is_same: impl FnOnce() -> bool) -> Result<()> {
     match process::pidfd_open(id, process::PidfdFlags::empty()) {

@@ -104,7 +104,7 @@ fn stretches(row: &Row, nodes: usize) -> Vec<(usize, usize, RGBColor)> {
 
 /// The color of the state with the most observers. `None` if there are none.
 fn colour(held: Held, nodes: usize) -> Option<RGBColor> {
-    // In a tie `max_by_key` returns the last, which is the most severe.
+    // In a tie, `max_by_key` returns the last entry, which is the most severe state.
     let ramps = [
         (held.suspect, SUSPECT),
         (held.failed, FAILED),
@@ -119,8 +119,8 @@ fn colour(held: Held, nodes: usize) -> Option<RGBColor> {
     })
 }
 
-/// The shade for a number of observers. The scale is logarithmic, so that one is visible beside a
-/// thousand.
+/// The shade for a number of observers. The scale is logarithmic, so that a single observer is
+/// still visible on a scale that reaches a thousand.
 fn shade(observers: u32, nodes: usize) -> u32 {
     let most = (nodes.saturating_sub(1)).max(2) as f64;
     let share = f64::from(observers).ln() / most.ln();

@@ -1,4 +1,4 @@
-//! The tokens of EMQX's HOCON. No error repeats the input, which may be a cookie.
+//! The tokens of EMQX's HOCON. Errors never quote the input, because it may contain a cookie.
 
 use super::PATH_BYTES_MAX;
 use crate::config::syntax::{INCLUDE, SyntaxError, lookalike};
@@ -18,7 +18,7 @@ pub(super) enum Piece<'a> {
     /// A word, `${...}` or `{{...}}`.
     Bare(&'a str),
     Quoted(String),
-    /// A string that releases of EMQX read differently.
+    /// A string that different releases of EMQX read differently.
     Unclear(&'a str),
 }
 
@@ -72,7 +72,8 @@ impl<'a> Scanner<'a> {
             || ["=", ":", "+="].iter().any(|token| ahead.is_at(token))
     }
 
-    /// Like [`Self::is_at_key`] where a value is due, so that `host:1883` is not a field.
+    /// Like [`Self::is_at_key`], but for a position where a value is expected: `host:1883` is not a
+    /// field.
     pub(super) fn is_at_field(&self) -> bool {
         let mut ahead = self.clone();
         self.is_at_key() && !(ahead.key().is_ok() && ahead.is_at_address_colon())
@@ -162,7 +163,8 @@ impl<'a> Scanner<'a> {
             if !is_word && !is_address {
                 break;
             }
-            // EMQX reads no word with these characters, so `//` cannot be a comment after them.
+            // EMQX does not allow `/` or `:` in an unquoted word. A word that has one must be a
+            // path or URL, so a later `//` in it is not a comment.
             is_path |= c == '/' || c == ':';
             self.at += c.len_utf8();
         }
@@ -212,7 +214,7 @@ impl<'a> Scanner<'a> {
                 Some("b") => "\x08",
                 Some("f") => "\x0c",
                 Some(literal) => literal,
-                // EMQX keeps any other escape as it is written, also `\u0041`.
+                // EMQX keeps any other escape as it is written, even `\u0041`.
                 None => "\\",
             };
         }
