@@ -9,12 +9,12 @@ pub const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Approximate time until a handshake retransmits its first packet.
 pub const RETRANSMIT_AFTER: Duration = Duration::from_millis(300);
 /// After an unanswered reset probe, a handshake gets the datagram timeout divided by this. On a LAN
-/// that is one packet.
+/// that is enough time to send one packet.
 pub const LAST_TRY_DIVISOR: u32 = 3;
 /// Maximum number of packets queued for one dial.
 pub const PACKETS_MAX: usize = 16;
-/// Dials that may be in their first [`STARTING_TIME`]. A burst of handshakes would keep a process
-/// that gets little CPU time from answering probes for seconds.
+/// Maximum number of dials that are younger than [`STARTING_TIME`]. On a process that gets little
+/// CPU time, a burst of handshakes would delay the answers to probes for seconds.
 pub const STARTING_MAX: usize = 4;
 /// See [`STARTING_MAX`].
 pub const STARTING_TIME: Duration = Duration::from_millis(10);
@@ -28,21 +28,22 @@ pub mod reset_probe {
     /// The payload size: large enough to elicit a stateless reset, which takes more than 21 bytes,
     /// and small enough for any network. A reset is always smaller than its probe.
     pub const PROBE_BYTES: usize = 45;
-    /// Transmissions of one probe. The wait doubles after each, and the waits add up to the timeout.
+    /// Number of transmissions of one probe. The wait doubles after each, and the waits add up to
+    /// the timeout.
     pub const TIMES: u32 = 3;
     /// How long dials start with a reset probe after a peer was found unresponsive.
     pub const ACTIVE_FOR: Duration = Duration::from_secs(30);
     /// One in this many peers that ignore a reset probe is dialed anyway, because a firewall may
-    /// admit only handshakes from unknown sources. The number doubles after each such dial that
-    /// fails, and drops to 1 after one that is answered.
+    /// drop everything but handshakes from unknown sources. The number doubles when such a dial
+    /// fails, and drops to 1 when one is answered.
     pub const TRIED_EVERY: u32 = 8;
-    /// The limit of that doubling.
+    /// The maximum to which `TRIED_EVERY` doubles.
     pub const TRIED_EVERY_MAX: u32 = 64;
 }
 
 /// Port checks, which elicit an ICMP port unreachable from the host of a crashed process.
 pub mod port_check {
-    /// The payload size. QUIC sees a packet of an unknown connection, but sends a stateless reset
-    /// only in response to more than 21 bytes.
+    /// The payload size. QUIC takes the payload for a packet of an unknown connection, but sends no
+    /// stateless reset, because it answers only packets of more than 21 bytes.
     pub const PACKET_BYTES: usize = 17;
 }

@@ -205,7 +205,8 @@ impl Engine {
         let mut profile = (**self.profile()).clone();
         edit(&mut profile);
         if self.shared.local.is_leaving() {
-            // An announcement would outrank the leave message. The edit applies if the node runs on.
+            // Do not announce the edit, which would outrank the leave message. It takes effect if
+            // the node keeps running.
             self.shared.local.set_profile(profile);
         } else if profile != **self.profile() {
             profile.life = profile.life.above(Incarnation(0));

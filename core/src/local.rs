@@ -12,14 +12,16 @@ use crate::message::{ClusterId, Rumor};
 use crate::name::NodeId;
 use crate::output::{Membership, Target};
 
-/// How the local node came by its voter set, which decides what discovery may do with it.
+/// How the local node got its voter set. It decides whether discovery may move the node to another
+/// cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum History {
     /// It is new, and has heard of no voter set.
     None,
-    /// It is a cluster without a vote: it has always been alone, or it counts members.
+    /// Its cluster was formed without a vote: the node has always been alone, or counts quorum from
+    /// its member list.
     Unvoted,
-    /// It voted on the first set, because the seeds that it still has reached no cluster.
+    /// It voted on the first voter set because its seeds led to no cluster, and it still has those seeds.
     Founded,
     /// It entered a cluster that existed, or that was formed by an operator or with other seeds.
     Joined,
@@ -142,7 +144,7 @@ impl LocalNode {
         }
     }
 
-    /// The profile at a version above both its own and `other` (SWIM §4.2).
+    /// The local profile at a version above both the current one and `other` (SWIM §4.2).
     pub(crate) fn profile_above(&self, other: Life) -> Profile {
         let own = Life {
             admission: self.life().admission.max(other.admission),
@@ -186,7 +188,7 @@ impl LocalNode {
     pub(crate) fn withdraw(&mut self, cluster: ClusterId) {
         (self.admitted, self.withdrawn) = (false, true);
         (self.discovery, self.leaving) = (false, false);
-        // The next seed may not have heard that the current admission ended.
+        // Raise the admission, because the next seed may not have heard that the current one ended.
         let admission = Admission(self.life().admission.0.saturating_add(1));
         self.move_to(cluster, admission, Incarnation(0));
     }

@@ -1,7 +1,7 @@
 //! Markers: gossip messages without any effect, which measure how fast updates spread.
 //!
 //! A node forwards a new marker as it would a change of tags: to the same members, after the same
-//! batching delay. It also notes when the marker arrived. Markers are in no fingerprint, so
+//! batching delay. It also notes when the marker arrived. No fingerprint reflects markers, so
 //! anti-entropy does not repair the loss of all copies.
 
 use serde::{Deserialize, Serialize};

@@ -1,8 +1,8 @@
 //! Member states, versions and profiles, and the precedence of updates.
 //!
-//! Nodes that have received the same updates about a member hold the same state, whatever their
-//! order or repetition. The ordering of [`Standing`] defines which update wins. Suspicion is local
-//! to a node and is not merged.
+//! Nodes that have received the same updates about a member hold the same state, whatever the order
+//! of the updates and however often they were repeated. The ordering of [`Standing`] defines which
+//! update wins. Suspicion is local to a node and is not merged.
 //!
 //! The rule is that of SWIM §4.2, extended by a join epoch ([`Admission`]) so that a removal
 //! outranks every incarnation of the removed member.
@@ -142,8 +142,8 @@ impl Life {
         incarnation: Incarnation(0),
     };
 
-    /// The version with the same admission and an incarnation one above the greater of its own and
-    /// `other`. Saturates at [`u64::MAX`].
+    /// The version with the same admission, and an incarnation one above the greater of
+    /// `self.incarnation` and `other`. Saturates at [`u64::MAX`].
     #[must_use]
     pub fn above(self, other: Incarnation) -> Self {
         let incarnation = Incarnation(self.incarnation.max(other).0.saturating_add(1));
@@ -254,8 +254,8 @@ impl PartialOrd for Standing {
     }
 }
 
-/// Reads a version without serde's two intermediate copies. Most members run the local one, and
-/// share its allocation.
+/// Reads a version string without serde's two intermediate copies. Most members run the local
+/// release, so their versions share one allocation.
 fn shared<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Arc<str>, D::Error> {
     static LOCAL: LazyLock<Arc<str>> = LazyLock::new(|| env!("CARGO_PKG_VERSION").into());
 

@@ -161,8 +161,8 @@ fn shorten(text: &str) -> String {
     text.chars().take(NAME_BYTES_MAX).collect()
 }
 
-/// The canonical spelling of a host, or `None` if it is invalid. It borrows one that is already
-/// canonical.
+/// The canonical spelling of a host, or `None` if it is invalid. The result borrows `host` if that
+/// is already canonical.
 fn normalise(host: &str) -> Option<Cow<'_, str>> {
     let bare = host.strip_prefix('[').and_then(|h| h.strip_suffix(']'));
     if bare.is_some() || host.contains(':') {

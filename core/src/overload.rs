@@ -8,7 +8,7 @@
 //!
 //! Invariants:
 //!
-//! 1. Silence is no evidence. Crashes and partitions alone never slow the node.
+//! 1. Silence is no evidence of overload. Crashes and partitions alone never slow the node.
 //! 2. One slow peer, one pause or one burst of refutations is not enough.
 //! 3. Without new evidence the slowdown halves every [`HALF_LIFE`] while replies are timely, and
 //!    every [`SILENT_HALF_LIFE`] while there are none.
@@ -22,7 +22,7 @@ use crate::time::Instant;
 /// The slowdown at a queueing delay of `probe_timeout_min`. Shorter delays cause none.
 const FACTOR_MIN: u32 = 4;
 const FACTOR_MAX: u32 = 32;
-/// Dial timeouts grow by at most this, so that a stream's dial ends before its request expires.
+/// Maximum factor for dial timeouts, so that a stream's dial ends before its request expires.
 const DIAL_FACTOR_MAX: u32 = 8;
 const HALF_LIFE: Duration = Duration::from_secs(5);
 const SILENT_HALF_LIFE: Duration = Duration::from_secs(60);
@@ -33,11 +33,13 @@ const SAMPLE_AGE_MAX: Duration = Duration::from_secs(10);
 const LATENESS_WEIGHT: u32 = 8;
 /// A host is busy if timers are usually this late.
 const BUSY_LATENESS: Duration = Duration::from_millis(10);
-/// A timer waits for one turn on the CPU. A member that starts, or proposes a vote, may need this many.
+/// Number of turns on the CPU that a member may need to start or to propose a vote. A timer's
+/// lateness measures the wait for one turn.
 const PATIENCE_TURNS: u32 = 1000;
 /// Timers are up to this late on an idle host, because of their resolution.
 const IDLE_LATENESS: Duration = Duration::from_millis(2);
-/// A shorter wait for the CPU is ordinary, however low `suspicion_min` is.
+/// A patience up to this long counts as zero, however low `suspicion_min` is. Such a wait for the
+/// CPU is ordinary.
 const PATIENCE_MIN: Duration = Duration::from_secs(3);
 /// A host that is always busy still detects a silent member after this time.
 const PATIENCE_MAX: Duration = Duration::from_secs(60);
@@ -57,11 +59,12 @@ pub(crate) struct Overload {
     samples: Vec<Sample>,
     /// When the delay was last too long for any probe timeout.
     saturated: Option<Instant>,
-    /// When refuted suspicions last counted.
+    /// When `on_suspicions_refuted` last counted a burst of refutations.
     refuted: Option<Instant>,
     /// How late timers are, on average.
     lateness: Duration,
-    /// The recent maximum of that average. Others need time to catch up after the load has fallen.
+    /// The recent maximum of `lateness`. It decays slowly, because other members need time to catch
+    /// up after the load has fallen.
     lateness_peak: Duration,
     /// When the last timely ack arrived.
     timely: Option<Instant>,
@@ -124,7 +127,7 @@ impl Overload {
         self.lateness
     }
 
-    /// The part of that wait which an idle host would not have.
+    /// The part of the wait for the CPU that an idle host would not have.
     pub(crate) fn cpu_wait(&self) -> Duration {
         self.lateness.saturating_sub(IDLE_LATENESS)
     }
@@ -144,7 +147,8 @@ impl Overload {
         }
     }
 
-    /// Whether timers are later than their resolution explains, so that others' replies are too.
+    /// Whether timers are later than their resolution explains. Other members' replies are then
+    /// probably late too.
     pub(crate) fn waits_for_cpu(&self) -> bool {
         self.lateness_peak > IDLE_LATENESS * 2
     }
@@ -215,7 +219,8 @@ impl Overload {
         self.lateness_peak = self.lateness_peak.max(self.lateness);
     }
 
-    /// Keeps a single stall that is ending from also counting once per ping in flight.
+    /// After a single stall, ignores the acks of the pings that were in flight. Each would
+    /// otherwise count the stall again.
     pub(crate) fn ignore_acks(&mut self, config: &Config, stall: Duration, now: Instant) {
         let is_recent_stall =
             |it: &Sample| it.peer.is_none() && now.before(stall).since(it.ended) < SAMPLE_AGE_MAX;
@@ -263,8 +268,8 @@ impl Overload {
         }
     }
 
-    /// Ordering by start keeps a peer that resumes and answers old pings from displacing newer,
-    /// timely samples.
+    /// Adds a sample. Samples are ordered by start time, so that a peer that resumes and answers
+    /// old pings does not displace newer, timely samples.
     fn add(&mut self, config: &Config, sample: Sample) {
         let now = sample.ended;
         let same_peer = |other: &Sample| other.peer.is_some() && other.peer == sample.peer;
@@ -282,7 +287,7 @@ impl Overload {
         }
     }
 
-    /// Missing samples count as timely.
+    /// The median delay of the samples. Missing samples count as timely.
     fn median(&self) -> Duration {
         let mut delays: [_; SAMPLES] =
             std::array::from_fn(|at| self.samples.get(at).map_or(Duration::ZERO, |it| it.delay));
@@ -323,7 +328,7 @@ mod tests {
 
     const CONFIG: Config = Config::lan();
 
-    /// Acks from these peers for pings sent at `sent`, all in milliseconds.
+    /// Records acks from these peers, `delay` after pings sent at `sent`. Both are in milliseconds.
     fn acks(overload: &mut Overload, peers: std::ops::Range<u64>, sent: u64, delay: u64) {
         for peer in peers.map(NodeId) {
             overload.on_ack(&CONFIG, peer, at(sent), Duration::ZERO, at(sent + delay));

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use super::{Config, SplitBrain};
 
-/// A timer with a shorter period is due again at every tick of the driver's clock.
+/// The shortest timer period. With less, a timer would be due at every tick of the driver's clock.
 const PERIOD_MIN: Duration = Duration::from_millis(1);
-/// Leaves room for the factors by which the engine multiplies durations.
+/// The longest duration that the engine can multiply by its factors without overflow.
 const SCALED_MAX: Duration = Duration::from_millis(u64::MAX);
 
 /// A setting that the engine cannot run with.

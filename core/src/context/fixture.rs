@@ -84,7 +84,7 @@ impl Fixture {
         self.shared.rings.touch(rumor.id());
     }
 
-    /// Advances the clock to a pending timer and stops it.
+    /// Advances the clock to a pending timer's deadline, and stops the timer.
     pub(crate) fn expire(&mut self, timer: Timer) {
         let due = self.shared.timers.at(timer).expect("the timer is pending");
         self.now = self.now.max(due);

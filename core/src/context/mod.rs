@@ -1,11 +1,11 @@
-//! What every component works with: the time, read-only membership, and the ways to have an effect.
+//! What every component works with: the time, read-only membership, timers and outputs.
 //!
 //! Invariants:
 //!
 //! 1. A [`Context`] cannot change the configuration, the local node or the roster, and gives no
 //!    access to another component.
 //! 2. There is one random generator and one sequence counter, so a seed determines a whole run.
-//! 3. A packet carries the fingerprint of the moment at which it is queued.
+//! 3. A packet carries the fingerprint that the roster has when the packet is queued.
 
 #[cfg(test)]
 pub(crate) mod fixture;
@@ -150,14 +150,14 @@ impl Context<'_> {
         self.roster.random_present(self.rng, fits)
     }
 
-    /// True on about `expected` of the live members, if all of them ask.
+    /// A random draw that is true on about `expected` of the live members, if all of them make it.
     pub(crate) fn is_sampled(&mut self, expected: usize) -> bool {
         self.rng.usize(..self.roster.present().max(1)) < expected
     }
 
     // ---- packets ----
 
-    /// Sends a packet to a member. Does nothing if `to` is not one.
+    /// Sends a packet to a member. Does nothing if `to` is not a member.
     pub(crate) fn send(&mut self, to: NodeId, class: Class, messages: impl Into<Messages>) {
         if let Some(contact) = self.roster.contact(to) {
             self.transmit(Target::Node(contact), class, messages);
@@ -184,7 +184,7 @@ impl Context<'_> {
         self.requests.open(to, purpose, self.now)
     }
 
-    /// Pings a member by datagram. `suspect` is the version that it is asked to refute.
+    /// Pings a member by datagram. `suspect` is the version that the member is asked to refute.
     pub(crate) fn ping(&mut self, to: NodeId, purpose: Purpose, suspect: Option<Life>) -> SeqNo {
         let seq = self.request(to, purpose);
         let ping = Message::Ping(Ping::new(seq, suspect));
@@ -212,10 +212,10 @@ impl Context<'_> {
         seq
     }
 
-    /// When discovery brings two clusters together, the one with the lower weight joins the other.
-    /// New nodes have weight 0, so that even many of them cannot draw members out of a running
-    /// cluster. A new node that has already moved to another cluster has weight 1, or the other new
-    /// nodes would draw it back.
+    /// The cluster's weight. When discovery brings two clusters together, the one with the lower
+    /// weight joins the other. New nodes have weight 0, so that even many of them cannot draw
+    /// members out of a running cluster. A new node that has already moved to another cluster has
+    /// weight 1, so that the other new nodes do not draw it back.
     pub(crate) fn merge_weight(&self) -> u32 {
         match self.local.is_forming() {
             true => u32::from(self.local.has_moved()),
@@ -247,8 +247,8 @@ impl Context<'_> {
         self.outbox.push(Output::Signal(signal));
     }
 
-    /// Tells the driver to read a member again. The local node's id also stands for quorum and
-    /// partition state.
+    /// Tells the driver to read a member again. Marking the local node also reports a change of
+    /// quorum or partition state.
     pub(crate) fn mark_changed(&mut self, id: NodeId) {
         self.outbox.mark_changed(id);
     }

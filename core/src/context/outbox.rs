@@ -20,7 +20,8 @@ const CAPACITY_IDLE: usize = 16;
 pub(crate) struct Outbox {
     queue: VecDeque<Output>,
     changed: BTreeSet<NodeId>,
-    /// Keyed by address too, because two processes may use one name.
+    /// When each peer was last corrected. The key includes the address, because two processes may
+    /// use one name.
     notices: BTreeMap<(NodeId, SocketAddr), Instant>,
 }
 

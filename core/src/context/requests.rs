@@ -18,12 +18,12 @@ const REQUESTS_MAX: usize = 8192;
 /// Age at which a request is dropped.
 const REQUEST_AGE_MAX: Duration = Duration::from_secs(30);
 
-/// Why a request was sent, which decides who handles its reply.
+/// Why a request was sent. It decides which component handles the reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
     /// A probe by the local node, direct or indirect.
     Probe,
-    /// A probe on behalf of `requester`, which knows it as `seq`.
+    /// A probe on behalf of `requester`, whose own request has the number `seq`.
     Relay { requester: NodeId, seq: SeqNo },
     /// A confirmation probe of a suspect.
     Confirm,
@@ -66,7 +66,7 @@ pub(crate) struct Requests {
     pending: BTreeMap<SeqNo, Request>,
     last: SeqNo,
     streak: Option<Streak>,
-    /// When the local node was first suspected since the last reply.
+    /// When the local node was first suspected after it received its last reply.
     suspected: Option<Instant>,
 }
 
@@ -106,7 +106,7 @@ impl Requests {
         self.pending.values().filter(is_relay).count()
     }
 
-    /// Whether no ping of the last `window` is unanswered.
+    /// Whether no ping sent within the last `window` is still unanswered.
     pub(crate) fn is_idle_for(&self, window: Duration, now: Instant) -> bool {
         self.streak
             .is_none_or(|streak| now.since(streak.last) >= window)
@@ -129,13 +129,13 @@ impl Requests {
         })
     }
 
-    /// For how much of that time it has been suspected.
+    /// For how much of the `unanswered_for` time the local node has been suspected.
     pub(crate) fn suspected_for(&self, now: Instant) -> Duration {
         let suspected = self.suspected.map(|at| now.since(at));
         suspected.unwrap_or_default().min(self.unanswered_for(now))
     }
 
-    /// Takes a local pause out of the streak.
+    /// Subtracts a local pause from the streak's duration.
     pub(crate) fn on_stall(&mut self, stall: Duration, now: Instant) {
         if let Some(streak) = &mut self.streak {
             streak.first = (streak.first + stall).min(now);
@@ -148,7 +148,7 @@ impl Requests {
             .retain(|_, request| now.since(request.sent) < REQUEST_AGE_MAX);
     }
 
-    /// Keeps the sequence counter, so that late replies match nothing.
+    /// Drops all requests. The sequence counter remains, so that a late reply matches no new request.
     pub(super) fn clear(&mut self) {
         self.pending.clear();
         self.end_streak();
@@ -171,11 +171,11 @@ mod tests {
         let streak = |requests: &Requests, s| requests.unanswered_for(at(s)).as_secs();
         requests.open(NodeId(1), Purpose::Contact, at(50));
         for n in 0..u64::from(STREAK_MIN) {
-            assert_eq!(streak(&requests, 70), 0, "a few may be lost");
+            assert_eq!(streak(&requests, 70), 0, "too few for a streak");
             requests.open(NodeId(1), Purpose::Probe, at(60 + n));
         }
         assert_eq!(streak(&requests, 67), 7);
-        assert_eq!(streak(&requests, 70), 8, "nothing was sent since");
+        assert_eq!(streak(&requests, 70), 8, "no ping was sent since");
         requests.open(NodeId(1), Purpose::Probe, at(70));
         assert_eq!(streak(&requests, 70), 10);
         requests.on_stall(Duration::from_secs(4), at(70));

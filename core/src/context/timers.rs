@@ -65,8 +65,8 @@ pub(crate) enum Timer {
     Policy,
 }
 
-/// How late a deferrable timer may expire. Neighbors exchange a probe within this time, and the
-/// timer runs then.
+/// How late a deferrable timer may expire. A neighbor's probe usually wakes the node within this
+/// time, and the timer runs during that wake-up.
 const SLACK: Duration = Duration::from_secs(2);
 
 impl Timer {
@@ -118,7 +118,7 @@ impl Timer {
         Self::DEFERRABLE.contains(&self)
     }
 
-    /// Whether expiry counts against another member, so that a local pause must extend it.
+    /// Whether the timer's expiry counts against another member. A local pause extends such timers.
     fn is_detection(self) -> bool {
         matches!(
             self,
@@ -131,7 +131,8 @@ impl Timer {
     }
 }
 
-/// All pending timers. Every update moves some of the single ones, so those have fixed slots.
+/// All pending timers. Those in `Timer::SINGLE` have fixed slots, because every update resets some
+/// of them.
 #[derive(Debug, Default)]
 pub(crate) struct Timers {
     slots: [Option<Instant>; Timer::SINGLE.len()],
@@ -182,8 +183,9 @@ impl Timers {
         }
     }
 
-    /// Call before setting a detection timer, which suspends all slack. Moves up the timers that
-    /// have used their slack, so that their lateness is not taken for a local pause.
+    /// Call this before setting a detection timer, which suspends all slack. It postpones overdue
+    /// deferrable timers by the slack that they have used, so that their lateness is not taken for
+    /// a local pause.
     pub(crate) fn end_slack(&mut self, now: Instant) {
         if self.others.detecting > 0 {
             return;
@@ -239,7 +241,8 @@ impl Timers {
         })
     }
 
-    /// Takes a due deferrable timer, unless a wake-up is due: that has to wait for queued packets.
+    /// Takes a due deferrable timer. Returns `None` if a regular wake-up is due, because queued
+    /// packets must be handled before that wake-up.
     pub(crate) fn expire_deferred(&mut self, now: Instant) -> Option<Timer> {
         let is_due = |timer| self.at(timer).is_some_and(|at| at <= now);
         if !Timer::DEFERRABLE.into_iter().any(is_due) || self.next()? <= now {
@@ -349,7 +352,7 @@ mod tests {
             timers.set(Timer::Grace(NodeId(1)), at(now + 200));
             assert_eq!(timers.next(), Some(due));
             timers.end_slack(at(now + 100));
-            assert_eq!(timers.next(), Some(due), "a pause since then shows");
+            assert_eq!(timers.next(), Some(due), "a later pause is still measured");
         }
     }
 

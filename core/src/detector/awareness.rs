@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::config::Config;
 use crate::time::Instant;
 
-/// With fewer live members the gate stays open, since all others may really be dead.
+/// Minimum number of live members for the gate to apply. With fewer, all others may really be dead.
 const GATE_PRESENT_MIN: usize = 5;
 
 /// Age, in multiples of `silence_min`, at which a reply no longer proves connectivity.
@@ -48,8 +48,8 @@ impl Awareness {
         self.score = self.score.saturating_add(by).min(self.score_max);
     }
 
-    /// Counts `silent` relays that sent no nack, unless another member replied since `since`: then
-    /// the relays may be dead.
+    /// Adds `silent`, the number of relays that sent no nack, to the score. Does nothing if a
+    /// request sent since `since` was answered, because the relays may then be dead.
     pub(super) fn worsen_unless_replied(&mut self, since: Instant, silent: usize) {
         if !self.has_reply_since(since) {
             self.worsen(u32::try_from(silent).unwrap_or(u32::MAX));
@@ -75,7 +75,7 @@ impl Awareness {
         self.answered = self.answered.max(sent);
     }
 
-    /// Takes a local pause out of the silence.
+    /// Subtracts a local pause from the time since the last packet.
     pub(super) fn on_stall(&mut self, stall: Duration, now: Instant) {
         self.heard = (self.heard + stall).min(now);
     }
@@ -102,8 +102,8 @@ impl Awareness {
 
     /// Whether the node is connected well enough to declare a failure. It needs a recent packet,
     /// and a reply to a recent request sent after the suspicion began, because packets buffered
-    /// during a pause prove nothing. A `refused` suspect is declared too soon for that, so a
-    /// request sent as the suspicion began is enough.
+    /// during a pause prove nothing. A suspect with a closed port (`refused`) is declared failed
+    /// too soon for that, so a request sent at the moment the suspicion began is enough.
     pub(super) fn may_declare(
         &self,
         suspected: Instant,

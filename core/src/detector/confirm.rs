@@ -33,14 +33,14 @@ pub(super) struct Confirmation {
     class: Class,
 }
 
-/// Why a member is checked, which decides what its silence leads to.
+/// Why a member is probed. It decides what happens if the member does not answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reason {
-    /// Another node reported it. Silence adds a local report.
+    /// Another node reported the member. Without an ack, the local node reports it too.
     Report,
-    /// Its suspicion timed out on old evidence. Silence lets the declaration proceed.
+    /// The suspicion timed out, but its evidence is old. Without an ack, the declaration proceeds.
     Recheck,
-    /// Another node declared it failed. Silence accepts that.
+    /// Another node declared the member failed. Without an ack, the local node accepts that.
     Declaration { refused: bool },
 }
 
@@ -65,8 +65,8 @@ impl Confirmations {
             return;
         }
         cx.stats.trials += 1;
-        // A member that others declared failed is rarely a neighbor. On a new connection a
-        // datagram is no faster than a stream.
+        // Verify a declaration over a stream. The member is rarely a neighbor, and on a new
+        // connection a datagram is no faster.
         let class = match reason {
             Reason::Declaration { .. } => Class::Reliable,
             Reason::Report | Reason::Recheck => Class::Datagram,
@@ -116,7 +116,7 @@ impl Confirmations {
     }
 
     /// Extends the verification of a declaration to half of the shortest suspicion timeout, unless
-    /// the port is already known to be closed. Returns whether it has time left.
+    /// the port is already known to be closed. Returns whether the verification has time left.
     pub(super) fn prolong(&self, cx: &mut Context<'_>, seen: &Observations, id: NodeId) -> bool {
         let Some(running) = self.running.get(&id) else {
             return false;
@@ -216,8 +216,8 @@ impl Confirmation {
         cx.timers.set(Timer::Confirm(id), cx.now + timeout);
     }
 
-    /// Whether a closed port halves the wait for the stream. It does not when verifying a
-    /// declaration, which has only one try, over a new connection.
+    /// Whether a closed port halves the wait for the ack over the stream. The verification of a
+    /// declaration is never shortened, because it has only one try, over a new connection.
     fn is_shortened(&self, seen: &Observations, id: NodeId) -> bool {
         !matches!(self.reason, Reason::Declaration { .. })
             && seen.ports.is_refused(id, self.started)

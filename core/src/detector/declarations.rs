@@ -1,8 +1,8 @@
 //! Failure declarations by other nodes (SWIM's confirm messages).
 //!
 //! A declaration is forwarded at once but applied only after a grace period, in which the member
-//! can refute it. The delay is paid once, not per hop. Without it, two sides that reconnect would
-//! each accept the other's declarations about their own members.
+//! can refute it. The delay therefore does not add up over the hops. Without it, two sides of a
+//! partition that reconnect would each accept the other's declarations about their own members.
 //!
 //! The forwarder matters as much as the author. A side with inbound loss declares everyone else
 //! failed and would never hear a refutation, so a sender of several declarations has to answer a
@@ -33,7 +33,7 @@ const RETURNED_MAX: usize = 16_384;
 #[derive(Debug, Default)]
 pub(super) struct Declarations {
     pending: BTreeMap<NodeId, Pending>,
-    /// When a declaration, or a long suspicion among several, was last refuted.
+    /// When a member last refuted a declaration, or a long suspicion while there were other suspects.
     refuted: Option<Instant>,
     /// When recently failed members came back.
     returned: BTreeMap<NodeId, Instant>,
@@ -90,7 +90,8 @@ impl Declarations {
         if !cx.roster.is_present(id) {
             return Some(Received::Decided(Decision::Accept { failed, from }));
         }
-        // An author that reaches few members may be at fault itself. Only observers check.
+        // An author that reaches few members may be at fault itself, so only the failed member's
+        // observers check its declaration.
         let author_cut_off = failed.doubtful && !seen.may_be_cut_off(cx);
         if author_cut_off && !cx.rings().subjects().contains(&id) {
             return None;
@@ -144,7 +145,8 @@ impl Declarations {
             failed.accusers = u8::try_from(suspicion.reporters().len()).unwrap_or(u8::MAX);
             return Some(Received::Decided(Decision::Accept { failed, from }));
         }
-        // In a mass failure this is probably a missed declaration, and each check would waste a dial.
+        // In a mass failure the record probably reflects a declaration that this node missed. Skip
+        // the confirmation probe, which would waste a dial.
         if seen.is_mass_failure(cx.now) && !self.may_be_remote(cx, suspects, &[from]) {
             return Some(self.hold(cx, seen, suspects, failed, from));
         }
@@ -162,7 +164,8 @@ impl Declarations {
     ) -> Received {
         let mut others = suspects.ids().chain(self.pending.keys().copied());
         let is_single = others.all(|other| other == failed.id) && !seen.are_many_failing(cx);
-        // No declaration follows a partition sooner, so a sender that acked since is on this side.
+        // A partition takes at least `suspicion_min` to cause a declaration, so a sender that acked
+        // within that time is on this side.
         let forwarded = is_single
             || seen
                 .history
@@ -232,7 +235,7 @@ impl Declarations {
         })
     }
 
-    /// Whether there was a sign of merging sides shortly before `at` or later.
+    /// Whether there was a sign of merging sides less than `CONTESTED_FOR` before `at`, or after `at`.
     pub(super) fn is_contested(&self, at: Instant) -> bool {
         (self.refuted).is_some_and(|refuted| at.since(refuted) < CONTESTED_FOR)
     }
@@ -271,7 +274,7 @@ impl Declarations {
         }
     }
 
-    /// Records the return of a failed member. Without a restart, that is a late refutation.
+    /// Records the return of a failed member. A return without a restart counts as a late refutation.
     pub(super) fn on_returned(&mut self, id: NodeId, restarted: bool, now: Instant) {
         if !restarted {
             self.refuted = Some(now);

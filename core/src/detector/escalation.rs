@@ -11,14 +11,17 @@ use crate::message::{Message, PingRequest, Suspect};
 use crate::name::NodeId;
 use crate::output::Class;
 
-/// Number of non-observers that probe a suspect, across all reporters. If two parts of a network
-/// reach each other only through a third, one member in thirty has no observer that all can reach.
+/// Number of non-observers that probe a suspect, across all reporters. They are needed when two
+/// parts of a network reach each other only through a third part: one member in thirty then has no
+/// observer that all parts can reach.
 const DETOUR_RELAYS: usize = 6;
-/// Escalation steps are `suspicion_min` divided by this apart.
+/// The time between two escalation steps is `suspicion_min` divided by this.
 const STEP_DIVISOR: u32 = 3;
-/// Observers added per step. Each may be dead too, and needs a new connection.
+/// Number of observers added per step. It is small, because each needs a new connection and may be
+/// dead too.
 const OBSERVERS_PER_STEP: usize = 2;
-/// For this many times `suspicion_min`, escalation opens no connections while many members fail.
+/// While many members fail, escalation opens no connections until a suspicion is this many times
+/// `suspicion_min` old.
 const RESTRAINT: u32 = 2;
 
 /// Sends a new local report to the suspect, earlier reporters and primary observers.
@@ -30,14 +33,16 @@ pub(super) fn announce(
     refused: bool,
 ) {
     let (observers, delay) = if refused {
-        // The declaration is near, and needs a reply to a request sent since the suspicion began.
+        // The declaration will be due soon, and needs a reply to a request sent since the suspicion
+        // began. The control ping obtains that reply.
         peers::send_control_ping(cx, id);
         (
             peers::primary_observers(cx, id),
             cx.config.probe_timeout_max,
         )
     } else if seen.avoids_dials(cx) && !peers::primary_observers(cx, id).contains(&cx.me) {
-        // The primary observers will notice by themselves, and ask for what they need.
+        // Contact no observer. The primary observers will notice the failure themselves, and ask
+        // for the confirmations that they need.
         (Vec::new(), step(cx))
     } else {
         (peers::observers_to_contact(cx, id), step(cx))
@@ -49,14 +54,14 @@ pub(super) fn announce(
     cx.timers.set(Timer::Escalate(id), cx.now + delay);
 }
 
-/// Sends the local report on `id` to `to`, unless it has been sent there.
+/// Sends the local report about `id` to `to`, unless that member has already been sent it.
 pub(super) fn notify(cx: &mut Context<'_>, id: NodeId, suspicion: &mut Suspicion, to: NodeId) {
     let (life, refused) = (suspicion.life, suspicion.was_refused(cx.me));
     if to == cx.me || !suspicion.mark_notified(to, refused) {
         return;
     }
-    // The suspect is told again by every ping and after any packet that it sends. With a closed
-    // port there is no time for that.
+    // A datagram is enough for the suspect: every ping repeats the suspicion, and any packet from
+    // the suspect prompts a ping. With a closed port there is no time to repeat it.
     let class = match to == id && !refused {
         true => Class::Datagram,
         false => Class::Reliable,
@@ -64,8 +69,9 @@ pub(super) fn notify(cx: &mut Context<'_>, id: NodeId, suspicion: &mut Suspicion
     cx.send(to, class, [Message::Suspect(Suspect { id, life, refused })]);
 }
 
-/// One escalation step. Without confirmations the primary observers may be dead too; with them,
-/// they may be the only ones that cannot reach the suspect.
+/// Runs one escalation step. It asks more observers, because primary observers that do not confirm
+/// may be dead too. It also tries a detour, because those that confirm may be the only members that
+/// cannot reach the suspect.
 pub(super) fn on_timer(
     cx: &mut Context<'_>,
     seen: &mut Observations,
@@ -108,7 +114,8 @@ fn ask_more_observers(
     let any_left = !others.is_empty();
     let is_young = cx.now.since(suspicion.since()) < cx.config.suspicion_min * RESTRAINT;
     if !refused && is_young && seen.avoids_dials(cx) {
-        // The members next to the gaps in the rings become its observers anyway.
+        // Ask only neighbors. As failed members leave the rings, the members next to the gaps
+        // become the suspect's observers anyway.
         let neighbors = cx.neighbors();
         others.retain(|to| neighbors.contains(to));
     }

@@ -16,7 +16,7 @@ const FLAPS_MEMBERS_MAX: usize = 4096;
 
 /// Number of members whose refutations, within one half-life, make every member count as flapping.
 const WIDESPREAD_MEMBERS: usize = 3;
-/// The count that every member then has at least.
+/// The minimum flap count of every member while refutations are widespread.
 const WIDESPREAD_COUNT: u32 = 2;
 /// Refutations closer together than this are one occasion, such as the end of a partition.
 const OCCASION_GAP: Duration = Duration::from_secs(2);
@@ -51,7 +51,7 @@ impl Flaps {
         }
     }
 
-    /// The count that applies to every member.
+    /// The minimum flap count that currently applies to every member.
     pub(super) fn count_min(&self, half_life: Duration, now: Instant) -> u32 {
         let recent = self
             .occasions

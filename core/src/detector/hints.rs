@@ -6,7 +6,7 @@
 //! | Port check | Wait for the ack | Time to refute afterwards |
 //! |---|---|---|
 //! | Refused | A few round trips | None |
-//! | Silent, as where ICMP is filtered | A probe timeout | That of any closed port |
+//! | Silent, as where ICMP is filtered | A probe timeout | The usual time for a closed port |
 //!
 //! Source: JGroups FD_SOCK.
 
@@ -64,7 +64,7 @@ impl Hints {
         }
     }
 
-    /// Shortens the wait for the ack, unless overload may be what delays it.
+    /// Shortens the wait for the ack, unless overload may be delaying the ack.
     pub(super) fn on_port_closed(&mut self, cx: &mut Context<'_>, seen: &Observations, id: NodeId) {
         if let Some(hint) = self.open.get_mut(&id).filter(|_| !cx.overload.is_slowed()) {
             hint.refused = true;
@@ -73,7 +73,7 @@ impl Hints {
         }
     }
 
-    /// Drops a hint if its member answered a request that was sent since.
+    /// Drops a hint if its member answered a request that was sent after the hint arrived.
     pub(super) fn on_ack(&mut self, cx: &mut Context<'_>, request: Request) {
         let id = request.to;
         if let Some(hint) = self.open.get(&id).filter(|hint| request.sent >= hint.at) {
@@ -92,7 +92,7 @@ impl Hints {
         let &Hint { life, at, refused } = self.open.get(&id)?;
         let (counts, age) = (seen.may_suspect(cx, at), cx.now.since(at));
         if !counts && age < cx.config.probe_timeout_max {
-            // Nothing shows yet that the local node is connected.
+            // Wait longer, because nothing shows yet that the local node is connected.
             cx.timers.set(Timer::Hint(id), cx.now + age);
             return None;
         }

@@ -48,14 +48,15 @@ impl History {
         recent.any(|outcome| outcome.id == id && outcome.acked)
     }
 
-    /// Whether three quarters of the members probed within `window` were silent. Members declared
-    /// failed since still count, or a few cut-off nodes would be confident once only they are left.
+    /// Whether three quarters of the members probed within `window` were silent. Members that have
+    /// since been declared failed still count. Otherwise a small group of cut-off nodes would
+    /// consider itself well connected once it had declared all others failed.
     pub(super) fn may_be_cut_off(&self, window: Duration, now: Instant) -> bool {
         let silent = self.count(false, window, now);
         silent >= CUT_OFF_FAILURES_MIN && silent >= self.count(true, window, now) * 3
     }
 
-    /// Whether, in addition, fewer than `quorum` members acked.
+    /// Whether the node may be cut off, and fewer than `quorum` members acked within `window`.
     pub(super) fn lacks_witnesses(&self, quorum: usize, window: Duration, now: Instant) -> bool {
         self.may_be_cut_off(window, now) && self.count(true, window, now) < quorum
     }

@@ -78,7 +78,7 @@ impl Investigations {
         Some(Decision::Suspect(report))
     }
 
-    /// Counts a report and passes it on. `newly` is false if the member was marked already.
+    /// Counts a report and passes it on. `newly` is false if the member was already marked as suspected.
     pub(super) fn on_marked(
         &mut self,
         cx: &mut Context<'_>,
@@ -215,8 +215,8 @@ impl Investigations {
         None
     }
 
-    /// Advances a confirmation probe. If sides are `merging`, a verification takes longer, because
-    /// declarations are often stale and hosts are busy.
+    /// Advances a confirmation probe. If the sides of a partition are `merging`, a verification
+    /// gets more time, because declarations are then often stale and hosts are busy.
     pub(super) fn on_confirm_timeout(
         &mut self,
         cx: &mut Context<'_>,
@@ -260,7 +260,8 @@ impl Investigations {
             }
             Reason::Declaration { refused: claimed } => {
                 cx.record(id, life, What::Confirmed);
-                // If the rate limit prevented a local port check, the claim stands.
+                // If the rate limit prevented a local port check, keep the author's claim that the
+                // port is closed.
                 let unchecked = !seen.ports.was_checked(id, failed.started);
                 Some(Decision::Fail(Failed {
                     doubtful: seen.may_be_cut_off(cx),

@@ -10,10 +10,11 @@
 //! Invariants:
 //!
 //! 1. It never changes the roster. It returns a [`Decision`], which the engine applies at once.
-//! 2. A suspicion is about one version of a live member, and ends when the member refutes or goes.
-//! 3. It declares a failure only after a recent probe of its own went unanswered.
+//! 2. A suspicion is about one version of a live member, and ends when the member refutes it or is
+//!    no longer live.
+//! 3. The detector declares a failure only after a recent probe of its own went unanswered.
 //! 4. Time in which the local node was paused or received nothing does not count against others.
-//! 5. While it waits for the CPU, it allows for others doing the same.
+//! 5. While the local node waits for the CPU, it gives others more time, since they may be waiting too.
 //!
 //! Sources: SWIM §4.1 to §4.3; Lifeguard §IV.
 
@@ -97,7 +98,7 @@ impl Detector {
         self.hints = Hints::default();
     }
 
-    /// `has_votes`: votes decide the node's quorum.
+    /// Expires old entries. `has_votes` is true if voting decides the node's quorum.
     pub(crate) fn sweep(&mut self, cx: &mut Context<'_>, has_votes: bool) {
         self.seen.has_votes = has_votes;
         self.seen.ports.sweep(cx.now);
@@ -134,8 +135,9 @@ impl Detector {
         self.seen.paths.are_short()
     }
 
-    /// Whether peers are near, no probe was lost recently and no member is suspected. A node that waits
-    /// for the CPU cannot tell, and more packets would only add to the load.
+    /// Whether peers are near, no probe was lost recently and no member is suspected. A node that
+    /// waits for the CPU cannot judge that. It counts as calm unless loss is high, because more
+    /// packets would only add to the load.
     pub(crate) fn is_calm(&self, overload: &Overload) -> bool {
         (self.seen.paths.are_short_and_lossless() && self.suspect_count() == 0)
             || (overload.waits_for_cpu() && !self.is_lossy())
@@ -151,7 +153,8 @@ impl Detector {
         self.prober.is_probing(id) || self.investigations.probe_started(id).is_some()
     }
 
-    /// How long a ping to this node takes without queueing. An unknown one needs a handshake.
+    /// The round-trip time to a node without queueing. If none is known, the result allows for a
+    /// handshake.
     pub(crate) fn usual_round_trip(&self, config: &Config, id: NodeId) -> Duration {
         match self.seen.paths.round_trip(id) {
             Duration::ZERO => config.cold_patience(),
@@ -196,7 +199,7 @@ impl Detector {
         self.investigations.start_queued(cx, &mut self.seen);
     }
 
-    /// Sets until when gossip shows a mass failure.
+    /// Sets when the mass failure seen in gossip ends.
     pub(crate) fn set_mass_failure(&mut self, until: Option<Instant>) {
         self.seen.set_mass_failure(until);
     }
@@ -254,7 +257,7 @@ impl Detector {
 
     // ---- packets ----
 
-    /// Records that a packet arrived. Returns the silence that it ended.
+    /// Records that a packet arrived. Returns the time since the previous packet.
     pub(crate) fn on_packet(&mut self, now: Instant) -> Duration {
         let silence = self.silence(now);
         self.seen.awareness.on_packet(now);
@@ -316,7 +319,8 @@ impl Detector {
                         .map(|failed| Decision::Forward { failed, from })
                         .collect();
                 }
-                // Under overload a refutation is slow. Otherwise it is awaited, to count as a flap.
+                // Under overload a refutation is slow, so a late ack clears the suspicion.
+                // Otherwise the node waits for the refutation, which counts as a flap.
                 Acked::Late if self.expects_delays(cx) && self.suspects().get(from).is_some() => {
                     return vec![self.withdraw(cx, from)];
                 }
@@ -394,7 +398,7 @@ impl Detector {
             .on_peer_report(cx, &mut self.seen, suspect, by, via)
     }
 
-    /// Completes [`Decision::Suspect`]. `newly` is false if the member was marked already.
+    /// Completes [`Decision::Suspect`]. `newly` is false if the member was already marked as suspected.
     pub(crate) fn on_marked(&mut self, cx: &mut Context<'_>, report: &Report, newly: bool) {
         self.investigations
             .on_marked(cx, &mut self.seen, report, newly);
@@ -545,8 +549,8 @@ impl Detector {
         cx.record(cx.me, cx.local.life(), What::Denied { by });
     }
 
-    /// Extends the deadlines after a long silence, unless the cluster is too small for that to
-    /// indicate a local fault.
+    /// Extends the deadlines after a long silence, unless the cluster is so small that silence does
+    /// not indicate a local fault.
     pub(crate) fn on_silence_ended(&mut self, cx: &mut Context<'_>, silence: Duration) {
         if self.seen.awareness.is_gated(cx.roster.present()) {
             self.extend_deadlines(cx, silence);

@@ -26,11 +26,11 @@ pub(super) struct Observations {
     pub(super) has_votes: bool,
     /// When the node last lacked witnesses.
     lacked_witnesses: Option<Instant>,
-    /// Until when gossip shows a mass failure.
+    /// When the mass failure seen in gossip ends.
     mass_failure_until: Option<Instant>,
 }
 
-/// The wait of a poorly confirmed suspicion, and the window over which probe outcomes count.
+/// How long a poorly confirmed suspicion waits. It is also the window over which probe outcomes count.
 pub(super) fn unconfirmed_wait(config: &Config) -> Duration {
     config.suspicion_max * UNCONFIRMED_WAIT
 }
@@ -76,7 +76,8 @@ impl Observations {
 
     /// See [`Awareness::may_suspect`]. Under overload, a later ping must also have been answered.
     pub(super) fn may_suspect(&self, cx: &Context<'_>, since: Instant) -> bool {
-        // A small cluster has little load to shed, and its quorum depends on prompt suspicions.
+        // Small clusters are exempt: they have little load to shed, and their quorum depends on
+        // prompt suspicions.
         let needs_proof = cx.overload.is_slowed()
             && cx.roster.present() > OBSERVERS_MAX + 1
             && self.awareness.silence(cx.now) < cx.config.silence_max;
@@ -96,7 +97,7 @@ impl Observations {
             .may_be_cut_off(unconfirmed_wait(cx.config), cx.now)
     }
 
-    /// Whether the node may be cut off together with too few others to confirm a failure.
+    /// Whether the node may be cut off, on a side with too few members to confirm a failure.
     pub(super) fn lacks_witnesses(&self, cx: &Context<'_>) -> bool {
         let (quorum, window) = (failure_quorum(cx).into(), unconfirmed_wait(cx.config));
         self.history.lacks_witnesses(quorum, window, cx.now)

@@ -15,7 +15,8 @@ const DETOURS_FAILED_MAX: usize = 2;
 const LOSS_WEIGHT: f64 = 32.0;
 /// Loss estimate above which the network counts as lossy.
 const LOSS_HIGH: f64 = 0.1;
-/// The estimate falls below this 58 pings after a single loss, which takes about 90 s.
+/// Loss estimate below which the network counts as lossless. After a single loss, the estimate
+/// takes 58 pings (about 90 s) to fall below it.
 const LOSS_LOW: f64 = 0.005;
 /// Average round-trip time above which a few more hops delay an update noticeably.
 const ROUND_TRIP_FAR: Duration = Duration::from_millis(20);
@@ -65,7 +66,7 @@ impl Paths {
         }
     }
 
-    /// Uses a peer's own estimate until there is a measurement. Zero means that it has none.
+    /// Uses a peer's own estimate until there is a measurement. Zero means that the peer has no estimate.
     pub(super) fn on_reported(&mut self, id: NodeId, reported: Duration) {
         let known = self.round_trips.get(&id);
         if reported > Duration::ZERO && known.is_none_or(|rt| !rt.measured) {
@@ -96,8 +97,8 @@ impl Paths {
         self.relays.get(&target).copied()
     }
 
-    /// Counts a detour if one is worth trying. After several failed within `window`, the suspects
-    /// are probably unreachable for everyone.
+    /// Returns whether a detour is worth trying, and counts it if so. After several detours have
+    /// failed within `window`, the suspects are probably unreachable for everyone.
     pub(super) fn try_detour(&mut self, window: Duration, now: Instant) -> bool {
         self.detours.retain(|&at| now.since(at) < window);
         let allowed = self.detours.len() < DETOURS_FAILED_MAX;

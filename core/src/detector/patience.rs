@@ -1,11 +1,12 @@
-//! How long silence proves nothing on a busy host.
+//! Patience: how long a member on a busy host may be silent before it is declared failed.
 //!
 //! The scheduler gives each runnable process the same share. An idle observer is then a little late,
 //! while a member with much work falls behind by seconds, so late timers predict long silences. A closed
 //! port needs no patience.
 //!
-//! A minority must still lose quorum in time. Several silent members are more likely cut off than all
-//! short of CPU time, and get less patience. If even that is too long, the side is asked for a vote.
+//! A minority must still lose quorum in time. Several silent members are more likely to be cut off
+//! than to be all short of CPU time, so they get less patience. If even that is too long, the local
+//! side must prove its quorum by a vote.
 
 use std::time::Duration;
 
@@ -16,11 +17,11 @@ use crate::members::OBSERVERS_MAX;
 
 /// Number of long-silent suspects that suggests a partition.
 const SEVERAL: usize = 3;
-/// Several suspects get this fraction of the patience.
+/// With several suspects, the patience is divided by this.
 const SEVERAL_DIVISOR: u32 = 4;
 
-/// The patience with a single member. A small cluster has no work that takes long, and without votes
-/// only declarations tell a side that it has lost quorum.
+/// The patience with a single member. It is zero in a small cluster, where no work takes long. It
+/// is also zero without voting, because only declarations then tell a side that it has lost quorum.
 pub(super) fn with_one(cx: &Context<'_>, seen: &Observations) -> Duration {
     match seen.has_votes && cx.roster.present() > OBSERVERS_MAX + 1 {
         true => cx.overload.patience(cx.config),
@@ -37,7 +38,8 @@ pub(super) fn with_each(cx: &Context<'_>, seen: &Observations, suspects: &Suspec
     }
 }
 
-/// Whether the declarations that would reveal a partition come too late for the quorum bound.
+/// Whether patience delays the declarations that would reveal a partition so much that a minority
+/// would lose quorum too late.
 pub(super) fn may_hide_partition(
     cx: &Context<'_>,
     seen: &Observations,

@@ -1,5 +1,5 @@
-//! Which members the detector turns to. It prefers those with an open connection, because a QUIC
-//! handshake costs far more than a probe.
+//! Chooses the members that the detector asks for help. It prefers those with an open connection,
+//! because a QUIC handshake costs far more than a probe.
 
 use super::observations::Observations;
 use crate::context::{Context, Purpose};
@@ -32,7 +32,8 @@ pub(super) fn primary_observers(cx: &Context<'_>, id: NodeId) -> Vec<NodeId> {
     observers
 }
 
-/// The primary observers to ask about a member: all others if the local node is one, else a few.
+/// The primary observers to ask about a member. If the local node is a primary observer, it asks
+/// all the others. Otherwise it asks only a few.
 pub(super) fn observers_to_contact(cx: &Context<'_>, id: NodeId) -> Vec<NodeId> {
     let mut observers = primary_observers(cx, id);
     if !observers.contains(&cx.me) {
@@ -43,7 +44,8 @@ pub(super) fn observers_to_contact(cx: &Context<'_>, id: NodeId) -> Vec<NodeId> 
 }
 
 /// The relays for an indirect probe: primary observers, which a suspicion would go to next, topped
-/// up with random members. While many members fail, only neighbors are used, and under overload only one.
+/// up with random members. While many members fail, only neighbors are used. Under overload, at
+/// most one neighbor is used.
 pub(super) fn relays(cx: &mut Context<'_>, seen: &Observations, target: NodeId) -> Vec<NodeId> {
     let mut relays = observers_to_contact(cx, target);
     if seen.avoids_dials(cx) {

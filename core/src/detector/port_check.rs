@@ -1,12 +1,12 @@
 //! Port checks: whether a silent member's host reports that its port is closed.
 //!
-//! A killed process and a partitioned one are equally silent, but the host of the first answers with ICMP
-//! port unreachable. That evidence needs no timeout and shows that the network works. It can be forged on
-//! the path, so it only counts together with an unanswered probe.
+//! A killed process and a partitioned one are equally silent, but the host of a killed process
+//! answers with ICMP port unreachable. That evidence needs no timeout and shows that the network
+//! works. It can be forged on the path, so it only counts together with an unanswered probe.
 //!
-//! Linux sends one sender six such errors at once and then one per second, which QUIC's retransmissions
-//! use up within 0.1 s. The check therefore starts early in a probe, and the driver repeats it for a
-//! second.
+//! Linux allows each sender a burst of six such errors and then one per second. QUIC's
+//! retransmissions use up the burst within 0.1 s. The check therefore starts early in a probe, and
+//! the driver repeats it for a second.
 //!
 //! Source: Falcon (Leners et al., SOSP 2011) likewise asks the layer below a process.
 
@@ -19,13 +19,13 @@ use crate::limit::Limit;
 use crate::name::NodeId;
 use crate::time::Instant;
 
-/// Enough for a scan of 50 members per second and as many confirmation probes. Further members are
-/// judged by timeout.
+/// The rate limit. It allows a scan of 50 members per second and as many confirmation probes.
+/// Further members are judged by timeout.
 const CHECKS_PER_WINDOW_MAX: u32 = 100;
 const WINDOW: Duration = Duration::from_secs(1);
 /// Minimum time between two checks of one member. Callers in between share the result.
 const INTERVAL_MIN: Duration = Duration::from_millis(200);
-/// How long a result is kept. Any probe takes less.
+/// How long a result is kept. This is longer than any probe takes.
 const AGE_MAX: Duration = Duration::from_secs(30);
 
 /// Number of checks that can accumulate until a sweep drops them.
@@ -91,18 +91,19 @@ impl PortChecks {
         Permit::Granted
     }
 
-    /// Records a refusal. False if no check was waiting for one.
+    /// Records a refusal. Returns false if there is no check of this member, or it was already refused.
     pub(super) fn refuse(&mut self, id: NodeId) -> bool {
         let check = self.at.get_mut(&id);
         check.is_some_and(|check| !std::mem::replace(&mut check.refused, true))
     }
 
-    /// Whether the check that covers `since` was refused.
+    /// Whether the member was checked since `since` (see `was_checked`) and the check was refused.
     pub(super) fn is_refused(&self, id: NodeId, since: Instant) -> bool {
         self.was_checked(id, since) && self.at[&id].refused
     }
 
-    /// Whether a check was sent after `since`, or so shortly before that it was shared.
+    /// Whether a check was sent after `since`, or so shortly before that a caller at `since` shared
+    /// its result.
     pub(super) fn was_checked(&self, id: NodeId, since: Instant) -> bool {
         let check = self.at.get(&id);
         check.is_some_and(|check| check.sent + INTERVAL_MIN > since)

@@ -20,7 +20,7 @@ pub(super) fn on_ping_request(
         cx.stats.over_limit += 1;
         return;
     }
-    // A confirmation probe of the same target may follow, and can use the result.
+    // Check the port now: a confirmation probe of the same target may follow, and can use the result.
     ports.start(cx, request.target);
     let purpose = Purpose::Relay {
         requester,
@@ -31,7 +31,8 @@ pub(super) fn on_ping_request(
     cx.timers.set(Timer::RelayNack(seq), cx.now + nack_after);
 }
 
-/// Passes the target's ack for request `own` on to the requester, which knows it as `seq`.
+/// Passes the target's ack for the relay's request `own` on to the requester, under the requester's
+/// number `seq`.
 pub(super) fn forward_ack(cx: &mut Context<'_>, own: SeqNo, requester: NodeId, seq: SeqNo) {
     cx.requests.close(own);
     cx.timers.stop(Timer::RelayNack(own));

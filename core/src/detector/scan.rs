@@ -41,8 +41,8 @@ impl Scan {
         self.failed += usize::from(!acked);
     }
 
-    /// The next members to probe, or `None` to end the scan. Once more than a quarter ack, the
-    /// failed members have observers that will report them.
+    /// The next members to probe, or `None` to end the scan. The scan ends once more than a quarter of
+    /// the probed members ack, because the failed members then have observers that will report them.
     pub(super) fn step(&mut self, cx: &mut Context<'_>) -> Option<Vec<NodeId>> {
         let is_over = self.remaining.is_empty() || self.failed < self.acked * 3;
         if is_over || cx.local.is_leaving() || cx.overload.is_slowed() {

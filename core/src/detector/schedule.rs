@@ -1,14 +1,15 @@
 //! The probe schedule: when the local node and each neighbor next check on each other.
 //!
-//! Neighbors observe each other, so one ping serves both. Its ack names the time of the next one, which
-//! the same node sends: it usually opened the connection and acknowledges more cheaply. The other node
-//! takes over if that ping is late, or if it was pinged twice, because its ack may not be arriving.
+//! Neighbors observe each other, so one ping serves both. The ack names the time of the next ping.
+//! The same node sends that ping, because it usually opened the connection and acknowledges more
+//! cheaply. The other node takes over if the ping is late, or if it was pinged twice, which
+//! suggests that its acks are not arriving.
 //!
 //! Ten independent observers would sometimes probe a member together and then leave it unchecked for
 //! seconds. A ping therefore lists the sender's occupied slots, and the ack picks the first slot that is
 //! free for both, with a margin. Every member is then checked about once per probe interval.
 //!
-//! A neighbor's choice is clamped, so it cannot postpone being probed.
+//! The delay that a neighbor names is clamped, so a neighbor cannot postpone being probed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -33,7 +34,8 @@ const LATE_PERCENT: u32 = 10;
 
 const SLOTS: u32 = SlotMask::BITS;
 
-/// Occupied slots, the current one in bit 0. That bit is always set, since 0 requests no slot.
+/// A bit mask of occupied slots. Bit 0 is the current slot and is always set, because a mask of 0
+/// requests no slot.
 pub(super) type SlotMask = u32;
 
 /// The next probe with each observed member.
@@ -51,7 +53,8 @@ struct Appointment {
 enum Initiator {
     Local,
     Peer,
-    /// The local node, whatever the peer proposes until then: it may not be receiving acks.
+    /// The local node, whatever the peer proposes before the ping is due. The peer may not be
+    /// receiving acks.
     LocalPinned,
 }
 
@@ -67,8 +70,8 @@ impl Appointment {
 
 impl Schedule {
     /// Schedules the next probe with a neighbor that just pinged, and returns the delay in
-    /// [`DELAY_UNIT`]s. Unless it is `trusted` to receive the ack, the local node pings next, and
-    /// soon.
+    /// [`DELAY_UNIT`]s. If the neighbor is not `trusted` to receive the ack, the local node sends
+    /// the next ping, in the earliest slot.
     pub(super) fn agree(
         &mut self,
         other: NodeId,
@@ -95,7 +98,7 @@ impl Schedule {
                 initiator: Initiator::LocalPinned,
             },
         };
-        // A neighbor that is not in the schedule yet keeps the initiative.
+        // A neighbor that is not in the schedule yet sends the next ping itself.
         if let Some(held) = self.0.get_mut(&other) {
             *held = entry;
         }
@@ -114,7 +117,7 @@ impl Schedule {
         })
     }
 
-    /// Takes the delay from a neighbor's ack. 0 means that it named none.
+    /// Schedules the next probe after the delay in a neighbor's ack. A delay of 0 changes nothing.
     pub(super) fn accept(&mut self, other: NodeId, units: u16, interval: Duration, now: Instant) {
         let agreed = now + DELAY_UNIT * u32::from(units);
         if let Some(entry) = self.0.get_mut(&other).filter(|_| units > 0) {
@@ -166,8 +169,8 @@ impl Schedule {
     }
 }
 
-/// The latest usable slot. If slots are too long for all neighbors to fit within [`GAP_MAX`],
-/// connections time out anyway.
+/// The latest slot within [`GAP_MAX`]. If slots are too long for all neighbors to fit within that
+/// time, connections time out anyway, so every slot is usable.
 fn last_slot(length: Duration) -> u32 {
     let slots = GAP_MAX.as_micros() / length.as_micros().max(1);
     let slots = u32::try_from(slots).ok();
@@ -287,7 +290,7 @@ mod tests {
             let waits = fleet.waits(at(20_000));
             let share = |hundredths| waits[waits.len() * hundredths / 100];
             let pings = fleet.asked.len() as f64 / size as f64 / 120.0;
-            assert!(pings < 0.7, "{size}: {pings} a member and second");
+            assert!(pings < 0.7, "{size}: {pings} pings per member per second");
             assert!(share(50) < INTERVAL * 7 / 10, "{size}: {:?}", share(50));
             assert!(share(98) < INTERVAL * 17 / 10, "{size}: {:?}", share(98));
             assert!(waits[waits.len() - 1] < INTERVAL * 3, "{size}");
@@ -336,7 +339,10 @@ mod tests {
         schedule.set_subjects(&[SUBJECT], INTERVAL, at(0), &mut rng);
         schedule.agree(SUBJECT, 1, true, INTERVAL, at(0));
         let soon = INTERVAL * SLOT_PERCENT / 100 * FIRST_SLOT;
-        assert!(schedule.next(INTERVAL) > Some(at(0) + soon), "it asks next");
+        assert!(
+            schedule.next(INTERVAL) > Some(at(0) + soon),
+            "the peer pings next"
+        );
         schedule.agree(SUBJECT, 1, false, INTERVAL, at(500));
         for ms in [700, 900, 1400] {
             schedule.agree(SUBJECT, 1, ms == 900, INTERVAL, at(ms));
@@ -366,7 +372,7 @@ mod tests {
         assert_eq!(first(0b1, 0b1001), 5);
         assert_eq!(first(!(0b111 << 10), !(1 << 11)), 11);
         assert_eq!(first(!(1 << 20), u32::MAX), 20);
-        assert_eq!(first_free(0b1001, 1, 4), 4, "with less room, but soon");
+        assert_eq!(first_free(0b1001, 1, 4), 4, "the margin is dropped to fit");
         assert_eq!(last_slot(INTERVAL / 3), SLOTS - 1);
         assert_eq!(last_slot(INTERVAL * 2), 12);
         assert_eq!(last_slot(INTERVAL * 20), SLOTS - 1);

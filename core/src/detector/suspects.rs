@@ -24,7 +24,7 @@ use crate::time::Instant;
 /// Interval at which a postponed declaration is reconsidered.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum age of the failed probe behind a well-confirmed declaration, in multiples of
-/// `suspicion_min`. A poorly confirmed one needs a probe within one.
+/// `suspicion_min`. A poorly confirmed declaration needs a failed probe within one `suspicion_min`.
 const EVIDENCE_AGE_MAX: u32 = 2;
 
 #[derive(Debug, Default)]
@@ -159,7 +159,7 @@ impl Suspects {
         let connected = seen
             .awareness
             .may_declare(since, refused, present, cx.config, now);
-        // The slowdown may have begun after the timer was set.
+        // Recompute the deadline, because the slowdown may have begun after the timer was set.
         let is_early = cx.overload.is_slowed() && now < deadline(cx, &self.flaps, id, suspicion);
         let may_be_starved = !refused && now.since(since) < patience::with_each(cx, seen, self);
         let is_overloaded = is_early || may_be_starved || cx.overload.is_saturated(now);
@@ -168,7 +168,8 @@ impl Suspects {
             send_control_ping(cx, id);
         }
         if !connected || must_wait || is_overloaded {
-            // A conclusive hint can be faster than the reply that shows connectivity.
+            // Retry sooner after a conclusive hint, which can arrive before the reply that shows
+            // connectivity.
             let retry = match refused && suspicion.conclusive {
                 true => now.since(since).clamp(REFUSED_WAIT, RETRY_INTERVAL),
                 false => RETRY_INTERVAL,
@@ -176,7 +177,8 @@ impl Suspects {
             cx.timers.set(Timer::Suspicion(id), now + retry);
             return None;
         }
-        // The suspect, or the local node's connectivity, may have recovered since the last probe.
+        // Require a recent probe: the suspect, or the local node's connectivity, may have recovered
+        // since the last one.
         let recent = cx.config.suspicion_min * EVIDENCE_AGE_MAX;
         // A slowed probe takes so long that it may have begun before the last refutation.
         let may_predate = cx.overload.is_slowed() && seen.history.was_refuted_within(wait, now);

@@ -1,8 +1,9 @@
 //! The evidence against one suspect, and its time to refute.
 //!
 //! A single reporter may be wrong, so the timeout starts long and each further reporter shortens it
-//! (Lifeguard §IV.B, LHA-Suspicion). If a quorum of reporters found the port closed, it is little more
-//! than a round trip. A member that refuted recently gets longer, so that a slow node does not flap.
+//! (Lifeguard §IV.B, LHA-Suspicion). If a quorum of reporters found the port closed, the timeout is
+//! little more than a round trip. A member that refuted recently gets more time, so that a slow
+//! node does not flap.
 
 use std::time::Duration;
 
@@ -42,18 +43,18 @@ pub(super) struct Suspicion {
     pub(super) checked: bool,
     /// When a local probe last failed.
     pub(super) probe_failed: Option<Instant>,
-    /// Whether members other than its observers were asked to probe it.
+    /// Whether members other than the suspect's observers were asked to probe it.
     pub(super) detoured: bool,
     /// Whether the local node had a crash hint, a refused port check and no ack.
     pub(super) conclusive: bool,
-    /// When its last packet arrived.
+    /// When the suspect's last packet arrived.
     spoke: Option<Instant>,
     reporters: Vec<NodeId>,
-    /// The reporters that found its port closed.
+    /// The reporters that found the suspect's port closed.
     refused: Vec<NodeId>,
     /// The members that got the local report, and whether it said that the port is closed.
     notified: Vec<(NodeId, bool)>,
-    /// Its observers that can still be expected to report.
+    /// The suspect's observers that can still be expected to report.
     observers: Vec<NodeId>,
 }
 
@@ -90,7 +91,8 @@ impl Suspicion {
         !known || refused
     }
 
-    /// Records that the local report goes to `to`. False if it did already, or the list is full.
+    /// Records that the local report is sent to `to`. Returns false if it was already sent there,
+    /// or the list is full.
     pub(super) fn mark_notified(&mut self, to: NodeId, refused: bool) -> bool {
         let new = !self.notified.contains(&(to, refused)) && self.notified.len() < NOTIFIED_MAX;
         if new {
@@ -131,7 +133,7 @@ impl Suspicion {
         self.started
     }
 
-    /// Whether it has outlasted a lost packet or a short stall.
+    /// Whether the suspicion has lasted longer than a lost packet or a short stall would explain.
     pub(super) fn is_long(&self, now: Instant) -> bool {
         now.since(self.started) >= LONG_AFTER
     }
@@ -174,8 +176,8 @@ impl Suspicion {
     }
 }
 
-/// The time to refute: the maximum with one reporter, down to the minimum with four, or with all
-/// that can be expected if those are fewer.
+/// The time to refute. It is at its maximum with one reporter and falls to its minimum with four,
+/// or with all expected reporters if there are fewer than four.
 pub(super) fn timeout(
     config: &Config,
     reporters: usize,

@@ -9,7 +9,8 @@ use crate::members::OBSERVERS_MAX;
 use crate::name::NodeId;
 use crate::time::Instant;
 
-/// In multiples of the usual silence. One more counts as isolation.
+/// The silence after which a node pings random members, in multiples of the usual silence. One
+/// multiple more counts as isolation.
 const RANDOM_PING_SILENCES: u32 = 2;
 
 #[derive(Debug, Default)]
@@ -76,8 +77,9 @@ impl Targets {
         })
     }
 
-    /// When the next neighbor is due. If most neighbors have just gone, the others' slots can be so
-    /// far off that the node would take the `silence` for isolation. Random pings then come first.
+    /// When the probe timer is next due, usually at the next neighbor's slot. If most neighbors
+    /// have just gone, the remaining slots can be so far off that the node would take the `silence`
+    /// for isolation. The result is then the earlier time at which random pings start.
     pub(super) fn next(&self, cx: &Context<'_>, silence: Duration) -> Option<Instant> {
         let (next, heard) = (self.schedule.next(interval(cx))?, cx.now.before(silence));
         let ping_at = heard + random_ping_silence(cx);

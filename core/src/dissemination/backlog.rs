@@ -16,14 +16,14 @@ use crate::time::Instant;
 
 /// Number of distinct peers with the local fingerprint that ends retransmission.
 const AGREEING_MIN: usize = 3;
-/// Maximum rumors per flush: about twenty datagrams per recipient. The rest go with the next one.
+/// Maximum rumors per flush: about twenty datagrams per recipient. The rest wait for the next flush.
 const FLUSH_RUMORS_MAX: usize = 256;
-/// The reduced fanout of routine updates, and the least for declarations in a mass failure. With one
-/// successor on each of two rings, every member gets two copies over independent paths.
+/// The fanout of routine updates, and the minimum fanout of declarations in a mass failure. With
+/// one successor on each of two rings, every member gets two copies over independent paths.
 pub(super) const FANOUT_MIN: usize = 2;
 /// Retransmissions that a rumor with a reduced fanout skips, since fewer duplicates will arrive.
 pub(super) const RETRANSMITS_SKIPPED: usize = 2;
-/// The urgency of the local node's own profile, and of other members'. Lower is more urgent.
+/// The urgency of the local node's own profile; `JOIN` is that of other profiles. Lower is more urgent.
 const OWN: u8 = 0;
 const JOIN: u8 = 3;
 
@@ -89,12 +89,12 @@ impl Backlog {
         full
     }
 
-    /// Whether nothing is fresh but the local node's own profile.
+    /// Whether no rumor other than the local node's own profile is fresh.
     pub(super) fn has_only_own(&self) -> bool {
         self.queue.fresh_urgencies().all(|urgency| urgency == OWN)
     }
 
-    /// Whether nothing is fresh but profiles of live members.
+    /// Whether all fresh rumors are profiles of live members.
     pub(super) fn has_only_joins(&self) -> bool {
         let first = self.queue.fresh_urgencies().find(|&urgency| urgency != OWN);
         first.is_none_or(|urgency| urgency == JOIN)
@@ -111,7 +111,8 @@ impl Backlog {
     ) -> Vec<Fresh> {
         self.pacing.on_flush(config.gossip_interval, now);
         let fresh = self.queue.take_fresh(FLUSH_RUMORS_MAX);
-        // The `heard` flag is in no fingerprint, so such a rumor keeps its full fanout.
+        // No fingerprint reflects the `heard` flag, so a declaration with that flag keeps its full
+        // fanout.
         let is_failure = |rumor: &Rumor| matches!(rumor, Rumor::Failed(failed) if !failed.heard);
         let failures = fresh.iter().filter(|(rumor, ..)| is_failure(rumor)).count();
         if failures > 0 {
@@ -142,7 +143,8 @@ impl Backlog {
         self.agreeing.clear();
     }
 
-    /// Records a peer with the local fingerprint. Once enough have it, the rumors it reflects go.
+    /// Records a peer with the local fingerprint. Once enough peers have it, drops the rumors that
+    /// the fingerprint reflects.
     pub(super) fn on_agreement(&mut self, peer: NodeId) {
         if self.is_empty() || self.agreeing.contains(&peer) {
             return;

@@ -18,9 +18,9 @@ pub(crate) struct Batch {
     full_form: Vec<Message>,
     refutations: Refutations,
     verdicts: Vec<Short>,
-    /// Sent in full if it remains the only one.
+    /// Sent in full if it is the batch's only refutation.
     first_refutation: Option<Rumor>,
-    /// Sent in full if it remains the only one.
+    /// Sent in full if it is the batch's only declaration.
     first_failure: Option<Rumor>,
     count: usize,
     /// An upper bound on the encoded size.
@@ -138,7 +138,7 @@ mod tests {
             (full(refutation, true), refutation(1), 5),
         ] {
             let apart = ROOM / message_bytes(&Message::Rumor(alone));
-            assert!(count >= apart * times, "{count}, {apart} apart");
+            assert!(count >= apart * times, "{count}, {apart} in full form");
             assert_eq!(messages.len(), 1);
             assert!((ROOM * 9 / 10..=ROOM).contains(&bytes(&messages)));
         }
@@ -238,8 +238,8 @@ mod tests {
             }
             assert!(!said.restates(&at(32_768)) && told(at(32_768)).is_none());
             assert!(told(at(-1)).is_none(), "a later one is held");
-            assert_eq!(told((*said).clone()), Some(said.clone()), "it is known");
-            assert_eq!(told(at(0)), None, "at this life it said something else");
+            assert_eq!(told((*said).clone()), Some(said.clone()), "a duplicate");
+            assert_eq!(told(at(0)), None, "another profile has this version");
             let mut others = [at(1), at(1), at(1)];
             others[0].tags = BTreeMap::from([("a".into(), "b".into())]);
             others[1].rpc_port += 1;

@@ -1,9 +1,10 @@
 //! The bootstrap period: gossip with a few fixed peers until the member list is stable.
 //!
-//! A joiner may be one of a whole fleet that starts at once. While its list grows, its ring neighbors
-//! change with every entry, and each would cost a handshake on hosts that are already busy. It therefore
-//! gossips joins with its first two ring successors, whatever joins later, and with those that send it
-//! updates. In a settled cluster these stay its neighbors. The seed announces the joiner itself.
+//! A joiner may be one of a whole fleet that starts at once. While its member list grows, its ring
+//! neighbors change with every entry, and each new neighbor would cost a handshake on hosts that
+//! are already busy. The joiner therefore gossips joins with fixed peers: the two ring successors
+//! that it had first, and the members that send it updates. In a settled cluster these stay its
+//! neighbors. The seed, not the joiner, announces the join.
 //!
 //! The time that the join request took measures how busy the hosts are, and scales the delays here.
 
@@ -14,17 +15,17 @@ use crate::time::Instant;
 
 /// Minimum time without a new member after which the list counts as complete.
 const STABLE: Duration = Duration::from_secs(1);
-/// Until a peer shows the same list, the wait is this many times the join latency, because a list
-/// also stands still when updates are late.
+/// Until a peer shows the same list, the wait for stability is this many times the join latency,
+/// because the list also stops growing when updates are late.
 const UNCONFIRMED_FACTOR: u32 = 8;
 /// Maximum length of the bootstrap period.
 const DURATION_MAX: Duration = Duration::from_secs(10);
 /// Time without any update after which the joiner starts anti-entropy.
 const UPDATE_WITHIN: Duration = Duration::from_millis(100);
-/// It also does after the join latency divided by this without a new member, because two joiners
-/// may hear only from each other.
+/// The joiner also starts anti-entropy if no member was added for the join latency divided by this,
+/// because two joiners may hear only from each other.
 const STALE_DIVISOR: u32 = 4;
-/// Maximum number of syncs for that second reason.
+/// Maximum number of syncs that are started because no member was added.
 const CHECKS_MAX: usize = 2;
 /// Number of peers that the joiner picks.
 const PICKED_MAX: usize = 2;
@@ -37,7 +38,7 @@ pub(super) struct Bootstrap {
     joined: Option<(NodeId, Instant, Duration)>,
     /// When a member was last added.
     learned: Instant,
-    /// Whether a peer has shown the same list since.
+    /// Whether a peer has shown the same list since a member was last added.
     confirmed: bool,
     peers: Vec<NodeId>,
     picked: usize,
@@ -123,7 +124,7 @@ impl Bootstrap {
             return (self.age(now) >= UPDATE_WITHIN).then_some(asked);
         }
         let stale = self.stale_at().is_some_and(|at| now >= at);
-        // The last peer first, because catching up already syncs with the first.
+        // Ask the last peer first, because the catch-up after the join already syncs with the first peer.
         let asked = self.peers.iter().rev().nth(self.checks);
         let asked = *asked.filter(|_| stale)?;
         self.checks += 1;
@@ -144,7 +145,7 @@ impl Bootstrap {
         stale_at.map_or(later, |at| at.min(later))
     }
 
-    /// The live bootstrap peers. `pick` returns a member that passes its argument.
+    /// The live bootstrap peers. `pick` returns a member that satisfies the predicate it is given.
     pub(super) fn peers(
         &mut self,
         is_present: impl Fn(NodeId) -> bool,
@@ -247,12 +248,12 @@ mod tests {
         assert_eq!(
             bootstrap.until(),
             Some(at(9700)),
-            "no peer confirms its list"
+            "no peer has confirmed the list"
         );
         bootstrap.on_agreement();
         assert_eq!(bootstrap.until(), Some(at(1300)));
         bootstrap.on_member_added(at(200));
-        assert_eq!(bootstrap.until(), Some(at(9800)), "nor this one");
+        assert_eq!(bootstrap.until(), Some(at(9800)), "the list is unconfirmed");
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! Batching under sustained churn, such as a rolling boot.
 //!
 //! Joins that arrive tens of milliseconds apart would each cost every node a packet per recipient.
-//! Once flushes have followed each other for a while, profile updates wait for others, and longer
-//! on a busy host. A single update or a short burst is not delayed.
+//! Once flushes have followed each other for a while, profile updates are delayed so that several share a
+//! packet. The delay is longer on a busy host. A single update or a short burst is not delayed.
 
 use std::time::Duration;
 
@@ -11,14 +11,14 @@ use crate::time::Instant;
 
 /// A pause of this many gossip intervals, beyond the delay itself, ends a run of flushes.
 const GAP_INTERVALS: u32 = 3;
-/// Length of a run, in gossip intervals, that causes no delay.
+/// Initial length of a run, in gossip intervals, during which there is no delay.
 const FREE_INTERVALS: u32 = 5;
-/// The delay is the rest of the run divided by this.
+/// The delay is the run's length beyond `FREE_INTERVALS`, divided by this.
 const RUN_DIVISOR: u32 = 4;
 /// Maximum delay on an idle host and on a busy one, in gossip intervals.
 const IDLE_INTERVALS_MAX: u32 = 3;
 const BUSY_INTERVALS_MAX: u32 = 25;
-/// Between those, the maximum is this many times the wait for the CPU.
+/// Within those bounds, the maximum delay is this many times the wait for the CPU.
 const LATENESS_FACTOR: u32 = 200;
 
 #[derive(Debug, Default)]

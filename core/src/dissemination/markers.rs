@@ -1,9 +1,9 @@
-//! Forwards [markers](crate::marker) by the rules for a change of tags.
+//! Forwards [markers](crate::marker) by the same rules as a change of tags.
 //!
 //! Invariants:
 //!
 //! 1. Markers read the batching delays but never change them, and have their own timer.
-//! 2. Only members that support markers are sent one.
+//! 2. A marker is sent only to members that support markers.
 //! 3. At most [`MARKERS_MAX`] are remembered. Each is sent once, and retransmitted at most
 //!    `retransmits_max` times.
 
@@ -22,8 +22,8 @@ use crate::time::Instant;
 
 /// Maximum number of remembered markers. A further one replaces the oldest.
 const MARKERS_MAX: usize = 1024;
-/// A younger marker is never replaced, since a late copy of it would be forwarded again. The new
-/// marker is dropped and counted instead.
+/// Minimum age at which a marker may be replaced, since a late copy of a replaced marker would be
+/// forwarded again. If all are younger, the new marker is dropped and counted.
 const RETENTION_MIN: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
@@ -133,8 +133,8 @@ impl Dissemination {
     }
 }
 
-/// Up to `count` recipients of a retransmission. A copy is missing, so a predecessor that sent none
-/// comes first.
+/// Up to `count` recipients of a retransmission. Ring predecessors come first: a copy is missing,
+/// so a predecessor that sent none may lack the marker.
 fn round_peers(cx: &mut Context<'_>, from: Option<NodeId>, count: usize) -> Vec<NodeId> {
     if count == 0 {
         return Vec::new();
@@ -149,8 +149,9 @@ fn round_peers(cx: &mut Context<'_>, from: Option<NodeId>, count: usize) -> Vec<
     peers
 }
 
-/// Replaces the peers that are too old by the first `count` successors on rings without any such
-/// member. Those rings connect all members that support markers.
+/// Removes the peers whose release does not support markers. If there are any, adds the first
+/// `count` successors on rings built only from members that support markers. Those rings connect
+/// all such members.
 fn supporting(cx: &Context<'_>, mut peers: Vec<NodeId>, count: usize) -> Vec<NodeId> {
     let supports = |member: &Member| is_supported_by(&member.profile.version);
     let all = peers.len();

@@ -1,8 +1,9 @@
 //! Dissemination: gossips accepted updates to the rest of the cluster.
 //!
-//! A fresh rumor waits a few milliseconds for others, then goes to the first ring successors, which
-//! do the same. On a healthy network, joins, leaves and tags go to two successors only. Periodic
-//! gossip rounds retransmit to random neighbors until enough of them show the local fingerprint.
+//! A fresh rumor waits a few milliseconds to be batched with others. It then goes to the first ring
+//! successors, which forward it in the same way. On a healthy network, joins, leaves and tags go to
+//! two successors only. Periodic gossip rounds retransmit to random neighbors until enough of them
+//! show the local fingerprint.
 //!
 //! Invariants:
 //!
@@ -43,10 +44,10 @@ use temporary::TemporaryPeers;
 const GOSSIP_PEERS: usize = 2;
 /// Approximate number of hops that a rumor takes to reach everyone.
 const HOPS: u32 = 5;
-/// A single leave is not batched at any hop, so a copy that is missing after the gossip interval
-/// divided by this was probably lost.
+/// A predecessor's copy of a single leave counts as lost after the gossip interval divided by this.
+/// The wait is short, because no hop delays such a leave for batching.
 const REPAIR_DIVISOR: u32 = 5;
-/// For this many turns on the CPU, a leave waits for others.
+/// On a busy host, the batching delay of a leave is this many times the wait for the CPU.
 const LEAVE_TURNS: u32 = 10;
 
 #[derive(Debug)]
@@ -56,7 +57,7 @@ pub(crate) struct Dissemination {
     bootstrap: Bootstrap,
     churn: Churn,
     markers: Markers,
-    /// A single leave that is the latest change, until its copies are due.
+    /// A single leave that is the latest change. It is kept until the predecessors' copies are due.
     leave: Option<Rumor>,
 }
 
@@ -122,7 +123,7 @@ impl Dissemination {
         self.backlog.pacing().lag(now) + self.churn.delay(now) * HOPS
     }
 
-    /// Changes only in [`Self::flush`].
+    /// When the current mass failure ends. The value changes only in [`Self::flush`].
     pub(crate) fn mass_failure_until(&self) -> Option<Instant> {
         self.backlog.pacing().mass_failure_until()
     }
@@ -152,7 +153,8 @@ impl Dissemination {
             let due = cx.now + cx.config.gossip_interval / REPAIR_DIVISOR;
             cx.timers.set_by(Timer::Gossip, due);
         }
-        // One draw per batch: the earliest of many would always be the shortest.
+        // Draw the random delay once per batch. With a draw per rumor, the earliest would always be
+        // near the minimum.
         if hold.is_zero() || !cx.timers.is_set(Timer::Flush) {
             cx.timers
                 .set_by(Timer::Flush, pacing.flush_at(&rumor, hold, cx.now, cx.rng));
@@ -181,7 +183,8 @@ impl Dissemination {
         self.churn.delay(cx.now).max(overload_delay(cx))
     }
 
-    /// A round waits for the duplicates that batching holds back, since each saves a retransmission.
+    /// When the next gossip round is due. It waits for the duplicates that batching holds back,
+    /// since each saves a retransmission.
     fn next_round(&self, cx: &Context<'_>) -> Instant {
         cx.now + cx.config.gossip_interval + self.batching_delay(cx) * 3
     }
@@ -243,7 +246,8 @@ impl Dissemination {
         }
     }
 
-    /// Declarations have their own pacing, and refutations count only on a busy host.
+    /// Whether a flush counts as churn. One with declarations does not, because they have their own
+    /// pacing. One with only refutations counts only on a busy host.
     fn is_churn(&self, cx: &Context<'_>, fresh: &[Fresh]) -> bool {
         let rumors = || fresh.iter().map(|fresh| &fresh.rumor);
         let is_update = |rumor| !self.backlog.queue().is_restated(rumor);
@@ -310,7 +314,8 @@ impl Dissemination {
         let mut peers = self.bootstrap_peers(cx).unwrap_or_else(|| cx.neighbors());
         cx.rng.shuffle(&mut peers);
         if self.backlog.queue().has_routine_due() {
-            // A copy is missing, so the predecessor that should have sent it may lack the rumor.
+            // Predecessors go first: a copy is missing, so the one that should have sent it may
+            // lack the rumor.
             let predecessors = cx.rings().predecessors();
             peers.sort_by_key(|peer| !predecessors.contains(peer));
         }
@@ -407,7 +412,8 @@ mod tests {
     use crate::context::fixture::{Fixture, contact, profile};
     use crate::output::Target;
 
-    /// A node of 30 that has queued the profile of a non-member, received from its first successor.
+    /// A node in a cluster of 30. It has queued the profile of a non-member, received from its
+    /// first successor.
     fn with_rumor() -> (Fixture, Dissemination) {
         let mut node = Fixture::new(30);
         let mut gossip = Dissemination::new(&node.cx());

@@ -1,7 +1,7 @@
 //! Batching delays: how long a fresh rumor waits for others to share its packet.
 //!
 //! The delay grows under load and decays when idle. Failure declarations have their own, longer
-//! delay, because they took seconds to reach and rarely come alone.
+//! delay, because the failures already took seconds to detect and rarely come alone.
 
 use std::time::Duration;
 
@@ -11,13 +11,13 @@ use crate::time::Instant;
 
 /// Growth of the delay per flush under load.
 const GROWTH: f64 = 1.5;
-/// The same for declarations, once several have come in a row.
+/// Growth of the delay of declarations per flush, once several have come in a row.
 const FAILURES_GROWTH: f64 = 2.5;
 /// Idle time that halves the delay.
 const HALF_LIFE: Duration = Duration::from_millis(100);
 /// A flush within this many delays of the previous one counts as load.
 const BUSY_DELAYS: u32 = 2;
-/// The same for flushes with declarations.
+/// Like `BUSY_DELAYS`, for flushes with declarations.
 const FAILURES_BUSY_DELAYS: u32 = 5;
 /// For this long after a flush, its declarations may still be in flight.
 const FAILURES_IN_FLIGHT: Duration = Duration::from_secs(1);
@@ -27,11 +27,11 @@ const FAILURES_DELAY_MIN: Duration = Duration::from_millis(20);
 const SMALL_CLUSTER_MAX: usize = 256;
 /// Number of declarations in a row that make a mass failure.
 const MASS_FAILURE: usize = 45;
-/// A flush with fewer declarations is the tail of a mass failure.
+/// A flush with fewer declarations than this is sparse, as at the end of a mass failure.
 const SPARSE: usize = 5;
-/// Each such flush divides the delay by this.
+/// Each sparse flush divides the delay of declarations by this.
 const SPARSE_DIVISOR: u32 = 3;
-/// Time without a declaration that ends a row. Longer than the maximum delay.
+/// Time without a declaration that ends a run of declarations. Longer than the maximum delay.
 const ROW_GAP: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
@@ -52,7 +52,7 @@ impl Pacing {
     }
 
     /// Whether a rumor is a single leave or a single crash, which is flushed at once. At most one
-    /// is per instant.
+    /// rumor per instant qualifies.
     pub(super) fn is_immediate(&self, rumor: &Rumor, now: Instant) -> bool {
         let delay = match rumor {
             Rumor::Failed(failed) if failed.refused => &self.failures,

@@ -1,7 +1,8 @@
 //! The rumor queue: at most one rumor per member, indexed by member and by send priority.
 //!
-//! A storm queues thousands, so each operation on one rumor takes logarithmic time. Only the end of a
-//! gossip round and an agreement pass over all of them.
+//! A storm queues thousands of rumors, so each operation on one rumor takes logarithmic time. A
+//! pass over all of them is needed only at the end of a gossip round, and when enough peers show
+//! the local fingerprint.
 
 use std::collections::BTreeMap;
 
@@ -94,7 +95,8 @@ impl Queue {
         }
     }
 
-    /// Drops a finished rumor, or else the least urgent, most sent and newest.
+    /// Drops a finished rumor if there is one. Otherwise drops the least urgent rumor, and among
+    /// those the most sent and then the newest.
     pub(super) fn drop_least(&mut self) {
         let ranks = &self.order.ranks;
         let last = ranks.last_key_value();
@@ -272,7 +274,7 @@ struct Position {
 }
 
 impl Queued {
-    /// Whether this is the same state as `rumor`, which is about the same member.
+    /// Whether the queued rumor reports the same state as `rumor`, which must be about the same member.
     fn is(&self, rumor: &Rumor) -> bool {
         self.rumor.standing() == rumor.standing()
     }

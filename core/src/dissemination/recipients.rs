@@ -6,7 +6,7 @@ use crate::name::NodeId;
 
 pub(super) struct Recipient {
     pub(super) id: NodeId,
-    /// Its index among the successors, or 0 for a direct peer that is not one.
+    /// Its index among the successors, or 0 for a direct peer that is not a successor.
     rank: usize,
 }
 
@@ -24,7 +24,8 @@ impl Recipient {
         recipients.collect()
     }
 
-    /// Whether it is within the rumor's fanout, and neither its subject nor its sender.
+    /// Whether this recipient is within the rumor's fanout, and is neither the rumor's subject nor
+    /// its sender.
     pub(super) fn needs(&self, fresh: &Fresh) -> bool {
         self.rank < fresh.fanout && fresh.from != Some(self.id) && fresh.rumor.id() != self.id
     }

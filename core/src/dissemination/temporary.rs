@@ -1,7 +1,7 @@
 //! Temporary gossip peers: members that receive every fresh rumor for a while.
 //!
-//! A member that just returned may have a whole side of a partition behind it, and one that just
-//! joined is on nobody's rings yet.
+//! A member that just returned may be the only link to a whole side of a partition, and a member
+//! that just joined is on nobody's rings yet.
 
 use std::collections::BTreeMap;
 
@@ -12,9 +12,10 @@ use crate::time::Instant;
 const PEERS_MAX: usize = 64;
 /// A member whose return is known only from gossip is added only if there are fewer temporary peers
 /// than this. Each peer costs every node a handshake and a copy of all rumors, which delays a merge
-/// on busy hosts. Without any, sides merge slowly.
+/// on busy hosts. With no such peer at all, sides merge slowly.
 const INDIRECT_MAX: usize = 1;
-/// Approximate number of nodes that add such a member. Handshakes from all could overload it.
+/// Approximate number of nodes that add a member whose return they know only from gossip.
+/// Handshakes from all nodes could overload that member.
 const INDIRECT_SAMPLE: usize = 16;
 /// A joiner is added only if there are fewer temporary peers than this. In a join storm, a higher
 /// limit would cost the seed megabytes of traffic.

@@ -1,9 +1,9 @@
-//! Ignores absurd incarnations and admissions, which their owner could never exceed.
+//! Ignores absurdly high incarnations and admissions, which a member could never exceed to refute them.
 //!
 //! Any fixed limit has the same flaw as the end of the integer range: a report at exactly the limit
 //! cannot be refuted. So the ceiling rises by one step, at most once per second, while reports
-//! exceed it. A refutation just above it is accepted at once or when it is repeated, and reaching
-//! half of the range takes 17 years of such reports.
+//! exceed it. A refutation just above the ceiling is accepted at once or when it is repeated. Such
+//! reports would take 17 years to raise the ceiling to half of the integer range.
 
 use std::time::Duration;
 
@@ -12,11 +12,11 @@ use crate::member::{Admission, Incarnation, Life, Standing, State};
 use crate::message::{Message, Packet, Refusal, Rumor};
 use crate::time::Instant;
 
-/// A million joins of one name, and a start time 140,000 years from now.
+/// The initial ceiling. It allows a million joins of one name, and a start time 140,000 years from now.
 const INITIAL: Life = life(1 << 20, 1 << 52);
 const STEP: Life = life(4, 1 << 24);
 const STEP_INTERVAL: Duration = Duration::from_secs(1);
-/// A stored value above this was accepted by release 0.1.0, which had no ceiling.
+/// The limit for stored values. Only release 0.1.0, which had no ceiling, can have stored a higher one.
 const HIGHEST: Life = life(u32::MAX / 2, u64::MAX / 2);
 
 /// The highest admission and the highest incarnation that the node believes.
@@ -27,7 +27,8 @@ pub(super) struct Ceiling {
 }
 
 impl Ceiling {
-    /// Discards the absurd parts of the stored state, and starts at or above the rest.
+    /// Discards the absurd parts of the stored state. The ceiling starts at or above all remaining
+    /// values.
     pub(super) fn restore(start: &mut Start) -> Self {
         let mut limit = INITIAL;
         let mut keep = |stored: Life| {
@@ -53,7 +54,7 @@ impl Ceiling {
         }
     }
 
-    /// Removes what exceeds the ceiling from a packet. Returns how many reports that were.
+    /// Removes the reports that exceed the ceiling from a packet, and returns their number.
     pub(super) fn screen(&mut self, now: Instant, packet: &mut Packet) -> u64 {
         let mut ignored = 0;
         let mut admits = |life: Life| {
@@ -105,7 +106,8 @@ fn screen(message: &mut Message, admits: &mut impl FnMut(Life) -> bool) -> bool 
                 return admits(life(admission.0, 0));
             }
         }
-        // Batched reports are relative to what the receiver holds.
+        // Batched reports need no check, because their versions are relative to those that the
+        // receiver holds.
         Message::Verdicts(_) | Message::Refutations(_) => {}
         Message::Ack(_)
         | Message::Nack(_)
@@ -116,7 +118,7 @@ fn screen(message: &mut Message, admits: &mut impl FnMut(Life) -> bool) -> bool 
     true
 }
 
-/// A removal says nothing about the incarnation.
+/// The version to check against the ceiling. For a removal, only the admission counts.
 fn claimed(standing: Standing) -> Life {
     match standing.state {
         State::Removed => life(standing.life.admission.0, 0),

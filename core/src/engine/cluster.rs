@@ -128,7 +128,8 @@ impl Engine {
             leave::notify_lost(cx, self.partitions.reachability().lost);
         }
         self.reset(now, !grant.is_explicit());
-        // The grant is the cluster's first packet. Earlier silence would look like isolation.
+        // Count the grant as the cluster's first packet. The silence before it would otherwise look
+        // like isolation.
         self.detector.on_packet(now);
         let granted = &grant.message;
         if !granted.quorum {
@@ -253,7 +254,7 @@ impl Engine {
         self.finish_leave(now);
     }
 
-    /// Unsent rumors, such as a removal, would otherwise be lost.
+    /// Sends the fresh rumors, such as a removal, which would otherwise be lost.
     fn flush_before_leaving(&mut self, now: Instant) {
         if self.dissemination.has_fresh() {
             self.flush(now);
@@ -313,8 +314,9 @@ impl Engine {
         }
     }
 
-    /// Handles another process with the local name. At the local address it can only be a
-    /// predecessor. Elsewhere it is running, and the one that started first keeps the name.
+    /// Handles another process with the local name. If it has the local address, it can only be an
+    /// earlier process of this node. At another address it is still running, and the process that
+    /// started first keeps the name.
     fn on_name_conflict(&mut self, now: Instant, other: &Profile) {
         let own = self.profile();
         if other.life < own.life {
@@ -327,7 +329,7 @@ impl Engine {
     }
 
     /// Gives up this node's name, because another process answers to it at this node's advertised
-    /// address. The node continues alone. It sends no leave message, which would evict the owner.
+    /// address. The node continues alone. It sends no leave message, which would evict the other process.
     pub fn concede_name(&mut self, now: Instant) {
         if !self.shared.local.is_leaving() && !self.shared.local.is_withdrawn() {
             self.yield_name(now, self.profile().address);
@@ -390,7 +392,7 @@ impl Engine {
         self.shared.at(now).signal(Signal::Resume(change, true));
     }
 
-    /// Forgets the current cluster. `is_discovered`: discovery found the next one.
+    /// Forgets the current cluster. `is_discovered` is true if discovery found the next cluster.
     fn reset(&mut self, now: Instant, is_discovered: bool) {
         self.shared.reset();
         self.detector.reset();

@@ -19,8 +19,8 @@ impl Engine {
         self.apply(now, decision);
     }
 
-    /// The members to hold an idle TCP connection to: those of which this node is a primary observer,
-    /// unless their release predates crash hints. It changes only with an
+    /// The members to hold an idle TCP connection to: those of which this node is a primary
+    /// observer, unless their release predates crash hints. The list changes only with an
     /// [`Output::Changed`](crate::Output::Changed).
     pub fn watched(&mut self, now: Instant) -> Vec<Arc<Profile>> {
         let cx = &mut self.shared.at(now);
@@ -36,8 +36,8 @@ impl Engine {
             .collect()
     }
 
-    /// Reports that the connection to a [watched](Self::watched) member was closed in order, not
-    /// reset, and that a new one was refused. A member that answers the resulting probe is unaffected.
+    /// Reports that the connection to a [watched](Self::watched) member was closed cleanly, not reset,
+    /// and that a new one was refused. A member that answers the resulting probe is unaffected.
     pub fn handle_crash_hint(&mut self, now: Instant, at: &Contact) {
         self.detector.on_crash_hint(&mut self.shared.at(now), at);
     }
@@ -107,7 +107,8 @@ impl Engine {
         }
     }
 
-    /// After a long silence the fault was probably local, so suspects get the benefit of the doubt.
+    /// Records a packet. If it ends a long silence, the fault was probably local, so suspects get
+    /// more time.
     pub(super) fn on_any_packet(&mut self, now: Instant) {
         let silence = self.detector.on_packet(now);
         if is_deaf(&self.shared.config, silence) {
@@ -156,10 +157,11 @@ impl Engine {
             self.detector.penalize();
             self.refute(now, suspect.life, Some(from));
         }
-        // While gossip is batched, it may not reach the reporter within the suspicion timeout.
+        // While gossip is batched, send the refutation directly. Gossip may not reach the reporter
+        // within the suspicion timeout.
         let cx = &mut self.shared.at(now);
         if suspect.id == cx.me && !cx.local.is_leaving() && self.dissemination.is_batching(cx) {
-            // A report of a closed port leaves no time for a second try.
+            // Use a stream after a report of a closed port, which leaves no time for a second try.
             let class = match suspect.refused {
                 true => Class::Reliable,
                 false => Class::Datagram,

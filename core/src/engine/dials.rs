@@ -25,9 +25,9 @@ impl Engine {
 
     /// Whether to open a connection for a packet that has none. If not, the driver drops the packet.
     ///
-    /// A node without a [`Engine::slowdown`] always may. Otherwise dials share a budget, in which
-    /// neighbors and reliable packets come first. Joins by address are exempt, and so are the voters
-    /// that the node is asking for their vote, unless it is saturated.
+    /// A node without a [`Engine::slowdown`] may always dial. Otherwise dials share a budget, in
+    /// which neighbors and reliable packets come first. Joins by address are exempt. Dials to the
+    /// voters that the node is asking for their vote are exempt too, unless the node is saturated.
     pub fn admit_dial(&mut self, now: Instant, to: &Target, class: Class) -> bool {
         let cx = &mut self.shared.at(now);
         let Target::Node(contact) = to else {

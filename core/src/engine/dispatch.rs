@@ -30,7 +30,8 @@ impl Engine {
         let id = from.id();
         self.shared.stats.unbelieved += self.ceiling.screen(now, &mut packet);
         if id == self.shared.local.id() {
-            // Two processes with one name learn of the conflict from other members.
+            // Ignore a sender with the local name. Both processes learn of the conflict from other
+            // members.
             self.shared.stats.unbelieved += 1;
             return;
         }
@@ -82,7 +83,8 @@ impl Engine {
     /// removed, in which case its messages are ignored.
     fn screen_sender(&mut self, now: Instant, from: &Contact, packet: &Packet) -> bool {
         let (id, joins) = (from.id(), packet.messages.iter().any(is_about_joining));
-        // Without autoheal, a leave message also goes to the other side. A reply would merge the two.
+        // Without autoheal, a leave message also goes to the other side of a partition. Do not
+        // reply, because that would merge the two sides.
         let is_own_leave = |rumor: &Rumor| rumor.id() == id && rumor.is_leave();
         if !self.shared.config.autoheal
             && !self.shared.roster.is_present(id)
@@ -113,8 +115,9 @@ impl Engine {
             && let Some(admission) = cx.roster.ended(id, Admission::default())
             && cx.may_notify(from)
         {
-            // The name has a new holder. A removed process has to hear of its removal before it
-            // hears of that one; a later admission ignores the message.
+            // The sender may be a removed process whose name has a new holder. It must hear of its
+            // removal before it hears of the new holder. A process with a later admission ignores
+            // the message.
             for class in [Class::Datagram, Class::Reliable] {
                 cx.reply(
                     from,
@@ -231,7 +234,7 @@ impl Engine {
             }
             Message::Records(records) => self.on_records(now, from, &records),
             Message::Want(ids) => exchange::send_records(&mut self.shared.at(now), from, &ids),
-            // The sender has joined this cluster since.
+            // Outdated: the sender has joined this cluster since it sent the message.
             Message::WrongCluster => {}
         }
     }

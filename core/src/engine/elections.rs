@@ -14,8 +14,8 @@ impl Engine {
     /// The guarantees need a driver whose clock runs within 5% of true time and does not stop.
     ///
     /// # Errors
-    /// If `lease` is out of range, the node has this campaign or too many, or its settings or the
-    /// version of a member rule out elections.
+    /// If `lease` is out of range, the node already campaigns in this election or in too many, or
+    /// its settings or the version of a member rule out elections.
     pub fn campaign(
         &mut self,
         now: Instant,
@@ -43,9 +43,10 @@ impl Engine {
         });
     }
 
-    /// Releases a grant whose campaign has ended, also before this node restarted. Call it only
-    /// when the work has certainly stopped. `token` and `key` are those of
-    /// [`CandidacyState::Leading`](crate::voting::CandidacyState::Leading); with others, nothing happens.
+    /// Releases a grant whose campaign has ended, even if it ended before this node restarted. Call
+    /// it only when the work has certainly stopped. `token` and `key` are those of
+    /// [`CandidacyState::Leading`](crate::voting::CandidacyState::Leading); with other values,
+    /// nothing happens.
     pub fn release(&mut self, now: Instant, name: ElectionName, token: u64, key: u64) {
         self.vote(now, |voting, fleet| {
             voting.release(fleet, name, token, key);
@@ -72,8 +73,8 @@ impl Engine {
         self.vote(now, |voting, _| voting.forget_floor());
     }
 
-    /// Keeps [`Elections::leaders`] current for this long. A voter always knows them. Any other
-    /// member asks a voter once a second.
+    /// Keeps [`Elections::leaders`] current for this long. A voter always knows the leaders. Any
+    /// other member asks a voter once a second.
     pub fn observe_elections(&mut self, now: Instant, duration: Duration) {
         self.vote(now, |voting, _| voting.observe_leases(now + duration));
     }

@@ -16,8 +16,9 @@ use crate::voting::VotingState;
 impl Engine {
     // ---- seeds ----
 
-    /// Reports a node that discovery found. It is ignored while discovery is off or a join or leave
-    /// is in progress, if it is a live member, and if it is a failed one and autoheal is off.
+    /// Reports a node that discovery found. The report is ignored while discovery is off or a join
+    /// or leave is in progress. It is also ignored for a live member, and for a failed member if
+    /// autoheal is off.
     ///
     /// A new node forms no cluster until each such node has answered, or has been silent for
     /// [`Config::suspicion_max`](crate::Config::suspicion_max).
@@ -40,13 +41,14 @@ impl Engine {
         self.update_seed_wait(now);
     }
 
-    /// Reports that the operator has changed the seeds. As after a restart, the node no longer takes a
-    /// seed in another cluster for a sign that its own has formed twice.
+    /// Reports that the operator has changed the seeds. From then on, as after a restart, a seed in
+    /// another cluster is no longer a sign that this node's cluster was formed twice.
     pub fn handle_seeds_replaced(&mut self, now: Instant) {
         self.vote(now, |voting, _| voting.forget_founding());
     }
 
-    /// A new node asks a member that leaves, because it may have found the cluster under another id.
+    /// If the local node is new, asks a member that left for admission. That member may have left
+    /// because it found the cluster under another id.
     pub(super) fn follow_leaver(&mut self, now: Instant, id: NodeId) {
         let roster = &self.shared.roster;
         if self.shared.local.is_forming()
@@ -71,7 +73,7 @@ impl Engine {
 
     // ---- certainty ----
 
-    /// Why the member list may not stand for the cluster, as of the last [`Engine::poll_output`].
+    /// Why the member list may not reflect the whole cluster, as of the last [`Engine::poll_output`].
     /// While this is `Some`, an answer such as "no member has this tag" or "this node owns that key"
     /// may be wrong. It does not depend on [`Config::quorum`](crate::Config::quorum).
     pub fn uncertainty(&self) -> Option<Uncertainty> {
@@ -88,7 +90,7 @@ impl Engine {
         self.quorum.support(roster, me, !self.has_reached_cluster())
     }
 
-    /// Runs between inputs, so that it sees no member list that is half merged.
+    /// Updates the uncertainty. Runs between inputs, so that it never sees a half-merged member list.
     pub(super) fn update_certainty(&mut self) {
         let (roster, local) = (&self.shared.roster, &self.shared.local);
         let support = self.support();

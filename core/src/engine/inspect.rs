@@ -10,7 +10,7 @@ use crate::time::Instant;
 use crate::voting::{VoteRecord, VotingState};
 
 impl Engine {
-    /// The same node as a long-standing member of this roster.
+    /// Turns the node into a long-standing member of this roster.
     pub(crate) fn among(mut self, roster: Roster, now: Instant) -> Self {
         roster
             .members()
@@ -23,7 +23,7 @@ impl Engine {
         self
     }
 
-    /// Enables voting on such a member.
+    /// Enables voting on a long-standing member: see `among`.
     pub(crate) fn enable_settled_voting(&mut self, now: Instant, like: Option<VoteRecord>) {
         self.install(now, |fleet, seed| VotingState::settled(fleet, like, seed));
     }

@@ -61,7 +61,8 @@ impl Engine {
         }
     }
 
-    /// Handles the records that anti-entropy brought. A joiner does not gossip the list it reads.
+    /// Handles the records that anti-entropy brought. A joiner does not gossip the list that it is
+    /// fetching.
     pub(super) fn on_records(&mut self, now: Instant, from: &Contact, records: &[Rumor]) {
         self.dissemination.on_update(from.id(), now);
         let (gossip, cluster) = (
@@ -80,7 +81,7 @@ impl Engine {
         self.detector.start_queued(&mut self.shared.at(now));
     }
 
-    /// Merges a record, except that the detector decides about one that fails a live member.
+    /// Merges a record. If the record marks a live member as failed, the detector decides instead.
     fn on_record(&mut self, now: Instant, from: &Contact, record: &Rumor, gossip: bool) {
         let standing = record.standing();
         let is_outranked = |member: &Member| member.is_present() && standing > member.standing;
@@ -156,14 +157,15 @@ impl Engine {
         match transition {
             Transition::Stale | Transition::Unknown => {
                 if matches!(rumor, Rumor::Removed { .. }) {
-                    // It may end a voter's seat although the member has rejoined since.
+                    // Even a stale removal may end a voter's seat, although the member has rejoined
+                    // since.
                     self.recount(now, id);
                 }
                 self.on_stale(rumor);
             }
             Transition::Full => self.shared.stats.over_limit += 1,
             Transition::BelowFloor(stored) => {
-                // The reaped node may be running after all.
+                // The reaped node may be running after all, so give it a chance to refute.
                 if let Rumor::Alive(profile) | Rumor::Absent { profile, .. } = rumor {
                     let (name, address) = (profile.name.clone(), profile.address);
                     self.notify_failed(now, &Contact { name, address }, stored.standing.life);
@@ -269,7 +271,8 @@ impl Engine {
             self.signal_membership();
         }
         self.on_view_changed(now, id);
-        // Failures and removals from while the node was alone were never gossiped.
+        // Sync with the first peer, because failures and removals from the time when the node was
+        // alone were never gossiped.
         let roster = &self.shared.roster;
         if roster.present() == 2 && (roster.failed() > 0 || roster.tombstones().next().is_some()) {
             self.sync_with(now, id);
@@ -328,14 +331,14 @@ impl Engine {
         self.detector.start_queued(&mut self.shared.at(now));
     }
 
-    /// Follows a change to a member that is not in the fingerprint.
+    /// Handles a change to a member that is not in the fingerprint.
     fn on_absent_changed(&mut self, now: Instant, id: NodeId) {
         self.shared.outbox.mark_changed(id);
         self.recount(now, id);
         self.update_quorum(now);
     }
 
-    /// Follows a change of the fingerprint.
+    /// Handles a change of the fingerprint.
     pub(super) fn on_view_changed(&mut self, now: Instant, id: NodeId) {
         self.on_health_changed(now, id);
         self.dissemination.on_view_changed();
@@ -345,7 +348,7 @@ impl Engine {
         self.update_quorum(now);
     }
 
-    /// Follows a member's joining, going, or changing between healthy and suspected.
+    /// Handles a member that joined, stopped being live, or changed between healthy and suspected.
     pub(super) fn on_health_changed(&mut self, now: Instant, id: NodeId) {
         self.shared.outbox.mark_changed(id);
         self.recount(now, id);

@@ -11,8 +11,8 @@ use crate::time::Instant;
 impl Engine {
     /// Reaps the members whose autoclean time is over, on a side that has quorum and stays up.
     ///
-    /// While members are counted, those lost to a partition are kept: a majority that reaped them
-    /// could split again, and both parts would have quorum. Voting needs no such exception.
+    /// If quorum is counted from the member list, members lost to a partition are kept: a majority that
+    /// reaped them could split again, and both parts would have quorum. Voting needs no such exception.
     pub(super) fn reap(&mut self, now: Instant) {
         let (quorum, cx, evidence) = self.quorum_at(now);
         if !quorum.may_reap(&cx, evidence) {

@@ -30,8 +30,8 @@ impl Engine {
         self.remove_known(now, name, None)
     }
 
-    /// [`Engine::remove`], which also accepts a node that is no longer listed if the caller knows
-    /// the admission at which it was `reaped`.
+    /// Like [`Engine::remove`], but also accepts a node that is no longer listed, if the caller
+    /// passes the admission at which that node was `reaped`.
     ///
     /// # Errors
     /// If `name` is this node or is unknown.

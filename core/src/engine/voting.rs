@@ -114,7 +114,7 @@ impl Engine {
         self.vote(now, |voting, fleet| voting.on_stored(fleet, revision));
     }
 
-    /// Reports whether the record cannot be stored at present. The other members then leave this
+    /// Reports whether storing the record currently fails. While it does, the other members leave this
     /// node out of their [`QuorumStatus::margin`], and choose no voter set that depends on its vote.
     pub fn set_storage_failing(&mut self, now: Instant, failing: bool) {
         self.vote(now, |voting, fleet| {
@@ -221,7 +221,8 @@ impl Engine {
         if self.detector.may_hide_partition(&self.shared.at(now)) {
             self.vote(now, VotingState::demand_renewal);
         }
-        // Stale rings and a joiner's rings lead to cold connections; a later sweep is soon enough.
+        // Pass no neighbors while the rings are stale or the node is slowed or bootstrapping,
+        // because contacting them would open new connections. A later sweep is soon enough.
         let rings = &self.shared.rings;
         let is_warm = !rings.is_stale()
             && !self.shared.overload.is_slowed()

@@ -22,7 +22,7 @@ pub(crate) struct Applicant {
 pub(super) struct Conditions {
     /// A local join or leave has to finish first.
     pub(super) busy: bool,
-    /// The local node is joining the applicant instead.
+    /// The local node and the applicant are joining each other, and the local node has to move.
     pub(super) yields: bool,
     /// The local node is down, and the applicant is not a voter that could restore quorum.
     pub(super) closed: bool,
@@ -71,7 +71,7 @@ impl Applicant {
         }
     }
 
-    /// Whether it was admitted to the local cluster before.
+    /// Whether the applicant was admitted to the local cluster before.
     fn is_returning(&self, cx: &Context<'_>) -> bool {
         self.request.admitted && self.request.cluster == cx.local.cluster()
     }
@@ -84,7 +84,8 @@ impl Applicant {
             && super::stays_apart(cx, self.contact.id())
     }
 
-    /// The address of a live member with its name, if that is another process at another address.
+    /// The address of a live member with the applicant's name, if that is another process at
+    /// another address.
     pub(super) fn name_holder(&self, cx: &Context<'_>) -> Option<SocketAddr> {
         let member = cx
             .roster
@@ -142,7 +143,7 @@ impl Applicant {
         others.retain(|&id| id != self.contact.id() && id != cx.me);
         if others.len() >= count_max {
             cx.rng.shuffle(&mut others);
-            // The applicant then dials members that it needs a connection to anyway.
+            // Prefer the applicant's future neighbors, to which it needs connections anyway.
             let neighbors = cx.observers(self.contact.id(), Member::is_healthy);
             others.sort_by_key(|id| !neighbors.contains(id));
             others.truncate(count_max - 1);

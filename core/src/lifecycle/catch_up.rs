@@ -1,5 +1,5 @@
-//! Fetching the member list after admission. A long one is read from other members, so that a join
-//! storm does not read it all from the seed.
+//! Fetching the member list after admission. A long list is read from other members, so that the
+//! seed does not have to serve every joiner in a join storm.
 
 use std::time::Duration;
 
@@ -17,8 +17,8 @@ const DELAY_MIN: Duration = Duration::from_millis(25);
 const DELAY_MAX: Duration = Duration::from_millis(500);
 /// Number of consecutive syncs with one member. Each further member costs a handshake.
 const SYNCS_PER_SOURCE: usize = 3;
-/// A list that would fill no more grants than this is first read from the seed, which needs no
-/// handshake.
+/// A list that would fit in this many grants is first read from the seed, because a connection to
+/// the seed is already open.
 const SEED_GRANTS_MAX: usize = 2;
 /// A sync that adds this many members probably ended at a message limit.
 const LARGE_SYNC: usize = RECORDS_MAX / 4;
@@ -28,7 +28,8 @@ const LARGE_SYNC_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time without a new member after which the list counts as complete, even if churn keeps the
 /// fingerprints from matching.
 const STABLE: Duration = Duration::from_secs(1);
-/// The least time to catch up after a change of cluster, whose preparation may have used up the join's.
+/// The minimum time to catch up after a change of cluster. Preparing for the change may have used
+/// up the join's timeout.
 const TIME_MIN: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
@@ -86,14 +87,16 @@ impl CatchUp {
         self.deadline
     }
 
-    /// Call once the members of the grant are merged. One that is failed here may need a sync.
+    /// Call once the members of the grant are merged. If the local roster has one of them as
+    /// failed, a sync may still be needed.
     pub(super) fn on_grant_merged(&mut self, cx: &Context<'_>) {
         let all_live = self.sources.iter().all(|&id| cx.roster.is_present(id));
         self.has_all = self.sources.len() >= self.goal_size && all_live;
     }
 
-    /// A large list takes many syncs. The next follows at once if this one was full, or else when its
-    /// records have stopped for as long as they took to arrive.
+    /// Counts a new member and schedules the next sync, since a large list takes many. If the
+    /// current sync was full, the next starts at once. Otherwise it starts when no record has
+    /// arrived for as long as the current sync has taken.
     pub(super) fn on_member_added(&mut self, cx: &mut Context<'_>) {
         self.learned = cx.now;
         self.added += 1;
@@ -101,7 +104,7 @@ impl CatchUp {
             cx.timers.set(Timer::Join, cx.now);
         } else if self.added >= LARGE_SYNC {
             let took = cx.now.since(self.synced).max(DELAY_MIN);
-            // Members also arrive by gossip, which must not postpone the next step for good.
+            // Members also arrive by gossip, which must not postpone the next step indefinitely.
             let latest = (self.synced + LARGE_SYNC_TIMEOUT * 2).min(self.ends(cx));
             cx.timers.set(Timer::Join, latest.min(cx.now + took));
         }
@@ -141,7 +144,7 @@ impl CatchUp {
     /// Schedules the next step and returns the member to sync with now.
     pub(super) fn next_source(&mut self, cx: &mut Context<'_>, peers: Option<&[NodeId]>) -> NodeId {
         let next = if self.is_large(cx) {
-            // Only a source that did not deliver is replaced.
+            // Move to the next source only if the current one delivered too few members.
             if self.syncs > 0 && self.added < LARGE_SYNC {
                 self.syncs += SYNCS_PER_SOURCE;
             }

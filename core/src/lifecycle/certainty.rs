@@ -1,8 +1,8 @@
-//! Whether the local member list stands for the cluster, so that the node may answer from it.
+//! Whether the local member list reflects the whole cluster, so that the node may answer from it.
 //!
 //! A node that lists only itself may be the whole cluster, or may not have found the rest. Every
-//! interface that answers for the cluster reads one value to tell these apart. It follows the voter
-//! set and not the quorum rule, which may report quorum for any node.
+//! interface that answers for the cluster reads one value to tell these cases apart. That value
+//! depends on the voter set and not on the quorum rule, which may report quorum for any node.
 //!
 //! ```text
 //!   NotReached ─▶ certain ◀─▶ Isolated
@@ -18,11 +18,11 @@ use crate::uncertainty::{Support, Uncertainty};
 pub(super) struct Certainty {
     has_reached: bool,
     is_isolated: bool,
-    /// Whether a member that has reached the cluster has admitted the node, and so given it the list.
+    /// Whether the node was admitted by a member that had reached the cluster and so had the full list.
     has_list: bool,
     /// Since when a node that has not reached its cluster has had a peer or a quorum.
     contact_since: Option<Instant>,
-    /// Whether that has lasted long enough for the other running members to appear.
+    /// Whether that contact has lasted long enough for the other running members to appear.
     has_waited: bool,
 }
 
@@ -50,7 +50,8 @@ impl Certainty {
         self.has_waited = waited.is_some_and(|time| time >= cx.config.suspicion_min);
     }
 
-    /// `is_isolated`: the failure detector hears no member, whatever the roster says.
+    /// Updates the state. `is_isolated` is true if the failure detector hears no member, whatever
+    /// the roster says.
     pub(super) fn assess(
         &mut self,
         roster: &Roster,

@@ -15,7 +15,7 @@ use crate::time::Instant;
 /// Maximum number of pending requests.
 const PROPOSALS_MAX: usize = 64;
 
-/// What a driver found at a seed's address, where no join request can be answered.
+/// Why a join request to a seed's address cannot be answered, as found by the driver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SeedFault {
@@ -54,7 +54,8 @@ impl Discovery {
         }
     }
 
-    /// Forgets what concerns the current cluster. `is_discovered`: a seed is in the next one.
+    /// Forgets the state of the current cluster. `is_discovered` is true if a seed is in the next
+    /// cluster.
     pub(super) fn reset(&mut self, now: Instant, is_discovered: bool) {
         self.proposals.clear();
         self.wait.reset(now);
@@ -64,7 +65,7 @@ impl Discovery {
         }
     }
 
-    /// Records a seed that discovery named. Returns whether it is a node outside the live members.
+    /// Records a seed that discovery named. Returns whether it is another node and not a live member.
     pub(super) fn on_listed(&mut self, cx: &Context<'_>, target: &Target) -> bool {
         if cx.local.is(target) || !cx.local.has_discovery() {
             return false;
@@ -82,7 +83,8 @@ impl Discovery {
         !is_member
     }
 
-    /// Asks a node for admission, if that can lead anywhere.
+    /// Asks a node for admission, if discovery is on, the node is joinable and not too many
+    /// requests are pending.
     pub(super) fn ask(&mut self, cx: &mut Context<'_>, target: Target, is_listed: bool) {
         let has_room = self.proposals.len() < PROPOSALS_MAX;
         if cx.local.has_discovery() && has_room && is_joinable(cx, &target) {
@@ -129,8 +131,8 @@ impl Discovery {
         self.proposals.remove(&seq)
     }
 
-    /// Returns whether to use the grant of a request. Unless `is_idle`, the node cannot enter a
-    /// cluster now, and has to ask again.
+    /// Returns whether to use the grant of a request. If `is_idle` is false, the node cannot enter
+    /// a cluster now, and has to ask again.
     pub(super) fn on_granted(
         &mut self,
         cx: &Context<'_>,

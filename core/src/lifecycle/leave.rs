@@ -72,7 +72,7 @@ impl Leaving {
     }
 
     /// The departure, once there is nothing left to wait for. `hand_over` is how long the voters
-    /// need this node; that applies only if some member is reachable.
+    /// need this node to stay. It applies only if a member has acked, or no acks are needed.
     pub(super) fn outcome(&self, cx: &Context<'_>, hand_over: Duration) -> Option<Departure> {
         let limit = match self.acked.len() {
             acks if acks >= self.acks_needed => hand_over,

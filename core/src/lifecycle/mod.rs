@@ -109,7 +109,7 @@ impl Lifecycle {
         }
     }
 
-    /// Forgets what concerns the current cluster. `is_discovered`: discovery found the next one.
+    /// Forgets the state of the current cluster. `is_discovered` is true if discovery found the next one.
     pub(crate) fn reset(&mut self, now: Instant, is_discovered: bool) {
         (self.phase, self.certainty, self.name_checks) = Default::default();
         self.discovery.reset(now, is_discovered);
@@ -141,7 +141,8 @@ impl Lifecycle {
         matches!(self.phase, Phase::Idle)
     }
 
-    /// Whether a command may start. It ends an automatic catch-up, which nobody waits for.
+    /// Returns whether a command may start. Ends an automatic catch-up first, because nobody waits
+    /// for it.
     fn make_idle(&mut self, cx: &mut Context<'_>) -> bool {
         if matches!(&self.phase, Phase::CatchingUp(catch_up) if catch_up.deadline().is_none()) {
             self.end_catch_up(cx, true);
@@ -218,7 +219,7 @@ impl Lifecycle {
         }
     }
 
-    /// Returns a grant for the current cluster, to be applied at once. One for another cluster
+    /// Returns a grant for the current cluster, to be applied at once. A grant for another cluster
     /// waits for [`Self::on_prepared`].
     pub(crate) fn on_granted(
         &mut self,
@@ -326,7 +327,8 @@ impl Lifecycle {
         self.discovery.wait.is_waiting()
     }
 
-    /// The seeds that it waits for, if it does. Empty while it waits for discovery alone.
+    /// The seeds that a new node waits for, or `None` if it is not waiting. The list is empty while
+    /// the node waits only for discovery.
     pub(crate) fn awaited_seeds(&self) -> Option<Vec<SocketAddr>> {
         self.awaits_seeds().then(|| self.discovery.wait.awaited())
     }
@@ -501,7 +503,8 @@ impl Lifecycle {
         let (busy, yields) = match &self.phase {
             Phase::Idle | Phase::CatchingUp(_) => (false, false),
             Phase::Joining(joining) => {
-                // Of nodes that join each other in a cycle, the lowest cluster id admits.
+                // When nodes join each other in a cycle, the one with the lowest cluster id admits
+                // its applicant.
                 let yields = joining.yields_to(cx, contact, request);
                 let is_lower = request.cluster < cx.local.cluster();
                 (is_lower && !yields && joining.awaited().is_none(), yields)
@@ -591,7 +594,7 @@ impl Lifecycle {
         }
     }
 
-    /// Continues a leave or a change of cluster that waited to be voted out.
+    /// Continues a leave or a change of cluster that was waiting for the local node to be voted out.
     pub(crate) fn on_handed_over(&self, cx: &mut Context<'_>, resigning: bool) {
         let leaving = cx.local.is_leaving();
         let timer = if leaving { Timer::Leave } else { Timer::Join };
@@ -607,7 +610,8 @@ impl Lifecycle {
     }
 }
 
-/// Whether the local node has a side of its own, which only an operator may merge with that of `id`.
+/// Whether the local node and `id` are on different sides of a partition, which only an operator
+/// may merge.
 fn stays_apart(cx: &Context<'_>, id: NodeId) -> bool {
     let is_apart =
         cx.roster.present() > 1 && !cx.roster.is_present(id) && !cx.roster.is_awaited(id);

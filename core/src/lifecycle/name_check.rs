@@ -1,5 +1,5 @@
-//! Name conflict checks. A name is in use only while its holder answers, so a node that restarts at
-//! another address takes over its former entry.
+//! Name conflict checks. A name is in use only while its holder answers. A node that restarts at
+//! another address can therefore take over its former entry.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,10 +1,11 @@
 //! Seeds that must not be joined: members of another cluster, and processes with the local name.
 //!
-//! A node whose seeds lie in two clusters would carry keys between them, or merge them if they have
-//! the same id. So a node that has seeds in its own cluster declines the grant of another, unless:
+//! A node whose seeds lie in two clusters would carry keys between the clusters, or merge them if
+//! they have the same id. So a node that has seeds in its own cluster declines a grant from another
+//! cluster, unless:
 //!
-//! - it knows a member there, which makes that cluster a part or the successor of its own; or
-//! - it formed its cluster because its seeds reached no other, and the same seeds now have.
+//! - it knows a member of the other cluster, which is then a part or the successor of its own; or
+//! - it formed its cluster because its seeds led to no other, and the same seeds now lead to one.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -19,8 +20,8 @@ use crate::name::NodeName;
 use crate::output::Target;
 use crate::time::Instant;
 
-/// A foreign seed is reported if it is still foreign after this time. Clusters that are merging pass
-/// through the same state.
+/// A foreign seed is reported only if it is still foreign after this time, because seeds also look
+/// foreign while two clusters merge.
 const REPORT_AFTER: Duration = Duration::from_secs(2);
 /// Maximum number of foreign seeds that are remembered.
 const FOREIGN_MAX: usize = 64;
@@ -29,7 +30,7 @@ const FOREIGN_MAX: usize = 64;
 pub(super) struct SeedFaults {
     /// When discovery last named another member of the local cluster.
     own_listed: Option<Instant>,
-    /// When each was first and last found in another cluster.
+    /// When each foreign seed was first and last found in another cluster.
     foreign: BTreeMap<NodeName, (Instant, Instant)>,
     /// The address of a process with the local name, and when it was last found.
     same_name: Option<(SocketAddr, Instant)>,
@@ -53,8 +54,8 @@ impl SeedFaults {
         }
     }
 
-    /// Whether to decline a grant that discovery obtained. `is_listed`: the local node's own discovery
-    /// named the seed. `is_early`: it may not have named all seeds yet.
+    /// Whether to decline a grant that discovery obtained. `is_listed` is true if the local node's own
+    /// discovery named the seed. `is_early` is true if discovery may not have named all seeds yet.
     pub(super) fn declines(
         &self,
         cx: &Context<'_>,
@@ -68,7 +69,8 @@ impl SeedFaults {
             History::Founded => !is_listed,
             History::Joined => true,
         };
-        // Clusters of one name may share an id. A lone node or a side without quorum is no cluster.
+        // Clusters with the same name may share an id. A seed with the local id counts as a
+        // separate cluster only if it has peers and quorum, or is already known as foreign.
         let is_cluster = granted.cluster != cx.local.cluster()
             || (granted.quorum && granted.size > 1)
             || self.foreign.contains_key(&grant.seed.name);
@@ -95,7 +97,7 @@ impl SeedFaults {
     }
 }
 
-/// Whether another node is or was a member, or has taken the address of a missing one.
+/// Whether another node is or was a member, or has taken the address of a missing member.
 fn is_known(cx: &Context<'_>, node: &Profile) -> bool {
     let id = node.id();
     id != cx.me

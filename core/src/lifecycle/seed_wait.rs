@@ -1,8 +1,8 @@
 //! What a new node waits for before it helps to form a cluster.
 //!
 //! New nodes are usually nearer to each other than to a running cluster, so they meet first. A node
-//! therefore waits until discovery has answered, and each seed has become a member, has turned out
-//! to be no part of the cluster, or has been silent for [`Config::suspicion_max`]. The founding vote
+//! therefore waits until discovery has answered and every seed is accounted for: it is a member, is
+//! not part of the cluster, or has been silent for [`Config::suspicion_max`]. The founding vote
 //! then asks each member.
 //!
 //! The node waits for a seed for as long as that seed refuses it. A seed with other credentials or
@@ -23,7 +23,7 @@ use crate::time::Instant;
 
 /// How long a node waits for its first seeds if the driver does not say that discovery is running.
 const DISCOVERY_WAIT: Duration = Duration::from_secs(1);
-/// How long new nodes that have met hold out for the answer of their first seed.
+/// How long new nodes that have met each other wait for an answer from the seed with the lowest address.
 const PREFERENCE_WAIT: Duration = Duration::from_secs(1);
 /// Maximum number of seeds that are tracked. Further ones are asked but not awaited.
 const SEEDS_MAX: usize = 4096;
@@ -51,7 +51,7 @@ enum State {
     Unasked,
     /// It is a member. It has to be asked again if the local node moves to another cluster.
     Met,
-    /// It has not answered any request since then.
+    /// It has not answered any request since this time.
     Silent(Instant),
     /// When it last refused to admit the local node.
     Refused(Instant),
@@ -87,13 +87,14 @@ impl SeedWait {
         self.discovery_due = due;
     }
 
-    /// Returns whether the wait has just ended. `needed` nodes can form a cluster.
+    /// Returns whether the wait has just ended. `needed` is the number of nodes that can form a cluster.
     pub(super) fn update(&mut self, cx: &Context<'_>, needed: usize) -> bool {
         let open = || self.seeds.values().filter(|seed| seed.is_open(cx));
         let is_open = self.awaits_discovery(cx.now)
             || open().any(|seed| !matches!(seed.state, State::Untrusted(_)))
             || open().count() >= needed;
-        // A node that was evicted before it had a cluster is none by itself.
+        // A node that was evicted before it had a cluster keeps waiting, so that it does not form
+        // one alone.
         let is_waiting = (is_open && cx.local.has_discovery()) || cx.local.is_withdrawn();
         std::mem::replace(&mut self.is_waiting, is_waiting) && !is_waiting
     }
@@ -150,8 +151,8 @@ impl SeedWait {
 
     /// Whether to pass over this seed's offer, because one with a lower address may still answer.
     ///
-    /// New nodes that have met must enter the same cluster: each would bring the other along, and
-    /// two clusters with one id would merge through them.
+    /// New nodes that have met must enter the same cluster. Otherwise each would bring the other
+    /// into its own cluster, and two clusters with one id would merge through them.
     pub(super) fn prefers_another(&mut self, cx: &Context<'_>, address: SocketAddr) -> bool {
         let since = *self.first_offer.get_or_insert(cx.now);
         let mut lower = self.seeds.range(..address).map(|(_, seed)| seed);
@@ -169,8 +170,9 @@ impl SeedWait {
         self.seeds.remove(&address);
     }
 
-    /// A new peer may be the first sign that the network has returned, so the silence of the other
-    /// seeds proves nothing any more. `is_pending` tells whether a request is on its way.
+    /// Restarts the wait for the seeds that have not answered. A new peer may be the first sign
+    /// that the network has returned, so their earlier silence proves nothing. `is_pending` tells
+    /// whether a request to an address is in flight.
     pub(super) fn restart(&mut self, now: Instant, is_pending: impl Fn(SocketAddr) -> bool) {
         for (&address, seed) in &mut self.seeds {
             seed.state = match seed.state {
@@ -218,7 +220,7 @@ impl Seed {
         }
     }
 
-    /// Whether the node waits for it.
+    /// Whether the local node still waits for this seed.
     fn is_open(&self, cx: &Context<'_>) -> bool {
         match self.state {
             State::Unasked => true,

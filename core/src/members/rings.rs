@@ -1,17 +1,17 @@
 //! Hash rings: the neighbors of each member, computed without any messages.
 //!
 //! Three salted hashes place the live members on three rings, so nodes with the same member list agree
-//! on who probes whom and where gossip goes. Fixed successors give every node the same in-degree;
-//! random peers would miss a few.
+//! on who probes whom and where gossip goes. Fixed successors give every node the same in-degree,
+//! whereas randomly chosen peers would miss a few nodes.
 //!
 //! A member's observers are the nearest member in each direction on two rings, and the nearest three on
 //! the third. The relation is symmetric, so each connection serves both ends. The nearest observers on
 //! the third ring are also connected to each other, which lets them confirm a failure cheaply. The
 //! other two rings make gossip spread exponentially.
 //!
-//! A node stores only its own neighbors. A distant change costs three hashes and a nearby one a pass
-//! over the members, as does finding another member's observers. While many members are suspected, the
-//! full ring order is cached.
+//! A node stores only its own neighbors. A change to a distant member costs three hashes. A change
+//! to a nearby member costs a pass over all members, and so does finding another member's
+//! observers. While many members are suspected, the full ring order is cached.
 //!
 //! Source: Rapid §4.1 (K-ring monitoring), with the rings reused for dissemination.
 
@@ -29,10 +29,10 @@ const RINGS: usize = 3;
 const REACH: [usize; RINGS] = [1, 1, 3];
 /// Maximum number of observers of a member.
 pub(crate) const OBSERVERS_MAX: usize = 10;
-/// Number of primary observers: the first that [`observers`] returns. Nearly all pairs of them are
-/// neighbors.
+/// Number of primary observers, which are the first entries that [`observers`] returns. Nearly all
+/// of a member's primary observers are neighbors of each other.
 pub(crate) const PRIMARY_OBSERVERS: usize = 4;
-/// Number of suspects from which the ring order is cached, at 40 bytes per member.
+/// Minimum number of suspects at which the ring order is cached. The cache takes 40 bytes per member.
 const ORDER_SUSPECTS_MIN: usize = 16;
 
 /// The local node's neighbors.
@@ -43,7 +43,7 @@ pub(crate) struct Rings {
     /// Distance to the farthest healthy neighbor ahead on each ring; `u64::MAX` if there are too
     /// few.
     ahead: [u64; RINGS],
-    /// The same, backwards.
+    /// Like `ahead`, in the other direction.
     behind: [u64; RINGS],
     successors: Vec<NodeId>,
     predecessors: Vec<NodeId>,
@@ -103,7 +103,7 @@ impl Rings {
         &self.nearest
     }
 
-    /// Records that a member joined, went, or changed between healthy and suspected.
+    /// Records that a member joined, stopped being live, or changed between healthy and suspected.
     pub(crate) fn touch(&mut self, id: NodeId) {
         if let Some(order) = &mut self.order {
             order.add(id);
@@ -161,7 +161,8 @@ impl Rings {
             let present = healthy.into_iter().chain(suspects.iter().copied());
             present.min_by_key(|&id| self.positions[ring].wrapping_sub(positions(id)[ring]))
         };
-        // The first two are ahead on different rings, so a low fanout still doubles the reach.
+        // The first two entries are successors on different rings, so even a low fanout doubles the
+        // reach with each hop.
         let adjacent = [next(0), next(1), last(0), last(1), next(2), last(2)];
         self.predecessors = distinct([last(0), last(1)].into_iter().flatten());
         self.adjacent = distinct(adjacent.into_iter().flatten());
@@ -252,7 +253,7 @@ impl Nearest {
         }
     }
 
-    /// The distance of the farthest one on each ring; `u64::MAX` if there are too few.
+    /// The distance to the farthest kept member on each ring; `u64::MAX` if there are too few.
     fn reach(&self) -> [u64; RINGS] {
         std::array::from_fn(|ring| match self.rings[ring].get(REACH[ring] - 1) {
             Some(&(distance, _)) => distance,

@@ -28,13 +28,13 @@ use sync_view::NEVER;
 /// The effect of merging a rumor.
 #[derive(Debug)]
 pub(crate) enum Transition {
-    /// None: the rumor was known or has lower precedence.
+    /// No change: the rumor was known or has lower precedence.
     Stale,
-    /// None: the rumor carries no profile, and the node is unknown.
+    /// No change: the rumor carries no profile, and the node is unknown.
     Unknown,
-    /// None: the roster is full.
+    /// No change: the roster is full.
     Full,
-    /// None: the node was reaped at this version or a later one, and has to refute that itself.
+    /// No change: the node was reaped at this version or a later one, and has to refute that itself.
     BelowFloor(Acquaintance),
     /// A new, failed, left or removed node is live.
     Joined {
@@ -242,7 +242,7 @@ impl Roster {
         (!outlived).then_some(removed_at)
     }
 
-    /// The removal that ended `admission`, even if the node has rejoined since.
+    /// The admission of a tombstone that covers `admission`, even if the node has rejoined since.
     pub(crate) fn ended(&self, id: NodeId, admission: Admission) -> Option<Admission> {
         let removed_at = self.tombstones.get(id);
         removed_at.filter(|&removed_at| admission <= removed_at)
@@ -268,7 +268,7 @@ impl Roster {
         (self.book.iter()).filter_map(move |(id, entry)| is_contactable(id).then_some(entry))
     }
 
-    /// A random one of those that passes `fits`.
+    /// A random entry of `contactable` that passes `fits`.
     pub(crate) fn random_acquaintance(
         &self,
         rng: &mut fastrand::Rng,
@@ -291,8 +291,8 @@ impl Roster {
             .filter(|&(id, _)| id != me)
             .map(|(_, member)| acquaintance(member));
         let mut all: Vec<_> = book.chain(members).collect();
-        // The oldest entries go first, but never a member: it counts towards quorum after a
-        // restart.
+        // Drop the oldest entries first. Never drop a member, because it counts towards quorum
+        // after a restart.
         let mut surplus = all.len().saturating_sub(self.book.max());
         all.retain(|entry| {
             let dropped = surplus > 0 && !self.table.contains(entry.name.id());
@@ -345,8 +345,8 @@ impl Roster {
         }
     }
 
-    /// An update to a peer's state `theirs` that anti-entropy would not find, because the member is
-    /// reaped here or about to be.
+    /// A rumor that outranks `theirs`, a peer's state for this node. It is for updates that
+    /// anti-entropy would not find, because the member has been reaped here or is about to be.
     pub(crate) fn uncompared_update(
         &self,
         id: NodeId,
@@ -437,8 +437,8 @@ impl Roster {
         transition
     }
 
-    /// Adds what is known about a failed member: whether its port `refused`, and whether it is
-    /// still `heard`. Returns whether anything changed.
+    /// Adds what is known about a failed member: whether its port was closed (`refused`), and
+    /// whether its packets still arrive (`heard`). Returns whether anything changed.
     pub(crate) fn add_failure_details(&mut self, id: NodeId, refused: bool, heard: bool) -> bool {
         let member = self.table.get_mut(id);
         let member = member.filter(|member| member.standing.state == State::Failed);
@@ -496,7 +496,8 @@ impl Roster {
         standing: Standing,
         age: u32,
     ) -> Transition {
-        // An entry that was only stored across a restart does not hide a failure at its version.
+        // Accept a failure record that equals the stored state, unless the member was reaped. The
+        // entry may only have been stored across a restart.
         match self.book.get(id) {
             Some(floor)
                 if !standing.is_present()
@@ -580,7 +581,8 @@ impl Roster {
         self.table.set_suspected(now, id, suspected)
     }
 
-    /// Sets whether an absent member is exempt from reaping. It is then compared at any age.
+    /// Sets whether an absent member is exempt from reaping. Anti-entropy compares an exempt member
+    /// at any age.
     pub(crate) fn retain(&mut self, id: NodeId, held: bool) {
         self.change(id, |roster| {
             if let Some(member) = roster.table.get_mut(id) {

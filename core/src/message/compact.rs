@@ -4,8 +4,8 @@
 //! already knows. A batch of such rumors therefore names each member by the first three bytes of its id
 //! and carries only what changed.
 //!
-//! Among 5,800 members one pair shares a prefix, and the changed fields tell them apart. A receiver that
-//! finds no match ignores the entry and catches up by anti-entropy.
+//! Among 5,800 members, about one pair shares a prefix, and the changed fields tell the two apart.
+//! A receiver that finds no match ignores the entry and catches up by anti-entropy.
 
 #[cfg(test)]
 mod compatibility;

@@ -150,7 +150,7 @@ fn duplicates_reduce_the_fanout_in_a_mass_failure() {
     }
     push(&mut backlog, failed(999));
     let fresh = backlog.flush(&Config::lan(), 4, 1000, at(9000));
-    assert_eq!(fresh[0].fanout, 4, "a new row began");
+    assert_eq!(fresh[0].fanout, 4, "the mass failure has ended");
 }
 
 #[test]
@@ -168,7 +168,7 @@ fn a_refutation_is_sent_in_full_while_it_replaces_a_new_profile() {
     push(&mut backlog, failed(says(2).id().0));
     push(&mut backlog, says(3));
     backlog.queue.restate(&says(3));
-    assert!(!backlog.queue.is_restated(&says(3)), "nor since");
+    assert!(!backlog.queue.is_restated(&says(3)), "still unsent");
     backlog.clear();
     let gone = Rumor::Absent {
         profile: profile("n1@10.0.0.1", life(1, 3)),
@@ -364,7 +364,7 @@ fn any_step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Applies a step to both and compares the results.
+/// Applies a step to the backlog and to the model, and compares the results.
 fn compare(step: Step, backlog: &mut Backlog, naive: &mut Naive) {
     const RUMORS_MAX: usize = 8;
     match step {

@@ -3,7 +3,7 @@
 use super::{REACH, RINGS, distinct, interleave, positions};
 use crate::name::NodeId;
 
-/// Every node that has been a member since this was built. Callers filter out the absent.
+/// Every node that has been a member since the order was built. Callers filter out absent members.
 #[derive(Debug)]
 pub(super) struct Order {
     rings: [Vec<NodeId>; RINGS],

@@ -72,7 +72,7 @@ impl Roster {
     }
 
     /// Stops comparing absent members that are about to be reaped. Takes a pass over the members
-    /// only when one can be old enough.
+    /// only if one of them may be old enough.
     pub(crate) fn age(&mut self, now: Instant) {
         let over =
             |autoclean: Duration| now.since(self.oldest_compared) >= autoclean / DIGEST_AGE_DIVISOR;

@@ -172,7 +172,7 @@ fn a_stale_rumor_does_not_revive_a_node_in_another_cluster() {
     assert_eq!(
         roster.random_acquaintance(&mut rng, |_| true),
         None,
-        "nobody to call"
+        "no peer to contact"
     );
     assert_eq!(roster.contactable().count(), 0);
     assert!(matches!(
@@ -280,7 +280,7 @@ fn since_changes_on_a_restart_but_not_on_a_refutation() {
     let later = NOW + Duration::from_secs(9);
     roster.apply(later, &alive(1, 2));
     let since = |roster: &Roster| roster.member(id()).map(|member| member.since);
-    assert_eq!(since(&roster), Some(NOW), "it refuted something");
+    assert_eq!(since(&roster), Some(NOW), "a refutation keeps the time");
     let anew = Profile {
         instance: Instance::new(2, 1),
         ..(*profile(A, life(1, 3))).clone()

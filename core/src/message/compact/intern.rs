@@ -43,7 +43,7 @@ mod tests {
         // Another test may have run a simulation on this thread.
         LATEST.set(None);
         let [first, again] = [1, 1].map(|life| share(profile(life)));
-        assert!(!Arc::ptr_eq(&first, &again), "a real node keeps its own");
+        assert!(!Arc::ptr_eq(&first, &again), "no sharing on a real node");
         begin();
         let [first, again, later] = [1, 1, 2].map(|life| share(profile(life)));
         assert!(Arc::ptr_eq(&first, &again));

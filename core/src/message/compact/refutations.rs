@@ -61,8 +61,8 @@ impl Refutations {
 }
 
 impl Refutation {
-    /// Rebuilds the profile from the `held` one. `None` if that is newer or differs in other
-    /// fields.
+    /// Rebuilds the profile from the `held` one. Returns `None` if the held profile is newer or
+    /// differs in other fields.
     pub(crate) fn restate(self, held: &Arc<Profile>, side: Option<NodeId>) -> Option<Arc<Profile>> {
         let Life {
             admission,
