@@ -11,7 +11,8 @@ use crate::members::Roster;
 use crate::name::NodeId;
 use crate::time::Instant;
 
-/// Further arrivals are not recorded; their predecessors look partitioned until they are reaped.
+/// Maximum number of recorded addresses. If a joiner is not recorded, the failed member that had
+/// its address looks partitioned until it is reaped.
 const ARRIVALS_MAX: usize = 1024;
 
 #[derive(Debug, Default)]

@@ -5,7 +5,7 @@
 //!   it receives packets, but its pings go unanswered ............ one-way
 //!   two or more members fail silently within a window
 //!       and a quarter of them are still heard ................... one-way
-//!       and fewer are ........................................... cut
+//!       and fewer than a quarter are heard ...................... cut
 //!   a single member fails, or ports are closed .................. no partition
 //! ```
 //!
@@ -21,10 +21,10 @@ use crate::name::NodeId;
 use crate::output::PartitionKind;
 use crate::time::Instant;
 
-/// A failed member that keeps sending for this long without refuting receives nothing.
+/// If a failed member keeps sending for this long without refuting, it is assumed to receive nothing.
 const REFUTE_WAIT: Duration = Duration::from_secs(2);
-/// The partition is one-way if one in this many lost members is heard. Not all are, because they
-/// stop sending once they declare this side failed.
+/// The partition is one-way if one in this many lost members is heard. Not all of them are heard,
+/// because they stop sending once they declare this side failed.
 const HEARD_ONE_IN: usize = 4;
 /// Maximum number of heard members gossiped per sweep.
 pub(super) const HEARD_REPORTS_MAX: usize = 64;
@@ -37,7 +37,7 @@ pub(crate) enum Transition {
     Same,
     /// A partition began, grew, or changed its kind.
     Detected,
-    /// More members are lost. The report waits until peers agree, so that all report the same.
+    /// More members are lost. The report waits until peers agree, so that all report the same members.
     Growing,
     /// The partition ended because most lost members were removed, left or were reaped.
     Over {
@@ -55,7 +55,7 @@ pub(crate) enum Transition {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Return {
     Restarted,
-    /// With the side that it names.
+    /// It did not restart. Holds the side id from its profile, if there is one.
     SameProcess(Option<NodeId>),
 }
 
@@ -75,9 +75,9 @@ pub(crate) struct Active {
     announced: bool,
     /// The affected members that have returned.
     back: BTreeSet<NodeId>,
-    /// When one last returned.
+    /// When an affected member last returned.
     returned: Option<Instant>,
-    /// The sides that they named.
+    /// The side ids that the returned members named.
     sides: BTreeSet<NodeId>,
 }
 
@@ -86,11 +86,11 @@ pub(crate) struct Classifier {
     /// The members that failed silently, and when.
     silent: BTreeMap<NodeId, Instant>,
     by_time: BTreeSet<(Instant, NodeId)>,
-    /// Those of them that failed together with others.
+    /// The `silent` members that failed together with others.
     lost: BTreeSet<NodeId>,
-    /// Those of them that some member still hears.
+    /// The `silent` members that some member still hears.
     heard: BTreeSet<NodeId>,
-    /// When the first packet arrived from each of the others.
+    /// When the first packet arrived from each `silent` member that is not in `heard`.
     packets: BTreeMap<NodeId, Instant>,
     /// When the heard members were last gossiped again.
     heard_repeated: Instant,
@@ -103,9 +103,9 @@ pub(crate) struct Classifier {
     open: Option<Active>,
     /// Set while the local node is cut off from everyone.
     alone: Option<PartitionKind>,
-    /// Runs when it hears someone again.
+    /// Runs when the local node receives packets again after it was cut off.
     recovering: Option<ReachCheck>,
-    /// Runs after a pause, or a join through a seed without quorum.
+    /// Runs after a pause, or after a join through a seed that has no quorum.
     unverified: Option<ReachCheck>,
     /// The previous partition, and when it ended.
     last: Option<(Active, Instant)>,
@@ -131,8 +131,8 @@ impl Classifier {
         &self.lost
     }
 
-    /// Whether no lost member has returned yet, or the last one did within `wait`. After that the
-    /// rest are presumed dead.
+    /// Whether no lost member has returned yet, or the latest return was within `wait`. After that,
+    /// the remaining lost members are presumed dead.
     pub(crate) fn retains_lost(&self, wait: Duration, now: Instant) -> bool {
         let open = self.open.as_ref().filter(|open| !open.back.is_empty());
         let returned = open.and_then(|open| open.returned);
@@ -145,8 +145,8 @@ impl Classifier {
         (open.affected.len() == open.back.len() + 1).then_some(open.changed)
     }
 
-    /// The side id for the local profile: that of the active partition, or once that of one that
-    /// ended within `age_max` without being announced.
+    /// The side id of the active partition, for the local profile. If a partition ended within
+    /// `age_max` and its side id was never announced, that id is returned once.
     pub(crate) fn take_side(&mut self, age_max: Duration, now: Instant) -> Option<NodeId> {
         let active = match (&mut self.open, &mut self.last) {
             (Some(open), _) => open,
@@ -236,7 +236,7 @@ impl Classifier {
     }
 
     /// Whether a failure at `at` belongs to a known partition. The last declarations about a side
-    /// can come a suspicion and a window after the first.
+    /// can come up to `suspicion_max + cut_window` after the first.
     fn is_late(&self, config: &Config, at: Instant) -> bool {
         let lost = self.by_time.iter().filter(|(_, id)| self.lost.contains(id));
         let lost = lost.map(|(at, _)| *at);
@@ -252,8 +252,8 @@ impl Classifier {
         begun.any(|since| (since..=since + late).contains(&at))
     }
 
-    /// Adds the single failures up to one suspicion before `at`. A member that has not flapped is
-    /// declared sooner than the rest of its side.
+    /// Adds to `lost` the single failures up to `suspicion_max` before `at`. A member that has not
+    /// flapped is declared failed sooner than the rest of its side.
     fn lose_early(&mut self, config: &Config, at: Instant, now: Instant) {
         let since = (at.before(config.suspicion_max), NodeId(0));
         let early = self.by_time.range(since..).map(|(_, id)| *id);
@@ -269,7 +269,7 @@ impl Classifier {
         following.any(|(_, id)| self.lost.contains(id))
     }
 
-    /// Adds the failures that happened after `at` but were learned before it.
+    /// Adds to `lost` the failures that happened after the failure at `at`, but were learned first.
     fn lose_late(&mut self, config: &Config, at: Instant, now: Instant) {
         let later = self.by_time.range((at + config.cut_window, NodeId(0))..);
         let late: Vec<_> = later
@@ -296,7 +296,8 @@ impl Classifier {
                 open.returned = Some(now);
                 open.back.insert(id);
                 if let Return::SameProcess(side) = how {
-                    // A side that was named early may carry the id of a member of the local side.
+                    // Only the ids of affected members count: a side that chose its id early may
+                    // have chosen a member of the local side.
                     open.sides
                         .extend(side.filter(|side| open.affected.contains(side)));
                 }
@@ -349,7 +350,8 @@ impl Classifier {
         self.on_packet(id, now.before(REFUTE_WAIT));
     }
 
-    /// Records a member that considers the local node failed, and so is heard but does not hear.
+    /// Records a member that closed its connection because it considers the local node failed. That
+    /// member's packets arrive, but it does not receive the local node's packets.
     pub(crate) fn on_closed(&mut self, id: NodeId, config: &Config, now: Instant) {
         if self.silent.contains_key(&id) {
             self.on_spoken(id, now);
@@ -379,8 +381,8 @@ impl Classifier {
     }
 
     /// The heard members to gossip again, shortly after a one-way partition last changed and then ever
-    /// less often. Anti-entropy does not compare this flag, and a node drops a report that arrives
-    /// before it has marked the member failed itself.
+    /// less often. They are repeated because anti-entropy does not compare the `heard` flag, and a
+    /// node drops a report that arrives before it has marked the member failed itself.
     pub(crate) fn repeat_heard(&mut self, config: &Config, now: Instant) -> Vec<NodeId> {
         let is_due = |open: &Active| {
             let backoff = self.heard_repeated.since(open.changed) * HEARD_REPEAT_BACKOFF;
@@ -395,7 +397,7 @@ impl Classifier {
         self.heard.intersection(&self.lost).copied().collect()
     }
 
-    /// Records that some member hears a failed one.
+    /// Records that some member hears the failed member `id`.
     pub(crate) fn on_heard(&mut self, id: NodeId) {
         if self.silent.contains_key(&id) {
             self.packets.remove(&id);
@@ -427,7 +429,8 @@ impl Classifier {
             }
             _ => self.recovering = None,
         }
-        // The members that it declared failed while isolated may be about to return too.
+        // Isolation has just ended. Wait for the next assessment, because the members that the
+        // local node declared failed may be about to return too.
         if was.is_some() && self.alone.is_none() && !self.lost.is_empty() {
             self.dirty = true;
             return Transition::Same;

@@ -12,11 +12,11 @@ use crate::time::Instant;
 pub(super) const OTHERS_MIN: usize = 2;
 /// Time without any packet after which a node is isolated, in multiples of the usual silence.
 const ISOLATED_SILENCES: u32 = 3;
-/// The same for a node that receives packets but no replies. It is longer because a reply needs two
-/// packets to arrive.
+/// The same limit for a node that receives packets but no replies. It is longer because a reply
+/// needs two packets to arrive.
 const UNHEARD_SILENCES: u32 = 6;
 
-/// The same if others suspect it, which shows that they miss its packets.
+/// Replaces `UNHEARD_SILENCES` if others suspect the node, which shows that they miss its packets.
 const UNHEARD_SUSPECTED_SILENCES: u32 = 3;
 /// Time after which a refutation that drew no reply counts as lost.
 const SUSPECTED_WAIT: Duration = Duration::from_millis(1500);
@@ -31,7 +31,7 @@ pub(crate) struct Connectivity {
     pub(crate) silence: Duration,
     /// For how long its pings have gone unanswered.
     pub(crate) unanswered: Duration,
-    /// For how much of that time it has been suspected.
+    /// For how much of `unanswered` the local node has been suspected.
     pub(crate) suspected: Duration,
     /// Whether most peers have the same member list.
     pub(crate) agreed: bool,
@@ -58,7 +58,7 @@ impl ReachCheck {
     }
 
     /// Whether a majority, a large sample or all expected members have answered, or the detector
-    /// has had time to find those that did not.
+    /// has had time to find the members that did not answer.
     pub(super) fn is_over(
         &self,
         config: &Config,
@@ -103,7 +103,7 @@ fn is_suspected(connectivity: Connectivity) -> bool {
     connectivity.suspected >= SUSPECTED_WAIT
 }
 
-/// Whether its pings have gone unanswered for too long.
+/// Whether the local node's pings have gone unanswered for too long.
 fn is_unheard(config: &Config, connectivity: Connectivity) -> bool {
     let silences = match is_suspected(connectivity) {
         true => UNHEARD_SUSPECTED_SILENCES,

@@ -3,8 +3,9 @@
 //! Invariants:
 //!
 //! 1. Classification uses gossiped facts, so all nodes of a side report the same partition.
-//! 2. It is a diagnosis. It changes no member's state, and quorum is decided elsewhere.
-//! 3. Members behind a partition are retained, so that a side cannot reap its way to a majority.
+//! 2. Classification is only a diagnosis. It changes no member's state, and quorum is decided
+//!    elsewhere.
+//! 3. Members behind a partition are retained, so that a side cannot gain a majority by reaping them.
 
 mod arrivals;
 mod classify;
@@ -26,12 +27,12 @@ pub(crate) use isolation::{Connectivity, is_deaf};
 
 /// How long failures are collected before an assessment, so that a side is reported as a whole.
 const ASSESS_DELAY: Duration = Duration::from_millis(500);
-/// The same during a partition.
+/// Replaces `ASSESS_DELAY` during a partition.
 const REASSESS_DELAY: Duration = Duration::from_millis(200);
 /// Interval of the assessments that wait for peers to agree.
 const AGREEMENT_POLL: Duration = Duration::from_millis(100);
-/// Minimum time between two listings of the members that an isolated node cannot reach. It is
-/// assessed on every packet, and sorting 100,000 names takes a tenth of a second.
+/// Minimum time between two listings of the members that an isolated node cannot reach. Such a node
+/// runs an assessment on every packet, and sorting 100,000 names takes a tenth of a second.
 const RELIST_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum retention after the first members return, in multiples of `suspicion_max`.
 const RETAIN_SUSPICIONS: u32 = 2;
@@ -42,7 +43,8 @@ pub(crate) struct Partitions {
     arrivals: Arrivals,
     /// The partition as published.
     description: Option<Partition>,
-    /// If that lists all members because the local node is isolated: when, and from which roster.
+    /// When, and from which roster, `description` was built. Set only if it lists all members
+    /// because the local node is isolated.
     listed_all: Option<(Instant, RosterDigest)>,
     /// The members that are exempt from reaping.
     retained: BTreeSet<NodeId>,
@@ -65,14 +67,14 @@ pub(crate) struct Assessment {
 pub(crate) struct Reachability<'a> {
     /// The local node reaches nobody, whatever the roster says.
     pub(crate) isolated: bool,
-    /// It has yet to verify that it reaches the members in its list.
+    /// The local node has yet to verify that it reaches the members in its list.
     pub(crate) unverified: bool,
     /// An assessment is due.
     pub(crate) stale: bool,
     pub(crate) lost: &'a BTreeSet<NodeId>,
     /// When the active partition last changed.
     pub(crate) changed: Option<Instant>,
-    /// Since when all of its members but one are back.
+    /// Since when all members affected by the active partition are back, except one.
     pub(crate) one_left_since: Option<Instant>,
 }
 
@@ -126,7 +128,8 @@ impl Partitions {
 
     // ---- membership changes ----
 
-    /// Records a failure or new details of one. `spoke`: it kept sending while it was suspected.
+    /// Records a failure, or new details of a known failure. `spoke` is true if the member kept
+    /// sending while it was suspected.
     pub(crate) fn on_member_failed(
         &mut self,
         cx: &mut Context<'_>,
@@ -168,7 +171,8 @@ impl Partitions {
         profile: &Profile,
         before: Option<Instance>,
     ) -> bool {
-        // A stored member's process is unknown, but a new process names no side.
+        // The process of a member known only from storage is unknown. If the member names a side,
+        // it has not restarted, because a new process names no side.
         let same = before == Some(profile.instance)
             || (before == Some(Instance::UNKNOWN) && profile.side.is_some());
         let how = if same {
@@ -205,8 +209,9 @@ impl Partitions {
         heard_declarations(cx, self.classifier.take_heard(cx.now))
     }
 
-    /// A sample of those declarations again, for the members of this side that missed them. It waits
-    /// on a busy host, because false failures under overload also look like a one-way partition.
+    /// A sample of the declarations about heard members, to repeat for the members of this side
+    /// that missed them. Empty on a busy host, because false failures under overload also look like
+    /// a one-way partition.
     pub(crate) fn repeat_heard(&mut self, cx: &mut Context<'_>) -> Vec<Failed> {
         if cx.overload.is_busy() {
             return Vec::new();
@@ -322,7 +327,7 @@ impl Partitions {
             assessment.transition,
             Transition::Growing | Transition::Detected
         ) {
-            // All nodes of a side name it by its lowest id.
+            // All nodes of a side use the lowest id of its live members as the side id.
             self.classifier.set_side(if isolated {
                 Some(cx.me)
             } else {
@@ -352,8 +357,9 @@ impl Partitions {
         }
     }
 
-    /// Without autoheal, an isolated node declares everyone failed, as they do with it. Otherwise it
-    /// would return by itself and merge sides that only an operator may merge.
+    /// Without autoheal, an isolated node declares all other members failed, just as they declare
+    /// it failed. Otherwise it would return by itself and merge sides that only an operator may
+    /// merge.
     pub(crate) fn isolation_failures(&self, cx: &Context<'_>) -> Vec<Failed> {
         let is_isolated = self.kind() == Some(PartitionKind::Isolated);
         if cx.config.autoheal || !is_isolated || cx.roster.present() <= 1 {

@@ -33,7 +33,7 @@ impl ByCount<'_> {
         if let Some(at) = given_up.filter(|&at| cx.now < at) {
             cx.timers.set_by(Timer::Partition, at);
         }
-        // A further failure can change the outcome, and has to be stable too.
+        // A further failure can change the outcome, so it restarts the wait for `stable_after`.
         let due = changed.max(downing.losing_since(cx.now)) + cx.config.stable_after;
         if downing.down().is_none() && cx.now < due {
             cx.timers.set_by(Timer::Partition, due);

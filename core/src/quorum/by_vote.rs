@@ -71,7 +71,7 @@ impl ByVote<'_> {
     }
 
     /// Under `keep-oldest`, whether the one member that is still missing may have been on the
-    /// winning side until recently, and not have gone down yet.
+    /// winning side until recently, and may still be up.
     fn may_oldest_be_up(&self, cx: &Context<'_>) -> bool {
         let reach = self.census.evidence.reach;
         let wait = cx.config.suspicion_max + cx.config.stable_after;
@@ -80,9 +80,9 @@ impl ByVote<'_> {
             && reach.one_left_since.is_some_and(is_recent)
     }
 
-    /// The member count for a static quorum of `least`. Where that is a majority, a stale member
-    /// list must not supply it. Without the voters' confirmation, suspects do not count, and neither do
-    /// members that were listed too recently to have been probed.
+    /// The member count for a static quorum of `least`. If `least` is a majority, a stale member
+    /// list must not be enough to reach it. Without the voters' confirmation, suspects do not
+    /// count, and neither do members that were listed too recently to have been probed.
     fn sides_for_static(&self, least: u32) -> Sides {
         let mut sides = self.census.sides();
         let is_majority = self.census.roster.cluster_size() < 2 * least as usize;

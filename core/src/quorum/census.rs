@@ -67,7 +67,7 @@ impl<'a> Rule<'a> {
         }
     }
 
-    /// For the inputs that mean nothing to a count of members.
+    /// The rule, if votes decide. Used for inputs that do not apply when members are counted.
     pub(super) fn by_vote(self) -> Option<ByVote<'a>> {
         match self {
             Self::ByVote(rule) => Some(rule),

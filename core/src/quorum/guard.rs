@@ -2,8 +2,9 @@
 //!
 //! A minority must lose quorum within `quorum_overlap_max`, and a slowed detector takes longer than
 //! that to find all unreachable members. A slowed node therefore acts on the first signs. A busy
-//! host postpones declarations, so its sign is an overdue vote, of which the whole side hears. The
-//! voter set is unaffected, so quorum returns without a vote, and no split-brain policy applies.
+//! host postpones declarations, so there the sign is an overdue vote, which the whole side learns
+//! about. The voter set is unaffected, so quorum returns without a vote, and no split-brain policy
+//! applies.
 
 use super::Evidence;
 use crate::config::QuorumRule;
@@ -13,9 +14,10 @@ use crate::time::Instant;
 
 /// Number of unresponsive members that may be the first sign of a partition.
 const UNRESPONSIVE_MIN: usize = 3;
-/// Failures are gossiped from the whole cluster, so they must also be one in this many members.
+/// Failures are gossiped from the whole cluster, so they are a sign only if at least one in this
+/// many members is unresponsive.
 const FAILED_ONE_IN: usize = 50;
-/// The turns on the CPU that it may take until a whole side has noticed a partition.
+/// How many times a node may have to wait for the CPU before its whole side has noticed a partition.
 const TURNS_TO_NOTICE: u32 = 300;
 
 #[derive(Debug, Default)]
@@ -23,13 +25,14 @@ pub(super) struct Guard {
     withholds: bool,
     /// When the node was last slowed.
     slowed: Option<Instant>,
-    /// When it last waited too long for the CPU to notice a partition in time.
+    /// When the node's waits for the CPU were last so long that it could not notice a partition in
+    /// time.
     starved: Option<Instant>,
     /// Since when it has known that a vote is overdue.
     overdue: Option<Instant>,
     /// The number of failed members, and when it last grew.
     failed: (usize, Instant),
-    /// That number before the current series of failures.
+    /// The number of failed members before the current series of failures.
     failed_before: usize,
 }
 
@@ -62,7 +65,8 @@ impl Guard {
             self.starved = Some(cx.now);
         }
         let was_starved = (self.starved).is_some_and(|at| cx.now.since(at) < window / 2);
-        // A returning minority brings its overdue vote along, which the majority gets time to hold.
+        // A returning minority passes its overdue vote on to the majority. The majority needs time
+        // to hold that vote, so it counts as a sign only after `suspicion_min`.
         self.overdue = is_overdue.then(|| self.overdue.unwrap_or(cx.now));
         let stays_overdue =
             (self.overdue).is_some_and(|at| cx.now.since(at) >= cx.config.suspicion_min);

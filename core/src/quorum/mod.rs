@@ -4,11 +4,11 @@
 //!
 //! Invariants:
 //!
-//! 1. Each change of quorum emits one event. The initial value is a state, and a leaving node's is
-//!    frozen.
+//! 1. Each change of quorum emits one event. The initial value emits none, and the value is frozen
+//!    while the node is leaving.
 //! 2. A node goes down only after its side has been losing for `stable_after`, or if it was down
 //!    before a restart.
-//! 3. It changes no member's state, and gossip never waits for it.
+//! 3. Quorum changes no member's state, and gossip never waits for it.
 
 mod by_count;
 mod by_vote;
@@ -107,7 +107,7 @@ impl Quorum {
         self.down().is_some() && !self.is_voter(id)
     }
 
-    /// For how long in all the local node should stay after it began to leave or resign.
+    /// The total time that the local node should stay, counted from when it began to leave or resign.
     pub(crate) fn hand_over(&self) -> Duration {
         self.outcome().unwrap_or_default().hand_over
     }
@@ -139,7 +139,7 @@ impl Quorum {
         })
     }
 
-    /// `awaited`: the seeds that a new node waits for, if it does.
+    /// `awaited`: the seeds that a new node waits for, or `None` if the node is not waiting.
     pub(crate) fn status(
         &self,
         config: &Config,
@@ -219,7 +219,7 @@ impl Quorum {
         }
     }
 
-    /// Keeps such a node down if its stored voter set says so.
+    /// Keeps a node down that was down before its restart, if its side loses by the stored voter set.
     pub(crate) fn resume_down_by_vote(&mut self, cx: &mut Context<'_>, evidence: Evidence<'_>) {
         if let Some(rule) = Rule::choose(cx, evidence, self.voting.as_deref()).by_vote()
             && self.downing.down().is_none()
@@ -315,7 +315,7 @@ mod tests {
 
     static NOBODY: BTreeSet<NodeId> = BTreeSet::new();
 
-    /// The evidence of a partition that last `changed` then, or of none.
+    /// The evidence of a partition that last changed at `changed`. `None` means no partition.
     fn evidence(changed: Option<Instant>) -> Evidence<'static> {
         let reach = Reachability {
             isolated: false,

@@ -10,11 +10,11 @@ use crate::output::{Class, Target};
 
 /// Every nth attempt goes to the address book instead of a failed member.
 const ADDRESS_BOOK_EVERY: u32 = 4;
-/// Nodes whose process ended are included in one of this many intervals. Most have gone
-/// for good, and an unanswered dial costs as much as half a minute of probes.
+/// Nodes whose process ended are candidates for contact in only one of this many intervals. Most
+/// have gone for good, and an unanswered dial costs as much as half a minute of probes.
 const DEPARTED_EVERY: u64 = 64;
 /// Approximate attempts per lost member and `heal_interval`, by the whole cluster. More would
-/// hardly heal sooner, and each failed dial slows the next.
+/// hardly heal sooner, and each failed dial delays the next dial.
 const ATTEMPTS_PER_MEMBER: usize = 30;
 /// Maximum number of address changes to follow.
 const MOVES_MAX: usize = 16;
@@ -37,7 +37,8 @@ impl FailedContacts {
         self.intervals += 1;
         let intervals = self.intervals;
         let fits = |entry: &Acquaintance| {
-            // Nodes that stopped together have stored each other as left.
+            // Nodes that stopped together have stored each other as left, so a node that has just
+            // started also tries members that left.
             let may_restart_too = !entry.forgotten && intervals < DEPARTED_EVERY;
             !has_ended(entry) || may_restart_too || intervals.is_multiple_of(DEPARTED_EVERY)
         };
@@ -66,7 +67,7 @@ impl FailedContacts {
     }
 }
 
-/// Whether the node's process is known to have ended. A new one makes contact itself.
+/// Whether the node's process is known to have ended. A new process makes contact itself.
 fn has_ended(entry: &Acquaintance) -> bool {
     entry.standing.state == State::Left || (entry.forgotten && entry.crashed)
 }
@@ -82,7 +83,7 @@ fn contact_stored(cx: &mut Context<'_>, contact: &Contact, standing: Standing) {
     }
 }
 
-/// Follows an address that a live member has taken to that member's former address, and so on. After
+/// If a live member now has `address`, continues with that member's former address, and so on. After
 /// a restart with shuffled addresses, the lost members are at the end of such chains.
 fn non_member_address(cx: &Context<'_>, mut address: SocketAddr) -> Option<SocketAddr> {
     for _ in 0..MOVES_MAX {
@@ -97,7 +98,8 @@ fn non_member_address(cx: &Context<'_>, mut address: SocketAddr) -> Option<Socke
     None
 }
 
-/// The suspicion in the ping makes a running node refute at once.
+/// Pings a node. Unless the node is listed as live, the ping carries a suspicion, which makes a
+/// running node refute at once.
 fn ping(cx: &mut Context<'_>, contact: &Contact, standing: Standing) {
     let seq = cx.request(contact.id(), Purpose::Contact);
     let suspect = (!standing.is_present()).then_some(standing.life);

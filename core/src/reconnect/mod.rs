@@ -2,9 +2,10 @@
 //!
 //! Invariants:
 //!
-//! 1. The whole cluster contacts each lost member at a rate that does not depend on its size.
-//! 2. Without autoheal it does not merge two sides of a partition.
-//! 3. It only makes contact. A member comes back by refuting its failure itself.
+//! 1. The whole cluster contacts each lost member at a rate that does not depend on the cluster's
+//!    size.
+//! 2. Without autoheal, reconnection does not merge two sides of a partition.
+//! 3. Reconnection only makes contact. A member comes back by refuting its failure itself.
 
 mod failed;
 mod rejoin;

@@ -22,7 +22,8 @@ pub(super) struct Rejoin {
 impl Rejoin {
     pub(super) fn on_timer(&mut self, cx: &mut Context<'_>) {
         let has_peers = cx.roster.present() > 1;
-        // Without autoheal nothing else merges the groups in which a fleet happens to restart.
+        // A cluster may restart in separate groups. Without autoheal nothing else merges them, so
+        // the node keeps asking while unseen members are awaited.
         let awaits =
             || !cx.config.autoheal && cx.roster.unseen().any(|id| cx.roster.is_awaited(id));
         if (has_peers && !awaits()) || cx.local.is_leaving() {

@@ -1,8 +1,9 @@
 //! Giving up on stored members that do not appear after a restart.
 //!
-//! Once none has appeared for as long as a suspicion can take, the rest are failed, as they would be
-//! for a node that kept running. A restarted side of a partition thus sees the partition. Their ports
-//! are checked first, to tell crashes from a partition. A node that is alone keeps waiting.
+//! Once no stored member has appeared for `suspicion_max`, the remaining ones are marked failed, as
+//! a node that kept running would have marked them. A restarted side of a partition thus sees the
+//! partition. The members' ports are checked first, to tell crashes from a partition. A node that
+//! is alone keeps waiting.
 
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use crate::time::Instant;
 
 /// Port checks per round, which is what their rate limit allows.
 const CHECKS_PER_ROUND: usize = 100;
-/// Maximum number of rounds. The first results expire after that.
+/// Maximum number of rounds. With more, the results of the first round would expire.
 const ROUNDS_MAX: usize = 25;
 const ROUND_TIME: Duration = Duration::from_secs(1);
 
@@ -36,7 +37,8 @@ struct Checks {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum UnseenStep {
     CheckPorts(Vec<NodeId>),
-    /// Mark them as failed `since` then, in this order. Their port checks began at `checked`.
+    /// Mark `ids` as failed since the time `since`, in this order. Their port checks began at
+    /// `checked`.
     Fail {
         ids: Vec<NodeId>,
         since: Instant,
@@ -103,7 +105,7 @@ pub(crate) fn had_crashed(cx: &Context<'_>, id: NodeId) -> bool {
     entry.is_some_and(|entry| entry.standing.state == State::Failed && entry.crashed)
 }
 
-/// The record of an unseen member as failed `since` then.
+/// The rumor that records an unseen member as failed since the time `since`.
 pub(crate) fn failure_record(
     cx: &Context<'_>,
     id: NodeId,

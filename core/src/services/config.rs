@@ -24,8 +24,8 @@ pub struct ServicesConfig {
     /// Default 16,384.
     pub tombstones_max: usize,
     /// Number of past writer processes that are remembered after their last value is gone. A
-    /// replica that was away for more of them can bring deleted keys back. From 1 to 65,536.
-    /// Default 8,192.
+    /// replica can bring deleted keys back if more writers than this came and went while it was
+    /// away. From 1 to 65,536. Default 8,192.
     pub writers_max: usize,
     /// How long the hidden keys of a node that is not running stay in storage. Default 1 hour.
     pub orphan_grace: Duration,

@@ -1,9 +1,10 @@
-//! Makes sure that another member has everything that this node holds, with the keys on its disk.
+//! Makes sure that another member has everything that this node holds, and has stored the keys on
+//! disk.
 //!
 //! The node asks a few peers at a time for their inventory, which also makes them fetch what they
-//! lack. The goal is all of its state, not only its own writes, because it may be the only member
-//! that an earlier node handed its writes to. A peer that is stopping too counts only if no other
-//! peer does.
+//! lack. The node hands off all of its state, not only its own writes, because it may be the only
+//! member that an earlier node handed its writes to. A peer that is stopping too counts only if no
+//! other peer confirms the handoff.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,13 +14,13 @@ use super::inventory::Inventory;
 use crate::name::NodeId;
 use crate::time::Instant;
 
-/// Peers that are asked in each round after the first, which asks one.
+/// Number of peers asked per round. The first round asks only one peer.
 const FANOUT: usize = 3;
 /// The time to the next round doubles between these bounds.
 const RETRY_MIN: Duration = Duration::from_millis(25);
 const RETRY_MAX: Duration = Duration::from_millis(800);
-/// Confirmations by stopping peers after which the whole cluster is taken to be stopping, unless a
-/// peer that was asked is silent.
+/// After this many stopping peers have confirmed, the whole cluster is assumed to be stopping,
+/// unless a peer that was asked has not confirmed yet.
 const STOPPING_MAX: usize = 8;
 
 #[derive(Debug)]

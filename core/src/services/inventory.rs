@@ -1,10 +1,11 @@
 //! Asks a peer which writes and events it has seen.
 //!
 //! A starting node compares the answer with its own state to learn whether it is ready, and a
-//! stopping node to learn whether it may go.
+//! stopping node does so to learn whether it may exit.
 //!
-//! Release 0.1.1 has no such request. It is sent a digest that matches no state, and responds with
-//! one pull for writes and one for events. Each pull states what it has seen.
+//! Release 0.1.1 has no such request. A peer of that release is sent a digest that matches no
+//! state, and responds with one pull for writes and one for events. Each pull states what the peer
+//! has seen.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,11 +14,11 @@ use super::kv::KvDigest;
 use super::wire::{Body, Digest};
 use crate::name::NodeId;
 
-/// A part is `None` if the message that it came from does not state it.
+/// What a peer has seen. A field is `None` if the peer's message does not include that information.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Inventory {
     pub(super) writes: Option<Seen>,
-    /// The writes on the sender's disk, if it has further ones in memory.
+    /// The writes on the sender's disk, if the sender has further writes only in memory.
     pub(super) stored: Option<Seen>,
     pub(super) events: Option<Seen>,
     pub(super) key_count: Option<usize>,

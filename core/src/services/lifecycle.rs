@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use crate::uncertainty::Uncertainty;
 
-/// A node's phase. It returns from `Ready` to an earlier one when it moves to another cluster, or
-/// first meets a member that holds keys.
+/// A node's phase. A node returns from `Ready` to an earlier phase when it moves to another
+/// cluster, or first meets a member that holds keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Phase {
@@ -30,8 +30,9 @@ pub enum Phase {
 pub struct Lifecycle {
     /// The phase.
     pub phase: Phase,
-    /// Why the node cannot tell who its cluster's members are, if it cannot. Only the driver knows
-    /// this, so [`Services::lifecycle`](super::Services::lifecycle) leaves it `None`.
+    /// Why the node cannot tell who its cluster's members are, or `None` if it can tell. Only the
+    /// driver knows the reason, so [`Services::lifecycle`](super::Services::lifecycle) leaves it
+    /// `None`.
     pub uncertainty: Option<Uncertainty>,
     /// Whether the node has obtained the cluster's keys, so that a key which it lacks does not exist.
     pub is_synchronized: bool,
@@ -60,7 +61,8 @@ pub struct Outstanding {
     pub holds_events: bool,
     /// Whether a member that keeps running has confirmed the current handoff.
     pub is_replicated: bool,
-    /// Whether this node has keys, and no member, running or stopping, has confirmed that handoff.
+    /// Whether this node has keys, and no member, running or stopping, has confirmed the current
+    /// handoff.
     pub is_only_copy: bool,
     /// Whether the current handoff still has members to ask.
     pub is_handing_off: bool,

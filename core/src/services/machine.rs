@@ -25,8 +25,8 @@ const REORDER_WAIT: Duration = Duration::from_millis(200);
 /// The keys count as out of sync after this many sync intervals without agreement with any peer.
 /// Each node receives a digest at least once in 22 intervals.
 const OUT_OF_SYNC_INTERVALS: u32 = 30;
-/// Sync intervals for which a node still announces keys after the last one was deleted. Every change
-/// of the announcement is gossiped to all members.
+/// Number of sync intervals for which a node still announces keys after its last key was deleted.
+/// The delay saves traffic, because every change of the announcement is gossiped to all members.
 const HOLDER_TICKS: u32 = 30;
 
 /// One node's key-value replica, user events and queries.
@@ -117,7 +117,7 @@ impl Services {
         self.queries.on_members(&self.cx);
         self.readiness.on_members(&self.cx, &before, has_quorum);
         // A new member learns that there is data only from a digest. Every new member becomes some
-        // node's successor on the ring, so that node sends the digest.
+        // node's successor on the ring, so a node sends a digest whenever its successor changes.
         if let Some(&successor) = self.cx.peers.neighbours().first()
             && before.neighbours().first() != Some(&successor)
         {
@@ -262,7 +262,7 @@ impl Services {
     /// The key-value changes since the last call, for the driver to store. The first record is
     /// [complete](Record::is_complete). A driver without a disk never calls this.
     ///
-    /// It first finishes a [merge](Services::is_merging), in one step.
+    /// If a [merge](Services::is_merging) is in progress, this call first finishes it in one step.
     pub fn take_record(&mut self) -> Option<Record> {
         self.kv.take_record(&mut self.cx)
     }

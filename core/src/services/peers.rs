@@ -2,7 +2,7 @@
 //!
 //! Members lie on a ring, ordered by id. A node's neighbours are the first members at distances 1, 2,
 //! 4, ... from it, about log2(n) in all. To broadcast, a node gives each neighbour the arc up to the
-//! next neighbour, and that one does the same within its arc. Every member gets one copy within
+//! next neighbour, and each neighbour does the same within its arc. Every member gets one copy within
 //! O(log n) hops, and all senders use the same few connections.
 //!
 //! Source: El-Ansary et al., "Efficient Broadcast in Structured P2P Networks".
@@ -22,7 +22,8 @@ pub fn is_supported_by(version: &str) -> bool {
     Release::of(version).is_some()
 }
 
-/// Whether a member with this version announces keys, or runs release 0.1.1, which does not say.
+/// Whether a member with this version announces keys, or runs release 0.1.1, which has no such
+/// announcement.
 pub fn may_hold_keys(version: &str) -> bool {
     Release::of(version).is_some_and(|release| release != Release::Current { holds_keys: false })
 }

@@ -2,12 +2,12 @@
 //!
 //! Members announce in their profile whether they hold keys, so a cluster without any needs no
 //! message. Otherwise the node asks holders for their inventory. It is synchronized once it has seen
-//! every write of a holder that is synchronized itself. If none is, as after a restart of the whole
-//! cluster, it needs quorum and the writes of all holders, or of [`HOLDERS_MAX`] of them. After
-//! [`SILENCE_WAIT`], a majority of the holders is enough.
+//! every write of a holder that is synchronized itself. If no holder is synchronized, as after a
+//! restart of the whole cluster, the node needs quorum and the writes of all holders, or of
+//! [`HOLDERS_MAX`] of them. After [`SILENCE_WAIT`], a majority of the holders is enough.
 //!
 //! Members of release 0.1.1 announce nothing, so each counts as a holder until it has answered or
-//! that time has passed. After that time, the keys of one such member are enough.
+//! `SILENCE_WAIT` has passed. After that time, the keys of one such member are enough.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,7 +21,8 @@ use crate::time::Instant;
 
 const HOLDERS_MAX: usize = 8;
 const ASK_INTERVAL: Duration = Duration::from_millis(250);
-/// Lets a node become ready beside members whose RPC port is blocked.
+/// How long to wait for holders that do not answer. The limit lets a node become ready even if the
+/// RPC port of some members is blocked.
 const SILENCE_WAIT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
@@ -35,7 +36,8 @@ pub(super) struct Readiness {
 #[derive(Debug)]
 enum State {
     Searching(Search),
-    /// No holder that the node knows has more. It searches again if it meets another.
+    /// The node has the writes of the holders that it knows. It searches again if it meets a new
+    /// holder.
     Provisional,
     Synchronized,
 }
@@ -52,7 +54,7 @@ struct Search {
     awaited: BTreeMap<NodeId, Inventory>,
     /// Holders whose writes this node has, but which were not synchronized.
     merged: BTreeSet<NodeId>,
-    /// Whether one of them runs release 0.1.1 and had keys.
+    /// Whether one of the `merged` holders runs release 0.1.1 and had keys.
     has_old_copy: bool,
     keys_expected: Option<usize>,
     /// When the search found its first holder.
@@ -105,7 +107,8 @@ impl Readiness {
             search.keys_expected = search.keys_expected.max(inventory.key_count);
             kv.pull(cx, from, false);
         }
-        // The first answer is the goal: later ones would move it for as long as writes continue.
+        // Keep the holder's first answer as the goal. Later answers would move the goal for as long
+        // as writes continue.
         let is_waiting_for_more =
             |awaited: &Inventory| awaited.is_synchronized == inventory.is_synchronized;
         if !search.awaited.get(&from).is_some_and(is_waiting_for_more) {
@@ -194,7 +197,7 @@ impl Search {
     }
 }
 
-/// The peers that hold keys and, if `with_old`, those that do not say.
+/// The peers that hold keys and, if `with_old`, the peers of release 0.1.1, which announce nothing.
 fn holders(peers: &Peers, with_old: bool) -> impl Iterator<Item = NodeId> {
     let is_holder = move |release| match release {
         Release::Current { holds_keys } => holds_keys,

@@ -35,7 +35,8 @@ pub(super) enum Body {
         until: NodeId,
         items: Vec<Item>,
     },
-    /// A summary of the sender's state. If it differs, it is answered once with the receiver's.
+    /// A summary of the sender's state. If the receiver's digest differs, the receiver replies with
+    /// it, unless `is_reply` is set.
     Digest {
         digest: Digest,
         is_reply: bool,

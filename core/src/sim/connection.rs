@@ -7,8 +7,8 @@
 //! else in a packet of its own.
 //!
 //! A node that declares a peer failed closes their connection with one packet. If that packet is
-//! lost, the peer keeps sending until it receives a reset. If resets are lost too, its packets are
-//! discarded until the idle timeout, so that it can receive but is not heard.
+//! lost, the peer keeps sending until it receives a reset. If resets are lost too, the peer's
+//! packets are discarded until the idle timeout, so that the peer can receive but is not heard.
 //!
 //! The baselines' streams use TCP, modeled as one connection per exchange.
 
@@ -174,8 +174,9 @@ impl Connections {
         );
     }
 
-    /// Records an outgoing packet, which carries the pending acknowledgement. Returns the bytes of
-    /// the separate acknowledgement that was sent instead, if it was due earlier.
+    /// Records an outgoing packet, which carries the pending acknowledgement. If the
+    /// acknowledgement was due earlier, it was sent in a separate packet, and that packet's size is
+    /// returned.
     pub(super) fn leave(&mut self, from: usize, to: usize, now: Instant) -> u64 {
         let (key, end) = key(from, to);
         let Some(connection) = self.table.get_mut(&key) else {
@@ -304,7 +305,7 @@ mod tests {
         assert_eq!(connections.ready(4, Life(1), 2, at(1)), None);
         assert!(
             connections.ready(2, Life(7), 4, at(1)).is_some(),
-            "it was not told"
+            "the peer was not told"
         );
         let arrive = |connections: &mut Connections, told| {
             connections.arrive((2, Life(7)), (4, Life(1)), told, at(10))
@@ -325,12 +326,12 @@ mod tests {
             connections.arrive((4, Life(1)), (2, Life(7)), true, at(ms))
         };
         assert_eq!(arrive(&mut connections, 0), Arrival::Known { acks: 0 });
-        assert_eq!(connections.leave(2, 4, at(10)), 0, "it goes along");
+        assert_eq!(connections.leave(2, 4, at(10)), 0, "the ack is piggybacked");
         arrive(&mut connections, 100);
         assert_eq!(
             connections.leave(2, 4, at(200)),
             ACK_BYTES,
-            "it went before"
+            "the ack was already sent separately"
         );
         arrive(&mut connections, 300);
         assert_eq!(arrive(&mut connections, 301), Arrival::Known { acks: 1 });

@@ -153,7 +153,7 @@ impl Protocol for Engine {
     }
 
     fn join(&mut self, now: Instant, seed: &Target) {
-        // A join that cannot start shows as a node that is not a member.
+        // The error is ignored: if the join cannot start, the node simply does not become a member.
         let _ = Self::join(self, now, seed.clone());
     }
 

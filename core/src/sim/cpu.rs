@@ -68,7 +68,7 @@ pub struct SharedHost {
     pub start: Duration,
     /// CPU time to wake up for a timer.
     pub wake: Duration,
-    /// For how long each other runnable process on the core delays one that wakes up.
+    /// The delay of a process that wakes up, for each other runnable process on its core.
     pub slice: Duration,
     /// CPU time to publish and log a membership event.
     pub event: Duration,
@@ -93,7 +93,7 @@ impl SharedHost {
 /// The state of the shared cores.
 #[derive(Debug)]
 pub(super) struct Cores {
-    /// When each becomes free, if work is served in order.
+    /// When each core becomes free, if work is served in order.
     free: [Instant; CORES_MAX],
     /// When each runnable process finishes its work, under fair scheduling.
     runnable: BTreeSet<(Instant, usize)>,
@@ -133,7 +133,8 @@ impl<P: Protocol> World<P> {
                 runnable.remove(&(process.runnable_until, node));
                 let load = (runnable.len() + 1 + host.others) as f64 / cores as f64;
                 let load = load.max(1.0);
-                // The wait for a first turn uses no CPU time, so it does not add to the load.
+                // The wait to be scheduled after a wake-up uses no CPU time, so it does not add to
+                // the load.
                 process.runnable_until = process.runnable_until.max(now) + cost.mul_f64(load);
                 runnable.insert((process.runnable_until, node));
                 let wait = match process.busy_until < now {
@@ -151,7 +152,8 @@ impl<P: Protocol> World<P> {
         let (now, process) = (self.now, self.nodes[node].process_mut());
         let free = process.busy_until.max(process.next_dial);
         if free > now {
-            // The packets that are waiting by then come first.
+            // Continue just after `free`, so that the packets that are waiting by then are handled
+            // first.
             return (false, free + Duration::from_micros(1));
         }
         process.next_dial = now + STARTING_TIME / STARTING_MAX as u32;

@@ -277,7 +277,7 @@ impl<P: Protocol> World<P> {
     }
 
     /// Closes the connections to a member that was declared failed, as the transport does. The next
-    /// packet to it then dials a new one, which is not in retransmission backoff.
+    /// packet to that member then dials a new connection, which is not in retransmission backoff.
     pub(super) fn close_to_failed(&mut self, from: usize, event: &Event) {
         let Event::MemberFailed { member, .. } = event else {
             return;

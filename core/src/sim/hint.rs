@@ -4,8 +4,8 @@
 //!   kill ──▶ FIN ──▶ the observer connects again ──▶ RST, if no process is back ──▶ hint
 //! ```
 //!
-//! The connections count as open from the moment that an observer wants them. A hint that meets
-//! packet loss or a stopped observer is lost, where TCP would deliver it late.
+//! The connections count as open from the moment that an observer wants them. A hint is lost if one
+//! of its packets is lost or the observer is paused, although real TCP would deliver it late.
 
 use std::time::Duration;
 

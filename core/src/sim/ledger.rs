@@ -123,7 +123,8 @@ impl Ledger {
 }
 
 impl Watch {
-    /// The time until the last of `observers` reported the awaited state, or `None` if one has not.
+    /// The time until the last of `observers` reported the awaited state, or `None` if any of them
+    /// has not reported it.
     pub fn known_by(&self, observers: impl IntoIterator<Item = usize>) -> Option<Duration> {
         let mut last = self.since;
         for observer in observers {

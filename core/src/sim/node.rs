@@ -82,7 +82,7 @@ pub struct Process<P: Protocol> {
     /// What it last reported about elections.
     pub elections: Elections,
     pub(super) life: Life,
-    /// Its member's state and version at the start, for protocols that order versions.
+    /// The node's own state and version when the process started, for protocols that order versions.
     pub(super) born: Option<Standing>,
     pub(super) stopped: Stopped<P>,
     /// The socket's receive buffer.
@@ -102,11 +102,12 @@ pub struct Process<P: Protocol> {
     pub(super) preparing: bool,
     /// Whether a write of the vote record is in progress.
     pub(super) writing: bool,
-    /// When a peer last failed to answer it.
+    /// When a peer last failed to answer this process.
     pub(super) unanswered: Option<Instant>,
-    /// Number of peers that ignored its reset probes since it last dialed such a peer.
+    /// Number of peers that ignored this process's reset probes since it last dialed such a peer
+    /// anyway.
     pub(super) silent: u32,
-    /// It dials a silent peer when `silent` reaches this number.
+    /// The process dials a silent peer when `silent` reaches this number.
     pub(super) tried_every: u32,
     clock: Clock,
     woken: (Instant, u32),

@@ -9,7 +9,7 @@ use crate::time::Instant;
 #[derive(Debug)]
 pub(super) struct Queue<H> {
     order: BinaryHeap<Reverse<(Instant, u64, usize)>>,
-    /// The events are stored apart from the heap, so that it moves only small keys.
+    /// The events are stored apart from the heap, so that the heap moves only small keys.
     slots: Vec<Option<H>>,
     free: Vec<usize>,
     scheduled: u64,

@@ -125,7 +125,7 @@ fn growth_is_reported_once_peers_agree() {
     assert_eq!(watch.look(alone_in_it, 10), Transition::Detected);
     watch.falls_silent(3, 11);
     assert_eq!(watch.look(alone_in_it, 11), Transition::Growing);
-    assert_eq!(watch.lost(), [1, 2, 3], "it is shown all the same");
+    assert_eq!(watch.lost(), [1, 2, 3], "the new member is already listed");
     assert_eq!(watch.look(CONNECTED, 12), Transition::Detected);
     assert_eq!(watch.look(CONNECTED, 13), Transition::Same);
     watch.falls_silent(4, 14);
@@ -133,7 +133,7 @@ fn growth_is_reported_once_peers_agree() {
     assert_eq!(
         watch.look(alone_in_it, 26),
         Transition::Detected,
-        "not for ever"
+        "the wait for agreement is limited"
     );
 }
 
@@ -190,7 +190,7 @@ fn the_side_count_comes_from_returning_members() {
     assert_eq!(sides(&[Return::SameProcess(None), Return::Restarted]), 2);
     assert_eq!(sides(&[Return::Restarted, Return::Restarted]), 2);
     let unlost = Return::SameProcess(Some(NodeId(77)));
-    assert_eq!(sides(&[unlost, one]), 2, "it was named too early");
+    assert_eq!(sides(&[unlost, one]), 2, "an unaffected id is no side");
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn a_single_member_that_names_its_side_was_cut_off() {
     assert_eq!(
         back(Return::SameProcess(None)),
         Transition::Same,
-        "it stood still"
+        "a member that names no side was only paused"
     );
     assert_eq!(back(Return::Restarted), Transition::Same);
 }
@@ -370,7 +370,7 @@ fn after_isolation_the_assessment_waits_for_other_returns() {
         assert_eq!(watch.look(deaf, 12), Transition::Detected);
         watch.returns(1, BACK);
         assert_eq!(watch.wakes(30), Transition::Same);
-        assert!(watch.0.is_dirty(), "it looks again");
+        assert!(watch.0.is_dirty(), "another assessment is due");
         watch
     };
     let mut back = alone();
@@ -403,12 +403,12 @@ fn a_partition_is_one_way_if_a_quarter_is_heard() {
     assert_eq!(
         watch.0.take_heard(at(18)),
         [NodeId(3)],
-        "others may not know"
+        "other nodes may not know of enough heard members yet"
     );
     (3..=4).for_each(|id| watch.0.on_heard(NodeId(id)));
     assert_eq!(watch.look(CONNECTED, 19), Transition::Same);
     watch.0.on_packet(NodeId(5), at(20));
-    assert_eq!(watch.0.take_heard(at(30)), [], "it is known");
+    assert_eq!(watch.0.take_heard(at(30)), [], "half are known to be heard");
     (1..=8).for_each(|id| watch.returns(id, BACK));
     assert!(matches!(
         watch.look(CONNECTED, 40),
@@ -434,7 +434,7 @@ fn the_kind_is_kept_while_members_return() {
         assert_eq!(
             watch.look(CONNECTED, 42),
             Transition::Detected,
-            "no more come"
+            "no member has returned for suspicion_max"
         );
         assert_eq!(watch.kind(), Some(later));
     }
@@ -481,7 +481,11 @@ fn being_suspected_shortens_that_wait() {
     assert_eq!(watch.look(told(5, 2000, 0), 21), Transition::Detected);
     assert_eq!(watch.kind(), Some(PartitionKind::OneWay));
     let quiet = watch.look(told(14, 11_000, 9), 30);
-    assert_eq!(quiet, Transition::Same, "nobody speaks to the dead");
+    assert_eq!(
+        quiet,
+        Transition::Same,
+        "peers stop sending to a failed node"
+    );
     assert_eq!(watch.kind(), Some(PartitionKind::OneWay));
     assert!(matches!(watch.wakes(40), Transition::Healed { .. }));
 }
@@ -491,7 +495,11 @@ fn a_suspect_that_kept_sending_counts_as_heard() {
     let mut watch = Watch::default();
     watch.0.on_spoken(NodeId(1), at(9));
     (1..=2).for_each(|id| watch.falls_silent(id, 10));
-    assert_eq!(watch.0.take_heard(at(10)), [], "it was no member lost then");
+    assert_eq!(
+        watch.0.take_heard(at(10)),
+        [],
+        "the member had not failed yet"
+    );
     watch.0.on_spoken(NodeId(2), at(10));
     assert_eq!(watch.0.take_heard(at(10)), [NodeId(2)]);
 }

@@ -1,9 +1,10 @@
 //! The hybrid logical clock that orders writes.
 //!
-//! The clock follows the wall clock and the timestamps of peers, but never one that is far ahead, so
-//! a wrong clock does not spread. A write is also stamped above the entry that it replaces. If that
-//! entry's time is far ahead, the write begins a new era, which outranks every timestamp of earlier
-//! eras and carries the true time. Later writes to the key are then ordered by time again.
+//! The clock follows the wall clock and the timestamps of peers, but never a timestamp that is far
+//! ahead, so a wrong clock does not spread. A write is also stamped above the entry that it
+//! replaces. If that entry's time is far ahead, the write begins a new era, which outranks every
+//! timestamp of earlier eras and carries the true time. Later writes to the key are then ordered by
+//! time again.
 //!
 //! ```text
 //! era 0       0 | milliseconds (47 bits) | counter (16 bits)
@@ -22,7 +23,7 @@ const ERA_COUNTER_BITS: u32 = 4;
 const ERA_MS_MAX: u64 = (1 << 42) - 1;
 /// The distance between two eras.
 const ERA: u64 = (ERA_MS_MAX + 1) << ERA_COUNTER_BITS;
-/// Later readings of the wall clock are clamped.
+/// Wall-clock readings above this value are clamped to it.
 const WALL_MS_MAX: u64 = (ERA_ONE - 1) >> COUNTER_BITS;
 /// How far ahead of the wall clock the logical clock may run.
 const DRIFT_MS_MAX: u64 = 60_000;
@@ -53,7 +54,7 @@ impl Stamp {
         Self(wall_ms.min(WALL_MS_MAX) << COUNTER_BITS)
     }
 
-    /// The first timestamp of this one's era, unless that is era 0.
+    /// The start of this timestamp's era, or `None` in era 0.
     fn era(self) -> Option<u64> {
         (self.0 >= ERA_ONE).then_some(self.0 - self.0 % ERA)
     }

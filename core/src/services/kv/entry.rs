@@ -11,9 +11,9 @@ use crate::services::context::RunId;
 use crate::services::output::Rejected;
 use crate::services::payload::{KEY_BYTES_MAX, Payload, VALUE_BYTES_MAX, check_text};
 
-/// Bytes that an entry counts for besides its key and value.
+/// Bytes added to the size of an entry's key and value when the entry is counted towards limits.
 const OVERHEAD_BYTES: usize = 128;
-/// Earlier writers of a key that an entry lists.
+/// Maximum number of a key's earlier writers that an entry lists.
 const ANCESTORS_MAX: usize = 4;
 
 /// A key. Cluster-wide keys and the keys of each node are separate namespaces.
@@ -101,7 +101,8 @@ impl Entry {
         self.value.as_deref().unwrap_or_default()
     }
 
-    /// Whether this write deleted the key. Only [`Conflict::kept`](super::Conflict::kept) can be one.
+    /// Whether this write deleted the key. Only [`Conflict::kept`](super::Conflict::kept) can be a
+    /// deletion.
     pub fn is_deletion(&self) -> bool {
         self.value.is_none()
     }
@@ -122,7 +123,7 @@ impl Entry {
         self.key.bytes_with(self.value.as_ref())
     }
 
-    /// Like [`Entry::bytes`], but tombstones are limited by their number instead.
+    /// Like [`Entry::bytes`], but 0 for a tombstone, because tombstones are limited by number.
     pub(super) fn live_bytes(&self) -> usize {
         if self.is_deletion() { 0 } else { self.bytes() }
     }

@@ -94,7 +94,7 @@ impl Fetcher {
         let is_awaited =
             |fetch: &mut Fetch| (fetch.peer, fetch.id, fetch.next_page) == (from, id, page.index);
         let Some(mut fetch) = self.fetch.take_if(is_awaited) else {
-            // It was requested again too early.
+            // An unexpected page means that a request was repeated too early, so wait longer.
             self.timeout = self.timeout() * 2;
             return None;
         };
@@ -118,7 +118,7 @@ impl Fetcher {
         None
     }
 
-    /// Starts again without the staged pages, some of whose writes the peer has not seen.
+    /// Discards the staged pages and starts again, because the peer has not seen all of their writes.
     pub(super) fn on_refusal(&mut self, cx: &mut Context, store: &Store, of: (NodeId, u32)) {
         if let Some(refused) = self.fetch.take_if(|fetch| (fetch.peer, fetch.id) == of) {
             self.discard();

@@ -2,10 +2,11 @@
 //!
 //! Each write has a unique id, and a replica's version vector covers all writes that it has seen.
 //! That gives two things: a peer can send exactly the missing writes, and a deleted value is
-//! recognised as old however long it was away.
+//! recognised as old, however long the replica that still holds it was away.
 //!
 //! A node is the authority for the keys that it owns. If replication changes one of them, the node
-//! writes its own value again. The exception is a later write of its own that its disk has lost.
+//! writes its own value again. The exception is a later write that the node made itself and lost
+//! from its disk: the node accepts that write.
 //!
 //! Source: Almeida et al., "Delta State Replicated Data Types" (causal contexts).
 

@@ -1,7 +1,7 @@
 //! Broadcast writes that arrived before the writes that they depend on.
 //!
-//! A write is applied after its run's previous write and after the writes that it replaces. Dropping
-//! one is harmless, because anti-entropy fetches it.
+//! A write is applied after its run's previous write and after the writes that it replaces.
+//! Dropping a buffered write is harmless, because anti-entropy fetches it.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

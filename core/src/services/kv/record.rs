@@ -11,7 +11,7 @@ use super::store::Progress;
 use crate::services::context::RunId;
 use crate::services::wire::Malformed;
 
-/// How far a list of changes may outgrow the state before a snapshot replaces it.
+/// By how many items a list of changes may exceed the state before a snapshot replaces the list.
 const CHANGES_SLACK: usize = 1024;
 
 /// An atomic update to the stored key-value state. Any prefix of the records is a valid state.

@@ -23,7 +23,7 @@ use crate::services::peers::Peers;
 use crate::services::wire::Item;
 use crate::time::Instant;
 
-/// Keys of absent owners that one sync interval deletes.
+/// Maximum number of keys of absent owners that are deleted per sync interval.
 const ORPHANS_PER_TICK_MAX: usize = 1024;
 
 #[derive(Debug, Default)]
@@ -34,14 +34,15 @@ pub(crate) struct Replica {
     last_write: Option<Dot>,
     replicated: u64,
     /// The version vector of the last record that was taken, and of the last one on the disk.
-    /// `stored` is `None` if the driver does not report that.
+    /// `stored` is `None` if the driver does not report which records it has stored.
     recorded: Seen,
     stored: Option<Seen>,
     pending: Pending,
     fetcher: Fetcher,
     transfers: Transfers,
     merging: Option<Merging>,
-    /// Whether the node had stored keys, so that those which it owns and lacks were lost.
+    /// Whether the node had stored keys. If so, an owned key that it lacks was lost, and is
+    /// recovered from peers.
     recovers_owned: bool,
     /// Since when each owner of stored keys has not been running.
     absent: BTreeMap<NodeName, Instant>,
@@ -110,7 +111,7 @@ impl Replica {
         self.is_merging() || self.fetcher.deadline().is_some()
     }
 
-    /// The number and size of the entries that were fetched and are not all applied.
+    /// The number and size of the entries of the fetch or merge in progress.
     pub(crate) fn staged(&self) -> (usize, usize) {
         (self.merging.as_ref()).map_or(self.fetcher.staged(), |merging| merging.size)
     }
@@ -212,7 +213,8 @@ impl Replica {
             self.replicated = self.last_write.map_or(0, |last| last.sequence);
             self.fetcher.release();
         } else {
-            // The same writes but other values: one side has dropped a value that the other holds.
+            // If both nodes have seen the same writes but hold different values, one of them has
+            // dropped a value, so ask the peer to list its values.
             self.pull(cx, from, theirs.seen == ours.seen);
         }
         theirs == ours
@@ -228,7 +230,7 @@ impl Replica {
     pub(crate) fn on_sync(&mut self, cx: &mut Context, from: NodeId, message: SyncMessage) {
         let (store, id) = (&self.store, (from, message.id));
         match message.step {
-            // The peer asks again.
+            // Ignored during a merge. The peer will ask again.
             Step::Pull(_) | Step::Resume(..) if self.is_merging() => {}
             Step::Pull(request) => self.transfers.on_pull(cx, store, id, &request, None),
             Step::Resume(request, cursor) => {

@@ -32,7 +32,7 @@ pub(crate) struct KvDigest {
 }
 
 impl KvDigest {
-    /// Differs from that of any replica.
+    /// A digest that matches no replica.
     pub(crate) const UNMATCHED: Self = Self {
         seen: u64::MAX,
         values: u64::MAX,
@@ -130,7 +130,7 @@ impl Store {
         }
     }
 
-    /// Replaces the key's entry, whichever ranks higher.
+    /// Replaces the key's entry, even if the existing entry ranks higher.
     pub(super) fn insert(&mut self, entry: Arc<Entry>) {
         self.remove(&entry.key);
         if entry.is_deletion() {
@@ -220,7 +220,7 @@ impl Store {
         }
     }
 
-    /// A run of which nothing was seen is not stored.
+    /// Sets a run's progress. The run is removed if `progress.seen` is 0.
     fn set_progress(&mut self, run: RunId, progress: Progress) {
         self.changes.note_run(run, self.runs.len());
         if let Some(before) = self.runs.remove(&run) {

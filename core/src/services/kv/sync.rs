@@ -8,7 +8,7 @@
 //! ```
 //!
 //! If the requester missed a deletion whose tombstone is gone, the peer also lists the ids of its
-//! other values, and the requester drops what is missing from them.
+//! other values, and the requester drops the values that are missing from that list.
 //!
 //! An interrupted fetch continues with `Resume`, from any peer that has seen the writes received so far.
 

@@ -1,7 +1,7 @@
 //! Serves the fetches of peers, each from its own snapshot.
 //!
-//! A peer asks for a page when it has the one before, so the time between two requests measures its
-//! link. Pages are sized to take about [`PAGE_TIME`].
+//! A peer asks for a page when it has received the previous page, so the time between two requests
+//! measures the peer's link. Pages are sized to take about [`PAGE_TIME`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,11 +15,12 @@ use crate::services::context::{Context, Seen, covers};
 use crate::services::wire::BATCH_BYTES;
 use crate::time::Instant;
 
-/// Well below the time that a requester waits for a page.
+/// Target time for sending one page. It is well below the time that a requester waits for a page.
 const PAGE_TIME: Duration = Duration::from_millis(750);
 /// The size of the first page, and of the smallest.
 const PAGE_BYTES_MIN: usize = 8 << 10;
-/// Transfers of several pages that this node serves at a time. Further peers try again later.
+/// Maximum number of multi-page transfers that this node serves at a time. Further peers try again
+/// later.
 const TRANSFERS_MAX: usize = 16;
 /// How long a transfer is kept without a request.
 const IDLE_MAX: Duration = Duration::from_secs(60);
@@ -47,7 +48,8 @@ impl Transfers {
         request: &Request,
         cursor: Option<&Cursor>,
     ) {
-        // A second snapshot under one id would mix the pages of both.
+        // Ignore a duplicate pull: a second snapshot under the same id would mix the pages of both
+        // snapshots.
         if self.0.get(&from).is_some_and(|transfer| transfer.id == id) {
             return;
         }

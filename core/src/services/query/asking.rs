@@ -12,9 +12,10 @@ use crate::services::output::{Output, Rejected};
 use crate::services::payload::Payload;
 use crate::time::Instant;
 
-/// Queries in progress at a time.
+/// Maximum number of queries in progress at a time.
 const OPEN_MAX: usize = 128;
-/// A query is repeated this often within its timeout, within the bounds below.
+/// Number of attempts within a query's timeout. The interval between them is clamped to the bounds
+/// below.
 const ATTEMPTS: u32 = 10;
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(2);
@@ -39,7 +40,7 @@ struct Open {
 
 #[derive(Debug)]
 struct Target {
-    /// The process that ran the member when the query began. No other is asked.
+    /// The process that ran the member when the query began. No other process is asked.
     instance: Option<Instance>,
     via: NodeId,
     /// Whether the last attempt has had no response.
@@ -101,7 +102,7 @@ impl Asking {
         self.open.remove(&id);
     }
 
-    /// Handles an acknowledgement, or a reply, which implies one.
+    /// Handles an acknowledgement or a reply. A reply also counts as an acknowledgement.
     pub(super) fn on_response(
         &mut self,
         cx: &mut Context,

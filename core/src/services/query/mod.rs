@@ -7,9 +7,10 @@
 //!         ◀── Reply
 //! ```
 //!
-//! Each target is contacted directly, so an unresponsive member never hides another one. While a
-//! target is silent, attempts alternate between the direct path and a relay. A message names the
-//! process that it is for, so a target that restarts does not run the query again.
+//! Each target is contacted directly, so an unresponsive member never keeps the query from reaching
+//! another member. While a target is silent, attempts alternate between the direct path and a
+//! relay. A message names the process that it is for, so a target that restarts does not run the
+//! query again.
 
 mod asking;
 mod serving;

@@ -1,7 +1,7 @@
 //! The queries that this node was asked. Each runs at most once.
 //!
 //! A query is remembered until shortly after its deadline, or until the table needs the room. A
-//! sender numbers its queries, so a late copy of a forgotten one is recognised by its number.
+//! sender numbers its queries, so a late copy of a forgotten query is recognised by its number.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -13,7 +13,8 @@ use crate::services::context::Context;
 use crate::services::output::Output;
 use crate::time::Instant;
 
-/// Queries that are remembered. Beyond that, a finished one is forgotten early or the new one fails.
+/// Maximum number of remembered queries. At the limit, a finished query is forgotten early or, if
+/// there is none, the new query fails.
 const REMEMBERED_MAX: usize = 16_384;
 /// Bytes of replies that are kept for retransmission. Beyond that, the oldest are dropped.
 const REPLY_BYTES_MAX: usize = 8 << 20;
@@ -154,7 +155,8 @@ impl Serving {
             return false;
         };
         match self.queries.get_mut(&id) {
-            // Without a number, only its entry keeps it from running again.
+            // The sender does not number its queries, so only this entry keeps the query from
+            // running again. Keep the entry and drop the reply.
             Some(served) if served.sender.is_none() => {
                 let dropped = served.reply.replace(QueryReply::Failed(FORGOTTEN.into()));
                 self.reply_bytes -= dropped.as_ref().map_or(0, bytes);

@@ -25,14 +25,15 @@ use super::wire::{BATCH_BYTES, Body, Item};
 use crate::name::{NodeId, NodeName};
 use crate::time::Instant;
 
-/// Bytes of events that a node keeps. Beyond that, the sender with the most loses its oldest.
+/// Bytes of events that a node keeps. Beyond that, the oldest event of the sender with the most
+/// bytes is dropped.
 const KEPT_BYTES_MAX: usize = 16 << 20;
-/// Bytes that an event counts for besides its name and payload.
+/// Bytes added to the size of an event's name and payload when the event is counted towards limits.
 const OVERHEAD_BYTES: usize = 256;
 /// Sender processes that a node tracks. Beyond that, the least recently active one is forgotten.
 const STREAMS_MAX: usize = 4096;
-/// How long after its last event a sender is compared with peers, so that gaps are still found. It is
-/// remembered for twice as long, so that no peer can present it as new.
+/// How long after its last event a sender's stream is compared with peers, so that gaps are still
+/// found. The stream is remembered for twice as long, so that no peer can present it as new.
 const ACTIVE_FOR: Duration = Duration::from_secs(24 * 3600);
 /// After a full batch, how long to wait for the next one before other pulls are sent. On a narrow
 /// link, a pull for every digest would fill the link with copies of one batch.
@@ -74,7 +75,7 @@ pub(super) struct AgedEvent {
 pub(super) enum RepairMessage {
     /// The last event that the requester has of each stream.
     Pull(Seen),
-    /// What follows those, up to one batch.
+    /// The reply to a pull: the events that the requester lacks, up to one batch.
     Events {
         expired: Vec<Expired>,
         events: Vec<AgedEvent>,
@@ -252,7 +253,7 @@ impl Events {
         }
         self.streams
             .retain(|_, stream| stream.bytes() > 0 || now - stream.last_sent() < 2 * ACTIVE_FOR);
-        // The neighbours may lack the same events, but their sender does not.
+        // Pull missing events from their sender, because the neighbours may lack them too.
         let waiting = self.with_gap.iter().filter_map(|run| self.streams.get(run));
         let mut senders: Vec<_> = waiting.map(|stream| stream.sender().id()).collect();
         senders.retain(|sender| cx.peers.contains(*sender));

@@ -1,8 +1,8 @@
 //! The queue of broadcasts, which are piggybacked on pings, acks and gossip.
 //!
-//! A broadcast is dropped after a bounded number of transmissions. The least transmitted go first;
-//! among those the longest that fit, and then the newest. A new broadcast about a member replaces
-//! the older one, so there is at most one per member.
+//! A broadcast is dropped after a bounded number of transmissions. The least transmitted broadcasts
+//! go first. Ties go to the longest one that fits, and then to the newest. A new broadcast about a
+//! member replaces the older one, so there is at most one per member.
 //!
 //! Sources: SWIM §4.1, and memberlist's transmit-limited queue.
 

@@ -54,9 +54,9 @@ pub struct Config {
     /// How long a dead member still receives gossip, so that it can refute. After that it is reaped
     /// at the end of a pass over the probe list. Default 30 s (LAN `GossipToTheDeadTime`).
     pub gossip_to_dead: Duration,
-    /// Time after which a node at another address may take a dead member's name. With `None` it
-    /// must wait until that member is reaped. The name of a member that left is free at once.
-    /// Default `None` (LAN `DeadNodeReclaimTime` 0).
+    /// Time after which a node at another address may take a dead member's name. With `None`, such
+    /// a node must wait until that member is reaped. The name of a member that left is free at
+    /// once. Default `None` (LAN `DeadNodeReclaimTime` 0).
     pub dead_reclaim: Option<Duration>,
     /// Interval between full state exchanges by one node, for up to 32 members. Each doubling of
     /// the cluster adds one more interval. Default 30 s (LAN `PushPullInterval`).

@@ -116,7 +116,7 @@ impl Baseline {
         );
     }
 
-    /// Merges a peer's member list, and replies unless it is itself a reply.
+    /// Merges a peer's member list, and replies unless that list is itself a reply.
     pub(super) fn on_push_pull(&mut self, now: Instant, from: &Contact, list: &List, answer: bool) {
         if !answer {
             self.push(Target::Node(from.clone()), true);

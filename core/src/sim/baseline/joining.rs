@@ -2,7 +2,7 @@
 //!
 //! A join is a full state exchange with the seed. A leaving node broadcasts its own death, and is
 //! done when that broadcast reaches its transmission limit. memberlist never reconnects to dead
-//! members, so its partitions do not heal. Serf periodically tries a random one, and after a
+//! members, so its partitions do not heal. Serf periodically tries a random dead member, and after a
 //! restart it tries the members that it knew.
 
 use std::collections::VecDeque;

@@ -58,7 +58,7 @@ pub(super) type ById<T> = HashMap<NodeId, T, BuildHasherDefault<IdHasher>>;
 #[derive(Clone, Debug)]
 pub(super) struct Members {
     shared: Arc<Directory>,
-    /// Members that are not in the shared directory. Their slots follow its slots.
+    /// Members that are not in the shared directory. Their slots are numbered after the shared slots.
     own: Directory,
     /// Updated profiles of members in the shared directory.
     changed: BTreeMap<Slot, Arc<Profile>>,
@@ -302,7 +302,7 @@ impl Members {
     }
 
     /// Selects up to `count` distinct random members that satisfy `suits`. It gives up after three
-    /// draws per known member, and needs few unless almost no member qualifies.
+    /// draws per known member, and needs few draws unless almost no member qualifies.
     pub(super) fn pick(
         &self,
         count: usize,

@@ -64,7 +64,7 @@ pub(super) enum Message {
     Nack(u32),
     /// A member is suspected.
     Suspect(Claim),
-    /// A member is dead. If the claim is its own, it has left.
+    /// A member is dead. If the member made the claim itself, it has left.
     Dead(Claim),
     /// A member is alive at this incarnation.
     Alive {

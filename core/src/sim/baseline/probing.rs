@@ -17,7 +17,7 @@ use super::message::Message;
 use super::timers::Timer;
 
 /// Maximum number of concurrent relayed probes. Further requests are ignored. Even 10,000 nodes
-/// that each send 3 requests per second reach it only if they all pick the same relay.
+/// that each send 3 requests per second reach this limit only if they all pick the same relay.
 pub(super) const RELAYS_MAX: usize = 16_384;
 
 /// The stage of the current probe.
@@ -143,7 +143,7 @@ impl Baseline {
                 contacted: false,
             } => {
                 // Each missing nack suggests a local fault. If none was expected, the failed probe
-                // itself counts as one.
+                // itself counts as one missing nack.
                 self.awareness.worsen(if nacks_expected > 0 {
                     nacks_expected.saturating_sub(nacks)
                 } else {

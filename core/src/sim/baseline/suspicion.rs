@@ -1,8 +1,9 @@
 //! The suspicion timeout: how long a suspect has to refute.
 //!
-//! SWIM's timeout is fixed, and grows with the logarithm of the cluster size (§4.2). Lifeguard
-//! starts at a multiple of it, and independent confirmations reduce it to that minimum (§IV.B,
-//! LHA-Suspicion). A single reporter, which may itself be unhealthy, therefore waits longest.
+//! SWIM's timeout is fixed, and grows with the logarithm of the cluster size (§4.2). Lifeguard's
+//! timeout starts at a multiple of SWIM's, and independent confirmations reduce it to SWIM's
+//! timeout (§IV.B, LHA-Suspicion). A single reporter, which may itself be unhealthy, therefore
+//! waits longest.
 
 use std::time::Duration;
 
@@ -78,8 +79,8 @@ impl Suspicion {
         }
     }
 
-    /// Records a report, and returns whether it counts as a confirmation. It must be from a new
-    /// reporter, while confirmations are still expected.
+    /// Records a report, and returns whether it counts as a confirmation. A report counts if it is
+    /// from a new reporter and confirmations are still expected.
     pub(super) fn confirm(&mut self, by: NodeId) -> bool {
         let new = self.confirmations() < self.window.expected && !self.reporters.contains(&by);
         if new {

@@ -302,7 +302,11 @@ fn messages_about_an_older_incarnation_change_nothing() {
     table.tell(0, moved(5));
     assert_eq!(table.health(0, 1), Health::Failed);
     table.tell(0, |n, now| n.on_dead(now, &claim(1, 6, 1)));
-    assert_eq!(table.health(0, 1), Health::Failed, "the dead do not leave");
+    assert_eq!(
+        table.health(0, 1),
+        Health::Failed,
+        "a dead member stays dead"
+    );
     table.tell(0, moved(6));
     assert_eq!(table.health(0, 1), Health::Alive);
 }
@@ -794,7 +798,7 @@ fn a_node_with_blocked_sends_suspects_only_one_member() {
     let before = accusations(&world);
     assert!(
         before <= 1,
-        "but for the probe that was under way: {before}"
+        "only the probe that was under way may fail: {before}"
     );
     world.resume(0);
     world.run_for(Duration::from_millis(1));

@@ -12,7 +12,7 @@ use crate::voting::Removal;
 /// The pause after a removal, so that the rumor spreads before a fault can stop its only holder.
 const REMOVER_HEARD: Duration = Duration::from_millis(500);
 /// A seed must list this many other healthy members with fixed addresses. A joiner that knew only
-/// its seed could not find the cluster after losing it.
+/// its seed could not find the cluster after losing that seed.
 const OTHERS_MIN: usize = 2;
 
 impl Runner {
@@ -111,7 +111,7 @@ impl Runner {
         });
         let ended = self.world.nodes[by].engine().tombstone(name.id());
         let ended = ended.unwrap_or_default();
-        // A remover that knew only an earlier join epoch has removed only that one.
+        // A remover that knew only an earlier join epoch has removed only that epoch.
         if ended >= stay {
             self.inside.remove(&node);
             self.removed.insert(node, ended);

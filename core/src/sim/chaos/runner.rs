@@ -48,7 +48,8 @@ pub(super) struct Runner {
     pub(super) rejoining: BTreeMap<usize, Joining>,
     /// When each member last joined. The initial members have no entry until they rejoin.
     pub(super) joined: BTreeMap<usize, Instant>,
-    /// Members that executed a removal. They may not leave, because no other node may know of it.
+    /// Members that executed a removal. They must not leave, because they may be the only nodes
+    /// that know of the removal.
     pub(super) removers: BTreeSet<usize>,
     /// The last removed join epoch of each node.
     pub(super) removed: BTreeMap<usize, Admission>,

@@ -188,7 +188,7 @@ fn a_healthy_member_that_stays_failed_is_detected() {
     let outcome = run_with(&schedule, config, |_| {});
     let invariant = outcome.violations[0].invariant;
     assert_eq!(invariant, Invariant::TheHealthyStayIn, "{}", outcome.story);
-    assert_eq!(run(&schedule).violations, [], "healing is what brings them");
+    assert_eq!(run(&schedule).violations, [], "autoheal merges the sides");
 }
 
 #[test]

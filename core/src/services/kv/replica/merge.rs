@@ -117,7 +117,7 @@ impl Replica {
         }
     }
 
-    /// Whether this node made a write to its own key after the one that it holds, and lost it.
+    /// Whether `entry` is a write that this node made to its own key after `held`, and then lost.
     fn was_lost(&self, cx: &Context, entry: &Entry, held: Option<&Entry>) -> bool {
         let run = self.last_write.map(|last| last.run);
         let is_older = |held: &Entry| Some(held.dot.run) != run && !entry.is_unaware_of(held);

@@ -1,5 +1,6 @@
-//! The election trial: every node campaigns all the time, first under every fault at once. Then
-//! follow routine operations (`steady`), or a loss of history or a merge (`disasters`).
+//! The election trial: every node campaigns all the time, in two parts. The first part mixes all
+//! kinds of fault. The second part has either routine operations (`steady`), or a loss of history
+//! or a merge (`disasters`).
 //!
 //! The checkers read the world's [terms](crate::sim::World::terms): tokens rise, no two terms overlap,
 //! and a holder that reaches a quorum keeps its lease through routine operations. After each part, every
@@ -63,9 +64,11 @@ struct Run {
     names: [ElectionName; 2],
     lease: Duration,
     weakness: Option<Weakness>,
-    /// One data directory may be lost, which is never a quorum of three or more voters.
+    /// Whether a data directory was lost. A run loses at most one, because a single voter is never
+    /// a quorum of three or more voters.
     has_erased: bool,
-    /// The tokens are ahead of the clocks, so a rebuild cannot outrun them.
+    /// Whether the token floor was raised. Tokens are then ahead of the clocks, so a rebuilt
+    /// cluster, which takes its floor from the clock, cannot exceed them.
     has_raised: bool,
     is_mixed: bool,
     /// The nodes that never start again.
@@ -85,7 +88,8 @@ impl Run {
         if !self.settle()? {
             return Ok(());
         }
-        // A voter of 0.1.2 pauses renewals in a vote.
+        // A mixed cluster skips the routine operations, because a voter of 0.1.2 pauses renewals
+        // during a vote.
         match self.is_mixed || self.trial.rng.bool() {
             true => self.suffer_disaster()?,
             false => self.stay_steady()?,

@@ -4,8 +4,8 @@
 //! under every quorum rule and bootstrap condition. At every sample:
 //!
 //! 1. All voter sets belong to one history.
-//! 2. A node that is [certain](crate::Engine::uncertainty) has had a path to its cluster. If that was
-//!    healthy, the node lists all of the members that kept running.
+//! 2. A node that is [certain](crate::Engine::uncertainty) has had a path to its cluster. If that
+//!    cluster was healthy, the node lists all of the members that kept running.
 //!
 //! After each episode, every node serves and is certain, and none reports a merge.
 
@@ -77,7 +77,7 @@ struct Run {
     starts: Vec<(Instant, usize)>,
     /// The nodes that have had no path to a member since they started.
     stranded: Vec<usize>,
-    /// The members that keep running through the episode, if nothing cuts them off.
+    /// The members that keep running through the episode. Emptied if a partition splits the cluster.
     staying: Vec<usize>,
 }
 
@@ -199,7 +199,7 @@ impl Run {
         self.pass(self.trial.world.config.suspicion_max * 2)
     }
 
-    /// A member returns behind a cut, with its disk or an empty one.
+    /// A member restarts while it is cut off from the others, with its old disk or an empty one.
     fn return_cut_off(&mut self) -> Checked {
         let members = self.shuffled();
         let node = members[0];

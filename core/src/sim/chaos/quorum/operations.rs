@@ -1,7 +1,7 @@
 //! The liveness trial: routine operations on a connected cluster, at awkward moments.
 //!
-//! A trial is a series of episodes. During one, no node that served at its start and keeps running
-//! may lose quorum or go down. After it, every running node must serve and vote.
+//! A trial is a series of episodes. During an episode, no node that served at its start and keeps
+//! running may lose quorum or go down. After the episode, every running node must serve and vote.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::time::Instant;
 use crate::voting::Bootstrap;
 
 const EPISODES: u32 = 4;
-/// The times of a slow write. The longest has two flushes of half a second.
+/// The possible durations of a slow write. The longest stands for two flushes of half a second each.
 const SLOW_WRITES_MS: [u64; 4] = [30, 300, 1000, 1000];
 /// Time for the cluster to settle after an episode, in rounds of [`SETTLING_ROUND`].
 const SETTLING_ROUNDS: u32 = 50;
@@ -27,7 +27,7 @@ type Episode = fn(&mut Run) -> Checked;
 
 /// Runs the liveness trial of a seed.
 pub fn operations(seed: u64, rule: Rule) -> Report {
-    // A static quorum is lost by definition when too many nodes stop.
+    // Leave out the static quorum, which is lost by definition when too many nodes stop.
     let trial = Trial::with_policy(seed, rule, seed % 5);
     let mut run = Run {
         cluster: trial.world.nodes[0].engine().membership().cluster,
@@ -47,7 +47,7 @@ struct Run {
     cluster: ClusterId,
     /// When the episode began.
     began: Instant,
-    /// The nodes that must keep serving during it.
+    /// The nodes that must keep serving during the episode.
     staying: Vec<usize>,
     /// The nodes that are leaving, and since when.
     stopping: Vec<(usize, Instant)>,
@@ -86,7 +86,8 @@ impl Run {
 
     // ---- episodes ----
 
-    /// Replaces the cluster with new hosts that are joined by hand, the first of them twice.
+    /// Replaces the cluster with new hosts that are joined by hand. The first host may lose its
+    /// data and join again.
     fn rebuild(&mut self) -> Checked {
         for node in self.shuffled() {
             self.trial.stop(node);
@@ -114,7 +115,8 @@ impl Run {
         Ok(())
     }
 
-    /// Stops up to all nodes but one, together or in turn, and starts some again, perhaps briefly.
+    /// Stops some nodes, together or in turn, and leaves at least one running. Then starts some of
+    /// them again, perhaps briefly.
     fn stop_some(&mut self) -> Checked {
         self.slow_some_disks();
         let nodes = self.shuffled();
@@ -154,7 +156,8 @@ impl Run {
         Ok(())
     }
 
-    /// A node crashes. Once that is known, all others but one stop.
+    /// A node crashes. Once that is known, some of the other nodes stop, and at least one keeps
+    /// running.
     fn stop_after_crash(&mut self) -> Checked {
         let nodes = self.shuffled();
         let [crashed, _, others @ ..] = &nodes[..] else {
@@ -205,7 +208,7 @@ impl Run {
         Ok(())
     }
 
-    /// Removes up to all running nodes but one, at once.
+    /// Removes some running nodes at once, and leaves at least one in the cluster.
     fn force_leave(&mut self) -> Checked {
         let nodes = self.shuffled();
         let removed = &nodes[1..self.trial.rng.usize(1..=nodes.len())];
@@ -218,7 +221,7 @@ impl Run {
         }
     }
 
-    /// Removes nodes on one that has yet to notice a cut. Here only safety is checked.
+    /// Runs force-leave on a node that has not noticed a partition yet. Here only safety is checked.
     fn force_leave_during_cut(&mut self) -> Checked {
         let nodes = self.shuffled();
         if nodes.len() < 3 {
@@ -323,7 +326,8 @@ impl Run {
     fn pass(&mut self, time: Duration) -> Checked {
         let end = self.trial.world.now + time;
         while self.trial.world.now < end {
-            // A process that outlived its leave would go on voting.
+            // Take short steps while a node is stopping, because a process that outlived its leave
+            // would go on voting.
             let step = match self.stopping.is_empty() {
                 true => SAMPLE_INTERVAL,
                 false => Duration::from_micros(500),

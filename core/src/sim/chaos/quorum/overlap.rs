@@ -12,8 +12,8 @@ use crate::time::Instant;
 pub(super) struct Overlap(BTreeMap<(usize, usize), Instant>);
 
 impl Overlap {
-    /// The longest current overlap among `claimants`. An overlap counts from `disturbed` at the
-    /// latest, so that a claim that comes and goes during a stable partition is caught too.
+    /// The longest current overlap among `claimants`. A new overlap counts from `disturbed`, so
+    /// that a claim that comes and goes during a stable partition is caught too.
     pub(super) fn sample(
         &mut self,
         world: &World<Engine>,

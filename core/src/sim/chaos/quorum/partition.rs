@@ -252,7 +252,8 @@ impl Run {
                 && engine.downed().is_none()
                 && !is_scaled_down(engine)
         });
-        // A node that changes sides within `stable_after` may stay up, so this has no memory.
+        // A node that changes sides within `stable_after` may stay up, so this check starts from an
+        // empty `Overlap` at every sample.
         match Overlap::default().sample(world, &up, self.disturbed) {
             Some((time, (a, b))) if time > config.quorum_overlap_max() + config.stable_after => {
                 Err(format!(

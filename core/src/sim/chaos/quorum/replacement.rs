@@ -19,7 +19,8 @@ fn replace_some(trial: &mut Trial) -> Result<(), String> {
     let (mut staying, began) = (trial.world.running(), trial.world.now);
     let config = trial.world.config.clone();
     let count = match config.split_brain {
-        // To these policies, two nodes that vanish together may be a side that lives on.
+        // Replace only one node, because these policies treat two nodes that vanish together as a
+        // side that may still be running.
         SplitBrain::KeepOldest | SplitBrain::DownAll => 1,
         _ => trial.rng.usize(1..staying.len().div_ceil(2)),
     };

@@ -1,4 +1,4 @@
-//! Operations in which a cluster loses a part of its history, or meets another.
+//! Operations in which a cluster loses a part of its history, or meets another history.
 
 use std::time::Duration;
 
@@ -14,10 +14,11 @@ const REACTION_TIME: Duration = Duration::from_secs(15);
 impl Run {
     /// Runs on a settled cluster.
     pub(super) fn suffer_disaster(&mut self) -> Result<(), String> {
-        // No clock outruns a floor that is raised in the part of the history that is lost.
+        // Let a raised floor take effect first. If it were raised only in the lost part of the
+        // history, no clock could make later tokens exceed it.
         self.pass(REACTION_TIME * u32::from(self.has_raised));
         match self.trial.rng.u8(..4) {
-            // Voters of 0.1.2 take part in a recovery, and do not notice the others.
+            // Voters of 0.1.2 take part in a forced recovery, but do not notice the other disasters.
             _ if self.is_mixed => self.force_recovery(),
             0 => self.restore(),
             1 if !self.has_raised => self.rebuild(),
@@ -27,7 +28,7 @@ impl Run {
         Ok(())
     }
 
-    /// Makes a history that is about to be lost, and then stops all nodes.
+    /// Runs a few more steps, whose history is about to be lost, and then crashes all nodes.
     fn go_on_and_crash(&mut self) {
         for _ in 0..4 {
             if let Some(node) = self.target() {
@@ -90,7 +91,8 @@ impl Run {
         }
     }
 
-    /// A second history forms and elects its own leaders. Afterwards, tokens must exceed those of both.
+    /// A second history forms and elects its own leaders. Afterwards, tokens must exceed the tokens
+    /// of both histories.
     fn merge(&mut self) -> Result<(), String> {
         let (old, began) = (self.members(), self.trial.world.now);
         self.trial.log("-- a second history begins");

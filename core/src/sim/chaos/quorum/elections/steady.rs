@@ -1,4 +1,4 @@
-//! Routine operations, none of which may cost a holder its lease or hide it from a voter.
+//! Routine operations, none of which may cost a holder its lease or hide that lease from a voter.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,13 +12,13 @@ use crate::voting::{ElectionName, Elections};
 
 const STEPS: u32 = 10;
 const WRITES_MS: [u64; 4] = [2, 300, 1_000, 2_500];
-/// The time in which every voter stores a new lease, behind one write that is in progress.
+/// The time within which every voter stores a new lease, even if it first has to finish another write.
 const STORE_TIME: Duration = Duration::from_secs(6);
 
-/// What excuses a lost lease, or an unknown one.
+/// The circumstances that excuse a holder for losing its lease, or a node for not knowing of it.
 #[derive(Default)]
 struct Excuses {
-    /// When each holder last was not certain to reach a quorum.
+    /// The last time at which each holder may have been unable to reach a quorum.
     strained: BTreeMap<usize, Instant>,
     started: BTreeMap<usize, Instant>,
 }
@@ -127,7 +127,8 @@ impl Run {
             .filter(may_vote)
             .filter(is_lost)
             .count();
-        // A voter that has just heard of the lease cannot stand in before it has stored it.
+        // A voter that has just heard of the lease cannot replace a lost voter until it has stored
+        // the lease.
         let heard = excuses.started.values().fold(term.began, |a, &b| a.max(b));
         let is_stored = world.now - heard > STORE_TIME;
         let by_age = world.config.split_brain == SplitBrain::KeepOldest;
