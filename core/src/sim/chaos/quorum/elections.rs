@@ -1,4 +1,4 @@
-//! The election trial: every node campaigns all the time, in two parts. The first part mixes all
+//! The election trial: every node campaigns all the time. The first part of the trial mixes all
 //! kinds of fault. The second part has either routine operations (`steady`), or a loss of history
 //! or a merge (`disasters`).
 //!
