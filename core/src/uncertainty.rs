@@ -1,4 +1,4 @@
-//! How far a node's member list stands for its cluster. The lifecycle decides it.
+//! How well a node's member list represents its cluster. The `lifecycle` module assesses this.
 
 /// Why a node cannot tell who the members of its cluster are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -8,13 +8,13 @@ pub enum Uncertainty {
     /// started.
     #[error("this node has not reached its cluster yet")]
     NotReached,
-    /// The node has lost contact with every member, and cannot tell that they have ended.
+    /// The node has lost contact with every member, and has no evidence that they have stopped.
     #[error("this node has lost contact with every other member")]
     Isolated,
     /// The split-brain policy has downed the node.
     #[error("this node is down: cluster.split_brain downed its side of a partition")]
     Down,
-    /// The node's protocol task has stalled or ended. The driver reports this, and the engine never.
+    /// The node's protocol task has stalled or ended. Only the driver reports this, never the engine.
     #[error("this node's membership engine has stalled or stopped")]
     Stalled,
 }

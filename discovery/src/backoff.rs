@@ -1,7 +1,7 @@
 //! The delay between two discovery passes.
 //!
 //! Every delay is jittered, so that nodes that start together do not keep querying together. After
-//! failures it doubles up to a limit, so that a service that recovers is not flooded.
+//! failures the delay doubles up to a limit, so that a service that recovers is not flooded.
 
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;

@@ -2,8 +2,8 @@
 
 use rustls::CertificateError;
 
-/// The defect and its remedy, to follow "the certificate". `None` if the defect is not in the
-/// certificate itself, as with an unknown issuer, or is too rare to have a description.
+/// The defect and its remedy, as text that follows the words "the certificate". `None` if the defect is
+/// not in the certificate itself, as with an unknown issuer, or is too rare to have a description.
 pub(crate) fn defect(error: &CertificateError) -> Option<&'static str> {
     use CertificateError as E;
     Some(match error {

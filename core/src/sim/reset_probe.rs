@@ -91,8 +91,8 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// Records the result of a handshake with a silent peer. Success means that reset probes do not
-    /// work on this network, so every silent peer is dialed.
+    /// Records the result of a handshake with a peer that ignored the reset probes. Success means
+    /// that reset probes do not work on this network, so every silent peer is dialed from then on.
     pub(super) fn note_last_try(&mut self, from: usize, answered: bool) {
         let process = self.nodes[from].process_mut();
         process.tried_every = match answered {

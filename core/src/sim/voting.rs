@@ -11,7 +11,7 @@ use crate::output::{Class, Target};
 use crate::time::Instant;
 use crate::voting::{VotePacket, VoteRecord};
 
-/// How long a write to a fast disk takes. A process that ends sooner loses it.
+/// How long a write to a fast disk takes. A process that ends sooner loses the write.
 const WRITE_TIME: Duration = Duration::from_millis(2);
 
 /// The disk that holds a node's vote record.
@@ -160,7 +160,7 @@ impl<P: Protocol> World<P> {
             node.votes = Some((write.cluster, write.record));
         }
         if process.is_frozen() {
-            // It writes again when it resumes.
+            // The process repeats the write when it resumes.
             return;
         }
         self.tell(write.node, |process, now| {

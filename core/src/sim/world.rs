@@ -74,7 +74,7 @@ pub struct World<P: Protocol> {
     wakes: fastrand::Rng,
     /// A separate generator for port checks, so that they do not affect other random choices.
     pub(super) port_checks: fastrand::Rng,
-    /// The same for crash hints.
+    /// A separate generator for crash hints, for the same reason.
     pub(super) hints: fastrand::Rng,
     pub(super) queue: Queue<Scheduled<P>>,
     pub(super) cores: Cores,

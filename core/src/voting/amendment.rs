@@ -1,5 +1,5 @@
 //! A voter set sent as its difference from the receiver's set. A full set of 127 takes about 5 KB,
-//! and a vote sends it to every voter twice.
+//! and a vote sends the set to every voter twice.
 //!
 //! This is only an encoding. The receiver rebuilds the set and checks the digest in its version,
 //! before the voting rule sees the message.
@@ -19,7 +19,7 @@ pub(super) struct Amendment {
     ballot: Option<Ballot>,
     version: Version,
     keep_oldest: bool,
-    /// Seats of the previous set.
+    /// The seats in the previous set of the voters that are dropped.
     dropped: Vec<u8>,
     pub(super) added: Vec<Voter>,
 }
@@ -50,7 +50,7 @@ impl Amendment {
         self.ballot.is_none()
     }
 
-    /// The full message. `None` if the sender assumed another `base`.
+    /// Rebuilds the full message. `None` if the sender assumed a different `base`.
     pub(super) fn apply(&self, base: &VoterSet) -> Option<Body> {
         if self.added.len().max(self.dropped.len()) > VOTERS_MAX {
             return None;

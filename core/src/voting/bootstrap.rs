@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use crate::member::Profile;
 use crate::name::NodeName;
 
-/// The start of the name of a [`Seed::unresolved`]. The port follows.
+/// The prefix of the name of a [`Seed::unresolved`]. The port follows it.
 const UNRESOLVED: &str = "unresolved-";
 
 /// What a node that has never been in a cluster waits for before it has quorum. Joining a member
@@ -17,16 +17,16 @@ const UNRESOLVED: &str = "unresolved-";
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Bootstrap {
-    /// No other node: it has quorum as a cluster of one. Nodes that start apart each have quorum
-    /// until they meet.
+    /// The node waits for no other node, and has quorum as a cluster of one. Nodes that start
+    /// separately each have quorum until they meet.
     #[default]
     Alone,
     /// A majority of these seeds. The node itself counts if it is listed.
     Seeds(Vec<Seed>),
     /// A majority of this many nodes, the node itself included.
     Expect(u32),
-    /// A cluster that another node formed. The node never proposes the first voter set, but it counts
-    /// towards the condition of one that does.
+    /// A cluster that another node formed. The node never proposes the first voter set, but it
+    /// counts towards the bootstrap condition of a node that does.
     JoinOnly,
 }
 
@@ -66,7 +66,7 @@ impl Bootstrap {
         }
     }
 
-    /// How many seeds or nodes this node stands for. It may be listed by name and by address.
+    /// How many seeds or nodes `node` counts as. It may be listed twice: by name and by address.
     pub(super) fn weight(&self, node: &Profile) -> usize {
         match self.seeds() {
             [] => 1,

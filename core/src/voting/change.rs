@@ -15,7 +15,7 @@ use crate::config::SplitBrain;
 use crate::member::State;
 use crate::name::NodeId;
 
-/// After this many times `suspicion_max`, the first vote stops waiting for members that do not answer.
+/// The first vote stops waiting for silent members after this multiple of `suspicion_max`.
 const SILENT_TIMEOUTS: u32 = 3;
 
 pub(super) struct Change<'a> {
@@ -70,7 +70,8 @@ impl Change<'_> {
         (is_needed && is_viable).then_some(set)
     }
 
-    /// Whether two sets have different quorums. A restart changes only a voter's age.
+    /// Whether two sets have different quorums. A voter's restart changes only its age, so it
+    /// matters only if age can decide a quorum.
     fn differs(&self, a: &VoterSet, b: &VoterSet) -> bool {
         a.keep_oldest != b.keep_oldest
             || match self.fleet.age_decides(a) {
@@ -116,7 +117,7 @@ impl Change<'_> {
         set.seats(|voter| self.fleet.is_healthy(voter.id()) && !self.dismisses(voter.id()))
     }
 
-    /// How many working voters a set could lose. `None` if they are too few already.
+    /// How many working voters a set could lose. `None` if it already has too few.
     pub(super) fn margin(&self, set: &VoterSet) -> Option<usize> {
         set.margin(set.seats(|voter| self.works(voter.id())), self.fleet.config)
     }
@@ -150,8 +151,9 @@ impl Change<'_> {
             && (!round.is_open() || !self.needs_promises(round.answers()))
     }
 
-    /// Whether a voter that left is to be voted out although the others can spare it, and the rest have
-    /// yet to show that they can write. A failing disk is noticed only at a write.
+    /// Whether the round must wait for more promises. It must if voting a leaver out is optional, and
+    /// too few of the remaining voters have shown that they can write. A failing disk is noticed only
+    /// at a write.
     fn needs_promises(&self, answers: &Answers) -> bool {
         let (fleet, config) = (self.fleet, self.fleet.config);
         let Some(set) = self.record.set() else {
@@ -185,7 +187,8 @@ impl Change<'_> {
                 answers.are_quorum(&members, members.seats(|_| true), tie)
             }
             Basis::Bootstrap => {
-                // A majority of a full electorate speaks for the nodes beyond it.
+                // If the electorate is at its size limit, a majority of it stands in for the nodes
+                // that did not fit.
                 let is_sample = electorate.len() == VOTERS_MAX && answered * 2 > VOTERS_MAX;
                 let counts_all = is_sample && self.met().nth(VOTERS_MAX - 1).is_some();
                 let counted = self

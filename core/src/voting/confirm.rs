@@ -1,7 +1,7 @@
 //! The fresh evidence that a node needs before it gains quorum.
 //!
 //! After a start, a pause or a partition, both the member list and the voter set may be stale. The
-//! node queries its ring neighbours, and is confirmed by any that is confirmed itself. The
+//! node queries its ring neighbours, and becomes confirmed if any of them is confirmed. The
 //! first-ranked voters also query all voters, in case no node is confirmed yet.
 
 use super::fleet::Fleet;
@@ -11,7 +11,7 @@ use super::voters::{Seats, VoterSet};
 use crate::name::NodeId;
 use crate::time::Instant;
 
-/// The lowest rank that ever queries all voters. Bounds the load while none can be confirmed.
+/// Voters ranked after this never query all voters. This bounds the load while no node can be confirmed.
 const POLLING_RANK_MAX: usize = 10;
 /// Number of attempts that query all neighbors. Later ones query one.
 const EAGER_ATTEMPTS: u32 = 3;
@@ -67,12 +67,13 @@ impl Inquiry {
         }
     }
 
-    /// Whether it has queried all voters.
+    /// Whether this inquiry has queried all voters.
     pub(super) fn has_polled(&self) -> bool {
         self.polled
     }
 
-    /// Whom to query now. `alone`: no other node counts as this one does, so none can confirm it.
+    /// The nodes to query now. `alone` means that `force-leave` has changed which voters this node
+    /// counts. No other node can then confirm it, so it queries all voters.
     pub(super) fn retry(
         &mut self,
         fleet: Fleet<'_>,
@@ -80,7 +81,8 @@ impl Inquiry {
         neighbours: &[NodeId],
         alone: bool,
     ) -> Vec<NodeId> {
-        // A neighbor that gains quorum says so, which leaves only lost packets to make up for.
+        // A neighbor announces it when it gains quorum, so later attempts only make up for lost
+        // packets. They query one neighbor each.
         let neighbours = match self.attempts < EAGER_ATTEMPTS && fleet.slowdown == 1 {
             true => neighbours,
             false => neighbours
@@ -106,8 +108,8 @@ impl Inquiry {
         targets
     }
 
-    /// Later ranks start later and poll less often, so that all together poll less than twice as
-    /// often as the first.
+    /// Later ranks start later and poll less often, so that all voters together poll less than
+    /// twice as often as the first-ranked voter.
     fn is_turn_to_poll(&self, rank: usize) -> bool {
         let waited = (self.attempts as usize).checked_sub(rank);
         rank <= POLLING_RANK_MAX

@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::fleet::Fleet;
 use crate::name::NodeId;
 
-/// The most members that are reported on, so that a message fits a datagram. The lowest ids stay.
+/// Maximum number of members in the reports, so that a message fits a datagram. Those with the
+/// lowest ids are kept.
 const REPORTS_MAX: usize = 48;
 
 /// A count per live member whose disk has ever failed. It is odd while the disk fails.
@@ -48,8 +49,8 @@ impl Disks {
         self.merge(fleet, &DiskReports::default())
     }
 
-    /// Merges a peer's reports, drops those on absent members, and corrects the one on this node.
-    /// Returns whether the reports changed.
+    /// Merges a peer's reports, drops the reports about absent members, and corrects the report
+    /// about this node. Returns whether the reports changed.
     pub(super) fn merge(&mut self, fleet: Fleet<'_>, theirs: &DiskReports) -> bool {
         let mut merged = BTreeMap::<NodeId, u32>::new();
         for (&id, &count) in self.reports.0.iter().chain(&theirs.0) {

@@ -1,4 +1,5 @@
-//! What voting messages reveal about the assumptions of quorum: other histories and other rules.
+//! Detects from voting messages that an assumption of quorum is violated: a peer has a different
+//! history or different rules.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,7 +24,7 @@ pub(crate) struct Rules(u64, u64);
 
 #[derive(Debug, Default)]
 pub(super) struct Disputes {
-    /// The first node that was seen in another history, and when one last was.
+    /// The first node that was seen in another history, and when such a node was last seen.
     history: Option<(NodeName, Instant)>,
     /// The members with other rules, and their processes.
     differing: BTreeMap<NodeId, Instance>,
@@ -62,7 +63,8 @@ impl Disputes {
         }
     }
 
-    /// Forgets old meetings, and the processes that have ended.
+    /// Forgets an old meeting of two histories, and the members with other rules whose processes
+    /// have ended.
     pub(super) fn sweep(&mut self, fleet: Fleet<'_>) {
         self.history
             .take_if(|(_, at)| fleet.now.since(*at) >= REPORT_FOR);

@@ -126,8 +126,8 @@ impl Fleet<'_> {
     }
 }
 
-/// Whether a member runs release 0.1.0, which predates voting, and has not left. That release still
-/// counts such a member for quorum.
+/// Whether a member runs release 0.1.0, which predates voting, and has not left. Nodes of that
+/// release count every such member for quorum.
 pub(super) fn cannot_vote(member: &Member) -> bool {
     &*member.profile.version == "0.1.0" && member.standing.state != State::Left
 }

@@ -1,20 +1,21 @@
 //! Leader election: leases with fencing tokens, granted by the voters.
 //!
-//! A candidate *claims* a name from all voters, as a Paxos proposer asks for promises. A voter
-//! consents if it backs no other lease on that name and has consented to no token as high. With
-//! the consent of a quorum the candidate leads, and *renews* the lease in the same way.
+//! A candidate *claims* a name from all voters, as a Paxos proposer asks for promises. A voter consents
+//! if it backs no other lease on that name and the token is higher than any that it has consented to.
+//! With the consent of a quorum the candidate leads, and *renews* the lease in the same way.
 //!
 //! Invariants:
 //!
 //! 1. A consent leaves the voter only after its lease and token have reached the disk (`ledger`).
 //!    After a restart the voter backs each stored lease for a full term (`grantor`).
-//! 2. A voter counts a term from the arrival of a request. The holder counts nine tenths of it from
-//!    before it sent the request, and only consents that arrive while it still leads (`campaign`).
+//! 2. A voter counts a term from the arrival of a request. The holder counts nine tenths of a term
+//!    from just before it sent the request. It ignores consents that arrive after it has stopped
+//!    leading (`campaign`).
 //! 3. Each voter set has its own range of tokens, above those of the sets before it.
-//! 4. A voter that has accepted a successor set consents to no more claims, and its acceptance lists
-//!    the leases that it backs. The successor's voters inherit those of a quorum. Its consent to a
-//!    renewal counts only together with a quorum of the successor (`consents`).
-//! 5. A voter gives no token that a lost history may have given, as far as its clock tells (`floor`).
+//! 4. A voter that has accepted a successor set consents to no more claims, and its acceptance lists the
+//!    leases that it backs. The successor's voters inherit the leases that a quorum listed. Such a
+//!    voter's consent to a renewal counts only together with a quorum of the successor (`consents`).
+//! 5. A voter gives no token that a lost history may have given, judging by its clock (`floor`).
 //!
 //! Any two quorums share a voter, so 1 and 3 make tokens rise, and 1, 2 and 4 exclude two holders.
 //! The failure detector only decides whom to ask. Sources: Gray and Cheriton, "Leases"; Burrows,
@@ -47,7 +48,7 @@ pub use name::{ElectionName, ElectionNameError};
 pub use status::{Candidacy, CandidacyState, ElectionError, Elections, Leader, WaitReason};
 pub(super) use watch::{Watch, Watchers};
 
-/// The usual lease. A crashed holder is replaced after two thirds of it to all of it.
+/// The usual lease. A crashed holder is replaced after between two thirds of a lease and a full lease.
 pub const LEASE_DEFAULT: Duration = Duration::from_secs(5);
 /// The shortest lease.
 pub const LEASE_MIN: Duration = Duration::from_secs(1);

@@ -1,8 +1,9 @@
 //! What a leaving node asks its ring neighbors before it goes.
 //!
-//! Most leaves need no vote, but the node's own view cannot show that: a vote that seats it may be
-//! under way, and other voters may be leaving too. A neighbor's answer follows that neighbor's own
-//! leave message, and tells whether it has accepted a successor.
+//! Most leaves need no vote, but the node cannot tell that from its own view: a vote that makes it
+//! a voter may be under way, and other voters may be leaving too. A neighbor that is leaving sends
+//! its leave message before its answer. The answer also tells whether the neighbor has accepted a
+//! successor set.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -70,7 +71,7 @@ impl Leaving {
         self.answers.values().any(|&is_voting| is_voting)
     }
 
-    /// Whether this is a neighbor that has not answered.
+    /// Whether `id` is a neighbor that has not answered.
     pub(super) fn awaits(&self, id: NodeId) -> bool {
         let is_neighbor = |neighbors: &Vec<NodeId>| neighbors.contains(&id);
         self.neighbors.as_ref().is_none_or(is_neighbor) && !self.answers.contains_key(&id)

@@ -26,8 +26,8 @@ pub struct VotePacket {
     pub(crate) handover: Option<Handover>,
     /// Follows the reports in a query and in a status. Since 0.1.3.
     pub(crate) rules: Option<Rules>,
-    /// Follows the reports in a prepare for a first set: the members that the proposer has heard of,
-    /// in order. Absent if they are more than a full set. Since 0.1.3.
+    /// Follows the reports in a prepare for a first set: the members that the proposer has heard
+    /// of, in order. Absent if there are more of them than fit in a voter set. Since 0.1.3.
     pub(crate) known: Option<Vec<NodeId>>,
 }
 
@@ -89,12 +89,12 @@ impl From<LeaseMessage> for Body {
 }
 
 impl Vote {
-    /// Whether the sender's [`Rules`] may follow.
+    /// Whether the sender's [`Rules`] may follow this vote in the packet.
     pub(crate) fn states_rules(&self) -> bool {
         matches!(self.body, Body::Query(_) | Body::Status(_))
     }
 
-    /// Whether the members that the sender has heard of may follow.
+    /// Whether a list of the members that the sender has heard of may follow this vote in the packet.
     pub(crate) fn states_members(&self) -> bool {
         matches!(self.body, Body::Prepare(_))
     }

@@ -2,7 +2,7 @@
 //!
 //! Member lists diverge during a partition, so two sides can each be a majority of their own list.
 //! Quorum is therefore counted against a *voter set* that is versioned, stored on disk, and
-//! replaced only with the consent of a quorum of the set before it. Membership gossip never waits
+//! replaced only with the consent of a quorum of the previous set. Membership gossip never waits
 //! for a vote; the voter set follows the member list.
 //!
 //! Invariants:
@@ -13,10 +13,10 @@
 //! 3. A vote leaves the node only after it has reached the disk.
 //! 4. A node loses quorum on the failure detector's evidence (`tally`), but gains it only through
 //!    a fresh round trip (`confirm`).
-//! 5. A set that may have been replaced unnoticed gives quorum for a bounded time (`renewal`).
-//! 6. A node's version never falls, and a history without quorum displaces none that has it.
-//! 7. A voter is left out of the count without a vote only where an operator asserted that (`tally`).
-//! 8. New nodes form no first set beside one that they can reach (`state::founding`).
+//! 5. A set that may have been replaced unnoticed gives quorum only for a bounded time (`renewal`).
+//! 6. A node's version never falls, and a history without quorum never displaces one with quorum.
+//! 7. Only an operator's assertion can exclude a voter from the count without a vote (`tally`).
+//! 8. New nodes do not form a first set if they can reach a node that has a set (`state::founding`).
 //!
 //! An idle cluster sends no voting messages. Sources: Jajodia and Mutchler, "Dynamic Voting";
 //! Lamport, "Paxos Made Simple".

@@ -12,9 +12,9 @@
 //!
 //! # Faults
 //!
-//! Every request and every chosen set stays in flight, so it may arrive at any time, repeatedly,
-//! or never. A proposer may act on any subset of the answers sent to it, which it receives in one
-//! fixed order. It may also never act again, which is a crash; after a restart it is another
+//! Every request and every chosen set stays in flight, so it may arrive at any time, repeatedly, or
+//! never. A proposer may act on any subset of the answers sent to it, which it receives in one fixed
+//! order. It may also never act again, which models a crash. A restarted proposer is modelled as another
 //! ballot. One node may lose its record at any time, unless it has been a quorum by itself.
 //!
 //! A successor may drop or keep any voter, which covers kept seats and `force-leave` by vote. It may
@@ -50,7 +50,7 @@ use search::explore;
 
 const RULES: &[Rule] = &[Majority, OldestBreaksTies, KeepOldest, Alternating];
 
-/// Any successor, and no lost record.
+/// A scope that allows any successor, and in which no node loses its record.
 fn scope(nodes: usize, ballots: &'static [u32]) -> Scope {
     Scope {
         nodes,
@@ -225,7 +225,7 @@ fn a_tie_that_both_halves_win_is_caught() {
     assert_eq!(found, Some(Violation::TwoSidesConfirmed));
 }
 
-/// The older of two voters replaces their set alone, forgets it, and confirms the old set.
+/// The older of two voters replaces their set by itself, loses its record, and then confirms the old set.
 #[test]
 fn safety_requires_that_no_whole_quorum_loses_its_records() {
     let scope = Scope {

@@ -18,19 +18,19 @@ const BATCH_PER_VOTER: Duration = Duration::from_millis(10);
 /// Batching delay per voter while a leaving voter or a side without quorum waits for the result.
 const URGENT_BATCH_PER_VOTER: Duration = Duration::from_millis(1);
 
-/// A vote that only admits new voters waits until nobody has joined for this long per voter. It
-/// costs the proposer a handshake with every voter, and each of them three synchronous writes.
+/// A vote that only admits new voters waits until nobody has joined for this long per voter. A vote
+/// costs the proposer a handshake with every voter, and costs each voter three synchronous writes.
 const GROWTH_QUIET_PER_VOTER: Duration = Duration::from_millis(100);
-/// Continuous joins defer it by at most this, times the square of the number of
-/// voters: 1.4 s for 12 and 161 s for 127.
+/// Continuous joins defer such a vote by at most this time multiplied by the square of the number
+/// of voters: 1.4 s for 12 and 161 s for 127.
 const GROWTH_DELAY_MAX: Duration = Duration::from_millis(10);
 /// On a busy host, that limit is this many times longer.
 const GROWTH_BUSY_FACTOR: u32 = 4;
-/// Limit for the rank times the slowdown.
+/// Maximum number of steps that a node waits for its turn. It waits its rank times the slowdown.
 const STAGGER_STEPS_MAX: u32 = 512;
-/// Later ranks get no longer allowance for a busy host.
+/// The allowance for a busy host grows with the rank, up to this rank.
 const BUSY_RANK_MAX: usize = 4;
-/// Smaller sets admit new voters without that delay.
+/// Sets with fewer voters than this admit new voters without waiting for further joins.
 const GROWTH_VOTERS_MIN: usize = 12;
 
 #[derive(Debug, Default)]
@@ -39,7 +39,7 @@ pub(super) struct Proposer {
     /// Since when the voter set may differ from the member list, and when to compare them.
     review: Option<(Instant, Instant)>,
     urgent: bool,
-    /// The highest ballot seen, and until when it has time to finish.
+    /// The highest ballot seen, and the deadline by which it should finish.
     highest: (Ballot, Instant),
     attempt: Option<Attempt>,
 }
@@ -85,7 +85,7 @@ impl Proposer {
         *at = soon.min(*at);
     }
 
-    /// The vote is this node's to start, but not before `at`.
+    /// Postpones the review until `at`, although it is this node's turn to start the vote.
     pub(super) fn postpone(&mut self, at: Instant) {
         self.review = self.review.map(|(since, _)| (since, at));
     }
@@ -101,7 +101,7 @@ impl Proposer {
             .map_or(Duration::ZERO, |(since, _)| now.since(since))
     }
 
-    /// Restarts that time, because another node is not ready to vote.
+    /// Resets the time that `waited` returns, because another node is not ready to vote.
     pub(super) fn restart_wait(&mut self, fleet: Fleet<'_>) {
         if let Some((since, _)) = &mut self.review {
             *since = fleet.now;
@@ -131,7 +131,8 @@ impl Proposer {
         defers
     }
 
-    /// Whether the nodes ranked before this one have had their time. If not, reviews again then.
+    /// Whether the nodes ranked before this one have had their time to propose. If not, schedules
+    /// another review for this node's turn.
     pub(super) fn is_turn(&mut self, fleet: Fleet<'_>, rank: usize) -> bool {
         let since = self.review.map_or(fleet.now, |(since, _)| since);
         let steps = rank.min(VOTERS_MAX) as u32 * fleet.slowdown;
@@ -209,7 +210,7 @@ fn timeout(fleet: Fleet<'_>, ballot: Ballot) -> Duration {
 }
 
 /// How much longer a proposer on a busy host needs to reach all voters. Without this allowance the
-/// next one would start as well, and add as much work again.
+/// next proposer would start as well, and double the work.
 fn busy_allowance(fleet: Fleet<'_>) -> Duration {
     fleet.patience * fleet.roster.present().min(VOTERS_MAX) as u32 / VOTERS_MAX as u32
 }

@@ -30,7 +30,7 @@ pub struct VoteRecord {
     origin: Origin,
 }
 
-/// How a node came by its history. Since 0.1.3.
+/// How a node got its history. Since 0.1.3.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Origin {
@@ -39,7 +39,7 @@ pub(super) enum Origin {
     Unknown,
     /// It voted on the first set, with discovery enabled, and still has the seeds of that time.
     Founded,
-    /// It heard of a set that existed, or formed one at an operator's command or with other seeds.
+    /// It heard of an existing set, or formed its set at an operator's command or with different seeds.
     Joined,
 }
 
@@ -156,8 +156,8 @@ impl VoteRecord {
         voter.is_none_or(|voter| voter.life.incarnation >= self.since)
     }
 
-    /// Whether this record's set may have been replaced with a vote of `me`. Such a node asks for
-    /// a successor. Any other may restart without one.
+    /// Whether this record's set may have been replaced with a vote of `me`. If so, the node asks
+    /// for a successor. Otherwise it may restart without a new vote.
     pub(super) fn needs_successor(&self, me: NodeId) -> bool {
         self.accepted.is_some() || !self.is_intact(me)
     }
@@ -205,7 +205,7 @@ impl VoteRecord {
         }
     }
 
-    /// What the ledger of `me` in its next cluster starts with.
+    /// The ledger that `me` starts with in its next cluster.
     pub(super) fn ledger_to_move(&self, me: &NodeName) -> Ledger {
         let mut ledger = self.ledger.held_by(me);
         if self.ledger.is_used() {
@@ -218,7 +218,8 @@ impl VoteRecord {
     pub(super) fn adopt(&mut self, set: Arc<VoterSet>) -> bool {
         let newer = set.version > self.version();
         if newer {
-            // In a merge, voters before this node may have given tokens that it has not seen.
+            // In a merge, other voters of the old history may have given tokens that this node has
+            // not seen.
             let version = self.version();
             let may_have_tokens = version.epoch > 0 || self.ledger.is_used();
             if set.version.founded != version.founded && may_have_tokens {

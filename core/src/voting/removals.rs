@@ -1,7 +1,7 @@
 //! The `force-leave` commands that wait for a vote.
 //!
-//! A node that has quorum may be on the losing side of a partition that it has not noticed. It
-//! therefore has a voter voted out first, and announces the removal afterwards.
+//! A node that has quorum may be on the losing side of a partition that it has not noticed. To remove a
+//! voter, it therefore first gets a set without that voter chosen, and only then announces the removal.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ pub enum Removal {
     /// The member is removed.
     Done,
     /// The member is removed without a vote, because this node had no quorum. The operator has
-    /// asserted that no other side has it.
+    /// asserted that no other side has quorum.
     Asserted,
     /// The voters have yet to agree.
     Pending,

@@ -1,10 +1,10 @@
-//! A deadline for replacing a voter set that the tally can no longer be trusted on.
+//! A deadline for replacing a voter set whose tally can no longer be trusted.
 //!
-//! A voter that accepted a successor, or that lost its record and may have forgotten one, still
-//! looks alive. If the successor was chosen across a partition, this side holds a quorum of a replaced
-//! set. The next vote settles the question, normally within milliseconds. A side that cannot
-//! complete one within `suspicion_max` gives up quorum. A node whose probes nearly all go
-//! unanswered asks for the same proof.
+//! A voter that accepted a successor, or that lost its record and may have forgotten a successor,
+//! still looks alive. If the successor was chosen across a partition, this side holds a quorum of a
+//! replaced set. The next vote settles the question, normally within milliseconds. A side that
+//! cannot complete a vote within `suspicion_max` gives up quorum. A node whose probes nearly all go
+//! unanswered also asks for such a vote.
 
 use super::fleet::Fleet;
 use crate::time::Instant;

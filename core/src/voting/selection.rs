@@ -9,8 +9,9 @@ use crate::config::SplitBrain;
 use crate::member::State;
 use crate::name::NodeId;
 
-/// Smaller sets vote a leaver out. Voters that lost their data directories count only if all voters
-/// answer, which one that left prevents. A set of this size still has a quorum without four of them.
+/// A set with fewer voters than this votes a leaver out instead of keeping its seat. A voter that lost
+/// its data directory counts only if all voters answer, which is impossible while a leaver keeps its
+/// seat. A set of this size still has a quorum if four voters have lost their data directories.
 const KEEPING_VOTERS_MIN: usize = 12;
 
 /// The members with the lowest ids, failed ones included. Ids are hashes, so this is a random
@@ -24,7 +25,7 @@ pub(super) fn founders(fleet: Fleet<'_>) -> Vec<Voter> {
         .collect()
 }
 
-/// The successor of `set`. `seat` makes a set of voters.
+/// The successor of `set`. `seat` builds a `VoterSet` from a list of voters.
 pub(super) fn successor(
     change: &Change<'_>,
     set: &VoterSet,
@@ -46,7 +47,8 @@ pub(super) fn successor(
     if keeps_seats(change, &with_left, &without_left) {
         return with_left;
     }
-    // A departure must not leave a side that serves with a set in which it cannot, or cannot vote.
+    // If this side has quorum now, but could not serve or vote in the set without the leavers, keep
+    // only the working voters.
     let only_working = among(&|id| change.works(id));
     let strands = set.serves(change.tally.side(fleet, set), config)
         && change.margin(&without_left).is_none()
@@ -55,8 +57,8 @@ pub(super) fn successor(
 }
 
 /// Whether the voters that left keep their seats, so that their restart needs no vote. In a large
-/// set they do for a short while, if that costs at most a quarter of the margin. In any set they do
-/// for as long as the remaining voters would be unable to vote.
+/// set they keep them for a short while, if that costs at most a quarter of the margin. In a set of
+/// any size they keep them for as long as the remaining voters would be unable to vote.
 fn keeps_seats(change: &Change<'_>, with_left: &VoterSet, without_left: &VoterSet) -> bool {
     let (fleet, config) = (change.fleet, change.fleet.config);
     let Some(full_margin) = change.margin(without_left) else {
@@ -75,7 +77,7 @@ fn keeps_seats(change: &Change<'_>, with_left: &VoterSet, without_left: &VoterSe
             .is_some_and(|margin| margin * 4 >= full_margin * 3)
 }
 
-/// The voters that match the members that `fit`, sorted by id.
+/// The next voters, chosen from the members for which `fits` holds, and sorted by id.
 fn members(change: &Change<'_>, set: &VoterSet, fits: &dyn Fn(NodeId) -> bool) -> Vec<Voter> {
     let Change {
         fleet,
@@ -128,10 +130,10 @@ fn stays(fleet: Fleet<'_>, voter: &Voter, tally: &Tally) -> bool {
     let config = fleet.config;
     match fleet.roster.member(voter.id()) {
         _ if fleet.is_removed(voter) => false,
-        // Gossip has yet to bring what the voter set already shows.
+        // The voter set has a later version of this member than gossip has delivered yet.
         Some(member) if member.standing.life < voter.life => true,
-        // These policies may not survive a second missing voter, so a single one is voted out
-        // without waiting for autoclean.
+        // Under these policies the cluster may not survive a second missing voter, so a single
+        // failed voter is voted out without waiting for autoclean.
         Some(member) if member.is_failed() => {
             !matches!(
                 config.split_brain,

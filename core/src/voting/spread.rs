@@ -7,15 +7,16 @@ use super::fleet::Fleet;
 use crate::name::NodeId;
 use crate::time::Instant;
 
-/// Number of neighbors that are queried although the proposer has told them. They are successors on
-/// different rings, so a voter that the proposer cannot reach still hears from two others.
+/// Number of neighbors that are queried even though the proposer has sent them the new set. They
+/// are successors on different rings, so a voter that the proposer cannot reach still hears from
+/// two other nodes.
 const CHECKED: usize = 2;
 
 #[derive(Debug, Default)]
 pub(super) struct Spread {
     /// Peers known to have this node's version.
     agreed: BTreeSet<NodeId>,
-    /// Peers that the proposer of this version has told as well.
+    /// Peers to which the proposer has also sent this version.
     told: Vec<NodeId>,
     /// When to query the neighbours ahead of the periodic sweep.
     due: Option<Instant>,
@@ -27,7 +28,7 @@ impl Spread {
         self.due
     }
 
-    /// The node has news for all of its neighbours.
+    /// Schedules a query to all neighbours, because this node's voting state has changed.
     pub(super) fn announce(&mut self, at: Instant) {
         self.agreed.clear();
         self.told.clear();

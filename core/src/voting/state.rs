@@ -70,20 +70,20 @@ pub(crate) struct VotingState {
     leases: Leases,
 }
 
-/// Where this node's side stands.
+/// The quorum state of this node's side.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Outcome {
-    /// It holds a quorum of the voter set. No other side does.
+    /// This side holds a quorum of the voter set. No other side does.
     pub(crate) confirmed: bool,
     /// That quorum is a majority, as it always is except under `keep-oldest`.
     pub(crate) majority: bool,
     /// The member list shows a quorum that the voters have not confirmed.
     pub(crate) doubtful: bool,
-    /// This side was asked to prove its quorum by a vote, and is late with it.
+    /// This side was asked to prove its quorum by a vote, and that vote is overdue.
     pub(crate) overdue: bool,
     /// Another node is known to have this voter set.
     pub(crate) shared: bool,
-    /// For how long in all the node should stay after it began to leave or resign.
+    /// How long the node should stay, counted from when it began to leave or resign.
     pub(crate) hand_over: Duration,
     missing: Seats,
     healthy: Seats,
@@ -148,7 +148,7 @@ impl VotingState {
         voting
     }
 
-    /// The state of a node that has long been among these members, sharing the set of `like`.
+    /// The state of a long-time member of this cluster. It uses the record `like`, if one is given.
     #[cfg(feature = "sim")]
     pub(crate) fn settled(fleet: Fleet<'_>, like: Option<VoteRecord>, seed: u64) -> Self {
         let record = like.unwrap_or_else(|| {
@@ -216,7 +216,7 @@ impl VotingState {
         disputes.chain(too_old.map(Hazard::VotingSuspended))
     }
 
-    /// `awaited`: the seeds that a new node waits for, if it does.
+    /// `awaited`: the seeds that a new node is waiting for, if it is waiting.
     pub(crate) fn status(
         &self,
         config: &Config,
@@ -297,14 +297,14 @@ impl VotingState {
         self.restart(fleet, Basis::Voters(Arc::new(set)), true);
     }
 
-    /// The node moved to another cluster, through a member that has `quorum` or not. `found` is that
-    /// member if discovery moved the node.
+    /// The node moved to another cluster. `quorum` tells whether the member that admitted it has
+    /// quorum. `found` is that member's name, if discovery caused the move.
     pub(crate) fn on_joined(&mut self, fleet: Fleet<'_>, quorum: bool, found: Option<&NodeName>) {
         if let Some(seed) = found.filter(|_| self.record.has_acted()) {
             self.disputes.on_other_history(fleet.now, seed);
         }
-        // The members there may be waiting for the same bootstrap condition, and unable to propose.
-        // Only the majority rule makes their quorum evidence of a voter set.
+        // The members of that cluster may be waiting for the same bootstrap condition, and unable
+        // to propose. Their quorum proves that a voter set exists only under the majority rule.
         let has_set = quorum && fleet.config.quorum == QuorumRule::Majority;
         let basis = match self.is_bootstrapping() && !has_set {
             true => Basis::Bootstrap,
@@ -323,7 +323,8 @@ impl VotingState {
         self.on_basis_changed(fleet);
     }
 
-    /// Compares voter sets with the member that admitted this node, which has `quorum` or not.
+    /// Compares voter sets with the member `by`, which admitted this node. `quorum` tells whether
+    /// that member has quorum.
     pub(crate) fn on_admitted(&mut self, fleet: Fleet<'_>, by: NodeId, quorum: bool) {
         if quorum && Self::proves_history(fleet, by) {
             self.on_history_found();

@@ -34,7 +34,7 @@ pub struct QuorumStatus {
 pub enum UnsafeStop {
     /// The node has no quorum, or cannot tell yet.
     NoQuorum,
-    /// Too few would remain. The listed voters are stopped, suspected or unable to write.
+    /// Too few working voters would remain. The listed voters are stopped, suspected or unable to write.
     NoMargin(Vec<NodeName>),
 }
 
@@ -61,9 +61,11 @@ pub enum NoQuorum {
     NoVoterSet,
     /// These voters are unreachable, and the others are not a quorum.
     VotersUnreachable(Vec<NodeName>),
-    /// Enough voters appear to be alive but have not confirmed it. The listed ones are unreachable.
+    /// Enough voters appear to be alive, but they have not confirmed quorum. The listed voters are
+    /// unreachable.
     Unconfirmed(Vec<NodeName>),
-    /// The node counts members, under a static rule or beside version 0.1.0, and reaches too few.
+    /// The node counts members instead of voters, and reaches too few. It counts members under a
+    /// static rule, or while a member runs version 0.1.0.
     TooFewMembers,
     /// Replies are so late that the node might not notice a partition in time.
     Overloaded,
@@ -123,7 +125,8 @@ impl QuorumStatus {
         };
         let others = self.working.without(set.seats(|voter| voter.id() == me));
         self.margin = Some(set.margin(self.working, config).unwrap_or(0));
-        // If all voters work, the node can be voted out even where the others are no quorum now.
+        // If all voters work, the node can be voted out, even if the others are not a quorum of the
+        // current set.
         self.is_spare = set.serves(others, config) || (self.working == set.all() && has_heir);
     }
 
@@ -146,7 +149,7 @@ impl QuorumStatus {
 }
 
 impl NoQuorum {
-    /// `awaited`: the seeds that the node waits for, if it does.
+    /// `awaited`: the seeds that the node is waiting for, if it is waiting.
     pub(super) fn bootstrap(
         bootstrap: &Bootstrap,
         roster: &Roster,

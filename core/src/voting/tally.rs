@@ -22,7 +22,7 @@ pub(super) struct Tally {
     /// An operator ran `force-leave` on this node while it had no quorum, so removed voters are left
     /// out. A removal that arrives by gossip asserts nothing, and its voter counts as missing.
     overridden: bool,
-    /// When the node took up the set.
+    /// When the node adopted the set.
     since: Instant,
     /// When the next grace period ends.
     expires: Option<Instant>,

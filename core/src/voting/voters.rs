@@ -15,10 +15,10 @@ use crate::time::Instant;
 /// through a sample, so that the cost of a vote does not grow with the cluster.
 pub const VOTERS_MAX: usize = 127;
 
-/// The fencing tokens that one voter set can give for a name.
+/// The number of fencing tokens that one voter set can give for a name.
 pub(super) const TOKENS_PER_SET: u64 = 1_000_000;
-/// The latest clock reading that tokens follow, in the year 2128. No clock can thus take more than
-/// 56% of the tokens below 2⁵³.
+/// The latest clock reading that is used for tokens, in the year 2128. A wrong clock can therefore
+/// use up at most 56% of the tokens below 2⁵³.
 pub(super) const CLOCK_SECONDS_MAX: u64 = 5_000_000_000;
 
 /// A member, as it was when it was voted in.
@@ -111,8 +111,8 @@ impl Version {
         }
     }
 
-    /// The first version from this one on whose tokens all exceed `floor`. It skips epochs, so that
-    /// version 0.1.2 derives the same tokens.
+    /// The earliest version, starting at this one, whose tokens all exceed `floor`. The range is
+    /// raised by skipping epochs, so that release 0.1.2 derives the same tokens.
     pub(super) fn above(self, floor: u64) -> Self {
         let missing = floor.saturating_sub(self.tokens().start - 1);
         Self {
@@ -136,7 +136,7 @@ impl Version {
         self.epoch > 0 && other.epoch > 0 && self.founded != other.founded
     }
 
-    /// The same place in the same history, but greater than `rival`.
+    /// This version, with its generation raised so that it is greater than `rival`.
     pub(super) fn outranking(self, rival: Self) -> Self {
         Self {
             generation: self.generation.max(rival.generation.saturating_add(1)),
@@ -145,7 +145,8 @@ impl Version {
     }
 }
 
-/// When separately founded groups meet, a cluster wins over a lone node, then the older history.
+/// When separately founded groups meet, a cluster wins over a lone node. Otherwise the older
+/// history wins.
 impl Ord for Version {
     fn cmp(&self, other: &Self) -> Ordering {
         let key = |v: &Self| {
@@ -212,12 +213,14 @@ impl VoterSet {
         }
     }
 
-    /// The quorums of `keep-oldest`: the oldest voter with any other, or all but the oldest.
+    /// The quorums of `keep-oldest`: the oldest voter with any other voter, or all voters except
+    /// the oldest.
     pub(super) fn wins_by_age(&self, side: Seats, base: Seats) -> bool {
         match (side.and(base).len(), base.len()) {
             (here, all) if here == all => true,
             (_, ..=2) => self.has_oldest(side, base),
-            // A removed voter may still run beside the oldest, and the two would be a quorum.
+            // The side without the oldest must hold all other voters, even removed ones. A removed
+            // voter may still run beside the oldest, and the two would be a quorum.
             (here, _) => {
                 here + 1 == self.voters.len() || (here >= 2 && self.has_oldest(side, base))
             }
@@ -242,8 +245,8 @@ impl VoterSet {
             && (config.split_brain != SplitBrain::DownAll || all.without(side).len() <= 1)
     }
 
-    /// How many voters of `side` may be lost in the worst order, which is the oldest first, with the
-    /// rest still serving. `None` if `side` does not serve.
+    /// How many voters `side` can lose and still serve. Assumes the worst order, which is oldest
+    /// first. `None` if `side` does not serve.
     pub(super) fn margin(&self, mut side: Seats, config: &Config) -> Option<usize> {
         let mut seats: Vec<_> = (0..self.voters.len()).collect();
         seats.retain(|&seat| side.contains(seat));

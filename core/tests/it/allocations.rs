@@ -124,10 +124,10 @@ fn decoding_a_profile_allocates_a_few_times() {
     let allocated = measure(|| drop(decode(&news)));
     assert!(
         allocated.count_total > 0,
-        "the counter counts: {allocated:?}"
+        "allocations are being counted: {allocated:?}"
     );
     assert!(
         allocated.count_total <= 3,
-        "a name, a version, a profile: {allocated:?}"
+        "only a name, a version and a profile: {allocated:?}"
     );
 }

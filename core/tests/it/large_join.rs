@@ -88,7 +88,10 @@ fn join(members: u32, byte_time: Duration) -> (Duration, usize) {
         .join(now, Target::Node(contact(1)))
         .expect("it is idle");
     while joiner.size() <= members as usize {
-        assert!(now < Instant::ORIGIN + Duration::from_secs(30), "it ends");
+        assert!(
+            now < Instant::ORIGIN + Duration::from_secs(30),
+            "the join ends in time"
+        );
         let (requests, deadline) = drain(&mut joiner, now);
         for Transmit { to, class, packet } in requests {
             let Target::Node(peer) = to else { continue };

@@ -34,7 +34,7 @@ proptest! {
 
     #[test]
     fn the_merged_state_is_one_of_the_inputs(facts in prop::collection::vec(fact(), 1..20)) {
-        prop_assert!(facts.contains(&heard(&facts).expect("there is one at least")));
+        prop_assert!(facts.contains(&heard(&facts).expect("there is at least one input")));
     }
 
     #[test]

@@ -94,7 +94,7 @@ fn compare(sides: &mut [Held; 2]) -> Cost {
                 cost.records += ids.len();
                 ids.iter().for_each(|id| merge(other, *id, mine[id]));
             }
-            other => panic!("no part of a comparison: {other:?}"),
+            other => panic!("not a comparison message: {other:?}"),
         }
     }
     cost.bytes += cost.records * RECORD_BYTES;
@@ -122,8 +122,8 @@ fn differences(sides: &[Held; 2]) -> usize {
         .count()
 }
 
-/// The byte limit for a comparison: a constant, plus for each difference the range hashes that lead
-/// to it, the final list and the record.
+/// The byte limit for a comparison: a constant, plus a cost for each difference. That cost covers
+/// the range hashes that lead to the difference, the final list and the record.
 fn bytes_max(difference: usize, held: usize) -> usize {
     let levels = (held as f64).max(16.0).log(16.0).ceil() as usize;
     let hashes = 16 * 21;

@@ -48,7 +48,7 @@ fn run(seed: u64) {
     for step in 0..400 {
         let node = cluster.rng.usize(..size);
         if !cluster.is_running(node) {
-            // Longer than any message delay, which an event's age does not include.
+            // Wait for longer than any message delay, because an event's age does not include that delay.
             cluster.run(secs(1));
             cluster.start(node);
         }

@@ -30,7 +30,7 @@ pub(crate) struct Node {
     pub(crate) skew_ms: i64,
     /// Announces release 0.1.1, and uses only its messages.
     pub(crate) is_old: bool,
-    /// Bytes per second that it can receive, if its link is narrow.
+    /// Bytes per second that the node can receive, if its bandwidth is limited.
     pub(crate) rate: Option<u64>,
     link_free_at: Instant,
     pub(crate) bytes_received: usize,
@@ -140,7 +140,8 @@ impl Cluster {
         self.detect();
     }
 
-    /// Stops a node gracefully. Returns whether a member that keeps running has all that it held.
+    /// Stops a node gracefully. Returns whether all of its state was replicated to a member that
+    /// keeps running.
     pub(crate) fn stop(&mut self, node: usize) -> bool {
         self.act(node, Services::drain);
         self.run_until(self.config.drain_timeout, |cluster| {

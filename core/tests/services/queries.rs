@@ -89,7 +89,7 @@ fn a_query_crosses_a_broken_link_through_a_relay() {
         let summary = query(&mut cluster, "work", &[]);
         assert_eq!((summary.answered, summary.missing), (1, vec![]));
         let [asked] = &cluster.nodes[1].asked[..] else {
-            panic!("it did not run once");
+            panic!("the query did not run exactly once");
         };
         assert_eq!(asked.from, cluster.nodes[0].name);
     }

@@ -55,7 +55,7 @@ fn act(cluster: &mut Cluster, history: &mut History, step: usize, has_old: bool)
     let (node, value) = (cluster.rng.usize(..size), step.to_string().into_bytes());
     match cluster.rng.u32(..100) {
         choice @ 0..50 => {
-            // One node writes each key, so that its last write must win.
+            // Each key has only one writer, so that the writer's last write must win.
             let key = Key::from(format!("k{node}-{}", cluster.rng.u32(..4)));
             let value = (choice < 35).then_some(value);
             match value.clone() {
@@ -89,7 +89,8 @@ fn restart(
     choice: u32,
     has_old: bool,
 ) {
-    // The previous release neither hands off nor waits for keys, so it only restarts on its disk.
+    // The previous release neither hands off nor waits for keys, so such a node always keeps its
+    // disk when it restarts.
     let is_graceful = choice < 96 && !cluster.nodes[node].is_old;
     if is_graceful {
         assert!(cluster.stop(node), "n{node} could not hand off");
@@ -112,11 +113,12 @@ fn restart(
         let has_key = cluster.services(node).get(key).is_some();
         assert!(has_key, "n{node} is ready without {key}");
     }
-    // Its peers have noticed the restart before the next one.
+    // Let the peers notice this restart before the next one.
     cluster.run(secs(3));
 }
 
-/// The previous release does not name the process that a query is for.
+/// With `has_old`, a query may run twice, because the previous release does not name the process
+/// that a query is for.
 fn check(cluster: &Cluster, history: &History, has_old: bool) {
     let map = cluster.converged();
     for (key, (node, value)) in &history.writes {

@@ -15,7 +15,7 @@ const TTL_MAX: Duration = Duration::from_secs(300);
 /// Minimum time until an expired answer triggers a pass, so that a TTL of 0 does not flood the
 /// server. Regular passes may still come sooner.
 const REFRESH_MIN: Duration = Duration::from_secs(5);
-/// Jitter added to that time, as a fraction of it, so that nodes do not all query at once.
+/// Jitter added to the refresh time, as a fraction of that time, so that nodes do not all query at once.
 const JITTER: f64 = 0.1;
 
 /// The result of a lookup.
@@ -124,7 +124,10 @@ mod tests {
         assert!(!expires_within(&cache, SOON).await);
         assert!(expires_within(&cache, 5 * second).await);
         assert_eq!(cache.fresh(Instant::now()), None);
-        assert!(!expires_within(&cache, 1000 * second).await, "told before");
+        assert!(
+            !expires_within(&cache, 1000 * second).await,
+            "already signalled"
+        );
         cache.store(answer(30), Instant::now());
         assert!(expires_within(&cache, 34 * second).await, "a new answer");
     }

@@ -17,8 +17,8 @@ use super::resolver::Resolver;
 use crate::seed::Seed;
 use crate::{backoff, family};
 
-/// SRV targets resolved per pass, if the response lacks their addresses. Of a larger number, each
-/// pass takes a random sample.
+/// Maximum number of SRV targets resolved per pass, if the response lacks their addresses. If there
+/// are more, each pass takes a random sample.
 const HOSTS_MAX: usize = 64;
 /// SRV targets resolved concurrently.
 const HOSTS_AT_ONCE: usize = 16;
@@ -188,7 +188,8 @@ fn addresses<'a>(records: &[Record], hosts: impl Iterator<Item = &'a Name>) -> A
     found
 }
 
-/// Up to [`HOSTS_MAX`] in random order, so that slow lookups do not always delay the same hosts.
+/// Selects up to [`HOSTS_MAX`] hosts in random order, so that slow lookups do not always delay the
+/// same hosts.
 fn chosen(mut hosts: Vec<Name>) -> Vec<Name> {
     fastrand::Rng::with_seed(backoff::jitter_seed()).shuffle(&mut hosts);
     hosts.truncate(HOSTS_MAX);

@@ -85,8 +85,8 @@ impl Resolver {
         })
     }
 
-    /// The records in the first search domain that has any. Finding none is an error if a query
-    /// failed.
+    /// The records in the first search domain that has any. If no domain has records and a query
+    /// failed, returns an error.
     pub(super) async fn search(
         &self,
         name: &Name,

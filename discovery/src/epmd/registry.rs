@@ -4,8 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::codec::{self, Entry, Registered};
 
-/// Further registrations are refused. Each holds a connection, and the usual descriptor limit is
-/// 1,024.
+/// Maximum number of registrations. Each holds a connection, and the usual descriptor limit is 1,024.
 const ENTRIES_MAX: usize = 512;
 
 /// The registered nodes, newest last. The lock is held only for one read or update.
@@ -20,7 +19,7 @@ struct Inner {
     creation: u32,
 }
 
-/// Keeps a node registered until it is dropped.
+/// Keeps a node registered until this guard is dropped.
 #[derive(Debug)]
 pub(super) struct Guard {
     registry: Arc<Registry>,

@@ -20,7 +20,7 @@ use super::codec::{self, Request};
 use super::place::Place;
 use super::registry::{self, Registry};
 
-/// Open connections that have not registered. A further one closes the oldest.
+/// Maximum number of open connections that have not registered. A further connection closes the oldest.
 const CLIENTS_MAX: usize = 64;
 /// Time limit of such a connection.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -182,8 +182,8 @@ async fn respond(mut stream: TcpStream, registry: Arc<Registry>, port: u16) -> O
         Request::Names => stream.write_all(&registry.names(port)).await.ok()?,
         Request::Kill => stream.write_all(codec::KILL_DENIED).await.ok()?,
     }
-    // Shut down in order, so that the whole response arrives even if the client sent data that was
-    // not read.
+    // Shut the stream down gracefully, so that the whole response arrives even if the client sent
+    // data that was not read.
     stream.shutdown().await.ok()?;
     None
 }

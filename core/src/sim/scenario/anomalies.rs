@@ -11,7 +11,7 @@ use super::super::report::Anomaly;
 use super::super::world::World;
 use super::stage::Stage;
 
-/// The minimum duration of the pauses and runs together.
+/// The minimum total duration of the alternating pauses and runs.
 const LENGTH: Duration = Duration::from_secs(120);
 /// The time limit for convergence afterwards.
 const RECOVERY: Duration = Duration::from_secs(60);
@@ -44,7 +44,7 @@ pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
     stage.run.converged = whole;
 }
 
-/// The grid's cells. A parameter that is set replaces its axis.
+/// The grid's cells. A parameter that is set replaces the default values of its axis.
 fn cells<P: Protocol>(stage: &Stage<'_, P>) -> Vec<Cell> {
     let params = &stage.params;
     let most = stage.nodes.saturating_sub(1).max(1);
@@ -104,8 +104,8 @@ fn stop_and_go<P: Protocol>(stage: &mut Stage<'_, P>, cell: &Cell, length: Durat
     whole
 }
 
-/// Records how soon the healthy members detected each paused one. It counts as missed unless all of
-/// them did.
+/// Records how soon the healthy members detected each paused member. A pause counts as missed
+/// unless all healthy members detected it.
 fn note_detection<P: Protocol>(stage: &mut Stage<'_, P>, anomalous: &[usize]) {
     let well = |n: &usize| !anomalous.contains(n);
     let well: Vec<_> = (0..stage.nodes).filter(well).collect();

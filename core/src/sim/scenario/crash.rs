@@ -47,7 +47,7 @@ fn die<P: Protocol>(stage: &mut Stage<'_, P>, count: usize) {
         1 => SOLE_SURVIVOR_LIMIT,
         _ => LIMIT,
     };
-    // Load is compared over a fixed period, however soon all nodes detect the crash.
+    // Load is measured over a fixed period, even if all nodes detect the crash sooner.
     if let Some(window) = stage.params.duration {
         stage.pass(window);
         stage.stop_measuring();

@@ -11,7 +11,7 @@ const LENGTH: Duration = Duration::from_secs(120);
 const RECOVERY: Duration = Duration::from_secs(60);
 /// The default fraction of nodes affected.
 const SHARE: f64 = 0.01;
-/// The packet loss on their links.
+/// The packet loss on the links of the affected nodes.
 const LOST: f64 = 0.8;
 /// The length of the alternating periods with and without inbound loss.
 const FLIP_FLOP: Duration = Duration::from_secs(20);

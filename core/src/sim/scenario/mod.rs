@@ -34,8 +34,8 @@ pub fn run(setup: &Setup, seed: u64, progress: &mut dyn FnMut(Progress)) -> Run 
 }
 
 /// Runs an overload scenario in place of [`Setup::scenario`]: restricts a resource for
-/// [`Params::duration`](super::report::Params::duration). [`Run::healed`] is the time from the end
-/// of that until all member lists agree, all nodes have quorum and the traffic is back to idle.
+/// [`Params::duration`](super::report::Params::duration). [`Run::healed`] is the time from the end of the
+/// restriction until all member lists agree, all nodes have quorum and the traffic is back to idle.
 ///
 /// # Panics
 /// In the same cases as [`run`].

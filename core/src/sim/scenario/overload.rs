@@ -19,13 +19,13 @@ const WINDOW: Duration = Duration::from_secs(10);
 const IDLE_MARGIN: f64 = 1.5;
 
 /// CPU time per packet and handshake at each end, among [`REFERENCE_NODES`] processes on two cores.
-/// With fewer nodes it is longer, so that the budget per node stays the same.
+/// With fewer nodes these times are scaled up, so that the budget per node stays the same.
 const PACKET: Duration = Duration::from_micros(200);
 const HANDSHAKE: Duration = Duration::from_micros(2500);
 const REFERENCE_NODES: f64 = 1000.0;
 /// The share of the CPU budget that is left during starvation. Idle load needs more.
 const CPU_SHARE: f64 = 0.2;
-/// Bytes per second and host during starvation. Idle load needs more.
+/// Bandwidth of each host during starvation, in bytes per second. Idle load needs more.
 const BANDWIDTH: u64 = 100;
 const QUEUE_BYTES: u64 = 3000;
 
@@ -55,7 +55,8 @@ pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>, starved: Resource) {
     stage.conclude(&stage.world.running(), recovered.is_some());
 }
 
-/// The time until the first window that has idle traffic, and is ready at its start and its end.
+/// The time until the first window that has idle traffic and in which `is_ready` holds at both the
+/// start and the end.
 fn recover<P: Protocol>(stage: &mut Stage<'_, P>, idle: f64) -> Option<Duration> {
     let restored = stage.world.now;
     loop {

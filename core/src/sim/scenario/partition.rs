@@ -9,7 +9,7 @@ use super::stage::Stage;
 
 const LENGTH: Duration = Duration::from_secs(60);
 const LIMIT: Duration = Duration::from_secs(120);
-/// With [`Cut::Pairs`], one link fails for every this many nodes.
+/// With [`Cut::Pairs`], the number of nodes per failed link.
 const PAIRS_ONE_IN: usize = 16;
 
 pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {

@@ -67,7 +67,7 @@ fn a_suspicion_in_transit_at_the_end_is_not_a_disagreement() {
         assert!(run.refutations <= run.suspicions);
         waited(&run)
     };
-    assert!((1..=100).any(shows), "else this shows nothing");
+    assert!((1..=100).any(shows), "no seed had to wait for agreement");
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn the_load_of_a_crash_covers_the_survivors_and_the_requested_period() {
             protocol,
             ..setup(Scenario::MassCrash, 16, params.clone())
         });
-        // Convoke detects all crashes within the period, and Lifeguard after it.
+        // Convoke detects all crashes within the measured period. Lifeguard takes longer.
         let all = run.failed_everywhere.iter().max().unwrap();
         let (soon, asked) = (protocol == Contender::Convoke, Duration::from_secs(8));
         assert_eq!(*all < asked, soon, "{all:?}");

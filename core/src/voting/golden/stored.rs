@@ -21,7 +21,7 @@ fn every_kind_of_record_matches_its_golden_json() {
     voted.vote(&Body::Accept(proposal()));
     voted.vote(&Body::Prepare(HIGHER_BALLOT));
     let records = [new(Basis::Bootstrap), new(Basis::Joined), suspended, voted];
-    // Version 0.1.1 stores no ledger, and erases one.
+    // Version 0.1.1 stores no ledger, and erases any that a later version stored.
     let records = records.map(|mut record| {
         *record.ledger_mut() = Ledger::unknown();
         record

@@ -17,10 +17,11 @@ use crate::time::Instant;
 use crate::voting::fleet::Fleet;
 use crate::voting::voters::{VOTERS_MAX, Voter, VoterSet};
 
-/// The part of a term that the holder relies on. It is safe with a clock 5% slow against one 5% fast.
+/// The part of a term that the holder relies on, in tenths. This is safe even if the holder's clock
+/// is 5% slow and a voter's is 5% fast.
 const TRUSTED_TENTHS: u32 = 9;
 const RENEWALS_PER_TERM: u32 = 3;
-/// The least time, in steps, before a retransmission, or for consents after the first refusal.
+/// The minimum wait, in steps, before a retransmission, and for more consents after the first refusal.
 const ANSWER_STEPS: u32 = 5;
 
 #[derive(Debug)]
@@ -34,11 +35,12 @@ pub(in crate::voting) struct Campaign {
     predecessor: Option<NodeId>,
     /// Claims that have failed in a row.
     failures: u32,
-    /// Why the last of them failed.
+    /// Why the last claim failed.
     refusal: Option<Refusal>,
     /// The last claim that failed, and until when a voter may list it.
     withdrawn: Option<(Lease, Instant)>,
-    /// The voter set has changed since, and its new voters may have inherited that claim.
+    /// The voter set has changed, so the release of `withdrawn` must be sent again: the new voters
+    /// may have inherited that claim.
     repeats_release: bool,
     detour: Detour,
     phase: Phase,
@@ -74,13 +76,13 @@ pub(in crate::voting) struct Circumstances<'a> {
     pub(in crate::voting) obstacle: Option<&'a WaitReason>,
     /// The claims and leases that this node knows of.
     pub(in crate::voting) leases: &'a [Lease],
-    /// The highest token that this node has consented to, and that it has seen released.
+    /// The highest token that this node has consented to, and the highest that it has seen released.
     pub(in crate::voting) consented: u64,
     pub(in crate::voting) released: u64,
     pub(in crate::voting) rng: &'a mut fastrand::Rng,
     /// Receives the messages to send, each with its recipients.
     pub(in crate::voting) sent: &'a mut Vec<(Vec<NodeId>, LeaseMessage)>,
-    /// Receives the floor that a claim has failed for.
+    /// Receives the token floor to ask for, if a claim failed because its token was too low.
     pub(in crate::voting) floor: &'a mut u64,
 }
 
@@ -168,7 +170,7 @@ impl Campaign {
             (Phase::Claiming { poll, .. } | Phase::Renewing { poll, .. }, Ok(consent)) => {
                 poll.consents.insert(from, consent);
             }
-            // The claim is repeated under the next voter set, or to the same one if that stays.
+            // The claim is repeated under the next voter set, or under this one if it is not replaced.
             (_, Err(Refusal::Replaced)) => {}
             (Phase::Claiming { poll, .. }, Err(Refusal::Floor(floor))) => {
                 poll.demands.insert(from, floor);
@@ -196,7 +198,7 @@ impl Campaign {
             .chain(self.detour.relay(&self.lease, None))
     }
 
-    /// Ends the campaign if it holds `lease`, and leaves that to expire.
+    /// Ends the campaign if it holds `lease`. The lease is not released, but left to expire.
     pub(in crate::voting) fn on_outranked(&mut self, lease: &Lease) {
         if self.lease == *lease {
             self.phase = Phase::Ended;
@@ -246,7 +248,7 @@ impl Campaign {
             cx.sent.push((recipients(fleet, cx.set), release));
         }
         match &mut self.phase {
-            // The other voters may have slower disks, or lower floors.
+            // Wait a little longer for the other voters, which may have slower disks and lower floors.
             Phase::Claiming { poll, give_up_at } if poll.floor(cx).is_some() => {
                 *give_up_at = (fleet.now + grace + fleet.now.since(poll.began)).min(*give_up_at);
             }

@@ -18,7 +18,7 @@ use crate::voting::voters::{Version, VoterSet};
 /// The consent of a node that has the requester's voter set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::voting) struct Consent {
-    /// Its record holds every vote that it has cast in that set.
+    /// The node's record holds every vote that it has cast in that set.
     pub(in crate::voting) intact: bool,
     /// When its record was created, if it has said so.
     pub(in crate::voting) since: Option<Incarnation>,
@@ -41,7 +41,8 @@ impl Consents {
         self.0.get(&id).is_some_and(|it| it.successor.is_none())
     }
 
-    /// `successors`: the proposed sets that the requester knows.
+    /// Whether the consents are a quorum of `set`. `successors` are the proposed sets that the
+    /// requester knows.
     pub(in crate::voting) fn are_quorum(
         &self,
         set: &VoterSet,

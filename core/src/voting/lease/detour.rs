@@ -1,4 +1,4 @@
-//! How a holder informs the voters that it cannot reach: through those that it can.
+//! How a holder informs the voters that it cannot reach: other voters relay its messages.
 //!
 //! Without this, a voter behind a broken link would report that there is no leader, and its
 //! candidates would claim the lease again and again.
@@ -12,14 +12,14 @@ use crate::name::NodeId;
 use crate::time::Instant;
 use crate::voting::fleet::Fleet;
 
-/// The part of a term that a voter has to answer a renewal.
+/// A voter has the term divided by this to answer a renewal.
 const ANSWER_FRACTION: u32 = 10;
 /// The number of voters that relay each renewal. They are drawn again each time.
 const RELAYS_MAX: usize = 4;
 
 #[derive(Debug, Default)]
 pub(super) struct Detour {
-    /// When the last renewal began, until its answers have been checked.
+    /// When the last renewal began. `None` once its answers have been checked.
     began: Option<Instant>,
     answered: BTreeSet<NodeId>,
     /// The voters that missed the last checked renewal, and those that relay to them.
@@ -57,7 +57,8 @@ impl Detour {
         self.relay(lease, Some(lease.term().saturating_sub(elapsed)))
     }
 
-    /// `remaining`: the time that the lease has left, or `None` for its release.
+    /// The relay message for the voters that missed a renewal, and its recipients. `remaining` is
+    /// the time that the lease has left, or `None` for its release.
     pub(super) fn relay(
         &self,
         lease: &Lease,

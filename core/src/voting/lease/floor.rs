@@ -1,12 +1,14 @@
-//! How tokens outrun a history that was lost.
+//! How new tokens stay above those of a history that was lost.
 //!
-//! A node cannot tell a restart from a restore from backup, after which its voter set may have given
-//! tokens that it does not remember. Token ranges count seconds, so the clock bounds what a lost history
-//! can have reached. A voter therefore gives no token below a *floor* that it reads from its clock at
-//! its start, and a candidate that is refused for this reason has the range raised by a vote.
+//! A node cannot tell a restart from a restore from backup. After a restore, its voter set may have
+//! given tokens that the node does not remember. Token ranges count seconds, so the clock bounds
+//! the tokens that a lost history can have reached. A voter therefore gives no token below a
+//! *floor* that it reads from its clock when it starts. A candidate that is refused for this reason
+//! starts a vote that raises the range.
 //!
-//! The candidate raises it only as far as some quorum demands. One right clock in that quorum outruns
-//! the lost history, and a clock that is ahead matters only if no quorum exists without it.
+//! The candidate raises the range only as far as some quorum demands. One correct clock in that
+//! quorum is enough to exceed the lost history's tokens. A clock that is ahead matters only if no
+//! quorum exists without its voter.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +19,7 @@ use crate::voting::voters::{CLOCK_SECONDS_MAX, TOKENS_PER_SET};
 
 /// The highest floor that an operator can set. It leaves a billion voter sets below 2⁵³.
 pub const TOKEN_FLOOR_MAX: u64 = 8_000_000_000_000_000;
-/// The highest floor that follows from a clock or from another node.
+/// The highest floor that can be derived from a clock or accepted from another node.
 pub(in crate::voting) const DERIVED_FLOOR_MAX: u64 = 8_500_000_000_000_000;
 /// A voter set that seems older than this, in seconds, was dated by a clock that had not been set.
 const AGE_MAX: u64 = 20 * 365 * 24 * 3600;
@@ -43,8 +45,8 @@ pub(in crate::voting) fn clock_floor(record: &VoteRecord, now: Instant) -> u64 {
     by_clock.max(by_age.min(DERIVED_FLOOR_MAX)).max(tokens.end)
 }
 
-/// The age of a voter set whose range began ahead of the clock. Its nodes must agree on that age, or
-/// one that adopted it late would derive a lower floor than the others have.
+/// The age of the voter set in seconds, if its token range began ahead of the clock. Nodes must agree on
+/// that age, or a node that adopted the set late would derive a lower floor than the others.
 pub(in crate::voting) fn age_if_ahead(record: &VoteRecord, now: Instant) -> Option<u64> {
     let first = record.version().tokens().start / TOKENS_PER_SET;
     age(record, now).filter(|_| record.ledger().dated() < first.checked_sub(AHEAD_MIN))
@@ -81,7 +83,8 @@ impl Demands {
         floors.get(too_low).copied()
     }
 
-    /// The highest floor of another voter that the clock of `me` bears out. Meeting it saves later votes.
+    /// The highest floor of another voter that is not ahead of the local clock. Raising the range
+    /// that far saves later votes.
     pub(in crate::voting) fn corroborated(&self, me: NodeId, now: Instant) -> u64 {
         let others = self.0.iter().filter(|(voter, _)| **voter != me);
         let floors = others.map(|(_, &floor)| floor);

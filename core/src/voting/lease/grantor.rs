@@ -11,22 +11,23 @@ use crate::time::Instant;
 use crate::voting::outbox::Outbox;
 use crate::voting::record::VoteRecord;
 
-/// The most releases that are remembered. Forgetting one can only delay the next grant.
+/// Maximum number of releases that are remembered. Forgetting one can only delay the next grant.
 const RELEASES_MAX: usize = 4 * ELECTIONS_MAX;
 
 #[derive(Debug, Default)]
 pub(in crate::voting) struct Grantor {
-    /// By campaign.
+    /// Keyed by campaign id.
     backings: BTreeMap<u64, Backing>,
     /// When the leases that the ledger may lack have all expired.
     complete_at: Option<Instant>,
     /// The highest granted token of each name that its holder has given up.
     released: BTreeMap<ElectionName, u64>,
-    /// By campaign, the highest token that it has given up. A late request or handover may list it.
+    /// For each campaign, the highest token that it has given up. A late request or handover may
+    /// still list that token.
     withdrawn: BTreeMap<u64, u64>,
-    /// No claim gets a token up to this one: see [`super::floor`].
+    /// A claim's token must exceed this: see [`super::floor`].
     floor: u64,
-    /// The ledger has changes that may be stored late.
+    /// The ledger has changes that can wait for a later write.
     is_dirty: bool,
 }
 
@@ -47,7 +48,7 @@ struct Unsent {
 }
 
 impl Grantor {
-    /// Each stored lease may have been renewed just before the restart.
+    /// Backs each stored lease for a full term, because it may have been renewed just before the restart.
     pub(in crate::voting) fn new(now: Instant, ledger: &Ledger, floor: u64) -> Self {
         let mut grantor = Self {
             complete_at: ledger.is_incomplete().then(|| now + LEASE_MAX),
@@ -78,7 +79,7 @@ impl Grantor {
         self.released.get(name).copied().unwrap_or(0)
     }
 
-    /// The highest token under which a lease has certainly ended.
+    /// The highest token that is known to have ended, for this lease's name or for its campaign.
     fn ended(&self, lease: &Lease) -> u64 {
         let withdrawn = self.withdrawn.get(&lease.campaign).copied();
         self.released(&lease.name).max(withdrawn.unwrap_or(0))
@@ -174,7 +175,7 @@ impl Grantor {
         }
     }
 
-    /// Also backs the leases of another node, for the time that they had left there.
+    /// Adds the leases that another node backs, each for the time that it had left on that node.
     pub(in crate::voting) fn inherit(
         &mut self,
         now: Instant,
@@ -193,7 +194,8 @@ impl Grantor {
         }
     }
 
-    /// Times a lease that is about to be listed. False if it is known to have ended.
+    /// Backs a lease until `until`, before it is added to the ledger. Returns false if the lease is
+    /// known to have ended.
     fn back(&mut self, ledger: &Ledger, lease: &Lease, until: Instant) -> bool {
         if lease.token <= self.ended(lease) {
             return false;
@@ -206,7 +208,7 @@ impl Grantor {
         true
     }
 
-    /// Starts a write if an inherited lease has had none.
+    /// Starts a write if an inherited lease is not part of any write yet.
     pub(in crate::voting) fn store_inherited(&mut self, outbox: &mut Outbox) {
         if self.backings.values().any(|it| it.revision.is_none()) {
             self.on_listed(outbox.on_record_changed());
@@ -233,8 +235,9 @@ impl Grantor {
         backing
     }
 
-    /// The record has another voter set, and lists every lease as of `revision`. A lease that is
-    /// stored under the set before is backed after a restart too, so its renewals need not wait.
+    /// The record has a new voter set, and lists every lease as of `revision`. A lease that was
+    /// stored under the previous set is still backed after a restart, so its renewals need not wait
+    /// for that revision.
     pub(in crate::voting) fn on_set_changed(&mut self, revision: u64) {
         self.on_listed(revision);
         for backing in self.backings.values_mut() {

@@ -8,10 +8,11 @@ use serde::{Deserialize, Serialize};
 use super::{DERIVED_FLOOR_MAX, ELECTIONS_MAX, ElectionName, Lease, Refusal};
 use crate::name::NodeName;
 
-/// The most names whose tokens are remembered. A new voter set starts with none.
+/// Maximum number of names whose tokens are remembered. A new voter set starts with none.
 const NAMES_MAX: usize = 4 * ELECTIONS_MAX;
 
-/// The token of a lease from another history. Every grant supersedes it, and no claim does.
+/// The token of a lease from another history. Any granted lease supersedes such a lease, but a
+/// claim does not.
 const FOREIGN_TOKEN: u64 = 1;
 
 /// Part of the [`VoteRecord`](crate::voting::VoteRecord). Version 0.1.2 drops the fields after the third.
@@ -19,8 +20,8 @@ const FOREIGN_TOKEN: u64 = 1;
 pub(in crate::voting) struct Ledger {
     /// The highest token consented to under the current voter set. `None` if that is unknown.
     tokens: Option<BTreeMap<ElectionName, u64>>,
-    /// At most one per campaign. A name has several only if voters that backed different claims
-    /// handed them over.
+    /// At most one lease per campaign. A name has several leases only if voters that backed
+    /// different claims handed them over.
     leases: Vec<Lease>,
     /// Whether there may be leases that are not listed.
     incomplete: bool,
@@ -101,8 +102,9 @@ impl Ledger {
         token.copied().unwrap_or(0)
     }
 
-    /// Backs a claim or a renewal. `range` has the tokens of the current voter set, which a claim
-    /// needs to exceed `floor`. Returns whether the ledger must be stored before the consent is sent.
+    /// Backs a claim or a renewal. `range` holds the tokens of the current voter set. A claim is
+    /// refused unless that whole range exceeds `floor`. Returns whether the ledger must be stored
+    /// before the consent is sent.
     pub(in crate::voting) fn consent(
         &mut self,
         lease: &Lease,
@@ -186,7 +188,7 @@ impl Ledger {
         self.tokens = Some(BTreeMap::new());
     }
 
-    /// The history, whose tokens are below `end`, is merged into another.
+    /// This node's history, whose tokens are below `end`, is being merged into another history.
     pub(in crate::voting) fn leave_history(&mut self, end: u64) {
         self.raise_floor(end);
         self.foreign = self.tokens.clone().unwrap_or_default();
@@ -196,7 +198,7 @@ impl Ledger {
         }
     }
 
-    /// A new ledger with the floor of this one and the leases of one holder.
+    /// A new ledger that keeps only this ledger's floor and the leases of `holder`.
     pub(in crate::voting) fn held_by(&self, holder: &NodeName) -> Self {
         let leases = self.leases.iter().filter(|it| it.holder == *holder);
         Self {
@@ -206,7 +208,8 @@ impl Ledger {
         }
     }
 
-    /// The leases are those of another history. They hold up claims, and disturb no holder.
+    /// Marks the leases as belonging to another history. They still block claims, but not the
+    /// renewals of a current holder.
     pub(in crate::voting) fn demote_leases(&mut self) {
         self.incomplete = false;
         for lease in &mut self.leases {

@@ -14,7 +14,8 @@ use crate::voting::voters::{VOTERS_MAX, Version, VoterSet};
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(in crate::voting) struct Lease {
     pub(in crate::voting) name: ElectionName,
-    /// Random. A campaign gives up each claim before its next, and ends with its only grant.
+    /// The campaign's random id. A campaign gives up each claim before it makes the next, and is
+    /// granted at most one lease.
     pub(in crate::voting) campaign: u64,
     pub(in crate::voting) holder: NodeName,
     pub(in crate::voting) token: u64,
@@ -29,7 +30,8 @@ pub(in crate::voting) struct Request {
     pub(in crate::voting) lease: Lease,
     /// Numbers the requests of a campaign. A retransmission keeps its number.
     pub(in crate::voting) serial: u32,
-    /// The highest token that the sender has seen released, or 0. A claim can overtake the release.
+    /// The highest token that the sender has seen released, or 0. It is included because a claim
+    /// can overtake the release.
     pub(in crate::voting) released: u64,
 }
 
@@ -59,10 +61,10 @@ pub(in crate::voting) enum LeaseMessage {
     /// Asks for the `Successor` that the receiver has accepted.
     FetchSuccessor,
     Successor(Arc<VoterSet>),
-    /// Asks a future voter to store these leases, and to answer `Ready` if it has.
+    /// Asks a future voter to store these leases, and to answer `Ready` once they are stored.
     Standby(Handover),
     Ready,
-    /// A renewal or a release, for voters that its holder does not reach.
+    /// A renewal or a release, relayed to voters that the holder cannot reach.
     Relay {
         lease: Lease,
         /// `None` for a release.
@@ -89,7 +91,7 @@ pub(in crate::voting) enum Refusal {
     Exhausted,
     /// Its voter set may have been replaced.
     Replaced,
-    /// It gives no token until those of its voter set exceed this. Since 0.1.3.
+    /// It gives no token until the voter set's token range exceeds this floor. Since 0.1.3.
     Floor(u64),
 }
 
@@ -98,7 +100,7 @@ pub(in crate::voting) enum Refusal {
 pub(crate) struct Handover {
     /// Each with its remaining time in milliseconds.
     pub(super) leases: Vec<(Lease, u32)>,
-    /// For how many milliseconds there may be other leases.
+    /// For how many more milliseconds the node may back leases that are not listed.
     pub(super) unknown_ms: u32,
 }
 
@@ -130,7 +132,7 @@ impl Lease {
     }
 
     /// Whether `other` is this lease, or can no longer be held. A grant rules out every other claim
-    /// up to its token, and a claim the earlier ones of its campaign.
+    /// up to its token. A claim rules out the earlier claims of its own campaign.
     pub(in crate::voting) fn supersedes(&self, other: &Self) -> bool {
         other.name == self.name
             && other.token <= self.token
@@ -139,7 +141,7 @@ impl Lease {
 }
 
 impl Handover {
-    /// What to assume of a node that sent none, as version 0.1.1 does.
+    /// The handover to assume for a node that sent none, such as a node of version 0.1.1.
     pub(in crate::voting) fn unknown() -> Self {
         Self {
             leases: Vec::new(),

@@ -22,7 +22,8 @@ impl Poll {
         (cx.set).is_some_and(|set| self.consents.are_quorum(set, cx.successors, tie))
     }
 
-    /// Whether the voters that have not refused are too few, and a higher floor is not all they need.
+    /// Whether the claim has failed: either too many voters have refused, or all have answered and
+    /// it could win only with a higher token floor.
     pub(super) fn is_lost(&self, cx: &Circumstances<'_>) -> bool {
         let is_silent = |id| {
             cx.fleet.may_answer(id) && !self.refusers.contains(&id) && !self.demands.contains(id)

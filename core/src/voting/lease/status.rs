@@ -11,10 +11,11 @@ use crate::time::Instant;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Elections {
-    /// Sorted by name. An entry may be out of date by a lease, so act only on a lease of your own.
+    /// Sorted by name. An entry may be out of date by up to one lease duration, so act only on a
+    /// lease of your own.
     pub leaders: Vec<Leader>,
     /// Whether a name that is not listed has no leader. False on a node without quorum, and on a
-    /// member that is neither a voter nor observing one.
+    /// member that is not a voter and is not observing a voter.
     pub is_complete: bool,
     /// This node's campaigns, sorted by name. One that has lost its lease is no longer listed.
     pub campaigns: Vec<Candidacy>,
@@ -55,7 +56,7 @@ pub enum CandidacyState {
     Leading {
         /// The fencing token: larger than that of every earlier grant for the name.
         token: u64,
-        /// The engine time before which no other node leads. Each renewal moves it.
+        /// The engine time before which no other node leads. Each renewal extends it.
         until: Instant,
         /// Random. With it, [`Engine::release`](crate::Engine::release) ends the grant after a restart.
         key: u64,
@@ -72,14 +73,14 @@ pub enum WaitReason {
     Claiming,
     /// The node has no quorum, or has not heard from a voter.
     NoQuorum,
-    /// The node has never voted with another, or has left its cluster, and is not configured to be
-    /// a cluster of one. A lease that it granted itself would exclude no other node.
+    /// The node has never voted with another node, or has left its cluster, and is not configured
+    /// to be a cluster of one. A lease that it granted itself would exclude no other node.
     Alone,
     /// The node is leaving its cluster.
     Leaving,
     /// This member runs a release without elections.
     OldMember(NodeName),
-    /// A release without elections was a voter less than [`LEASE_MAX`] ago.
+    /// Less than [`LEASE_MAX`] ago, a voter still ran a release without elections.
     RecentUpgrade,
     /// [`ELECTIONS_MAX`] other elections have a leader.
     TooManyElections,

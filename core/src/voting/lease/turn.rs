@@ -1,7 +1,8 @@
 //! The order in which candidates claim a free lease.
 //!
-//! The members lie on a ring that is drawn from the name, and the turn passes along it from the last
-//! holder, which comes last. Candidates are unknown to each other, so every member has a place.
+//! The members are ordered on a ring by a hash that is seeded with the election's name. Turns
+//! follow the ring, starting after the last holder, so that holder comes last. Candidates do not
+//! know of each other, so every member has a place on the ring.
 
 use std::time::Duration;
 
@@ -18,8 +19,8 @@ pub(super) fn step(fleet: Fleet<'_>) -> Duration {
     fleet.config.gossip_interval / STEPS_PER_GOSSIP_INTERVAL
 }
 
-/// How long the other members go first. Each step admits twice as many as the one before, so few
-/// claims collide even if all members campaign. Chance decides within a step.
+/// How long this node waits for the members ahead of it. Each step admits twice as many members as the
+/// step before, so few claims collide even if all members campaign. Within a step, the order is random.
 pub(super) fn delay(
     fleet: Fleet<'_>,
     name: &ElectionName,

@@ -14,7 +14,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a request and an answer stay in force.
 const LIFETIME: Duration = Duration::from_secs(3);
-/// The most watchers that are told of a change at once. Others hear of it at their next request.
+/// Maximum number of watchers that are notified of changes. Others learn of a change at their next
+/// request.
 const WATCHERS_MAX: usize = 1024;
 
 /// The watching side.
@@ -56,7 +57,7 @@ impl Watch {
     }
 
     pub(in crate::voting) fn on_table(&mut self, now: Instant, from: NodeId, table: Handover) {
-        // A late answer from a voter that was given up is better than none.
+        // Accept a late answer from a previous voter if the current voter has not answered.
         if self.voter == Some(from) || !self.is_answered {
             let leases = table.leases.into_iter().map(|(lease, _)| lease).collect();
             self.table = Some((now, leases, table.unknown_ms > 0));
@@ -70,7 +71,7 @@ impl Watch {
 /// The voter's side.
 #[derive(Debug, Default)]
 pub(in crate::voting) struct Watchers {
-    /// With the time of the last request.
+    /// Each watcher, with the time of its last request.
     watchers: BTreeMap<NodeId, (Contact, Instant)>,
     told: Vec<Lease>,
 }

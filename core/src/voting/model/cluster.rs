@@ -40,9 +40,9 @@ pub(super) struct Answer {
 pub(super) struct Shown {
     /// An index into [`History::chosen`].
     set: u8,
-    /// Its answer to a query: whether its record is intact. `None` if the answer confirms nothing.
+    /// The node's answer to a query: whether its record is intact. `None` if the answer confirms nothing.
     intact: Option<bool>,
-    /// It asks for no successor, so its side keeps quorum without a vote.
+    /// The node asks for no successor, so its side keeps quorum without a vote.
     quiet: bool,
 }
 
@@ -153,7 +153,7 @@ impl Cluster {
         }
         let (from, intact) = (self.ids[node], self.is_intact(node, record));
         let counts = |proposer: &Proposer| {
-            // A proposal of the set that is already chosen can change nothing more.
+            // Skip a proposer whose set is already chosen, because it can change nothing more.
             let successor = history.chosen.get(proposer.replaces + 1);
             if matches!(proposer.round.request(), Body::Accept(proposal) if Some(&proposal.set) == successor)
             {
@@ -185,7 +185,7 @@ impl Cluster {
         let receive = |subset: u32| {
             let mut round = round.clone();
             let received = (0..sent.len()).filter(|index| subset >> index & 1 == 1);
-            // Each arrives twice.
+            // Each answer is delivered twice.
             for answer in received.flat_map(|index| [sent[index]; 2]) {
                 round.on_answer(answer.from, answer.intact, answer.body.clone());
             }
@@ -306,7 +306,7 @@ impl Cluster {
                     return Err(Violation::TwoSidesConfirmed);
                 }
                 confirmed.push(side);
-                // Sides are tried in ascending order, so those within this one are already listed.
+                // Sides are tried in ascending order, so the subsets of this side are already listed.
                 let needs_lost = each(side).any(|node| {
                     intact(node) == Some(false) && !confirmed.contains(&(side ^ (1 << node)))
                 });

@@ -3,19 +3,21 @@
 //! Two campaigns compete for one name, with the production `VoteRecord`, `Ledger` and `Consents`. The
 //! search checks that they never lead at once, and that their tokens differ and rise.
 //!
-//! Time is an order. Each request *lapses* at some point, when its sender stops relying on it. The
-//! bound on clock rates means that no voter forgets a request before that, and the search lets every
-//! voter forget it right then. A scope without that bound checks the tokens alone.
+//! Time is modelled only as the order of events. Each request *lapses* at some point, when its
+//! sender stops relying on it. The bound on clock rates means that no voter forgets a request
+//! before it lapses, and the search lets every voter forget it at that moment. A scope without that
+//! bound checks only the tokens.
 //!
 //! Requests, releases and the chosen set arrive at any time, repeatedly or never. A campaign claims
 //! once, under either voter set and with either of two tokens, and may renew once and resign. A
 //! restart changes no stored state; one voter may lose its record. The parent module shows that a
-//! set has one successor, so it is fixed here and has one ballot.
+//! set has only one successor, so here the successor is fixed and is chosen in one ballot.
 //!
-//! A renewal may be answered provisionally, by a voter that has accepted the successor or by a future
-//! voter, and by one that has adopted the successor and crashes before it has stored that. It may be
-//! relayed. A grant may be released as such, or as a claim, as it is after a restart. The first set
-//! may be a backup of a history that went on.
+//! A renewal may be answered provisionally, by a voter that has accepted the successor or by a
+//! future voter. It may also be answered by a voter that has adopted the successor and crashes
+//! before storing it. A renewal may be relayed. A grant may be released as a grant, or as a claim,
+//! which is how a restarted holder releases it. The first set may have been restored from a backup
+//! of a history that continued.
 //!
 //! `TESTS_LONG=1` adds the second list of scopes of each test.
 
@@ -33,7 +35,7 @@ use crate::voting::voters::VoterSet;
 
 const NODES: usize = 3;
 const STATES_MAX: usize = 12_000_000;
-/// The number of votes in a lost history, and of seconds until it is restored.
+/// The number of votes in a lost history, and also the number of seconds until the restore.
 const LOST_VOTES: u64 = 5;
 
 #[derive(Clone, Copy, Debug)]
@@ -45,10 +47,10 @@ struct Bounds {
     renews: bool,
     /// Whether each campaign may release its claim or lease.
     resigns: [bool; 2],
-    /// Whether a renewal may be relayed, and a grant be released as a claim.
+    /// Whether a renewal may be relayed, and a grant may be released as a claim.
     is_indirect: bool,
     may_lose: Nodes,
-    /// The voters that read a right clock after a restore. If there are none, no history was lost.
+    /// The voters whose clocks are correct after a restore. If there are none, no history was lost.
     restored: Nodes,
     clocks_hold: bool,
     defect: Option<Defect>,
@@ -112,7 +114,8 @@ struct Campaign {
     follows: bool,
 }
 
-/// Leases, with the request that each is backed for: 1 for a claim and 2 for a renewal.
+/// The id of a record that lists leases, and for each campaign the request that is backed: 1 for a
+/// claim and 2 for a renewal.
 type Backing = (Id, [u8; 2]);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -133,7 +136,7 @@ struct Search {
     ids: [NodeId; NODES],
     name: ElectionName,
     sets: [Arc<VoterSet>; 2],
-    /// What a right clock demands after a restore, and the highest token of the lost history.
+    /// The floor that a correct clock gives after a restore, and the highest token of the lost history.
     floor: u64,
     lost_token: u64,
     records: Table<VoteRecord>,

@@ -18,7 +18,7 @@ pub(super) struct Scope {
     pub(super) ballots: &'static [u32],
     /// The sets that may be proposed. `None`: every non-empty set of nodes.
     pub(super) successors: Option<&'static [Nodes]>,
-    /// The nodes of which one may lose its record.
+    /// The nodes that may lose their record. At most one of them does.
     pub(super) may_lose: Nodes,
     /// Whether a successor may also outrank a rival, by a higher generation.
     pub(super) outranks: bool,
@@ -28,7 +28,8 @@ pub(super) struct Scope {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rule {
     Majority,
-    /// Its quorums include those of `Majority`, so it also covers nodes that differ in the tie rule.
+    /// The quorums of this rule include those of `Majority`, so it also covers nodes that differ in
+    /// the tie rule.
     OldestBreaksTies,
     KeepOldest,
     /// Every change switches between `KeepOldest` and `OldestBreaksTies`.

@@ -12,8 +12,9 @@ use crate::voting::record::{Basis, Origin};
 use crate::voting::renewal::Renewal;
 use crate::voting::voters::Voter;
 
-/// A voter that knows of more leaving voters than this stays for a possible vote. It hears of concurrent
-/// leaves mainly from its neighbors, so the limit must be lower than half of those.
+/// A leaving voter that knows of more leaving voters than this stays for a possible vote. It hears
+/// of concurrent leaves mainly from its neighbors, so the limit must be less than half the number
+/// of neighbors.
 const CONCURRENT_LEAVES_MAX: usize = 3;
 
 impl VotingState {
@@ -39,7 +40,8 @@ impl VotingState {
         self.resigning
     }
 
-    /// For how long in all a node that is leaving or resigning should stay for the others' sake.
+    /// How long a node that is leaving or resigning should stay for the others' sake, counted from
+    /// when it began.
     pub(super) fn hand_over(&self, fleet: Fleet<'_>) -> Duration {
         let (config, me) = (fleet.config, fleet.me());
         if self.leaving.is_none() && !self.resigning {
@@ -55,7 +57,8 @@ impl VotingState {
             .filter(|set| has_side && set.seat(me).is_some());
         let change = self.change(fleet);
         let is_needed = seated.is_some_and(|set| !set.serves(change.healthy(set), config));
-        // A voter that restarted may have lost its record, and then counts only beside all others.
+        // A voter that restarted may have lost its record. It then counts only if all other voters
+        // answer too.
         let is_unheard = |voter: &Voter| {
             let leaving = self.leaving.as_ref();
             fleet.restarted(voter).is_some() && leaving.is_some_and(|it| it.awaits(voter.id()))
@@ -96,14 +99,15 @@ impl VotingState {
         self.outcome.confirmed && self.record.may_seat(id)
     }
 
-    /// The version to remove of a voter. A side with quorum votes out one that is already removed.
+    /// The member version at which a voter can be removed. `None` if it is already removed and this
+    /// side has quorum, because the side then votes it out anyway.
     pub(crate) fn removable(&self, roster: &Roster, id: NodeId) -> Option<Life> {
         let is_done =
             |life: &Life| self.outcome.confirmed && roster.ended(id, life.admission).is_some();
         self.seated_at(id).filter(|life| !is_done(life))
     }
 
-    /// Proposes a set without a voter. [`Self::take_removal`] returns it once that is chosen.
+    /// Proposes a set without a voter. [`Self::take_removal`] returns the voter once that set is chosen.
     pub(crate) fn dismiss(&mut self, fleet: Fleet<'_>, id: NodeId, life: Life) {
         let deadline = fleet.now + fleet.config.suspicion_max;
         self.removals.insert(id, life, deadline);
@@ -123,7 +127,7 @@ impl VotingState {
         match self.record.basis() {
             _ if self.outcome.confirmed => {}
             Basis::Bootstrap if self.record.origin() != Origin::Joined => {}
-            // The voter set may never arrive.
+            // Fall back to counting members, because the voter set may never arrive.
             Basis::Bootstrap | Basis::Joined => {
                 self.suspend(fleet, self.record.version().generation);
             }

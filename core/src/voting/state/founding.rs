@@ -1,9 +1,10 @@
-//! When a node without a voter set helps to form a cluster, and how it came by the one that it has.
+//! When a node without a voter set helps to form a cluster, and how a node records the origin of its set.
 //!
 //! A cluster forms once. A new node neither proposes nor accepts a first set while it waits for its
 //! seeds, and never again once it has heard of an existing set. The first vote needs the answer of
-//! every member, so one node that knows of a cluster, or is still asking, holds back all others. A node
-//! answers only a proposer that has heard of all of its members, so that holds along a chain of seeds too.
+//! every member, so one node that knows of a cluster, or is still asking its seeds, holds back all
+//! others. A node answers a proposer only if the proposer has heard of every member that the node
+//! knows, so this also works along a chain of seeds.
 
 use super::VotingState;
 use crate::config::QuorumRule;
@@ -41,7 +42,7 @@ impl VotingState {
         let Some(set) = self.record.set() else {
             return Some(Support::None);
         };
-        // A side that reaps without a quorum of the voters keeps their seats.
+        // Reaped voters keep their seats if this side lacked a quorum to vote them out.
         let is_gone = |id| id == me || roster.is_reaped(id) || roster.tombstone(id).is_some();
         let is_sole =
             || roster.cluster_size() == 1 && set.voters.iter().all(|voter| is_gone(voter.id()));
@@ -55,7 +56,8 @@ impl VotingState {
         })
     }
 
-    /// How many nodes can form a cluster. A node that may only join does not know.
+    /// How many nodes are needed to form a cluster. A node that may only join does not know, and
+    /// assumes one.
     pub(crate) fn founders_needed(&self) -> usize {
         match self.bootstrap {
             Bootstrap::JoinOnly => 1,
@@ -87,15 +89,15 @@ impl VotingState {
         (self.is_bootstrapping() && fleet.roster.len() <= VOTERS_MAX).then(|| ids.collect())
     }
 
-    /// Whether a proposer that has heard of the `known` members would leave out one of this node's.
+    /// Whether this node knows a member that is missing from the proposer's list, `known`.
     pub(super) fn knows_more(&self, fleet: Fleet<'_>, known: Option<&[NodeId]>) -> bool {
         let known = known.filter(|_| self.is_bootstrapping());
         let mut members = fleet.roster.present_ids();
         known.is_some_and(|known| members.any(|id| known.binary_search(&id).is_err()))
     }
 
-    /// Whether a grant that claims quorum shows that its sender has a voter set. Before 0.1.3, the
-    /// other rules let a new node claim quorum too.
+    /// Whether a join grant that claims quorum shows that its sender has a voter set. Before 0.1.3,
+    /// a new node could also claim quorum under any rule other than the majority rule.
     pub(super) fn proves_history(fleet: Fleet<'_>, seed: NodeId) -> bool {
         let seed = fleet.roster.member(seed);
         fleet.config.quorum == QuorumRule::Majority
@@ -119,7 +121,8 @@ impl VotingState {
         self.record.set_origin(origin);
     }
 
-    /// Makes a node that needs no other a cluster of one, unless it has found or may find any.
+    /// Makes the node a cluster of one if it meets its bootstrap condition by itself, unless it has
+    /// found other nodes or is still waiting for its seeds.
     pub(super) fn found_alone(&mut self, fleet: Fleet<'_>) {
         let is_due = self.may_start_alone
             && self.is_bootstrapping()

@@ -1,10 +1,10 @@
-//! Which voter set a node takes up when it hears of a greater version.
+//! Which voter set a node adopts when it hears of a greater version.
 //!
-//! Within one history it always adopts the greater version. A *rival* is a greater version of
-//! another history, from a node without quorum or the last voter of that history: typically a host
-//! of an earlier cluster that was switched on again. It is not adopted. A side with quorum instead votes for a successor that
-//! outranks it, which the stale node adopts. A node's version therefore never falls, and no node
-//! returns to a set whose votes it has forgotten.
+//! Within one history a node always adopts the greater version. A *rival* is a greater version of another
+//! history that comes from a node without quorum, or from the last voter of that history. Typically that
+//! is a host of an earlier cluster that was switched on again. A rival is not adopted. Instead, a side
+//! with quorum votes for a successor that outranks the rival, and the stale node adopts that successor. A
+//! node's version therefore never falls, and no node returns to a set whose votes it has forgotten.
 
 use std::sync::Arc;
 
@@ -46,7 +46,8 @@ impl VotingState {
         }
         match body {
             _ if is_rival && self.outcome.confirmed => {}
-            // Founding votes that raced leave sets that know the same nodes, and may both lack quorum.
+            // Without quorum, adopt a rival only if it lists this node as a voter. Founding votes
+            // that raced produce such sets, and both sets may lack quorum.
             Body::Chosen(set) if is_rival && !self.record.is_known_to(set, fleet.me()) => {}
             Body::Chosen(set) => self.adopt(fleet, set.clone(), sender.confirmed, handover),
             _ if theirs.founded.is_none() => self.suspend(fleet, theirs.generation),
@@ -55,8 +56,9 @@ impl VotingState {
         }
     }
 
-    /// Whether `set` is the last voter of an earlier cluster, and this side has quorum among several.
-    /// Voters of 0.1.1 adopt such a set, so the others must follow them.
+    /// Whether `set` holds only the last voter of an earlier cluster, while this side has quorum in
+    /// a set of several voters. False if one of them runs 0.1.1: that version adopts such a set, so
+    /// the other voters must follow.
     fn outweighs(&self, fleet: Fleet<'_>, set: &VoterSet) -> bool {
         let can_outrank = |ours: &Arc<VoterSet>| {
             ours.voters.len() > 1 && !(ours.voters.iter()).any(|it| fleet.ignores_disks(it.id()))
@@ -76,7 +78,8 @@ impl VotingState {
         }
     }
 
-    /// The set to give to a node that asks for it. Version 0.1.1 would adopt a rival.
+    /// The set to give to a node that asks for it. A set that would be a rival is withheld from a
+    /// node with quorum, because version 0.1.1 would adopt it.
     pub(super) fn offer(&self, to: Sender) -> Option<Arc<VoterSet>> {
         let is_rival = to.version.is_foreign_to(self.record.version()) && !self.outcome.confirmed;
         let set = self.record.set().filter(|_| !(is_rival && to.confirmed));
@@ -98,7 +101,8 @@ impl VotingState {
         if self.record.version().epoch == 0 && set.version.epoch > 0 {
             self.on_first_set(fleet, &set);
         }
-        // Losing this set in a crash would be like receiving it late, so the next write is soon enough.
+        // A non-voter can store this set with its next write: losing the set in a crash would be
+        // like receiving it late.
         let is_bystander =
             same_history && !self.record.may_seat(fleet.me()) && set.seat(fleet.me()).is_none();
         if !self.record.adopt(set) {

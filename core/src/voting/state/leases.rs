@@ -54,7 +54,8 @@ impl Leases {
         }
     }
 
-    /// Assumes that no history was lost, as a voter may that has run since the last vote.
+    /// Assumes that no history was lost. That is safe for a voter that has been running since the
+    /// last vote.
     #[cfg(feature = "sim")]
     pub(super) fn forget_floor(&mut self) {
         self.grantor.forget_floor();

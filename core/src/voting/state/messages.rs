@@ -15,7 +15,8 @@ impl VotingState {
     pub(crate) fn on_vote(&mut self, fleet: Fleet<'_>, from: &Contact, mut packet: VotePacket) {
         let is_from_proposer = matches!(packet.vote.body, Body::Amended(_));
         if let Body::Amended(amendment) = &packet.vote.body {
-            // Without the sender's set, the versions are compared as for any query.
+            // If this node lacks the amendment's base set, treat the message as a query, which only
+            // compares the versions.
             let full = self.record.set().and_then(|set| amendment.apply(set));
             packet.vote.body = full.unwrap_or(Body::Query(0));
         }

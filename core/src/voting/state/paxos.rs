@@ -15,7 +15,8 @@ use crate::voting::renewal::Renewal;
 use crate::voting::round::Progress;
 use crate::voting::voters::{Voter, VoterSet};
 
-/// The latest turn of a node that has met a rival. Those before it may not know of the rival.
+/// A node that has met a rival proposes no later than at this rank, because the nodes ranked before
+/// it may not know of the rival.
 const RIVAL_RANK_MAX: usize = 4;
 
 impl VotingState {
@@ -86,7 +87,8 @@ impl VotingState {
     pub(super) fn review(&mut self, fleet: Fleet<'_>) -> Option<Attempt> {
         let (change, pending) = (self.change(fleet), self.record.accepted().is_some());
         let may_change = self.record.set().is_none_or(|set| {
-            // The members that a lone voter meets may belong to a cluster whose set is on its way.
+            // A lone voter waits, because the members that it meets may belong to a cluster whose
+            // set is on its way.
             let waits = set.voters.len() == 1
                 && !(self.outcome.shared || self.is_commanded() || self.rival.is_some());
             change.renewing || (!waits && (self.outcome.confirmed || set.version.epoch == 0))
@@ -107,7 +109,8 @@ impl VotingState {
         let rank = match fleet.rank(self.record.set().map(Arc::as_ref)) {
             _ if self.resigning || self.is_commanded() || self.needs_tokens_alone() => 0,
             rank if self.rival.is_some() => rank.min(RIVAL_RANK_MAX),
-            // The nodes ranked before this one may not know that a vote is needed, or may only join.
+            // Take an earlier turn: the nodes ranked before this one may not know that a vote is
+            // needed, or may only be allowed to join.
             rank if pending || self.is_bootstrapping() || self.needs_tokens(fleet) => {
                 (rank + 1).ilog2() as usize
             }

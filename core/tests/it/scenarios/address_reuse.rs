@@ -35,7 +35,10 @@ fn a_newcomer_at_the_address_of_a_dead_member_is_a_member_of_its_own() {
         let newcomer = world.add_named("newcomer@10.7.7.7".parse().unwrap(), address);
         assert_eq!(world.join(newcomer, 0), Ok(()));
         is_one_and_stays_so(&mut world, 8);
-        assert!(world.all_hold(4, Health::Failed), "and the dead is dead");
+        assert!(
+            world.all_hold(4, Health::Failed),
+            "the crashed node stays failed"
+        );
         assert_eq!(world.wrong_failures(since).len(), 0);
     }
 }
@@ -57,7 +60,8 @@ fn two_that_swap_their_addresses_are_found_at_the_new_ones() {
 
 #[test]
 fn a_fleet_that_restarts_with_each_others_addresses_converges() {
-    // Small groups may form first. A lone node looks for peers at once, a group only periodically.
+    // Small groups may form first. A lone node looks for peers at once, but a group does so only
+    // periodically.
     for (seed, gap) in (3..13).flat_map(|seed| GAPS.map(|gap| (seed, gap))) {
         let mut world = checked(seed, 8);
         restart_moved(&mut world, gap);

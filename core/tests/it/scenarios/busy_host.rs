@@ -99,7 +99,8 @@ fn only_voters_write_for_a_vote() {
 
 #[test]
 fn a_busy_host_still_detects_a_killed_process_at_once_and_a_frozen_one() {
-    // The patience is about 25 s beside 60 processes, and at its limit of 60 s beside 200.
+    // A member may be silent for about 25 s on a host with 60 other processes, and for the maximum
+    // of 60 s with 200.
     for (seed, others, limit) in [(1, 60, 45), (2, 60, 45), (3, 200, 120), (4, 200, 120)] {
         let mut world = fleet(seed, 32, 2);
         set_other_processes(&mut world, others);
@@ -124,8 +125,8 @@ fn have_quorum(world: &World, mut nodes: Range<usize>) -> bool {
     nodes.all(|node| world.nodes[node].engine().has_quorum())
 }
 
-/// Without patience, each wave has hundreds of false failure events: restarted members and the proposer
-/// fall behind by more than the suspicion timeout.
+/// Without the longer timeouts of a busy host (`Overload::patience`), each wave has hundreds of false
+/// failure events: restarted members and the proposer fall behind by more than the suspicion timeout.
 #[test]
 fn restarts_on_a_saturated_host_fail_no_running_member_and_the_fleet_returns_to_idle() {
     for (seed, size, slowness) in [(1, 160, 8), (2, 100, 12)] {
@@ -166,7 +167,7 @@ fn a_minority_on_a_busy_host_loses_quorum_in_time_and_the_majority_has_it_afterw
     }
 }
 
-/// A node sends about 40 packets for a wave, and 120 without the batching of leaves.
+/// A node sends about 40 packets for a wave, and would send 120 if leaves were not batched.
 #[test]
 fn a_busy_host_batches_the_leaves_of_a_wave() {
     let mut world = fleet(1, 384, 1);

@@ -42,7 +42,7 @@ fn random_fault_schedules_violate_no_invariant() {
         let workers: Vec<_> = (0..jobs).map(|_| scope.spawn(run_some)).collect();
         let ended = workers.into_iter().map(|worker| worker.join());
         ended
-            .flat_map(|broken| broken.expect("what panics is caught"))
+            .flat_map(|broken| broken.expect("the workers catch panics"))
             .collect()
     });
     assert!(broken.is_empty(), "{}", broken.join("\n\n"));
@@ -97,9 +97,9 @@ fn outbound_loss(node: usize) -> Step {
     }
 }
 
-/// One member readmits a removed node, and then loses its record of that. The node must still get
-/// to answer the others' "you were removed". A notice that it is failed must not use up the limit
-/// of one reply per second.
+/// One member readmits a removed node, and then loses its record of that. The node must still be
+/// able to answer when the other members tell it that it was removed. A notice that it is failed
+/// must not use up the limit of one reply per second.
 #[test]
 fn a_readmitted_node_rejoins_although_no_member_knows_of_its_readmission() {
     let mut world = World::cluster(441, 5);
@@ -108,13 +108,13 @@ fn a_readmitted_node_rejoins_although_no_member_knows_of_its_readmission() {
     world.network.cut_into(&[vec![2, 4], vec![0, 1, 3]]);
     world
         .run_until(s(60), |w| w.nodes[2].engine().size() == 1)
-        .expect("it finds all others dead");
+        .expect("n2 declares all others failed");
     assert_eq!(world.join(4, 2), Ok(()));
     world.run_for(s(5));
     world.kill(2);
     world
         .run_until(s(60), |w| w.nodes[4].engine().size() == 1)
-        .expect("it finds it dead");
+        .expect("n4 declares n2 failed");
     let (name, memory) = (world.nodes[4].name.clone(), &mut world.nodes[2].memory);
     memory.contacts.retain(|contact| contact.name != name);
     world.network.mend();
@@ -259,9 +259,9 @@ fn a_suspicion_is_extended_by_at_most_its_own_timeout() {
     assert_no_violation(32_300, 15, steps);
 }
 
-/// The shared bandwidth limit is lifted while one host keeps its own, and its queue must stay
-/// bounded. Otherwise its packets and handshakes arrive minutes late, even after its limit is
-/// lifted, and it is declared failed repeatedly.
+/// The shared bandwidth limit is lifted while one host keeps its own limit. That host's queue must
+/// stay bounded. Otherwise its packets and handshakes arrive minutes late, even after its own limit
+/// is lifted, and it is declared failed repeatedly.
 #[test]
 fn the_backlog_of_a_slow_link_ends_with_the_bandwidth_limit() {
     let restart = |node| Step::Start {

@@ -1,4 +1,5 @@
-//! What joins, leaves and votes cost in a settled cluster, and that the savings end under loss.
+//! What joins, leaves and votes cost in a settled cluster, and that updates still spread quickly
+//! under packet loss.
 
 use std::time::Duration;
 

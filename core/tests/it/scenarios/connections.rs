@@ -13,7 +13,7 @@ fn handshakes(world: &World) -> u64 {
 
 #[test]
 fn an_idle_member_makes_one_handshake_in_four_minutes() {
-    // Only the random probe, one in 160, needs one. Connections to ring neighbors stay open.
+    // Only the random probe, one in 160, needs a handshake. Connections to ring neighbors stay open.
     let mut world = settled(1, 64, Config::lan());
     world.run_for(s(100));
     reset_packet_counters(&mut world);
@@ -34,7 +34,7 @@ fn a_join_takes_handshakes_with_the_ring_neighbours_alone() {
         assert!((8..=24).contains(&made), "{made} of {size}");
         reset_packet_counters(&mut world);
         world.leave(joiner, Departure::Leave);
-        assert_eq!(handshakes(&world), 0, "a leave makes none");
+        assert_eq!(handshakes(&world), 0, "a leave needs no handshake");
     }
 }
 
@@ -66,7 +66,7 @@ fn connections_fall_idle_only_where_probes_are_a_minute_apart() {
         world.run_for(s(240));
         handshakes(&world) as f64 / 32.0 / 4.0
     };
-    // A few remain, from nodes that happen to receive nothing for three intervals.
+    // A few handshakes remain, from nodes that happen to receive nothing for three intervals.
     let warm = [per_minute(1), per_minute(5)];
     assert!(warm.iter().all(|&made| made < 0.1), "{warm:?} a minute");
     let cold = per_minute(60);
@@ -81,7 +81,8 @@ fn failed_members_get_reset_probes_and_few_handshakes() {
     (0..8).for_each(|n| world.crash(n));
     world.run_for(s(30));
     reset_packet_counters(&mut world);
-    // Each of 24 members contacts a failed one every 5 s, and ever fewer of those attempts dial.
+    // Each of 24 members contacts a failed member every 5 s. A falling share of those attempts
+    // starts a handshake.
     world.run_for(s(120));
     let calls = sum(&world, |(sent, _)| sent.hails) / 3;
     let dials = sum(&world, |(sent, _)| sent.dials);

@@ -21,7 +21,7 @@ fn whats(world: &World, by: usize, about: usize) -> Vec<What> {
     found.into_iter().map(|(_, what)| what).collect()
 }
 
-/// The nodes that logged this kind of entry about a member, each with the time of its first.
+/// The nodes that logged this kind of entry about a member, each with the time of its first such entry.
 fn finders(
     world: &World,
     about: usize,
@@ -59,7 +59,7 @@ fn a_crash_is_logged_from_the_first_probe_to_the_last_node_that_accepts_it() {
         world.crash(victim);
         world
             .run_until(s(20), |w| w.all_hold(victim, Health::Failed))
-            .expect("it is found dead");
+            .expect("the crash is detected");
 
         let probed = |what: &What| {
             matches!(
@@ -201,7 +201,7 @@ fn leaves_removals_and_returns_are_logged() {
         );
         assert_eq!(whats(&world, by, 6), [What::Left, What::Returned], "n{by}");
     }
-    world.join(2, 0).expect("it is free to join");
+    world.join(2, 0).expect("a removed node may join again");
     world.run_for(s(5));
     for by in [0, 1, 3, 4, 5, 7] {
         let last = whats(&world, by, 2).pop();
@@ -215,7 +215,7 @@ fn a_move_is_logged_with_the_new_address() {
     world.crash(2);
     world
         .run_until(s(30), |w| w.all_hold(2, Health::Failed))
-        .expect("it is found dead");
+        .expect("the crash is detected");
     let at = "10.9.9.9:4370".parse().expect("an address");
     world.nodes[2].address = at;
     world.start(2);
@@ -233,7 +233,7 @@ fn the_log_of_a_flapping_member_stays_within_its_limits() {
         world.crash(3);
         world
             .run_until(s(30), |w| w.all_hold(3, Health::Failed))
-            .expect("it is found dead");
+            .expect("the crash is detected");
         world.start(3);
         world
             .run_until(s(30), |w| w.all_hold(3, Health::Alive))

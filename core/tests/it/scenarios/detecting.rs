@@ -41,7 +41,7 @@ fn a_silent_crash_is_known_by_all_in_less_than_five_seconds_on_average() {
             world.run_for(ms(97) * seed as u32);
             world.crash(5);
             let took = world.run_until(s(20), |w| w.all_hold(5, Health::Failed));
-            sum += took.expect("it is found dead");
+            sum += took.expect("the crash is detected");
         }
         assert!(sum / 10 < s(5), "of {size}: {:?}", sum / 10);
     }
@@ -71,7 +71,7 @@ fn a_node_whose_link_to_one_other_is_dead_is_not_even_failed_by_that_one() {
         assert_eq!(
             world.count("suspected", since),
             0,
-            "seed {seed}: helpers vouch for it"
+            "seed {seed}: indirect probes succeed"
         );
         assert!(world.is_converged());
     }
@@ -173,7 +173,7 @@ fn a_failed_member_stays_failed_at_its_old_incarnation() {
     world.crash(1);
     world
         .run_until(s(20), |w| w.all_hold(1, Health::Failed))
-        .expect("it is found dead");
+        .expect("the crash is detected");
     let since = world.now;
     let failed = Failed {
         id: profile.id(),
@@ -216,7 +216,7 @@ fn one_nodes_declaration_does_not_fail_a_healthy_member() {
             assert_eq!(
                 world.count("failed", since),
                 0,
-                "below the quorum it is an accusation"
+                "with too few reporters, a declaration is only a suspicion"
             );
         }
     }
@@ -271,7 +271,7 @@ fn a_node_that_pauses_for_twenty_seconds_is_failed_and_comes_back_by_itself() {
         let others = world.wrong_failures(since);
         assert!(
             others.is_empty(),
-            "of {size}: the paused node blames nobody: {others:?}"
+            "of {size}: the paused node fails nobody: {others:?}"
         );
     }
 }
@@ -497,7 +497,7 @@ fn an_idle_cluster_costs_little_whatever_its_size() {
     let (small, large) = (rate(32), rate(128));
     assert!(
         small < 260.0 && large < 260.0,
-        "{small} and {large} bytes a second and node"
+        "{small} and {large} bytes per second per node"
     );
 }
 
@@ -508,7 +508,7 @@ fn a_declaration_names_the_version_that_failed() {
     world.crash(1);
     world
         .run_until(s(20), |w| w.all_hold(1, Health::Failed))
-        .expect("it is found dead");
+        .expect("the crash is detected");
     let id = world.nodes[1].id();
     assert_eq!(
         world.nodes[0]

@@ -56,7 +56,7 @@ fn writes(world: &World) -> u64 {
     world.nodes.iter().map(|node| node.vote_writes).sum()
 }
 
-/// The token of the leader that a node names.
+/// The token of the leader that a node reports.
 fn known_token(world: &World, node: usize) -> Option<u64> {
     let leader = world.nodes[node].process.as_ref()?.elections.leader(&job());
     leader.map(|leader| leader.token)
@@ -75,7 +75,7 @@ fn assert_orderly(world: &World, terms: usize) {
 
 #[test]
 fn the_election_campaign_passes() {
-    // A claim that is granted while a vote seats new voters with slow disks.
+    // Rare seeds, in which a claim is granted while a vote seats new voters with slow disks.
     let rare = [6769, 9102];
     for seed in seeded::first(super::chaos::seeds()).chain(rare) {
         let report = elections(seed, None);

@@ -45,7 +45,7 @@ fn list(world: &mut World, nodes: &[usize], seeds: &[usize]) {
     }
 }
 
-/// Passes at the default interval.
+/// Runs `passes` discovery passes at the default interval.
 fn keep_listing(world: &mut World, nodes: &[usize], seeds: &[usize], passes: u32) {
     for _ in 0..passes {
         list(world, nodes, seeds);
@@ -53,7 +53,8 @@ fn keep_listing(world: &mut World, nodes: &[usize], seeds: &[usize], passes: u32
     }
 }
 
-/// Forms a cluster by discovery, which gives it the id of its name, or by hand.
+/// Forms a cluster by discovery or by manual joins. With discovery, the cluster's id is derived
+/// from its name.
 fn form(world: &mut World, size: usize, by_discovery: bool) -> Vec<usize> {
     if by_discovery {
         let nodes = start_new(world, size, &Bootstrap::Expect(size as u32));
@@ -70,8 +71,8 @@ fn form(world: &mut World, size: usize, by_discovery: bool) -> Vec<usize> {
 
 #[test]
 fn the_formation_campaign_passes() {
-    // Members met during the first vote, new nodes that move between two cluster ids, chained seeds, and
-    // a restarted node whose quorum is confirmed before it has the member list.
+    // Rare seeds, which cover: members met during the first vote, new nodes that move between two cluster
+    // ids, chained seeds, and a restarted node whose quorum is confirmed before it has the member list.
     let rare = [39, 57, 149, 170, 536, 823, 1288, 1292];
     for seed in seeded::first(super::chaos::seeds()).chain(rare) {
         let report = formation(seed, None);
@@ -127,7 +128,11 @@ fn clusters_that_formed_behind_a_partition_merge_and_say_so_for_an_hour() {
         let new = start_new(&mut world, 2, &Bootstrap::Expect(3));
         world.network.cut_into(&[group(0, 3), new.clone()]);
         keep_listing(&mut world, &new, &group(0, 5), 4);
-        assert_eq!(with_quorum(&world), group(0, 5), "no node could know");
+        assert_eq!(
+            with_quorum(&world),
+            group(0, 5),
+            "new nodes cannot know of the cluster"
+        );
         world.network.mend();
         keep_listing(&mut world, &new, &group(0, 5), 3);
         for node in new {
@@ -197,7 +202,7 @@ fn a_founder_with_new_seeds_stays_in_its_cluster() {
     }
 }
 
-/// Passes in which each of these seeds has a fault.
+/// Runs discovery passes in which each of these seeds has a fault.
 fn keep_failing(world: &mut World, nodes: &[usize], seeds: &[usize], fault: SeedFault) {
     for _ in 0..20 {
         for (&node, &seed) in nodes.iter().flat_map(|node| repeat(node).zip(seeds)) {

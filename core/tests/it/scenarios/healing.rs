@@ -13,7 +13,7 @@ fn cut(world: &mut World, groups: &[Vec<usize>]) {
     let apart = world.run_until(s(60), |w| groups.iter().all(|group| w.agree(group)));
     assert!(
         apart.is_some(),
-        "each side agrees on itself:\n{}",
+        "each side lists only its own members:\n{}",
         world.describe()
     );
 }
@@ -45,10 +45,14 @@ fn halves_that_were_apart_for_a_minute_are_one_again_in_seconds() {
         world.run_for(s(30));
         assert!(
             world.is_converged(),
-            "{size}: it lasts\n{}",
+            "{size}: the cluster stays converged\n{}",
             world.describe()
         );
-        assert_eq!(world.count("failed", since), 0, "{size}: no late verdicts");
+        assert_eq!(
+            world.count("failed", since),
+            0,
+            "{size}: no late failure declarations"
+        );
         for number in 0..size {
             assert!(
                 healed(&world, number, begun),
@@ -58,7 +62,7 @@ fn halves_that_were_apart_for_a_minute_are_one_again_in_seconds() {
     }
 }
 
-/// The first contact comes from a random reconnection attempt, and a small cluster makes few.
+/// The first contact comes from a random reconnection attempt, and a small cluster makes few attempts.
 #[test]
 fn small_clusters_usually_merge_within_a_second_and_at_the_latest_after_one_round_of_attempts() {
     let round = Config::lan().heal_interval * 3 / 2;
@@ -168,8 +172,8 @@ fn a_node_that_hears_nobody_is_isolated_and_has_no_quorum() {
         .expect("it has quorum again");
 }
 
-/// The other side declares its failures just as the network heals, while its nodes are only
-/// suspects here. Those declarations must not be accepted for members that stayed reachable.
+/// The other side declares failures just as the network heals, while this side still only suspects the
+/// other side's nodes. Those declarations must not be accepted for members that stayed reachable.
 #[test]
 fn a_declaration_that_arrives_with_the_heal_fails_nobody_on_the_own_side() {
     let sides = [group(0, 6), group(6, 12)];
@@ -212,7 +216,7 @@ fn three_and_four_sides_heal_into_one_view() {
         world.run_for(s(20));
         assert!(
             world.is_converged(),
-            "{groups:?}: it lasts\n{}",
+            "{groups:?}: the cluster stays converged\n{}",
             world.describe()
         );
     }
@@ -327,7 +331,7 @@ fn failed_members_are_reaped_in_time_and_not_resurrected() {
     world.crash(4);
     world
         .run_until(s(20), |w| w.all_hold(4, Health::Failed))
-        .expect("it is found dead");
+        .expect("the crash is detected");
     let since = world.now;
     world
         .run_until(s(60), |w| w.all_hold(4, Health::Unknown))
@@ -425,7 +429,7 @@ fn a_declaration_from_another_side_is_verified_locally() {
     let member = world.nodes[0].engine().member(accused);
     let verdict = Failed {
         id: accused,
-        life: member.expect("they are together").standing.life,
+        life: member.expect("the member is listed").standing.life,
         by: judge,
         accusers: 3,
         doubtful: false,

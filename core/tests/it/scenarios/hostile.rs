@@ -90,11 +90,19 @@ fn a_forged_declaration_is_refuted_before_any_node_accepts_it() {
     let alone = verdict(&world, 1);
     tell_all(&mut world, 0, &alone);
     world.run_for(s(10));
-    assert_eq!(world.count("failed", since), 0, "the word of one");
+    assert_eq!(
+        world.count("failed", since),
+        0,
+        "one reporter is not enough"
+    );
     let claimed = verdict(&world, 200);
     tell_all(&mut world, 0, &claimed);
     world.run_for(s(10));
-    assert_eq!(world.count("failed", since), 0, "of however many it claims");
+    assert_eq!(
+        world.count("failed", since),
+        0,
+        "claimed reporters do not count"
+    );
     // The declaration is not ignored: a member that does not refute it is marked failed.
     let claimed = verdict(&world, 200);
     world.crash(9);
@@ -118,7 +126,7 @@ fn a_forged_version_is_superseded_by_its_owner() {
         held.all(|m| m.is_some_and(|m| m.is_present() && m.profile.address == address))
     };
     world.run_for(ms(1));
-    assert!(!right(&world), "everyone looks for it elsewhere");
+    assert!(!right(&world), "the forged address is accepted at first");
     let took = world.run_until(s(20), right);
     assert!(took.is_some_and(|t| t < s(10)), "{took:?}");
 }
@@ -184,7 +192,7 @@ fn invented_members_are_declared_failed_and_no_others() {
     let records = Message::Records(ghosts.collect());
     world.forge(0, 1, vec![records]);
     let believed = world.run_until(s(10), |w| w.nodes[5].engine().size() == 124);
-    assert!(believed.is_some(), "they are believed");
+    assert!(believed.is_some(), "the invented members are accepted");
     let gone = |w: &World| w.nodes.iter().all(|node| node.engine().size() == 24);
     let took = world.run_until(s(60), gone);
     let total = believed.zip(took).map(|(believed, took)| believed + took);

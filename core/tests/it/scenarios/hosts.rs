@@ -54,7 +54,7 @@ fn a_cpu_that_takes_a_tenth_of_a_second_a_packet_harms_itself_alone() {
     let since = world.now;
     world.run_for(s(120));
     let (about_it, about_others) = false_failures_by_subject(&world, 7, since);
-    assert!(about_it > 0, "more than it can do");
+    assert!(about_it > 0, "the overloaded node is declared failed");
     assert_eq!(about_others, 0);
 }
 

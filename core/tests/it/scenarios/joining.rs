@@ -31,7 +31,8 @@ fn a_joiner_knows_everyone_when_its_join_ends_and_everyone_soon_knows_it() {
     assert!(known.is_some(), "{}", world.describe());
 }
 
-/// Over long paths, an assessment often falls between a grant and the cluster's first packet.
+/// With high latency, the joiner often checks for isolation between the join grant and the
+/// cluster's first packet.
 #[test]
 fn time_spent_alone_before_a_join_is_not_isolation() {
     for seed in 0..60 {
@@ -91,7 +92,7 @@ fn a_pause_does_not_count_against_the_join_timeout() {
         signals.any(|signal| matches!(signal, Signal::JoinEnded(Err(_))))
     };
     world.run_for(s(4));
-    assert!(!ended(&world), "of ten seconds it had five");
+    assert!(!ended(&world), "only 5 s of the 10 s timeout have counted");
     world.run_for(s(10));
     assert!(ended(&world), "nobody answers");
 }

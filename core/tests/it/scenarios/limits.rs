@@ -1,14 +1,15 @@
 //! Limits on the mean of a measurement over several seeds.
 //!
-//! A limit lies between the results with and without a rule, and records both. It should be at least
-//! three standard errors from each, so that other random numbers do not change the outcome.
-//! `tests/without-rule` prints the results and their standard errors.
+//! A limit lies between the mean with a rule and the mean without it, and records both. It should
+//! be at least three standard errors from each, so that other random numbers do not change the
+//! outcome. `tests/without-rule` prints the results and their standard errors.
 
 /// The recorded mean with all rules.
 #[derive(Clone, Copy)]
 pub(super) struct With(pub(super) f64);
 
-/// The recorded mean without a rule. If the limit guards several, the lowest of their means.
+/// The recorded mean without a rule. If the limit guards several rules, this is the lowest of their
+/// means.
 #[derive(Clone, Copy)]
 pub(super) struct Without(pub(super) f64);
 

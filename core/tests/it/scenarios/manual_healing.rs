@@ -34,7 +34,7 @@ fn heal(world: &mut World, joiner: usize, target: usize) {
     let one = world.run_until(s(3), World::is_converged);
     assert!(one.is_some(), "{}", world.describe());
     world.run_for(s(20));
-    assert!(world.is_converged(), "it lasts: {}", world.describe());
+    assert!(world.is_converged(), "diverged again: {}", world.describe());
     for number in world.running() {
         let mut events = world.nodes[number].events.iter();
         let healed = events.any(|(at, event)| {
@@ -108,7 +108,7 @@ fn a_partition_ends_when_one_side_leaves() {
                 *at >= since && matches!(event, Event::PartitionHealed { sides: 1, .. })
             })
         });
-        assert!(healed.is_some(), "n{number}: to itself it is over");
+        assert!(healed.is_some(), "n{number} reports no heal");
     }
     world.run_for(s(20));
     for &number in &sides[0] {
@@ -178,7 +178,8 @@ fn discovery_of_a_node_that_lost_its_data_does_not_merge_the_sides() {
         // Both sides know its name and its address.
         let lost = 7;
         world.kill(lost);
-        // A node that still listed it as live would mistake the new process at its address for it.
+        // Wait until the node is declared failed. A peer that still listed it as live would mistake
+        // the new process at that address for the old one.
         world.run_for(s(6));
         let cluster = ClusterId(u128::from(seed));
         world.forget(lost, cluster);

@@ -10,8 +10,8 @@ use super::{World, ms, s, seeded, settled};
 
 const STEP: Duration = Duration::from_micros(500);
 
-/// Sends a marker from node 0 and carries its packets for `time`, unless `is_lost`. Returns the
-/// recipient of each packet.
+/// Sends a marker from node 0 and delivers its packets for `time`, except when `is_lost` returns
+/// true. Returns the recipient of each packet.
 fn spread(
     world: &mut World,
     run: u64,

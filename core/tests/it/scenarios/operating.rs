@@ -99,7 +99,8 @@ fn the_only_voter_may_stop_at_any_moment_after_it_granted_a_join() {
     }
 }
 
-/// Nodes 1 and 2 replace the set. Node 1 forgets that, and returns to node 0 behind a cut.
+/// Nodes 1 and 2 replace the voter set. Node 1 then loses its record, and joins node 0 on the other
+/// side of a partition.
 #[test]
 fn a_voter_that_restarts_without_its_record_does_not_keep_a_replaced_set_alive() {
     let mut world = settled(4, 3, Config::lan());

@@ -81,7 +81,7 @@ fn crashes_and_partitions_slow_nobody() {
     assert_eq!(world.run_until(s(40), is_slowed), None);
 }
 
-/// While it is blocked, its neighbors take over every probe, so it receives no acks afterwards.
+/// While the node is blocked, its neighbors take over every probe, so it receives no acks afterwards.
 #[test]
 fn the_slowdown_ends_on_a_node_that_starts_no_probes() {
     let slowdown = |world: &World| world.nodes[0].engine().slowdown();
@@ -121,7 +121,7 @@ fn a_slowed_fleet_keeps_quorum_and_still_detects_a_crash() {
     assert_eq!(world.ledger.false_failed_events, 0);
 }
 
-/// A refusal can be forged, and leaves no time to repeat a lost datagram.
+/// A report of a closed port can be forged, and leaves the suspect no time to resend a lost datagram.
 #[test]
 fn a_slowed_node_refutes_a_closed_port_over_a_stream() {
     for refused in [false, true] {

@@ -75,7 +75,8 @@ pub(crate) fn none_failed_by_its_own(world: &World, groups: &[Vec<usize>], since
     }
 }
 
-/// Partitions a settled cluster for a minute and heals it, checking the reports of both.
+/// Partitions a settled cluster for a minute and heals it. Checks that the nodes report both the
+/// partition and the heal.
 pub(crate) fn splits_and_heals(seed: u64, groups: &[Vec<usize>]) {
     splits_for(s(60), seed, groups);
 }
@@ -103,7 +104,7 @@ pub(crate) fn splits_for(length: Duration, seed: u64, groups: &[Vec<usize>]) {
             let tells = group
                 .iter()
                 .find(|&&n| last_partition(&world, n, since).is_some());
-            assert_eq!(tells, None, "one silent member is no partition");
+            assert_eq!(tells, None, "one silent member is not a partition");
         } else {
             agrees(&world, group, &lost, kind, since);
         }

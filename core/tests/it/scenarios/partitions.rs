@@ -28,7 +28,11 @@ fn eight_sides_of_four_are_one_again_within_seconds() {
     assert!(took.is_some_and(|t| t < s(3)), "{took:?}");
     let since = world.now;
     world.run_for(s(20));
-    assert_eq!(world.count("failed", since), 0, "no late verdicts");
+    assert_eq!(
+        world.count("failed", since),
+        0,
+        "no late failure declarations"
+    );
     assert_eq!(world.checked.violations, []);
 }
 
@@ -47,14 +51,18 @@ fn two_crossing_partitions_heal_one_after_the_other() {
     }
     let rows: Vec<Vec<usize>> = (0..3).map(|r| (r * 12..r * 12 + 12).collect()).collect();
     let took = world.run_until(s(20), |w| rows.iter().all(|row| w.agree(row)));
-    assert!(took.is_some(), "the rows");
+    assert!(took.is_some(), "each row converges");
     world.run_for(s(20));
     world.network.mend();
     let took = world.run_until(s(20), World::is_converged);
     assert!(took.is_some_and(|t| t < s(3)), "all: {took:?}");
     let since = world.now;
     world.run_for(s(20));
-    assert_eq!(world.count("failed", since), 0, "no late verdicts");
+    assert_eq!(
+        world.count("failed", since),
+        0,
+        "no late failure declarations"
+    );
     assert_eq!(world.checked.violations, []);
 }
 
@@ -78,7 +86,7 @@ fn a_short_stall_while_halves_merge_fails_nobody_on_its_own_side() {
             world.run_for(ms(rng.u64(..100)));
         }
         world.run_for(s(3));
-        // By events, because a failure of a paused node does not count as a wrong one.
+        // Check the events directly, because `wrong_failures` leaves out failures of paused nodes.
         for half in &halves {
             let own = half.iter().map(|&node| &world.nodes[node]);
             let names: Vec<_> = own
@@ -116,7 +124,8 @@ fn groups_that_cannot_reach_each_other_stay_members_through_the_rest() {
 #[test]
 fn two_thirds_that_cannot_reach_each_other_stabilize_without_failures() {
     // Three observers that cannot reach a member suffice to declare it failed, and among 64 members
-    // some have only such observers. Each may be failed once, until a relay for it is known.
+    // some have only such observers. Each such member may be declared failed once, before a relay
+    // for it is known.
     for seed in 8..12 {
         let mut world = partially_connected(seed, 64, 21);
         world.checks = true;
@@ -132,7 +141,7 @@ fn two_thirds_that_cannot_reach_each_other_stabilize_without_failures() {
 }
 
 /// The second partition has different halves. It occurs during the seconds in which nodes still
-/// announce their side of the first.
+/// announce their side of the first partition.
 #[test]
 fn a_partition_soon_after_another_one_has_its_own_sides() {
     let halves = [group(0, 4), group(4, 8)];
@@ -182,8 +191,8 @@ fn the_declarations_of_a_half_with_inbound_loss_are_not_accepted_by_the_other() 
     }
 }
 
-/// The half that could receive has refuted its failures long before the heal. No rumor is left to
-/// tell the other half.
+/// The half that could receive has refuted the declarations about it long before the heal. No rumor
+/// is left to carry those refutations to the other half.
 #[test]
 fn halves_merge_as_soon_as_a_one_way_partition_ends() {
     for seed in 1..=3 {

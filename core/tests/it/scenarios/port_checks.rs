@@ -161,7 +161,10 @@ fn a_paused_process_that_on_path_refusals_fail_returns_at_once() {
         assert!(back.is_some(), "{}", world.describe());
         world.run_for(s(2));
     }
-    assert!(world.count("failed", since) > 0, "it was away");
+    assert!(
+        world.count("failed", since) > 0,
+        "the paused node was failed"
+    );
 }
 
 #[test]

@@ -149,7 +149,7 @@ fn a_restarted_side_stays_down_for_as_long_as_the_cut_lasts() {
         let all_up = world.run_until(s(20), |world| world.is_converged() && up(world));
         assert!(all_up.is_some(), "{}", world.describe());
         world.run_for(s(30));
-        assert!(up(&world), "for good");
+        assert!(up(&world), "all nodes stay up");
     }
 }
 
@@ -173,7 +173,7 @@ fn a_downed_node_that_restarts_in_a_healed_network_comes_up() {
             .downed()
             .is_some_and(|down| down.resumed)
     };
-    assert!(down(3) && down(4), "they can't know yet that it is over");
+    assert!(down(3) && down(4), "they cannot know of the heal yet");
     let up = |world: &World| {
         [3, 4]
             .iter()
@@ -188,7 +188,8 @@ fn a_downed_node_that_restarts_in_a_healed_network_comes_up() {
 
 #[test]
 fn after_a_fleet_restart_missing_members_are_failed_and_classified() {
-    // Either two hosts stay off, or only their processes do and their ports are closed.
+    // Either two hosts stay off, or the hosts run but their processes stay stopped, so their ports
+    // are closed.
     for (seed, hosts) in [(30, true), (31, false)] {
         let mut world = settled(seed, 12, Config::lan());
         (0..12).for_each(|number| match (hosts, number) {

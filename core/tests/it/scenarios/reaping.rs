@@ -34,7 +34,7 @@ fn joiners_do_not_delay_reaping() {
     world.crash(4);
     world
         .run_until(s(20), |w| w.all_hold(4, Health::Failed))
-        .expect("it is found dead");
+        .expect("the crash is detected");
     let since = world.now;
     for _ in 0..8 {
         let newcomer = world.add();
@@ -53,13 +53,16 @@ fn a_joiner_lists_the_failed_members_too() {
     world.crash(4);
     world
         .run_until(s(20), |w| w.all_hold(4, Health::Failed))
-        .expect("it is found dead");
+        .expect("the crash is detected");
     let newcomer = world.add();
     assert_eq!(world.join(newcomer, 0), Ok(()));
     let shown = world.run_until(s(10), |w| w.health(newcomer, 4) == Health::Failed);
     assert!(shown.is_some(), "{}", world.describe());
     let told = &world.nodes[newcomer].changed;
-    assert!(told.contains(&world.nodes[4].id()), "and its view is told");
+    assert!(
+        told.contains(&world.nodes[4].id()),
+        "the joiner reports the member as changed"
+    );
 }
 
 #[test]

@@ -25,7 +25,11 @@ fn a_crash_is_known_in_all_regions_in_the_time_that_the_profile_promises() {
         let others: Vec<_> = (0..32).filter(|&n| n != 5).collect();
         let known = world.run_until(s(30), |w| w.agree(&others));
         took.push(known.expect("a crash becomes known"));
-        assert_eq!(world.count("failed", since), 31, "and nothing else");
+        assert_eq!(
+            world.count("failed", since),
+            31,
+            "only the crashed node fails"
+        );
     }
     took.sort();
     assert!(took[4] <= Config::wan().detect_within(), "{took:?}");

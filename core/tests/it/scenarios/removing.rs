@@ -25,7 +25,7 @@ fn a_failed_member_is_removed_everywhere_at_once() {
     world.crash(5);
     world
         .run_until(s(20), |w| w.all_hold(5, Health::Failed))
-        .expect("it is found dead");
+        .expect("the crash is detected");
     let since = world.now;
     assert_eq!(force_leave(&mut world, 2, 5), Ok(()));
     let took = world.run_until(s(2), |w| w.all_rid_of(5));
@@ -106,7 +106,7 @@ fn one_that_was_removed_while_it_was_down_learns_it_when_it_returns() {
     world.crash(5);
     world
         .run_until(s(20), |w| w.all_hold(5, Health::Failed))
-        .expect("it is found dead");
+        .expect("the crash is detected");
     force_leave(&mut world, 2, 5).expect("it is removed");
     world.run_for(s(60));
     let since = world.now;
@@ -121,7 +121,7 @@ fn one_that_was_removed_while_it_was_down_learns_it_when_it_returns() {
     assert_eq!(
         world.count("joined", since),
         0,
-        "nobody took it for a member"
+        "no node readmits the removed member"
     );
 }
 
@@ -134,7 +134,7 @@ fn one_that_was_removed_while_it_was_down_is_not_let_in_by_discovery_either() {
     world.crash(5);
     world
         .run_until(s(20), |w| w.all_hold(5, Health::Failed))
-        .expect("it is found dead");
+        .expect("the crash is detected");
     force_leave(&mut world, 2, 5).expect("it is removed");
     // Wait until the remover stops trying to notify it.
     world.run_for(s(30));

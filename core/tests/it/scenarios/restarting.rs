@@ -13,7 +13,7 @@ fn a_crash_and_a_restart_are_seen_as_failed_and_joined() {
     world.crash(4);
     world
         .run_until(s(20), |w| w.all_hold(4, Health::Failed))
-        .expect("it is found dead");
+        .expect("the crash is detected");
     world.start(4);
     let back = world.run_until(s(2), World::is_converged);
     assert!(back.is_some(), "{}", world.describe());
@@ -197,7 +197,7 @@ fn a_node_that_lost_its_data_rejoins_with_a_higher_version() {
     assert_eq!(
         world.join(4, 0),
         Ok(()),
-        "its former life does not answer any more"
+        "the previous process no longer answers, so the name is free"
     );
     let back = world.run_until(s(5), World::is_converged);
     assert!(back.is_some(), "{}", world.describe());
@@ -248,7 +248,7 @@ fn a_fleet_that_restarts_as_a_whole_does_not_wait_for_reaped_members() {
     let mut world = seeded::new(32);
     world.config.autoclean = Some(s(30));
     world.grow(8);
-    // One at a time, so that the others keep quorum and reap it.
+    // Crash one node at a time, so that the others keep quorum and reap it.
     for dead in 3..8 {
         world.crash(dead);
         let forgotten = world.run_until(s(60), |w| w.all_hold(dead, Health::Unknown));

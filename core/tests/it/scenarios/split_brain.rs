@@ -45,7 +45,7 @@ fn downed(world: &mut World, sides: &[Vec<usize>]) -> Vec<bool> {
         at.retain(|at| *at >= since);
         at.sort_unstable();
         if down[0] {
-            assert_eq!(at.len(), side.len(), "each once");
+            assert_eq!(at.len(), side.len(), "each node goes down once");
             assert!(at[at.len() - 1] - at[0] <= s(2), "{at:?}");
         }
         down[0]
@@ -170,7 +170,7 @@ fn comes_up_at_last(world: &mut World) {
     assert!(up.is_some(), "{}", world.describe());
 }
 
-/// Neither side can tell whether a member that crashed just before the partition is on the other.
+/// Neither side can tell whether a member that crashed just before the partition is on the other side.
 #[test]
 fn a_crash_before_the_partition_keeps_nobody_down_after_the_heal() {
     for (seed, policy) in [(20, SplitBrain::KeepOldest), (21, SplitBrain::DownAll)] {

@@ -153,7 +153,8 @@ fn halves_that_come_and_go_every_five_seconds() {
         world.run_for(s(5));
     }
     comes_together(&mut world, s(2));
-    // A refutation occasionally misses the grace period. Without that period, there are hundreds.
+    // A refutation occasionally misses the grace period. Without that period, there would be
+    // hundreds of false failures.
     let mut wrong = world.wrong_failures(since);
     wrong.retain(|wrong| (wrong.by < half) == (wrong.about < half));
     assert!(wrong.len() <= 3, "{wrong:?}");

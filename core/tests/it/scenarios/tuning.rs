@@ -32,8 +32,8 @@ fn settings() -> Vec<Config> {
     knobs.into_iter().map(tuned).collect()
 }
 
-/// A cluster at rest, at some moment between two probes. The probe schedule takes a few rounds after
-/// a boot to become even.
+/// An idle cluster, at some moment between two probes. After a boot, the probes take a few rounds
+/// to become evenly spaced.
 fn at_rest(config: &Config, size: usize, seed: u64) -> World {
     let mut world = seeded::new(seed);
     world.config = config.clone();

@@ -14,18 +14,18 @@ use crate::voting::voters::VoterSet;
 /// What this node wants of the next voter set.
 #[derive(Debug, Default)]
 pub(super) struct Wish {
-    /// Its tokens must exceed this.
+    /// The set's tokens must exceed this.
     floor: u64,
-    /// No other node knows of that, so this one proposes at once.
+    /// No other node knows of this floor, so this node proposes at once.
     is_own: bool,
-    /// A claim was refused for want of a token, so any new set will do.
+    /// A claim was refused because the set has no token to give, so any new set will do.
     is_exhausted: bool,
     /// When to tell outranked holders again.
     warn_at: Instant,
 }
 
 impl VotingState {
-    /// Has the voters agree that all later tokens exceed `floor`.
+    /// Asks the voters to agree that all later tokens exceed `floor`.
     pub(crate) fn raise_floor(
         &mut self,
         fleet: Fleet<'_>,
@@ -75,7 +75,8 @@ impl VotingState {
         self.has_voters() && self.wanted_floor() >= self.record.version().tokens().start
     }
 
-    /// A vote would make a cluster of a lone node, which only one that expects no other may become.
+    /// Whether this node may start a vote to raise the floor. A vote would turn a lone node into a
+    /// cluster, which is allowed only if the node expects no other nodes.
     fn may_raise(&self, fleet: Fleet<'_>) -> bool {
         let stands_alone = self.leases.may_stand_alone && self.is_seated(fleet.me());
         self.outcome.confirmed && (self.record.version().epoch > 0 || stands_alone)
@@ -86,7 +87,7 @@ impl VotingState {
         self.leases.wish.is_exhausted || (self.is_below_floor() && self.may_raise(fleet))
     }
 
-    /// Whether no other node knows that they do.
+    /// Whether only this node knows that elections need a new voter set.
     pub(in crate::voting::state) fn needs_tokens_alone(&self) -> bool {
         self.leases.wish.is_own
     }
@@ -110,7 +111,7 @@ impl VotingState {
     pub(super) fn on_age(&mut self, fleet: Fleet<'_>, age: u64) {
         let date = clock_seconds(fleet.now).and_then(|now| now.checked_sub(age));
         let dates = date.zip(self.record.ledger().dated());
-        // Rounding alone must not move the date, or it would recede with every exchange.
+        // Ignore differences of up to 2 s, or rounding would move the date back with every exchange.
         if dates.is_some_and(|(theirs, ours)| theirs + 2 < ours) {
             self.record.ledger_mut().date(date);
             self.outbox.on_record_changed();
@@ -119,13 +120,14 @@ impl VotingState {
 
     // ---- other histories ----
 
-    /// The node has left the cluster of `former`, which goes on. Only its own leases concern the next.
+    /// The node has left the cluster of `former`, which continues without it. Of that cluster's
+    /// leases, it keeps only those that it holds itself.
     pub(in crate::voting::state) fn on_moved(&mut self, fleet: Fleet<'_>, former: &VoteRecord) {
         *self.record.ledger_mut() = former.ledger_to_move(&fleet.local.name);
         self.forget_leases();
     }
 
-    /// The node has moved to another history. Its leases end, and hold up claims until they expire.
+    /// The node has moved to another history. Its leases end, but block new claims until they expire.
     pub(in crate::voting::state) fn forget_leases(&mut self) {
         let leases = &mut self.leases;
         leases.grantor.on_history_changed(self.record.ledger_mut());
@@ -133,8 +135,9 @@ impl VotingState {
         (leases.campaigns.values_mut()).for_each(Campaign::on_cluster_changed);
     }
 
-    /// After a merge, a store may reject a holder because the other history gave a higher token for
-    /// its name. Tells such a holder, once the next token is certain to be higher.
+    /// After a merge, an external store may reject a holder's token, because the other history gave
+    /// a higher token for the same name. Notifies such a holder, once the next token is certain to
+    /// be higher still.
     pub(super) fn warn_outranked(&mut self, fleet: Fleet<'_>) {
         let (ledger, start) = (self.record.ledger(), self.record.version().tokens().start);
         if fleet.now < self.leases.wish.warn_at {

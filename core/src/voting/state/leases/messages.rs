@@ -1,4 +1,5 @@
-//! Routes the messages about leases, and keeps those that 0.1.2 cannot decode from its members.
+//! Routes the messages about leases. Members of version 0.1.2 are not sent messages that they
+//! cannot decode.
 
 use super::VotingState;
 use crate::message::Contact;
@@ -97,7 +98,7 @@ impl VotingState {
         reply.map(Body::from)
     }
 
-    /// Returns a refusal. A consent is sent once it is stored.
+    /// Returns the answer if it is a refusal. A consent is sent later, once it is stored.
     fn on_request(
         &mut self,
         fleet: Fleet<'_>,
@@ -121,7 +122,7 @@ impl VotingState {
             }
         };
         let refusal = match refusal {
-            // A candidate of version 0.1.2 cannot have the floor raised.
+            // A candidate of version 0.1.2 cannot ask for a higher floor, so this voter asks for it.
             Refusal::Floor(floor) if !is_recent => {
                 self.demand(fleet, floor, false);
                 Refusal::Exhausted
@@ -139,8 +140,9 @@ impl VotingState {
         })
     }
 
-    /// A node that asks to be confirmed may have missed a vote or a grant. A voter hears of the leaders
-    /// before it has quorum, so that it does not deny that there is one.
+    /// Updates a node that asks to be confirmed, because it may have missed a vote or a grant. A
+    /// voter is sent the granted leases before it regains quorum, so that it does not report that
+    /// there is no leader.
     pub(in crate::voting::state) fn update_returning(&mut self, fleet: Fleet<'_>, node: NodeId) {
         if let Some(age) = age_if_ahead(&self.record, fleet.now) {
             self.send_lease(fleet, vec![node], LeaseMessage::Age(age));

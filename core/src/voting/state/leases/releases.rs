@@ -15,7 +15,7 @@ use crate::voting::lease::{
 pub(super) struct LateRelease {
     lease: Lease,
     told: BTreeSet<NodeId>,
-    /// When the lease has expired anyway.
+    /// When to stop sending the release, because the lease has expired by then.
     until: Instant,
 }
 
@@ -31,7 +31,8 @@ impl VotingState {
         }
         leases.resigned = Some(name.clone());
         leases.late_releases.push(LateRelease {
-            // As the release of a claim it affects only its own campaign, so a wrong token is harmless.
+            // Sent as the release of a claim, which affects only its own campaign, so a wrong token
+            // is harmless.
             lease: Lease {
                 name,
                 campaign: key,

@@ -77,7 +77,7 @@ impl VotingState {
 
     // ---- the proposer ----
 
-    /// Whether a vote for `wanted` waits for new voters, which are asked again.
+    /// Whether a vote for `wanted` must wait for new voters to store the leases. If so, asks them again.
     pub(in crate::voting::state) fn awaits_new_voters(
         &mut self,
         fleet: Fleet<'_>,

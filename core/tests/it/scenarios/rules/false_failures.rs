@@ -60,8 +60,9 @@ fn a_node_whose_packets_were_lost_fails_nobody_afterwards() {
     }
 }
 
-/// The node's neighbors often start all probes afterwards, and it does not check a suspect that is no
-/// neighbor. The limit allows for the 24 s that a suspicion with few reporters waits.
+/// After the loss ends, the node's neighbors often start all probes, and the node does not probe a
+/// suspect that is not its neighbor. The time limit allows for the 24 s timeout of a suspicion with
+/// few reporters.
 #[test]
 fn a_node_whose_packets_were_lost_keeps_no_suspicion() {
     for seed in 0..32 {
@@ -127,7 +128,7 @@ fn a_few_disconnected_nodes_do_not_fail_the_rest_within_twenty_seconds() {
     }
 }
 
-/// Pauses each of these members for long enough to be suspected, then the last for `time`.
+/// Pauses each of the `earlier` members for long enough to be suspected, then pauses `last` for `time`.
 fn failures_after_pauses(seed: u64, earlier: &[usize], last: usize, time: Duration) -> f64 {
     let mut world = cluster(seed, 5);
     for &node in earlier {

@@ -1,6 +1,6 @@
 //! Scenarios that fail without one of the rules listed in `docs/protocol.md`.
 //!
-//! `tests/without-rule` checks that, by the edits in `switches.txt`.
+//! `tests/without-rule` verifies this. It turns each rule off with an edit from `switches.txt`.
 
 mod detection;
 mod false_failures;
