@@ -15,8 +15,9 @@ use super::server::Server;
 use super::tls::{self, TlsFiles};
 use crate::backoff;
 
-/// Further rounds over all servers while one reports that it is unavailable. That usually means a
-/// leader election, which takes a second or two.
+/// Maximum number of extra rounds over all servers. A call starts another round only if a server
+/// reported that it is unavailable. That usually means a leader election, which takes a second or
+/// two.
 const ROUNDS_MAX: u32 = 10;
 const ROUND_PAUSE: Duration = Duration::from_millis(250);
 
@@ -155,7 +156,8 @@ impl Client {
         }
     }
 
-    /// etcd sends the same TLS alert for every defect of a client certificate.
+    /// Replaces the reason for each rejection of the client certificate with the result of a local
+    /// check, because etcd sends the same TLS alert for every defect.
     async fn explain_rejections(&self, faults: &mut [(Server, ServerFault)]) {
         for (_, fault) in faults {
             if let (ServerFault::Client(reason), Some(files)) = (fault, &self.files)

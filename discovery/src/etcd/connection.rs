@@ -95,7 +95,8 @@ impl Connection {
             |mut queued: mpsc::Receiver<M>| async move { Some((queued.recv().await?, queued)) };
         let messages = stream::once(async { first }).chain(stream::unfold(queued, next));
         let mut request = self.request(messages);
-        // Makes a server that has lost its leader end the stream, so that another can be tried.
+        // This header makes a server end the stream when it loses its leader, so that the client
+        // can try another server.
         request
             .metadata_mut()
             .insert("hasleader", MetadataValue::from_static("true"));

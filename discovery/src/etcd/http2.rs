@@ -24,7 +24,7 @@ use super::tls::{self, TlsFiles};
 
 /// Keepalive interval while a stream is open. etcd rejects pings at more than twice this rate.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
-/// How long to wait for the cause of a failure, which may become known just after it.
+/// How long to wait for the cause of a failure, which may become known just after the failure.
 const REASON_WAIT: Duration = Duration::from_millis(200);
 
 /// A plain or TLS byte stream.
@@ -111,7 +111,7 @@ struct Reads {
 }
 
 impl Reads {
-    /// Why the connection ended. The reads take precedence over the HTTP/2 error.
+    /// Why the connection ended. The results of the reads take precedence over the HTTP/2 error.
     fn fault(&self, http2: Option<&hyper::Error>) -> ServerFault {
         let closed = || ServerFault::Lost("closed by the server".into());
         let (anything, end) = (

@@ -114,7 +114,7 @@ mod tests {
     fn only_a_node_name_is_a_node() {
         let keys = Keys::new("p", "c");
         assert_eq!(keys.node(b"p/c/nodes/n@h"), Some(name("n@h")));
-        // The first belongs to another cluster, whose prefix lies within this one's range.
+        // The first key belongs to another cluster, whose prefix lies within this cluster's range.
         for key in [
             "p/c/nodes/x/nodes/n@h",
             "p/c/nodes/",

@@ -1,7 +1,8 @@
 //! The registered nodes: listed once, then kept current by a watch.
 //!
-//! The cached list is used only while a watch is open, and once after it reported a change. A watch
-//! that breaks discards it, because etcd may come back with another history.
+//! The cached list is used only while a watch is open, and for one read after a watch has ended
+//! with a change. If a watch breaks, the list is discarded, because etcd may come back with a
+//! different history.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -115,7 +116,7 @@ impl Listing {
         }
     }
 
-    /// Reads all pages at the revision of the first.
+    /// Reads all pages at the revision of the first page.
     async fn list(&self) -> Result<(Nodes, i64), EtcdError> {
         let crowded = || EtcdError::Crowded {
             key_prefix: self.key_prefix().to_owned(),
@@ -211,7 +212,8 @@ impl Listing {
         (WatchRequest { create }, cache.generation)
     }
 
-    /// Returns whether anything happened other than the local node's registration.
+    /// Applies watch events to the cache. Returns whether any event was something other than a
+    /// write of the local node's own key.
     fn apply(&self, events: &[Event], generation: u64) -> bool {
         let mut cache = self.cache();
         if cache.generation != generation {

@@ -1,9 +1,9 @@
 //! Keeps the local node's key in etcd while the node runs.
 //!
 //! The key is attached to a lease, which a task keeps alive. After a crash the lease expires with
-//! its key, and on a leave it is revoked. If etcd loses the lease, that triggers a pass, which
-//! takes a new one. The client chooses the lease id, so it can revoke a lease even if the request
-//! for it was interrupted.
+//! its key, and on a leave it is revoked. If etcd loses the lease, the task triggers a discovery
+//! pass, which requests a new lease. The client chooses the lease id, so it can revoke a lease even
+//! if the request for that lease was interrupted.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -61,7 +61,7 @@ impl Registration {
         };
         let outcome = self.write(id, &gone).await;
         if outcome.is_err() {
-            // The next attempt takes a new lease. This one expires if it was granted.
+            // The next attempt requests a new lease. If etcd granted this lease, it will expire.
             self.end(id);
         }
         outcome

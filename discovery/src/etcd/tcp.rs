@@ -14,10 +14,11 @@ use crate::backoff;
 /// Time after which the next address is tried while earlier attempts are still pending.
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
-/// The caller sets the deadline.
+/// Connects to any address of `host`. It has no timeout: the caller must set one.
 pub(super) async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
     let mut addresses: Vec<_> = lookup_host((host, port)).await?.collect();
-    // A member that accepts connections but cannot serve must not be chosen every time.
+    // Shuffle, so that an etcd member that accepts connections but cannot serve is not chosen every
+    // time.
     fastrand::Rng::with_seed(backoff::jitter_seed()).shuffle(&mut addresses);
     race(addresses).await
 }

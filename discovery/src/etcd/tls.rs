@@ -37,8 +37,8 @@ pub struct ClientFiles {
 }
 
 impl TlsFiles {
-    /// Loads the files as a connection does, and returns a warning for each file that has a block
-    /// without effect. Blocks.
+    /// Loads the files as a connection does, and returns a warning for each file that contains an
+    /// unused PEM block. This call blocks.
     ///
     /// # Errors
     /// A description of the problem, if a file is unusable.
@@ -99,7 +99,8 @@ pub(super) async fn client_defect(files: &TlsFiles) -> Option<String> {
             CertificateError::UnknownIssuer | CertificateError::BadSignature => {
                 "is from another CA than the server's: check etcd's --trusted-ca-file"
             }
-            // etcd accepts version 1 and CA certificates, which webpki does not.
+            // Not a defect: etcd accepts X.509 version 1 certificates and CA certificates from
+            // clients, although webpki rejects them.
             CertificateError::Other(_) => return None,
             error => certificate::defect(&error)?,
         };
@@ -134,7 +135,8 @@ fn identity(files: &ClientFiles) -> Result<CertifiedKey, ServerFault> {
         Err(rustls::Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) => {
             Err(ServerFault::KeyMismatch { key, certificate })
         }
-        // etcd judges the rest: it accepts the version 1 certificates of `openssl x509 -req`.
+        // Leave other errors to etcd, which accepts the X.509 version 1 certificates that
+        // `openssl x509 -req` creates.
         _ => Ok(identity),
     }
 }

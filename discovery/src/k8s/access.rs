@@ -13,7 +13,7 @@ use super::{K8sOptions, certificates, proxy};
 
 /// Time limit for connecting to the API server.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
-/// Time for the credential plugin of a kubeconfig.
+/// Time limit for the credential plugin of a kubeconfig.
 const PLUGIN_TIMEOUT: Duration = Duration::from_secs(9);
 
 /// Reads the credentials. With `direct`, a pod ignores the proxy variables.
@@ -51,7 +51,7 @@ pub(super) async fn config(options: &K8sOptions, direct: bool) -> Result<Config,
     Ok(config)
 }
 
-/// The current context, with a proxy only if the file names one.
+/// Loads the kubeconfig's current context. The result has a proxy only if the file names one.
 async fn load(mut kubeconfig: Kubeconfig) -> Result<Config, K8sError> {
     let mut proxy = None;
     if let Some(cluster) = current_cluster(&mut kubeconfig) {
@@ -85,8 +85,8 @@ fn in_pod(options: &K8sOptions) -> Result<Config, String> {
 }
 
 pub(super) async fn client(config: Config) -> Result<Client, K8sError> {
-    // The client uses the process's default crypto provider, and fails if two are linked and none
-    // is installed.
+    // Install a default crypto provider for the process. Without one, the client fails if two
+    // providers are linked.
     if CryptoProvider::get_default().is_none() {
         // This fails only if another thread has just installed one.
         let _ = ring::default_provider().install_default();

@@ -16,7 +16,7 @@ use super::{K8sOptions, access, proxy};
 const PAGE: u32 = 100;
 /// The label that ties a slice to its Service.
 const SERVICE_LABEL: &str = "kubernetes.io/service-name";
-/// Time for a page of a list, or for the headers of a watch.
+/// Time limit for one page of a list, or for the response headers of a watch.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 /// Time after which the API server ends a watch.
 pub(super) const WATCH_DURATION: Duration = Duration::from_secs(120);

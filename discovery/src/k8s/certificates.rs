@@ -1,6 +1,7 @@
-//! Passes the certificates and keys of the API server's client through [`Pem`].
+//! Normalizes the Kubernetes client's certificates and keys with [`Pem`].
 //!
-//! The client library skips some blocks without an error, so it gets them in the strict form.
+//! The client library silently skips some PEM blocks, so the blocks are rewritten in the strict PEM
+//! form before the library reads them.
 
 use std::path::Path;
 

@@ -46,7 +46,7 @@ pub(super) enum K8sError {
         "the server does not serve EndpointSlices (discovery.k8s.io/v1, Kubernetes 1.21 or later): check cluster.k8s.apiserver (cause: {0})"
     )]
     NoApi(String),
-    /// Its certificate is not signed by the trusted CA.
+    /// The server's certificate is not signed by the trusted CA.
     #[error(
         "cannot verify the API server's certificate ({0}): check the CA in the kubeconfig, or cluster.k8s.apiserver"
     )]
@@ -54,10 +54,10 @@ pub(super) enum K8sError {
     /// The server cannot be reached.
     #[error("cannot reach the API server: {0}")]
     Unreachable(String),
-    /// Its certificate is defective.
+    /// The server's certificate is defective.
     #[error("the API server's certificate {defect} ({cause})")]
     Certificate { defect: &'static str, cause: String },
-    /// It cannot be reached through the proxy.
+    /// The server cannot be reached through the proxy.
     #[error(
         "cannot reach the API server through the proxy {proxy} ({cause}): check the proxy, or add the API server to NO_PROXY"
     )]

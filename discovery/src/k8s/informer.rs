@@ -14,9 +14,9 @@ use super::api::{Events, SliceApi, WATCH_DURATION};
 use super::slices::Slices;
 use crate::backoff;
 
-/// Silence beyond the watch's duration after which the connection counts as lost.
+/// The connection counts as lost if a watch is silent for `WATCH_DURATION` plus this time.
 const WATCH_GRACE: Duration = Duration::from_secs(15);
-/// A watch that ends sooner counts as failed.
+/// A watch that ends in less than this time counts as failed.
 const WATCH_MIN: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
@@ -155,7 +155,7 @@ impl Informer {
 }
 
 impl State {
-    /// `None` if the event changes no slice.
+    /// Applies a watch event to the list. Returns `None` if the event changes no slice.
     fn apply(&mut self, event: WatchEvent<EndpointSlice>) -> Option<Outcome> {
         let (_, slices) = self.list.as_mut()?;
         let (version, outcome) = match event {

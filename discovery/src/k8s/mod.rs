@@ -44,8 +44,8 @@ pub struct K8s {
 struct State {
     /// Dropped after a failure, so that the credentials are read again.
     api: Option<Arc<SliceApi>>,
-    /// Pods often inherit a proxy that cannot reach the cluster network. After it has failed, the
-    /// next attempt is direct.
+    /// Whether the last attempt failed at the proxy. If so, the next attempt bypasses the proxy,
+    /// because pods often inherit one that cannot reach the cluster network.
     proxy_failed: bool,
     local: Option<IpAddr>,
     addresses: HashMap<NodeName, Vec<IpAddr>>,
@@ -73,7 +73,7 @@ impl K8s {
             state.proxy_failed = matches!(error, K8sError::Proxy { .. } | K8sError::ProxyUrl(_));
         })?;
         let seeds = self.seeds(&api, &slices);
-        // Watched even if no pod can be named: others may come.
+        // Watch the list even if no pod has a node name yet, because other pods may appear.
         self.informer.reset(Some((api, slices)));
         seeds
     }
@@ -143,7 +143,8 @@ impl Strategy for K8s {
             .get(name)
             .cloned()
             .unwrap_or_default();
-        // A replaced pod may be listed twice, and its old address must not always come first.
+        // Shuffle, because a replaced pod may be listed twice, and its old address must not always
+        // come first.
         fastrand::Rng::with_seed(backoff::jitter_seed()).shuffle(&mut addresses);
         addresses
     }

@@ -32,7 +32,7 @@ pub struct K8sOptions {
     pub namespace: Option<String>,
     /// The form of the node names. Default [`AddressType::Ip`].
     pub address_type: AddressType,
-    /// The part before the `@` in every node's name. It also determines their ports.
+    /// The part before the `@` in every node's name. It also determines the nodes' ports.
     pub app_name: String,
     /// The domain that ends the node names, such as `pod.cluster.local` or `svc.cluster.local`, up
     /// to 128 bytes. Default empty.

@@ -1,7 +1,7 @@
 //! Selects the proxy for the API server from the environment, as kubectl does.
 //!
-//! kube's own selection ignores the variables in a pod, and compares `NO_PROXY` with the proxy's
-//! host instead of the server's.
+//! The `kube` crate's own selection ignores the proxy variables in a pod, and compares `NO_PROXY`
+//! with the proxy's host instead of the server's.
 
 use std::net::IpAddr;
 
@@ -29,7 +29,7 @@ pub(super) fn from_variables(
         .transpose()
 }
 
-/// The error names `origin` rather than the URL, which may contain a password.
+/// Parses a proxy URL. An error names `origin` rather than the URL, which may contain a password.
 pub(super) fn parse(url: &str, origin: &'static str) -> Result<Uri, K8sError> {
     let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
     let scheme = match scheme {

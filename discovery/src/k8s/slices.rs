@@ -11,7 +11,7 @@ use super::error::K8sError;
 use super::names::Naming;
 use crate::{SEEDS_MAX, family};
 
-/// Further slices are ignored. A slice has up to 100 pods by default.
+/// Maximum number of slices; further ones are ignored. A slice has up to 100 pods by default.
 const SLICES_MAX: usize = 256;
 
 /// A Service's pods, by slice name.

@@ -22,8 +22,9 @@ const VERSION: u8 = 1;
 const HEAD_BYTES: usize = MAGIC.len() + 1;
 const PROOF_BYTES: usize = 32;
 pub(super) const NONCE_BYTES: usize = 16;
-/// The largest message: header, kind and share, nonce, name with its length, address family, IPv6
-/// address, a port of up to three bytes, and the HMAC.
+/// Size of the largest message. It is the sum of the header, the kind and share, the nonce, the
+/// name with its length, the address family, an IPv6 address, a port of up to three bytes, and the
+/// HMAC.
 pub(super) const BEACON_BYTES_MAX: usize =
     HEAD_BYTES + 2 + NONCE_BYTES + 2 + NAME_BYTES_MAX + 1 + 16 + 3 + PROOF_BYTES;
 
@@ -97,13 +98,14 @@ pub(super) enum Rejection {
     Unauthenticated,
 }
 
-/// The current keys: the first seals, and any opens.
+/// Returns the current keys. The first key signs, and a message signed with any of them is
+/// accepted.
 type Keys = dyn Fn() -> Vec<BeaconKey> + Send + Sync;
 
 /// Signs and verifies the messages of one cluster.
 pub(super) struct Sealer {
     keys: Box<Keys>,
-    /// What binds a key to the cluster's name.
+    /// The text that each key signs to derive a key for this cluster name.
     label: Vec<u8>,
 }
 

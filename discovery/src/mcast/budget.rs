@@ -60,7 +60,8 @@ impl Budget {
     }
 }
 
-/// Hosts with their own bucket. Further hosts are limited only by the shared one.
+/// Maximum number of hosts with their own bucket. Further hosts are limited only by the shared
+/// bucket.
 const HOSTS_MAX: usize = 1024;
 
 /// One bucket per host, and one that all hosts share.
@@ -124,7 +125,7 @@ mod tests {
         assert_eq!(
             taken(&mut budget, at + 1000 * SECOND),
             4,
-            "no more than full"
+            "capped at the burst size"
         );
     }
 
@@ -147,7 +148,7 @@ mod tests {
         assert_eq!(taken(&mut budgets, 1, at), 4);
         assert_eq!(taken(&mut budgets, 2, at), 4);
         let rest: usize = (3..1000).map(|n| taken(&mut budgets, n, at)).sum();
-        assert_eq!(rest, 92, "all together");
+        assert_eq!(rest, 92, "the shared bucket limits the total");
     }
 
     #[test]
@@ -163,6 +164,6 @@ mod tests {
         }
         assert!(budgets.hosts.len() <= HOSTS_MAX);
         budgets.take(host(9000), at + 10 * SECOND);
-        assert_eq!(budgets.hosts.len(), 1, "the quiet are forgotten");
+        assert_eq!(budgets.hosts.len(), 1, "idle hosts are removed");
     }
 }

@@ -42,9 +42,9 @@ pub enum IfaceError {
 /// An interface in the form that socket options take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Link {
-    /// One of its addresses. The unspecified address lets the system choose.
+    /// One of the interface's addresses. The unspecified address lets the system choose.
     V4(Ipv4Addr),
-    /// Its index. 0 lets the system choose.
+    /// The interface's index. 0 lets the system choose.
     V6(u32),
 }
 

@@ -130,7 +130,7 @@ impl Mcast {
         Ok(found.into_iter().map(Seed::Address).collect())
     }
 
-    /// Keeps a listener in the group on each interface. One that works is enough.
+    /// Keeps a listener in the group on each interface. Succeeds if at least one listener works.
     fn listen(&self) -> Result<(), McastError> {
         let (Routes { primary, fallback }, me) = (self.routes(), self.me.load());
         let mut previous = std::mem::take(&mut *self.held());

@@ -14,9 +14,9 @@ pub const PORTS_MAX: usize = 16;
 pub struct McastOptions {
     /// The multicast group, IPv4 or IPv6. The `convoke` agent defaults to 239.192.0.1.
     pub group: IpAddr,
-    /// The UDP ports, from 1 to [`PORTS_MAX`] of them. A node queries all, and listens on the first
-    /// that no other program uses; nodes on one host share a port. The agent defaults to 4369 and
-    /// 4370.
+    /// The UDP ports: at least one, and at most [`PORTS_MAX`]. A node queries all of them, and
+    /// listens on the first that no other program uses; nodes on one host share a port. The agent
+    /// defaults to 4369 and 4370.
     pub ports: Vec<u16>,
     /// The network interface. The agent defaults to [`Iface::Any`].
     pub iface: Iface,

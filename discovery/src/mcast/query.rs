@@ -21,18 +21,18 @@ use crate::me::Me;
 pub(super) const SHARE_FIRST: u8 = 4;
 /// A pass ends after this many replies, because any one member knows all the others.
 const ENOUGH: usize = 8;
-/// After this many replies, the next pass starts with a smaller share.
+/// If a pass gets at least this many replies, the next pass starts with fewer listeners.
 const PLENTY: usize = 4 * ENOUGH;
-/// Further replies are ignored.
+/// Maximum number of replies per pass. Further replies are ignored.
 const ANSWERS_MAX: usize = 256;
-/// Datagrams read per pass, from any sender.
+/// Maximum number of datagrams that a pass reads, from any sender.
 const DATAGRAMS_MAX: u32 = 4096;
-/// Time to wait for replies from a share of the listeners, before querying a larger one.
+/// Time to wait for replies from a share of the listeners, before querying a larger share.
 const SHARE_WAIT: Duration = Duration::from_millis(50);
 /// Time to wait after each query to all listeners.
 const ALL_WAIT: Duration = Duration::from_millis(250);
-/// Queries to all listeners. One may be lost, and a node that starts at the same time may not be
-/// listening yet.
+/// Maximum number of queries to all listeners in one pass. The query is repeated because it may be
+/// lost, and because a node that starts at the same time may not be listening yet.
 const ALL_TIMES: u32 = 4;
 
 pub(super) struct Pass<'a> {
@@ -134,7 +134,7 @@ impl<'a> Pass<'a> {
             let received = timeout_at(deadline, self.socket.recv_from(&mut buffer)).await;
             let Ok(received) = received else { return };
             self.datagrams += 1;
-            // An error concerns an earlier packet, such as one sent to a closed port.
+            // Ignore errors: they concern an earlier packet, such as one sent to a closed port.
             let Ok((bytes, from)) = received else {
                 continue;
             };

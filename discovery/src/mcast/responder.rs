@@ -20,28 +20,29 @@ use super::rejections::Rejections;
 use super::{route, socket};
 use crate::me::Me;
 
-/// Datagrams read, from any sender. Further ones wait in the socket buffer or are dropped, which
-/// limits a flood to a few percent of one core.
+/// Rate limit for reading datagrams, from any sender. Further datagrams wait in the socket buffer
+/// or are dropped, so a flood costs only a few percent of one core.
 const READ: Rate = Rate {
     burst: 2000,
     per_second: 4000,
 };
-/// Replies to one host. It allows about 50 nodes to start there at once.
+/// Rate limit for replies to one host. It allows about 50 nodes to start there at once.
 const TO_EACH: Rate = Rate {
     burst: 256,
     per_second: 64,
 };
-/// Replies to all hosts together.
+/// Rate limit for replies to all hosts together.
 const TO_ALL: Rate = Rate {
     burst: 1024,
     per_second: 256,
 };
-/// Recent queries that are remembered, so that each gets only one reply.
+/// Number of recent queries that are remembered, so that each gets only one reply.
 const NONCES_MAX: usize = 1024;
 /// Minimum pause after the read budget is exhausted.
 const READ_PAUSE: Duration = Duration::from_millis(20);
 
-/// A socket in the group, and the task that replies to its queries until this is closed or dropped.
+/// A socket in the group, and a task that replies to the queries on that socket. The task runs
+/// until the responder is closed or dropped.
 #[derive(Debug)]
 pub(super) struct Responder {
     socket: Arc<UdpSocket>,
@@ -71,8 +72,8 @@ impl Responder {
         })
     }
 
-    /// Whether it still answers for this interface and address. Rejoins the group in case the
-    /// interface was replaced.
+    /// Whether the responder still answers for this interface and address. Rejoins the group in
+    /// case the interface was replaced.
     pub(super) fn serves(&self, options: &McastOptions, me: &Me) -> bool {
         if self.options != *options || self.address != me.address {
             return false;
@@ -223,7 +224,7 @@ mod tests {
             assert_eq!(policy.on_packet(&packet, FROM.into(), now), None);
         }
         let own = question(&me(1), nonce(), 0);
-        assert_eq!(policy.on_packet(&own, FROM.into(), now), None, "its own");
+        assert_eq!(policy.on_packet(&own, FROM.into(), now), None, "own query");
         assert_eq!(policy.on_packet(&answer, FROM.into(), now), None);
     }
 

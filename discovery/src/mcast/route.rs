@@ -1,7 +1,8 @@
 //! Selects the interfaces to use when none is configured.
 //!
-//! Peers are most likely on the gossip interface. It may not carry multicast, as with WireGuard, so
-//! the interface that the routing table selects for the group is the fallback.
+//! Peers are most likely on the interface that has the gossip address. That interface may not carry
+//! multicast (WireGuard, for example), so the fallback is the interface that the routing table
+//! selects for the group.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 
@@ -26,7 +27,8 @@ impl Routes {
         {
             routes.primary.iface = iface;
             if routed_source(options.group).is_some_and(|source| source != gossip) {
-                // Other hosts cannot reach a node on loopback.
+                // If the node gossips on loopback, other hosts cannot reach it, so keep its queries
+                // on this host.
                 let ttl = if gossip.is_loopback() { 0 } else { options.ttl };
                 routes.fallback = Some(McastOptions {
                     ttl,
@@ -43,7 +45,7 @@ pub(super) fn is_local(ip: IpAddr) -> bool {
     ip.is_loopback() || interface_name(ip).is_some()
 }
 
-/// `None` for an address that is not local, as behind NAT.
+/// The interface that has the gossip address. `None` if that address is not local, as behind NAT.
 fn interface_of(gossip: IpAddr, group: IpAddr) -> Option<Iface> {
     if gossip.is_loopback() {
         // Linux does not route IPv6 multicast over loopback.

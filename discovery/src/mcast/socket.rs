@@ -38,8 +38,8 @@ pub(super) fn listener(options: &McastOptions, link: Link) -> Result<UdpSocket, 
     })
 }
 
-/// Binds the group's address instead of the wildcard, so that it does not take unicast packets that
-/// are meant for another program on that port.
+/// Binds the group's address instead of the wildcard, so that the socket does not take unicast
+/// packets that are meant for another program on that port.
 fn bound(address: SocketAddr) -> io::Result<Socket> {
     let socket = Socket::new(
         Domain::for_address(address),
@@ -58,8 +58,8 @@ fn bound(address: SocketAddr) -> io::Result<Socket> {
     Ok(socket)
 }
 
-/// By default, Linux delivers the traffic of every group that any socket on the host has joined, on
-/// any interface.
+/// Limits the socket to its own group. By default, Linux delivers the traffic of every group that
+/// any socket on the host has joined, on any interface.
 #[cfg(target_os = "linux")]
 fn receive_own_group_only(socket: &Socket, v4: bool) -> io::Result<()> {
     match v4 {
@@ -122,7 +122,8 @@ pub(super) fn sender(options: &McastOptions, link: Link) -> Result<UdpSocket, Mc
     Ok(UdpSocket::from_std(socket.into())?)
 }
 
-/// Reports a failure as [`McastError::Join`], because a missing interface first shows here.
+/// Reports a failure as [`McastError::Join`], because this is the first call that fails when the
+/// interface is missing.
 fn set_interface(
     options: &McastOptions,
     set: impl FnOnce() -> io::Result<()>,
