@@ -28,7 +28,8 @@ async fn main() -> Result<(), BoxError> {
     let mut balancer = Balance::new(loaded);
 
     let mut send_requests = async |event: &str, servers: usize| {
-        // A real client sends at any time, and retries while a change is on its way.
+        // Wait until the client sees the change. A real client would send at any time, and retry
+        // while a change is still spreading.
         let is_server = |it: &&MemberView| it.state.is_running() && it.tags().contains_key("role");
         let known = client.wait_for(|view| {
             view.uncertainty().is_none() && view.members().filter(is_server).count() == servers

@@ -1,6 +1,6 @@
 //! The members that are not running but may come back, which a secret rotation would lock out.
 //!
-//! The member list forgets them at autoclean, so each node keeps a record of its own. Records merge
+//! Autoclean drops them from the member list, so each node keeps a record of its own. Records merge
 //! by union. An entry ends only when the member runs again or a tombstone covers its admission.
 
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use convoke_core::{Admission, NodeId, NodeName};
 use serde::{Deserialize, Serialize};
 
-/// The most reaped members in a node's record.
+/// Maximum number of reaped members in a node's record.
 pub(crate) const RECORDED_MAX: usize = 4096;
 
 /// A member that is not running. Stored and sent by RPC.
@@ -16,7 +16,7 @@ pub(crate) const RECORDED_MAX: usize = 4096;
 pub(crate) struct Absentee {
     pub(crate) name: NodeName,
     pub(crate) admission: Admission,
-    /// The latest time at which it is known to have been listed, in seconds since 1970.
+    /// The latest time at which it is known to have been in a member list, in seconds since 1970.
     pub(crate) listed: u64,
 }
 
@@ -25,8 +25,8 @@ pub(crate) struct Absentee {
 pub(crate) struct Absentees {
     #[serde(with = "list")]
     members: BTreeMap<NodeId, Absentee>,
-    /// Set if a record was full and dropped members: the fingerprint of the secret that they may
-    /// hold. It has no meaning once that secret is retired.
+    /// Set if a full record dropped members. The value is the fingerprint of the secret that those
+    /// members may hold, and has no meaning once that secret is retired.
     pub(crate) overflow: Option<String>,
 }
 
@@ -55,7 +55,7 @@ impl Absentees {
         self.members.retain(|id, _| keep(*id));
     }
 
-    /// Returns whether it had an entry.
+    /// Returns whether the member had an entry.
     pub(crate) fn remove(&mut self, id: NodeId) -> bool {
         self.members.remove(&id).is_some()
     }
@@ -84,7 +84,7 @@ impl Absentees {
         surplus
     }
 
-    /// Equal for sets with the same members at the same admissions.
+    /// A hash that is equal for sets with the same members and the same admission for each.
     pub(crate) fn digest(&self) -> u64 {
         let term = |it: &Absentee| {
             let odd = 2 * u64::from(it.admission.0) + 1;

@@ -1,7 +1,7 @@
 //! Chooses a node's own addresses, and finds the addresses of its peers.
 //!
-//! Configured addresses are used as given. Others are derived from an [`Interface`] or from the
-//! host in the node name, and are derived again when the host loses them.
+//! Configured addresses are used as given. Other addresses are derived from an [`Interface`] or
+//! from the host in the node name, and are derived again when the machine loses them.
 
 mod candidates;
 mod choice;

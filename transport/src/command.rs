@@ -43,13 +43,13 @@ pub(crate) enum Command {
     CountUnreachable(Reply<usize>),
     /// Campaign in an election, for a lease of this length.
     Campaign(ElectionName, Duration, Reply<Result<(), ElectionError>>),
-    /// End a campaign, and release its lease or leave it to expire.
+    /// End a campaign. Release its lease if the flag is true, and otherwise let the lease expire.
     EndCampaign(ElectionName, bool, Reply<()>),
     /// Release a grant whose campaign has ended, by its token and key.
     Release(ElectionName, u64, u64, Reply<()>),
     /// Start a vote that raises all later tokens above this one.
     RaiseTokenFloor(u64, Reply<Result<(), ElectionError>>),
-    /// Keep the leaders current for this long.
+    /// Keep this node's list of election leaders up to date for this long.
     ObserveElections(Duration),
     /// Advertise another gossip address.
     SetAddress(SocketAddr),
@@ -61,7 +61,8 @@ pub(crate) enum Command {
     Propose(Target),
     /// List the members that are not running.
     ListAbsent(Reply<Absentees>),
-    /// Record the absent members that others in this cluster know, and list all.
+    /// Record the absent members that other nodes of this cluster reported, and reply with the full
+    /// list.
     LearnAbsent(ClusterId, Absentees, Reply<Absentees>),
     /// Start to gossip a marker, and report the time.
     SendMarker(Marker, Reply<Instant>),

@@ -1,8 +1,9 @@
 //! Crash hints: idle TCP connections that the kernel closes when a process dies.
 //!
-//! Each primary observer holds one, to the number of the member's gossip port. It gives the engine a
-//! hint only if the connection is closed in order and a new one is refused. Firewalls send resets,
-//! and so does a node that leaves, so neither causes a hint.
+//! Each primary observer of a member holds one such connection, to the TCP port with the same
+//! number as the member's gossip port. The observer gives the engine a hint only if the connection
+//! ends with an orderly close (FIN) and a new connection is refused. Firewalls send resets, and so
+//! does a node that leaves, so neither causes a hint.
 //!
 //! ```text
 //!   member ──▶ banner, the source that it sees      observer ──▶ its id, its proof      member ──▶ its proof
@@ -34,11 +35,13 @@ use crate::reachability::port_check::source;
 const BANNER: [u8; 16] = *b"convoke-hints/1\n";
 /// Time limit for connecting and for the exchange of proofs.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
-/// Keeps the connection in NAT tables, which may drop it after four minutes, and ends it if the peer's
-/// host is gone. The kernel does this without waking the process.
+/// Idle time before a TCP keepalive. Keepalives keep the connection in NAT tables, which may drop
+/// it after four minutes, and end it if the peer's host is gone. The kernel sends them without
+/// waking the process.
 const KEEPALIVE: Duration = Duration::from_secs(120);
 
-/// Descriptors for the hints of all nodes in this process: a quarter of its limit.
+/// The file descriptors that all nodes in this process may use for crash hints: a quarter of the
+/// open file limit.
 static DESCRIPTORS: LazyLock<Semaphore> = LazyLock::new(|| {
     let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     Semaphore::new((limit.min(1 << 20) / 4) as usize)
@@ -51,7 +54,7 @@ fn descriptor() -> io::Result<SemaphorePermit<'static>> {
         .map_err(|_| io::Error::other(exhausted))
 }
 
-/// A socket bound to `address`. Like all of Tokio's, it is closed on `exec`.
+/// A socket bound to `address`. Like all Tokio sockets, it is closed on `exec`.
 fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
     let socket = match address {
         SocketAddr::V4(_) => TcpSocket::new_v4()?,
@@ -76,16 +79,17 @@ pub(crate) async fn connect(local: IpAddr, to: SocketAddr) -> io::Result<TcpStre
     }
 }
 
-/// Follows the banner, so that an observer learns whether the member sees its own address.
+/// A hash of a connection's source address. The member sends it after the banner, so that the
+/// observer learns whether the member sees the observer's real address.
 fn digest(source: SocketAddr) -> u64 {
     let text = format!("{} {}", source.ip().to_canonical(), source.port());
     let hash = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
     u64::from_le_bytes(*hash.as_ref().first_chunk().expect("SHA-256 has 32 bytes"))
 }
 
-/// Waits for the end of a connection. Returns whether it was closed in order.
+/// Waits for the end of a connection. Returns whether it ended with an orderly close (FIN).
 async fn is_closed_in_order(stream: &mut TcpStream) -> bool {
-    // Best effort: without it, a connection that a NAT has dropped yields no hint.
+    // Best effort: without keepalives, a connection that a NAT has dropped yields no hint.
     let _ = SockRef::from(&*stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE));
     matches!(stream.read(&mut [0]).await, Ok(0))
 }

@@ -44,9 +44,9 @@ use crate::seeds::status::SeedTable;
 use crate::storage::checkpoint::Checkpointer;
 use crate::view::publish::Publisher;
 
-/// Inputs handled before the outputs are drained.
+/// Maximum number of inputs handled before the outputs are drained.
 const BATCH_MAX: usize = 256;
-/// Queued inputs handled before an expired timer runs, even if more are waiting.
+/// After this many queued inputs, an expired timer runs even if more inputs are waiting.
 const BEFORE_TIMERS_MAX: usize = 64 * BATCH_MAX;
 /// A timer that is this late indicates that the process was paused.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
@@ -194,7 +194,8 @@ impl Driver {
             self.engine
                 .set_storage_failing(self.shared.now(), is_failing);
             self.shared.swept.notify_waiters();
-            // Without quorum, a failure is the explanation, however rarely discovery runs.
+            // Without quorum, seed failures explain what is wrong, so they must not expire, however
+            // rarely discovery runs.
             if self.engine.has_quorum() {
                 self.seeds.expire(now);
             }

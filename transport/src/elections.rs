@@ -23,12 +23,13 @@
 //!   within 5% of true time.
 //!
 //! A process can be paused between checking the guard and acting. Send the token with each write,
-//! and have the store refuse one that is lower than the highest it has seen.
+//! and have the store refuse a write whose token is lower than the highest it has seen.
 //!
-//! Where the cluster has lost part of its history, in a forced recovery, a restore from backup or a
-//! rebuild, tokens rise only if the clocks are roughly right, and exclusion needs the lost nodes to
-//! have been stopped for one lease. [`Node::raise_token_floor`](crate::Node::raise_token_floor) covers
-//! a store that has seen more. Two clusters that formed separately each have a leader until they meet.
+//! A cluster can lose part of its history in a forced recovery, a restore from backup or a rebuild.
+//! Tokens then rise only if the clocks are roughly right, and mutual exclusion holds only if the
+//! lost nodes have been stopped for one lease. If a store has already seen a higher token, use
+//! [`Node::raise_token_floor`](crate::Node::raise_token_floor). Two clusters that formed separately
+//! each have a leader until they meet.
 
 mod campaigns;
 mod leadership;

@@ -295,7 +295,7 @@ pub enum ForceLeaveError {
 /// Why a set of tags was rejected. The previous tags remain.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum TagsError {
-    /// The tags exceed 512 bytes, counting the key, the value and 2 bytes for each.
+    /// The tags exceed 512 bytes, counting each tag as its key and value plus 2 bytes.
     #[error(transparent)]
     Cluster(#[from] output::TagsError),
     /// The node has stopped.

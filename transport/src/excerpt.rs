@@ -7,28 +7,28 @@ use std::borrow::Cow;
 
 /// The longest value that [`value`] keeps whole.
 const VALUE_BYTES_MAX: usize = 120;
-/// The longest word that [`message`] keeps whole: any valid key or name, with its punctuation.
+/// The longest word that [`message`] keeps whole. Any valid key or name fits, with its punctuation.
 const WORD_BYTES_MAX: usize = 600;
 /// The longest line that [`message`] keeps whole.
 const LINE_BYTES_MAX: usize = 1500;
 /// Room for the note that replaces the middle.
 const NOTE_BYTES_MAX: usize = 40;
 
-/// One piece of input, short enough to quote.
+/// Shortens one piece of input, so that it can be quoted.
 pub fn value(text: &str) -> Cow<'_, str> {
     without_middle(text, VALUE_BYTES_MAX)
 }
 
 /// A value that the user wrote, quoted and shortened for an error.
 pub fn quoted(text: &str) -> String {
-    // It may be a private key.
+    // Never quote PEM text, because it may be a private key.
     match text.contains("-----BEGIN") {
         true => "PEM text".into(),
         false => format!("{:?}", value(text)),
     }
 }
 
-/// One line of a message, which may quote input of any length.
+/// Shortens one line of a message, which may quote input of any length.
 pub fn message(line: &str) -> String {
     let words = line.split(' ').map(|word| match word.len() {
         ..=WORD_BYTES_MAX => word.into(),

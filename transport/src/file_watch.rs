@@ -1,7 +1,8 @@
 //! Waits for files to change, without polling where the kernel can report it.
 //!
-//! A process has one inotify instance and one thread that reads it, because a user may have only 128
-//! instances. Any event, or a change of the mount table, wakes every [`FileWatch`], whose owner then looks at its own files.
+//! A process has one inotify instance and one thread that reads it, because a user may have only
+//! 128 instances. Any event, or a change of the mount table, wakes every [`FileWatch`], and each
+//! owner then checks its own files.
 
 #[cfg(target_os = "linux")]
 mod inotify;
@@ -30,7 +31,8 @@ pub struct FileWatch {
 
 impl FileWatch {
     /// Opens the process's inotify instance. Call it before a node binds its ports: a dying process
-    /// releases its newest descriptors first, and this one would delay crash hints by 5 to 20 ms.
+    /// releases its newest descriptors first, and releasing this instance before the ports would
+    /// delay crash hints by 5 to 20 ms.
     pub fn prepare() {
         system::prepare();
     }
@@ -84,7 +86,7 @@ mod tests {
                 fs::write(dir.join(version).join("key"), version).unwrap();
                 symlink(version, dir.join(link)).unwrap();
             }
-            // As tab completion writes it.
+            // The target has a trailing slash, as tab completion writes it.
             symlink("data/", dir.join("current")).unwrap();
             symlink("current/key", &key).unwrap();
             // Lets the events of the previous round pass.

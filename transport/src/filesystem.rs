@@ -20,8 +20,9 @@ pub(crate) fn create(dir: &Path, mode: u32) -> io::Result<()> {
     parents.try_for_each(sync)
 }
 
-/// Adds to a denied access who owns `path`, or the nearest ancestor that can be examined, and who
-/// this process is. Any other error is returned as it is.
+/// Extends a permission error with the owner and mode of `path`, and with the user and group of
+/// this process. If `path` cannot be examined, its nearest ancestor that can be is described
+/// instead. Any other error is returned as it is.
 pub(crate) fn explain_denial(path: &Path, error: io::Error) -> io::Error {
     if error.kind() != ErrorKind::PermissionDenied {
         return error;

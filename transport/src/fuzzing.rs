@@ -52,7 +52,8 @@ pub fn rpc_seeds() -> Vec<Vec<u8>> {
     rpc::fuzz_seeds()
 }
 
-/// Reads `input` as a PEM file, and it and each block as a certificate and a revocation list.
+/// Reads `input` as a PEM file. Also reads the whole input, and each PEM block, as a certificate
+/// and as a revocation list.
 pub fn pem(input: &[u8]) {
     x509::fuzz(input);
     let Ok(pem) = Pem::parse(input) else { return };
@@ -60,7 +61,7 @@ pub fn pem(input: &[u8]) {
     let text = pem.to_text();
     let again = Pem::parse(text.as_bytes()).expect("the strict form is valid");
     assert!(again.to_text() == text);
-    // An appended block counts or is refused.
+    // An appended block is never silently ignored: either it is parsed, or the file is refused.
     let appended = [
         input,
         b"-----BEGIN X509 CRL-----\nMAA=\n-----END X509 CRL-----",
@@ -71,7 +72,8 @@ pub fn pem(input: &[u8]) {
     }
 }
 
-/// Reads `input` as a state file, as the content of one with a valid checksum, and as a secret file.
+/// Reads `input` in three ways: as a state file, as the content of a state file with a valid
+/// checksum, and as a secret file.
 pub fn stored_files(input: &[u8]) {
     file::fuzz(input);
     let parse = |bytes: &[u8]| Keyring::parse(&mut bytes.to_vec(), "secret".as_ref());

@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use convoke_core::Instant;
 
-/// How late a wake-up may always be, even if the pause tolerance is shorter than an idle period.
+/// A planned wake-up may always be this late without counting as a stall, even if the pause
+/// tolerance is shorter than an idle period.
 const GRACE: Duration = Duration::from_millis(500);
 
 /// The state of the task that runs a node's protocol: see [`Node::health`](crate::Node::health).

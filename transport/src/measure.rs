@@ -1,8 +1,9 @@
 //! The options and results of [`Node::measure`](crate::Node::measure).
 //!
-//! A member reports how long ago each marker arrived, by its own monotonic clock. It does so at some
-//! moment between the request and the response, so the middle of that round trip is wrong by at most
-//! half of it, whatever the clocks show and however asymmetric the path is.
+//! A member reports how long ago each marker arrived, by its own monotonic clock. It reads that
+//! clock at some moment between the request and the response. Taking the middle of the round trip
+//! as that moment gives an error of at most half the round trip, whatever the clocks show and
+//! however asymmetric the path is.
 //!
 //! Source: Cristian, "Probabilistic clock synchronization".
 
@@ -30,7 +31,8 @@ pub struct MeasureOptions {
     pub markers: u16,
     /// Number of members to collect times from. A larger cluster is sampled at random. Default 256.
     pub sample: u16,
-    /// How long after the last marker to wait for members that lack one. Default 10 s.
+    /// How long after the last marker to wait for members that have not seen every marker. Default
+    /// 10 s.
     pub timeout: Duration,
 }
 
@@ -95,7 +97,7 @@ pub struct MemberTimes {
 pub struct Arrival {
     /// The estimate.
     pub after: Duration,
-    /// The true time is within this of the estimate: half a round trip, plus clock drift.
+    /// The maximum error of the estimate: half a round trip, plus clock drift.
     pub error: Duration,
 }
 

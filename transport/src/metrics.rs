@@ -38,7 +38,8 @@ pub fn encode(registry: &Registry) -> Result<String, fmt::Error> {
     let mut page = String::with_capacity(open_metrics.len());
     let mut lines = open_metrics.lines().peekable();
     while let Some(line) = lines.next() {
-        // The formats differ in the name of a counter's family, which here includes the suffix.
+        // Unlike OpenMetrics, the Prometheus format includes `_total` in the name of a counter's
+        // family.
         let counter = |line: &&str| line.starts_with("# TYPE ") && line.ends_with(" counter");
         let help = line.strip_prefix("# HELP ");
         match help.and_then(|help| help.split_once(' ')) {

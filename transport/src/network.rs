@@ -17,8 +17,8 @@ const SOCKET_BUFFER_BYTES: usize = 4 << 20;
 /// Creates the sockets that carry a node's QUIC traffic. Set it in
 /// [`Options::network`](crate::Options::network).
 ///
-/// A socket may drop, delay or reorder datagrams, as
-/// [`FaultyNetwork`](crate::faults::FaultyNetwork) does with loss.
+/// A socket may drop, delay or reorder datagrams. For example,
+/// [`FaultyNetwork`](crate::faults::FaultyNetwork) drops them.
 pub trait Network: fmt::Debug + Send + Sync + 'static {
     /// Binds a socket to `address`; port 0 selects a free port. Called within a Tokio runtime.
     ///

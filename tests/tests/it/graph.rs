@@ -184,7 +184,7 @@ fn packages_use_only_what_the_architecture_allows() {
     assert_eq!(
         list(&metadata, "workspace_members").len(),
         MAY_USE.len(),
-        "a package without a rule"
+        "every package has an entry in MAY_USE"
     );
     for (folder, name, allowed) in MAY_USE {
         let package = packages
@@ -246,7 +246,7 @@ fn nothing_under_the_engine_brings_a_runtime_a_socket_a_clock_or_randomness() {
         .iter()
         .filter(|name| reached.contains(*name))
         .collect();
-    assert!(impure.is_empty(), "under the engine: {impure:?}");
+    assert!(impure.is_empty(), "the engine depends on {impure:?}");
 }
 
 #[test]
@@ -301,7 +301,10 @@ fn the_top_level_holds_nothing_else() {
         .iter()
         .filter(|e| !e.starts_with('.') && !TOP_LEVEL.contains(e))
         .collect();
-    assert!(strange.is_empty(), "at the top level: {strange:?}");
+    assert!(
+        strange.is_empty(),
+        "unexpected top-level entries: {strange:?}"
+    );
 }
 
 #[test]
@@ -335,7 +338,7 @@ fn every_dependency_says_why_it_is_there_and_has_one_version() {
         let foreign = !line.is_empty() && !line.starts_with('#') && !line.contains("path =");
         assert!(
             !foreign || above.starts_with('#'),
-            "without a reason: {line}"
+            "no comment explains this dependency: {line}"
         );
         above = line;
     }
@@ -344,7 +347,7 @@ fn every_dependency_says_why_it_is_there_and_has_one_version() {
             let shared = spec.get("workspace").and_then(toml::Value::as_bool) == Some(true);
             assert!(
                 shared || dependency == name,
-                "{name} has a version of {dependency} of its own"
+                "{name} does not use the workspace's version of {dependency}"
             );
         }
     }

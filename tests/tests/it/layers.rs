@@ -8,8 +8,8 @@ use std::path::Path;
 
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
-/// Each crate's layers, lowest first. A module may use only modules of lower layers. If one
-/// child of a module is listed, all must be.
+/// Each crate's layers, lowest first. A module may use only modules of lower layers. If one child
+/// of a module is listed, all its children must be listed.
 const CRATES: &[(&str, &[&[&str]])] = &[
     (
         "transport",

@@ -17,7 +17,8 @@ fn number(value: &Value) -> f64 {
     value.as_f64().unwrap_or_else(|| panic!("{value}"))
 }
 
-/// Node 2 is near, node 3 is 100 ms away each way, and node 4 only on the way there.
+/// Node 2 has no added delay. Node 3 has 100 ms in each direction, and node 4 has 100 ms only for
+/// the packets that it receives.
 #[test]
 fn a_known_delay_is_reported_within_the_stated_error_despite_skewed_clocks() {
     const DELAY: f64 = 100.0;
@@ -35,7 +36,8 @@ fn a_known_delay_is_reported_within_the_stated_error_despite_skewed_clocks() {
         launch.args(&["--tag", &format!("zone={zone}")])
     }));
     Node::form_cluster(&nodes);
-    // A busy machine adds to the true delay, so only the upper bounds may take several attempts.
+    // A busy machine adds to the true delay, so the upper bounds may take several attempts. The
+    // lower bounds must hold in every attempt.
     eventually("the delay is measured", || {
         let report = measure(&nodes[0], &["--markers", "5"], 0);
         for member in [1, 2].map(|place| &report["members"][place]) {
@@ -86,7 +88,7 @@ fn members_that_are_frozen_isolated_or_leaving_are_named_with_the_reason() {
         assert!(line.unwrap().contains("no response"), "{run:#?}");
     }
 
-    // The frozen member is waited for, and the leaving one is not.
+    // The measurement waits for the frozen member, but not for the member that leaves.
     network.mend();
     let request = Request::post("/v1/cluster/measure?markers=25&timeout=1m", "");
     let (_, stream) = nodes[0].api().open(&request).unwrap();
@@ -119,7 +121,7 @@ fn a_measurement_needs_the_operator_and_causes_no_event() {
         assert_eq!(status(post(query).token(&nodes[0].http_token())), 400);
     }
 
-    // Handlers run only for events.
+    // Handlers run only for events, so unchanged event counts also show that no handler ran.
     let state = |node: &Node| (node.view().cluster.fingerprint, node.events().len());
     let before = Vec::from_iter(nodes.iter().map(state));
     let report = measure(&nodes[0], &["--markers", "2", "--sample", "2"], 0);

@@ -145,8 +145,8 @@ fn a_merge_with_a_duplicate_name_leaves_the_younger_process_alone() {
         }
         launch.env("CONVOKE_CLUSTER_DISCOVERY_INTERVAL", "500ms")
     };
-    // Two groups that do not know each other. The larger has the younger process with the duplicate
-    // name.
+    // Two groups that do not know each other. Both have a process with the name of node 3, and the
+    // younger of those processes is in the larger group.
     let one = [1, 3].map(|n| found(fleet.launch(n), &[&fleet.name(1)]).start());
     Node::wait_until_one(&[&one[0], &one[1]]);
     let twin = moved(fleet.launch(3).at_home_with_secret("elsewhere"), &fleet, 30);

@@ -78,7 +78,7 @@ fn a_joiner_that_is_in_a_cluster_of_several_leaves_it_gracefully_first() {
         assert_eq!(
             left_behind.events_of("member_failed", &mover.name).len(),
             0,
-            "it was seen to leave"
+            "the node is not reported as failed"
         );
         assert_eq!(left_behind.events_of("member_left", &mover.name).len(), 1);
     }

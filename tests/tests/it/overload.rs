@@ -9,7 +9,7 @@ const AGENTS: u8 = 12;
 const STARVATION: Duration = Duration::from_secs(30);
 /// How long an agent runs before the next one gets the CPU.
 const TIME_SLICE: Duration = Duration::from_millis(100);
-/// The number of probes over which the packets of the whole cluster are counted.
+/// The whole cluster's packets are counted over a window of this many probes.
 const PROBES: f64 = 60.0;
 /// An idle cluster sends a ping and an ack per probe.
 const IDLE_PACKETS_PER_PROBE_MAX: f64 = 3.0;
@@ -60,7 +60,7 @@ fn a_cluster_slows_down_on_congested_links_and_recovers() {
 fn a_cluster_recovers_from_bandwidth_starvation() {
     let network = Network::new(AGENTS);
     let nodes = network.start_cluster();
-    // Half of what an idle cluster sends.
+    // Limit the traffic to half of what an idle cluster sends.
     network.throttle(Some(90 * u32::from(AGENTS)));
     sleep(STARVATION);
     network.throttle(None);
@@ -92,7 +92,7 @@ fn expect_recovery(nodes: &[Node]) {
         ))
     };
     let mut before = eventually("the metrics are served", counts);
-    eventually("the cluster sends little but probes", || {
+    eventually("the cluster sends almost only probes", || {
         let now = counts()?;
         let (probes, packets) = (now.0 - before.0, now.1 - before.1);
         if probes >= PROBES {

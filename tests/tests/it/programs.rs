@@ -46,7 +46,7 @@ fn the_chaos_campaign_prints_a_summary_and_replays_a_seed() {
     );
     let (one, two) = (campaign(&["--replay", "7"]), campaign(&["--replay", "7"]));
     one.expect_code(0);
-    assert_eq!(one.stdout, two.stdout, "a seed is one run");
+    assert_eq!(one.stdout, two.stdout, "a replay is deterministic");
     assert!(one.stdout.contains("seed 7:"), "{one:#?}");
     assert!(!one.stdout.contains("Some("), "{one:#?}");
     for (wrong, words) in [

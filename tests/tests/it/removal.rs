@@ -116,7 +116,7 @@ fn a_node_that_was_removed_while_paused_learns_it_when_it_resumes() {
     let cluster = members[0].view().cluster.id;
     let sleeper = members.pop().expect("four members");
     sleeper.freeze();
-    // The others still list it as alive.
+    // Remove the paused node while the others still list it as alive.
     remove(&members[2], &sleeper.name);
     let gone = || {
         members
@@ -131,7 +131,8 @@ fn a_node_that_was_removed_while_paused_learns_it_when_it_resumes() {
     expect_gone(&members, &sleeper.name);
 }
 
-/// Joins a new process with the name of node 4, on another machine. Returns its address.
+/// Starts a new process with the name of node 4 on another machine, and joins it to the cluster.
+/// Returns its address.
 fn add_heir(fleet: &Fleet, members: &mut Vec<Node>) -> String {
     let elsewhere = fleet.address(30);
     let place = format!("{elsewhere}:4999");
@@ -150,7 +151,7 @@ fn add_heir(fleet: &Fleet, members: &mut Vec<Node>) -> String {
 #[track_caller]
 fn expect_heir_stays(members: &[Node], place: &str, cluster: &str) {
     let heir = members.last().expect("it is a member");
-    throughout("the heir keeps the name", Duration::from_secs(4), || {
+    throughout("the new node stays in", Duration::from_secs(4), || {
         for member in members {
             let seen = member.status()?;
             let held = seen.member(&heir.name);
@@ -215,7 +216,7 @@ fn a_removal_on_an_isolated_node_says_so_and_reaches_returning_peers() {
     members[1].restart();
     members[0].wait_for_state(&rest, "alive");
     Node::wait_until_one(&[&members[0], &members[1]]);
-    eventually("the first one that came has heard of it", || {
+    eventually("the restarted peer knows of the removal", || {
         let told = members[1].convoke(&["why", &missing]);
         let heard = told.stdout.contains("learned of its removal");
         heard.then_some(()).ok_or_else(|| format!("{told:#?}"))

@@ -66,7 +66,7 @@ impl Swarm {
     }
 
     async fn wait_until_one(&self) {
-        eventually("all views are one", || {
+        eventually("all views agree", || {
             let sizes: BTreeSet<usize> = self.nodes.iter().map(|node| node.view().size()).collect();
             let prints: BTreeSet<String> = self
                 .nodes
@@ -106,7 +106,7 @@ async fn failures(subscription: &mut Subscription) -> Vec<String> {
                 }
             }
             Received::Missed(missed) => {
-                panic!("{missed} events missed: nobody knows what they were")
+                panic!("{missed} events were missed, and may include failures")
             }
         }
     }
@@ -165,7 +165,11 @@ async fn ten_percent_loss_for_thirty_seconds_fails_nobody() {
     tokio::time::sleep(Duration::from_secs(13)).await;
     for (node, subscription) in swarm.nodes.iter().zip(&mut subscriptions) {
         let failed = failures(subscription).await;
-        assert!(failed.is_empty(), "{} saw fail: {failed:?}", node.name());
+        assert!(
+            failed.is_empty(),
+            "{} saw failures: {failed:?}",
+            node.name()
+        );
     }
     swarm.wait_until_one().await;
 }

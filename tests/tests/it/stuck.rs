@@ -8,7 +8,8 @@ use std::time::Duration;
 use convoke_tests::{Fleet, Launch, Node, TIMEOUT, eventually};
 use rustix::process::Signal;
 
-/// Starts a node whose stdout and stderr are a full socket, and returns the reading end too.
+/// Starts a node whose stdout and stderr go to a socket with a full buffer. Also returns the
+/// reading end.
 fn start_blocked(launch: Launch) -> std::io::Result<(Node, UnixStream)> {
     let (reader, mut writer) = UnixStream::pair()?;
     reader.set_read_timeout(Some(TIMEOUT))?;
@@ -45,7 +46,7 @@ fn dropped_lines_are_reported_in_the_status_and_in_the_log() {
     eventually("the status reports dropped lines", || {
         for _ in 0..200 {
             node.reload();
-            // Signals that arrive together count once.
+            // Pause between signals, because signals that arrive together cause only one reload.
             std::thread::sleep(Duration::from_millis(3));
         }
         let status = node.convoke(&["cluster", "status"]).stdout;
@@ -85,7 +86,7 @@ fn a_second_signal_ends_a_node_whose_main_thread_is_blocked() {
 #[test]
 fn commands_fail_while_the_state_file_cannot_be_written() {
     let fleet = Fleet::new();
-    // The removal takes a vote, which needs three of the five disks.
+    // The removal takes a vote, which three of the five nodes must write to disk.
     let mut others = fleet.start_cluster(4);
     let node = fleet.launch(5).args(&["--seed", &fleet.name(1)]).start();
     Node::wait_until_one(&others.iter().chain([&node]).collect::<Vec<_>>());
@@ -120,7 +121,7 @@ fn a_wait_for_a_paused_node_lasts_until_its_own_timeout() {
     let node = fleet.start(1);
     let url = node.http_address().to_string();
     node.freeze();
-    // Longer than the time limit of one request.
+    // The 12 s timeout is longer than the time limit of one request.
     let wait = ["cluster", "status", "--wait-size", "1", "--timeout", "12s"];
     let expect_timeout = |target: [&str; 2]| {
         (fleet.convoke(&[&wait[..], &target].concat()))

@@ -1,7 +1,7 @@
 //! Rolling upgrades and rollbacks between a release and the current build.
 //!
 //! `TESTS_RELEASED_BINARY` is the path that `tests/released-binary` prints for a release. Without
-//! it, the tests use 0.1.2. Those in this file take any release.
+//! it, the tests use 0.1.2. The tests in this file work with any release.
 
 mod elections;
 mod services;
@@ -31,7 +31,7 @@ fn a_rolling_upgrade_and_rollback_cause_no_false_failure() {
 
     for binary in [None, Some(&*released)] {
         for n in 0..nodes.len() {
-            // A restart clears the node's events.
+            // Check now, because a restart clears the node's events.
             assert_no_failure(&nodes[n]);
             assert_eq!(nodes[n].terminate().0, Some(0));
             for peer in nodes.iter().filter(|peer| peer.name != nodes[n].name) {
@@ -187,7 +187,7 @@ fn assert_profile_spread(restarted: &Node, nodes: &[Node]) {
     }
 }
 
-/// The first and the last node run different versions for as long as the cluster is mixed.
+/// Uses the first and the last node, which run different versions for as long as the cluster is mixed.
 fn assert_rpcs_work(nodes: &[Node]) {
     for node in [&nodes[0], &nodes[nodes.len() - 1]] {
         node.convoke(&["cluster", "status", "--wait-converged"])

@@ -29,7 +29,7 @@ fn of_kind<'a>(account: &'a Value, kind: &str) -> Vec<&'a Value> {
 #[test]
 fn a_killed_node_is_explained_from_the_suspicion_to_the_declaration() {
     let fleet = Fleet::new();
-    // With crash hints no probe would time out.
+    // Turn crash hints off, because with them no probe would time out.
     let launch = |n| fleet.launch(n).env("CONVOKE_DETECTOR_CRASH_HINTS", "false");
     let mut members = Node::start_all((1..=6).map(launch));
     for member in &members[1..] {
@@ -45,7 +45,7 @@ fn a_killed_node_is_explained_from_the_suspicion_to_the_declaration() {
     }
 
     for asked in &members {
-        let told = eventually("every witness answers", || {
+        let told = eventually("every queried node answers", || {
             let told = account(&dead.name, asked);
             match texts(&told["asked"], "error").is_empty() {
                 true => Ok(told),
@@ -56,10 +56,11 @@ fn a_killed_node_is_explained_from_the_suspicion_to_the_declaration() {
         let mut witnesses = texts(&told["asked"], "name");
         assert_eq!(witnesses[0], asked.name);
         witnesses.sort_unstable();
-        assert_eq!(witnesses, names, "all are asked, the dead one is not");
+        assert_eq!(witnesses, names, "only the live nodes are asked");
         assert!(texts(&told["findings"], "at").is_sorted(), "{told:#}");
 
-        // A probe failed, and every reporter that a declaration names has its own finding.
+        // A probe failed, and every suspecting node that a failure declaration names has logged its
+        // own suspicion.
         let accusers = of_kind(&told, "silent");
         assert!(accusers.iter().any(|one| one["way"] == "probe"), "{told:#}");
         let accusers: Vec<&str> = accusers
@@ -117,7 +118,7 @@ fn a_suspected_node_reports_its_own_refutation() {
     members[3].freeze();
     members[0].wait_for_state(name, "suspect");
     members[3].thaw();
-    eventually("the accused has answered", || {
+    eventually("the suspected node has refuted the suspicion", || {
         let told = account(name, &members[0]);
         let denied = of_kind(&told, "denied");
         let denied = denied.iter().any(|one| one["node"] == name.as_str());

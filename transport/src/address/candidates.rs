@@ -1,7 +1,7 @@
 //! Other addresses at which to look for a peer that does not answer.
 //!
-//! Lookups run in the background and are cached, so a slow resolver never holds up a dial: its
-//! answer serves the next one.
+//! Lookups run in the background and are cached, so a slow resolver never holds up a dial. A late
+//! answer is used by the next dial.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -22,9 +22,9 @@ use crate::runtime::timeout::within;
 const REFRESH_AFTER: Duration = Duration::from_secs(2);
 /// How long a dial waits for a lookup.
 const WAIT: Duration = Duration::from_millis(250);
-/// Concurrent lookups. Further dials use the cache.
+/// Maximum number of concurrent lookups. At the limit, a dial uses only the cache.
 const LOOKUPS_MAX: usize = 8;
-/// Cached peers. A full cache is emptied.
+/// Maximum number of cached peers. A full cache is emptied.
 const PEERS_MAX: usize = 4096;
 
 #[derive(Debug)]

@@ -72,7 +72,7 @@ impl Policy {
         Some(self.complete(ip, Source::Configured).checked())
     }
 
-    /// What is probably unintended about a choice.
+    /// A warning for the operator, if the choice is probably unintended.
     pub(crate) fn warning(&self, choice: Choice) -> Option<String> {
         let Choice {
             listen,
@@ -149,7 +149,7 @@ impl Policy {
             name: self.name.clone(),
             cause,
         })?;
-        // Round-robin DNS must not move a node that is behind NAT.
+        // Sort, so that round-robin DNS does not change the chosen address of a node behind NAT.
         resolved.sort_unstable();
         let address = local
             .or_else(|| self.best(resolved.iter().copied()))
@@ -210,7 +210,7 @@ impl Policy {
         }
     }
 
-    /// Whether the name itself asks for loopback.
+    /// Whether the host in the node name is explicitly local: a loopback address or a `localhost` name.
     fn is_named_local(&self) -> bool {
         match self.name.host() {
             Host::Ip(ip) => ip.is_loopback(),

@@ -9,7 +9,7 @@ use thiserror::Error;
 
 /// The kernel's limit on an interface name.
 const NAME_BYTES_MAX: usize = 15;
-/// Addresses listed in one message.
+/// Maximum number of addresses listed in an error message.
 const SHOWN_MAX: usize = 8;
 
 /// Selects a local address by interface name (`eth1`), network (`10.0.0.0/8`) or address.
@@ -82,7 +82,7 @@ pub(super) struct Assigned {
 }
 
 impl Interfaces {
-    /// Empty where a sandbox forbids listing them.
+    /// Lists the machine's addresses. The result is empty if a sandbox forbids listing them.
     pub(crate) fn read() -> Self {
         let table = |file| std::fs::read_to_string(file).unwrap_or_default();
         let (v4, v6) = (table("/proc/net/route"), table("/proc/net/ipv6_route"));
@@ -102,8 +102,9 @@ impl Interfaces {
 
     /// Whether the address belongs to this machine. Usually needs no snapshot.
     ///
-    /// Binding is no test, because `ip_nonlocal_bind` lets any address be bound. Instead, the route
-    /// to a primary address has that address as its source.
+    /// A successful bind proves nothing, because `ip_nonlocal_bind` lets any address be bound.
+    /// Instead, this connects a UDP socket to the address: the route to an interface's primary
+    /// address has that same address as its source.
     pub(crate) fn is_local(ip: IpAddr) -> bool {
         let is_source = || {
             let socket = UdpSocket::bind((wildcard(ip), 0)).ok()?;

@@ -10,7 +10,8 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(4);
 /// Addresses kept per family for one node. Further ones are ignored.
 const ADDRESSES_MAX: usize = 16;
 
-/// The addresses of a node name's host in the resolver's order: at least one, or the reason.
+/// Resolves the host in a node name. Returns at least one address, in the resolver's order, or the
+/// reason for the failure.
 pub(crate) async fn lookup(name: &NodeName) -> Result<Vec<IpAddr>, String> {
     lookup_host(name.host(), ADDRESSES_MAX).await
 }

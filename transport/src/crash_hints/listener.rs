@@ -18,9 +18,9 @@ use super::{BANNER, OPEN_TIMEOUT, bind, descriptor, digest, is_closed_in_order};
 use crate::quic::node_state::Shared;
 use crate::runtime::timeout::within;
 
-/// Limit on connections without a proof, and separately on those with one. A further one evicts the
-/// oldest, so unauthenticated clients can neither use up descriptors nor close the connection of an
-/// observer.
+/// Limit on connections that have sent a valid proof, and separately on those that have not. At the
+/// limit, a new connection evicts the oldest of its kind, so unauthenticated clients can neither
+/// use up descriptors nor close the connection of an observer.
 const CONNECTIONS_MAX: usize = 8;
 const BACKLOG: u32 = 32;
 /// Pause after each connection, which limits the CPU time that a flood takes.
@@ -50,7 +50,7 @@ impl Listener {
         }
     }
 
-    /// Follows the gossip socket to another address.
+    /// Moves the listener to the new address of the gossip socket.
     pub(crate) fn move_to(&self, address: SocketAddr) {
         self.address.send_replace(address);
     }
@@ -135,7 +135,7 @@ struct Accepted {
 impl Accepted {
     async fn admit(mut self, shared: Arc<Shared>, proven: mpsc::Sender<Self>) {
         if let Some(Some(())) = within(OPEN_TIMEOUT, self.exchange_proofs(&shared)).await {
-            // It fails only when the node has ended.
+            // Sending fails only when the node has ended.
             let _ = proven.send(self).await;
         }
     }
@@ -159,13 +159,14 @@ impl Accepted {
 impl Drop for Accepted {
     fn drop(&mut self) {
         if self.is_leaving.load(Ordering::SeqCst) {
-            // It fails only for a connection that has ended already.
+            // A zero linger makes the close a reset. Setting it fails only if the connection has
+            // already ended.
             let _ = SockRef::from(&self.stream).set_linger(Some(Duration::ZERO));
         }
     }
 }
 
-/// At most [`CONNECTIONS_MAX`] tasks. A further one ends the oldest.
+/// At most [`CONNECTIONS_MAX`] tasks. At the limit, a new task cancels the oldest.
 #[derive(Default)]
 struct Slots(VecDeque<oneshot::Sender<()>>);
 

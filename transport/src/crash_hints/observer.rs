@@ -23,11 +23,11 @@ use crate::runtime::timeout::within;
 const RETRY_MIN: Duration = Duration::from_millis(250);
 const RETRY_MAX: Duration = Duration::from_secs(600);
 const RETRY_FACTOR: u32 = 3;
-/// Attempts to get a refusal. A dying process closes its descriptors one by one, so its listener
-/// may still accept a connection, which it then resets.
+/// Number of connection attempts to confirm that the port is closed. A dying process closes its
+/// descriptors one by one, so its listener may still accept a connection, which it then resets.
 const REFUSAL_ATTEMPTS: usize = 3;
 
-/// The tasks that watch members, one each.
+/// Runs one task for each watched member.
 #[derive(Debug)]
 pub(crate) struct Observer {
     shared: Arc<Shared>,
@@ -36,7 +36,7 @@ pub(crate) struct Observer {
     watches: Vec<Watch>,
 }
 
-/// Dropping it ends its task.
+/// The handle of the task that watches one member. Dropping the handle ends the task.
 #[derive(Debug)]
 struct Watch {
     contact: Contact,
@@ -54,7 +54,7 @@ impl Observer {
         }
     }
 
-    /// Watches exactly these members. One that restarted or moved gets a new connection.
+    /// Watches exactly these members. A member that restarted or moved gets a new connection.
     pub(crate) fn watch(&mut self, members: &[Arc<Profile>]) {
         let local = self.shared.bound().gossip.ip();
         if std::mem::replace(&mut self.local, local) != local {
@@ -108,7 +108,7 @@ impl Watch {
 async fn run(shared: Arc<Shared>, at: Contact, mut links: watch::Receiver<()>) {
     let mut retry = RETRY_MIN;
     loop {
-        // The next probe opens a gossip connection anyway.
+        // A proof needs a gossip connection. If there is none, wait: the next probe opens one anyway.
         let (pool, now) = (&shared.pool, shared.now());
         let Some(link) = (pool.best(at.id(), at.address, now)).or_else(|| pool.any(at.id(), now))
         else {
@@ -121,7 +121,7 @@ async fn run(shared: Arc<Shared>, at: Contact, mut links: watch::Receiver<()>) {
         if let Err(error) = hold(&shared, &at, link).await {
             tracing::debug!(node = %shared.name(), member = %at.name, "no crash hints from TCP {}: {error}", at.address);
         }
-        // Only a connection that lasted ends the backoff, since a firewall may reset each one.
+        // Only a long-lived connection ends the backoff, since a firewall may reset every connection.
         if began.elapsed() > retry.max(2 * OPEN_TIMEOUT) {
             retry = RETRY_MIN;
         }

@@ -37,7 +37,8 @@ use crate::security::CredentialError;
 const BACKDATE: Duration = Duration::from_secs(300);
 const LIFETIME_MAX: Duration = Duration::from_secs(100 * 365 * 86_400);
 
-/// An open CA directory. Other processes wait to open it until this is dropped.
+/// An open CA directory. The directory is locked: other processes wait to open it until this value
+/// is dropped.
 pub struct Authority {
     directory: PathBuf,
     issuer: Issuer<'static, KeyPair>,
@@ -220,7 +221,7 @@ impl Authority {
     /// Revokes the node certificates in a PEM file. Returns how many were not revoked before.
     ///
     /// # Errors
-    /// If another CA issued it, or the revocation list cannot be updated.
+    /// If another CA issued all of them, or the revocation list cannot be updated.
     pub fn revoke_file(&self, path: &Path) -> Result<usize, CaError> {
         let mut all = PemFile::read("the certificate to revoke", path)?.certificates(64)?;
         match all.iter().any(|der| certified_name(der).is_ok()) {
@@ -280,7 +281,8 @@ impl Authority {
         let params = CertificateRevocationListParams {
             this_update: now - BACKDATE,
             next_update: date(validity(&self.certificate).until).max(now),
-            // Entries are never dropped, so their number only grows.
+            // A CRL number must increase. The number of entries does, because entries are never
+            // dropped.
             crl_number: SerialNumber::from(revoked.len() as u64 + 1),
             issuing_distribution_point: None,
             revoked_certs: revoked.iter().map(entry).collect(),
@@ -306,7 +308,7 @@ impl Issued {
     }
 }
 
-/// Unique to the key, so that two CAs can be trusted side by side.
+/// The CA's common name. It is unique to the key, so that two CAs can be trusted side by side.
 fn common_name(key: &KeyPair) -> String {
     format!("Convoke CA {}", fingerprint(key.der_bytes()))
 }

@@ -107,12 +107,12 @@ impl Identity {
         self.initial.clone()
     }
 
-    /// Applies to every handshake that starts from now on.
+    /// Replaces the credentials for every handshake that starts from now on.
     pub(crate) fn replace(&self, credentials: Credentials) {
         self.current.store(Arc::new(credentials));
     }
 
-    /// TLS settings for the port of `alpn`, with the other protocols that it serves.
+    /// TLS settings for the port that serves `alpn`. They also accept that port's other protocols.
     pub(crate) fn tls_server(&self, alpn: &[u8]) -> Arc<dyn quinn::crypto::ServerConfig> {
         let mut protocols = vec![alpn.to_vec()];
         if alpn == GOSSIP_ALPN {
@@ -165,8 +165,9 @@ pub fn server_name(id: NodeId) -> String {
 
 /// The name of the node at the other end of a connection that an [`Identity`] has authenticated.
 ///
-/// This is the name in the peer's certificate or, under a
-/// [`NameBinding`](crate::security::NameBinding), the one that the handshake has checked against it.
+/// This is the name in the peer's certificate. Under a
+/// [`NameBinding`](crate::security::NameBinding), it is the name that the peer stated and that the
+/// handshake checked against the certificate.
 ///
 /// # Errors
 /// If the handshake is incomplete, or the certificate does not identify exactly one node.
@@ -179,7 +180,8 @@ pub fn peer_name(connection: &quinn::Connection) -> Result<NodeName, Unnamed> {
     }
 }
 
-/// Whether a certificate is from a CA and has no `convoke://` URI, which would take precedence.
+/// Whether name bindings apply to a certificate: it is from a CA and has no `convoke://` URI. Such
+/// a URI would take precedence over any binding.
 fn is_bindable(certificate: &webpki::Cert<'_>) -> bool {
     let mut uris = certificate.valid_uri_names();
     !shared_secret::is_issuer_of(certificate) && !uris.any(|uri| uri.starts_with("convoke://"))
@@ -201,7 +203,7 @@ pub(crate) fn certified_name(certificate: &CertificateDer<'_>) -> Result<NodeNam
         return Err(Unnamed);
     };
     let name: NodeName = name.parse().map_err(|_| Unnamed)?;
-    // A CA may add further names for other uses.
+    // Check the DNS name only in a derived certificate. A CA may add further names for other uses.
     let is_consistent = !shared_secret::is_issuer_of(&certificate)
         || certificate
             .valid_dns_names()
@@ -326,7 +328,7 @@ mod tests {
         assert_ne!(
             reset(&a, false).1,
             reset(&a, true).1,
-            "each port has its own"
+            "each port has its own reset key"
         );
         assert_ne!(
             a.certificate(),

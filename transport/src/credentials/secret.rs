@@ -26,7 +26,8 @@ pub(crate) use keys::DerivedKeys;
 
 /// The length of a secret in bytes.
 pub const SECRET_BYTES: usize = 32;
-/// Fewer distinct bytes mean a repeated pattern. 32 random bytes have about 30.
+/// A secret with fewer distinct byte values than this is taken for a repeated pattern. 32 random
+/// bytes have about 30 distinct values.
 const DIFFERENT_BYTES_MIN: usize = 12;
 
 /// The cluster secret. It is erased from memory when dropped, and `Debug` does not show it.
@@ -93,10 +94,11 @@ impl Secret {
     /// Reads a secret file of at most 64 KiB, and returns its active secret. Blocks.
     ///
     /// # Errors
-    /// If the file is missing, unreadable, malformed or weak, or if it is exposed: anyone but
-    /// its owner may write it, or all users may read it. The latter is accepted on a read-only
-    /// mount and under `/run/secrets`, where container runtimes choose the mode. Its group may write
-    /// it in a directory of that group that is set-group-ID or group-writable, as a pod's volume is.
+    /// If the file is missing, unreadable, malformed or weak, or if it is exposed: anyone but its
+    /// owner may write it, or all users may read it. There are two exceptions. A world-readable
+    /// file is accepted on a read-only mount and under `/run/secrets`, where container runtimes
+    /// choose the mode. A group-writable file is accepted if its directory has the same group and
+    /// is set-group-ID or group-writable, as a pod's volume is.
     pub fn load(path: &Path) -> Result<Self, SecretError> {
         let keyring = Keyring::load(path).map_err(|error| error.into_secret_error(path))?;
         Ok(keyring.active().clone())
@@ -310,7 +312,7 @@ mod tests {
         let (kept, new) = Secret::load_or_create(&path).unwrap();
         assert!(!new && kept == made);
         let entries = fs::read_dir(path.parent().unwrap()).unwrap().count();
-        assert_eq!(entries, 1, "the file beside is gone");
+        assert_eq!(entries, 1, "the temporary file is gone");
     }
 
     #[test]

@@ -96,10 +96,11 @@ pub struct PkiFiles {
 /// separately. A source is an IPv4 address or an IPv6 /64 network. A limit of 0 counts as 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Inbound handshakes in progress; more wait. From a quarter of this number, clients must first
-    /// prove their address with a QUIC Retry. Default 256.
+    /// Inbound handshakes in progress; further ones wait. Once a quarter of this number are in
+    /// progress, clients must first prove their address with a QUIC Retry. Default 256.
     pub handshakes: u32,
-    /// Handshakes in progress from one source; more are ignored until they are repeated. Default 64.
+    /// Handshakes in progress from one source; further ones are ignored until the client
+    /// retransmits. Default 64.
     pub handshakes_per_source: u32,
     /// Open inbound connections from one source; more are closed. Default 256.
     pub connections_per_source: u32,
@@ -125,7 +126,7 @@ pub struct CredentialStatus {
     pub authorities: Vec<String>,
     /// Its certificate, if it has one from a CA.
     pub certificate: Option<CertificateStatus>,
-    /// The number of entries in those of its revocation lists that a known CA has signed.
+    /// The number of entries in its revocation lists, counting only lists that a known CA has signed.
     pub revoked: u64,
     /// Why its files could not be reloaded. It keeps using the previous credentials.
     pub reload_error: Option<String>,
@@ -137,9 +138,10 @@ pub struct CredentialStatus {
 pub struct CertificateStatus {
     /// Which of [`CredentialStatus::authorities`] it chains to.
     pub authority: String,
-    /// When the first certificate of its chain expires, in seconds since 1970.
+    /// The earliest expiry time of any certificate in its chain, in seconds since 1970.
     pub expires: u64,
-    /// When warnings begin: with a fifth of that certificate's lifetime left, or 14 days if less.
+    /// When expiry warnings begin: a fifth of that certificate's lifetime before it expires, but at
+    /// most 14 days before.
     pub renew_after: u64,
 }
 

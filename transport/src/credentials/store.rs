@@ -1,6 +1,6 @@
 //! Loads a node's credentials from its [`Security`] settings, and replaces them while it runs.
 //!
-//! A change takes effect whole or not at all. Methods that touch files block.
+//! A change takes effect completely or not at all. The methods that access files are blocking.
 
 mod stamp;
 mod step;
@@ -79,7 +79,7 @@ impl CredentialStore {
         credentials.pki.iter().flat_map(Pki::concerns).collect()
     }
 
-    /// Switches to other settings, or loads the files of the same ones again.
+    /// Applies these settings. Their files are loaded again even if the settings have not changed.
     pub(crate) fn set(&self, settings: Security) -> Result<(), CredentialError> {
         self.apply(&mut self.lock(), Arc::new(settings))?;
         self.reconfigured.notify_one();
@@ -110,13 +110,13 @@ impl CredentialStore {
         }
     }
 
-    /// Takes a step of a rotation: first on disk, then in effect.
+    /// Applies a rotation step: writes the secret file first, and then reloads the credentials from it.
     pub(crate) fn rotate(&self, step: &Step) -> Result<(), StepError> {
         let (mut loaded, settings) = (self.lock(), self.settings());
         let path = secret_file(&settings).ok_or(StepError::NoFile)?;
         let failed = |error: &dyn std::fmt::Display| StepError::Failed(error.to_string());
         let unwritten = |error| failed(&format!("cannot update {}: {error}", path.display()));
-        // Nodes on one host may share the file.
+        // Lock the directory, because nodes on one host may share the file.
         let _exclusive = file::lock_directory(path).map_err(unwritten)?;
         let before = load_regular(path).map_err(|error| failed(&error))?;
         let after = step.apply(before.clone())?;
@@ -200,7 +200,7 @@ fn load(
     ))
 }
 
-/// A running node does not change to a certificate that peers would reject.
+/// Loads the PKI files. Fails if a running node would change to a certificate that peers would reject.
 fn load_pki(
     name: &NodeName,
     bindings: &[NameBinding],
@@ -223,7 +223,7 @@ fn load_pki(
     }
 }
 
-/// Opening a pipe would wait for a writer.
+/// Loads a keyring only from a regular file, because opening a pipe would wait for a writer.
 fn load_regular(path: &Path) -> Result<Keyring, KeyringError> {
     if path.metadata().is_ok_and(|file| !file.is_file()) {
         let (action, path) = ("read", path.into());

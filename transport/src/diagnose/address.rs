@@ -129,7 +129,8 @@ impl Diagnoser<'_> {
     }
 }
 
-/// The first attempt to reach the node; otherwise the earliest of those that got furthest.
+/// Runs the attempts concurrently, and returns the first that reaches the node. If none does,
+/// returns the attempt that got furthest, and on a tie the earliest in the list.
 async fn best(
     name: &NodeName,
     attempts: impl Iterator<Item = impl Future<Output = Findings>>,
@@ -145,7 +146,7 @@ async fn best(
         }
         failures.push((index, findings));
     }
-    // A refused handshake says more than another node at a stale address.
+    // A refused handshake is more informative than an answer from another node at a stale address.
     let furthest = failures.into_iter().max_by_key(|(index, findings)| {
         (
             findings.first_failure() > Some(Check::Udp) && !findings.is_wrong_address(),

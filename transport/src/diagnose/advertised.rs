@@ -1,7 +1,7 @@
 //! Checks the local node's advertised address when a peer sees the node at a different one.
 //!
-//! That is normal behind NAT, where the advertised address may not be reachable from inside. Only
-//! a definite fault is reported; silence is not one.
+//! That is normal behind NAT, where the advertised address may not be reachable from inside. So
+//! only a definite fault is reported, and a lack of response is ignored.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -9,7 +9,7 @@ use crate::runtime::timeout::within;
 /// Long enough for one retransmission of the SYN.
 const TIMEOUT: Duration = Duration::from_millis(1200);
 
-/// A clause about the path to `to`.
+/// Tests the TCP port at `to`, and describes the result as a clause for the output of the `udp` check.
 pub(super) async fn describe(is_enabled: bool, local: IpAddr, to: SocketAddr) -> String {
     if !is_enabled {
         return "crash hints are off on this node".to_owned();

@@ -52,9 +52,9 @@ pub enum Check {
     /// The peer can open a connection to this node. Only a running node tests this, and only if it
     /// advertises the source address of its packets.
     Return,
-    /// The peer answers on its RPC port, which carries keys, events, queries and calls, and reaches
-    /// that of this node if it is a member. A node can join without it. Not tested for a peer that
-    /// is neither a member nor of version 0.1.3 or later.
+    /// The peer answers on its RPC port, which carries keys, events, queries and calls, and can
+    /// reach this node's RPC port if this node is a member of its cluster. A node can join even if
+    /// this check fails. Tested only if the peer is a member or runs version 0.1.3 or later.
     Rpc,
 }
 

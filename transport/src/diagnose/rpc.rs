@@ -32,7 +32,8 @@ impl Diagnoser<'_> {
                 ),
             });
         }
-        // The peer's probe says something about this port only if that of the gossip port arrived.
+        // The peer's failed probe of this node's RPC port is meaningful only if its probe of the
+        // gossip port arrived.
         let returns = |step: &_| matches!(step, (Check::Return, Outcome::Good(_)));
         let unreached = findings.rpc.and_then(|rpc| rpc.unreached);
         Some(

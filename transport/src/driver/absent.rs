@@ -17,7 +17,7 @@ pub(crate) struct AbsentRecord {
     cluster: ClusterId,
     reaped: Absentees,
     has_changed: bool,
-    /// Absent without a data directory.
+    /// `None` without a data directory.
     writer: Option<AbsentWriter>,
 }
 
@@ -72,7 +72,7 @@ impl AbsentRecord {
         self.has_changed = true;
     }
 
-    /// Ends the entry of a member that has returned or was removed.
+    /// Drops the entry of a member that has returned or was removed.
     pub(super) fn on_changed(&mut self, engine: &Engine, id: NodeId) {
         let Some(entry) = self.reaped.get(id) else {
             return;

@@ -18,8 +18,8 @@ use crate::quic::node_state::Shared;
 
 /// Time limit of one callback. It leaves room within the 10 s limit of a join.
 const CALLBACK_TIMEOUT: Duration = Duration::from_secs(8);
-/// The same, including its time in the queue. A callback that blocks its thread cannot be
-/// cancelled, so it holds up the queue.
+/// Time limit of one callback, including its time in the queue. A callback that blocks its thread
+/// cannot be cancelled, so it holds up the queue.
 const QUEUED_TIMEOUT: Duration = CALLBACK_TIMEOUT.saturating_mul(2);
 /// Callbacks that may be queued behind the running one.
 const CALLS_MAX: usize = 16;
@@ -102,7 +102,8 @@ async fn run(callbacks: Callbacks, mut calls: mpsc::Receiver<Queued>) {
             task.abort();
             let _ = task.await;
         }
-        // Not one of the node's tasks: a callback may shut the node down and wait for that.
+        // Spawn it outside the node's tasks, because a callback may shut the node down and wait for
+        // those tasks to end.
         let mut task = tokio::spawn(callback);
         match timeout(CALLBACK_TIMEOUT, &mut task).await {
             Ok(Ok(())) => {}
@@ -118,7 +119,8 @@ async fn run(callbacks: Callbacks, mut calls: mpsc::Receiver<Queued>) {
     }
 }
 
-/// The future also calls the closure, which can panic or block before it returns its own future.
+/// A future that runs the callback for `call`, if one is set. The closure is called inside that
+/// future, because it can panic or block before it returns a future of its own.
 fn bind(callbacks: &Callbacks, call: Call) -> Option<BoxFuture> {
     Some(match call {
         Call::Prepare(change) => {

@@ -12,7 +12,8 @@ use crate::quic::address_of;
 
 impl Driver {
     pub(super) fn on_command(&mut self, now: Instant, command: Command) {
-        // The end of an earlier join or leave must not be taken for the end of this command.
+        // Drain first, so that the end of an earlier join or leave is not taken for the end of this
+        // command.
         self.drain();
         match command {
             Command::Join(target, reply) => match self.engine.join(now, target) {

@@ -115,7 +115,8 @@ impl Driver {
                 }
                 // Most nodes have no connection to this member.
                 if self.shared.pool.knows(id) {
-                    // A leaving voter needs its connections for a vote. It redials for a slow one.
+                    // A leaving voter needs its connections for a vote. If the vote takes longer
+                    // than this, the voter dials again.
                     let linger = match event {
                         Event::MemberLeft(_) => self.engine.config().leave_linger.saturating_mul(2),
                         _ => Duration::ZERO,

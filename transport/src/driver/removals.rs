@@ -1,8 +1,8 @@
 //! Enforces [`Security::force_leave_by`] on the packets that reach the engine.
 //!
-//! A removal is not signed, and any member may relay it. So it is believed only from a permitted
-//! node. On hearing it from another, this node asks a permitted member for its record of the name,
-//! and the answer carries the removal if it is genuine.
+//! A removal is not signed, and any member may relay it. So it is accepted only from a permitted
+//! node. When any other node sends a removal, this node asks a permitted member for its record of
+//! the name, and the answer carries the removal if it is genuine.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,7 +17,8 @@ use crate::security::Security;
 
 /// Minimum time between two queries about one name.
 const QUERY_INTERVAL: Duration = Duration::from_secs(1);
-/// Names queried within [`QUERY_INTERVAL`]. Anti-entropy brings up the others again.
+/// Maximum number of names queried within [`QUERY_INTERVAL`]. Further removals are ignored until
+/// anti-entropy delivers them again.
 const QUERIED_MAX: usize = 256;
 
 /// When each name was last queried.

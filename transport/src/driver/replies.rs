@@ -23,7 +23,7 @@ pub(crate) struct Replies {
     joining: Option<Reply<Result<(), JoinError>>>,
     /// Shutdowns can overlap a leave and each other. One signal ends them all.
     leaving: Vec<(Departure, Reply<Result<(), LeaveError>>)>,
-    /// Each ends within `suspicion_max` of the last command for its member.
+    /// Each removal ends within `suspicion_max` of the last command to remove that member.
     removing: Vec<(NodeName, RemovalReply)>,
 }
 
@@ -71,8 +71,9 @@ impl Replies {
         }
     }
 
-    /// A leave that a shutdown overtook has not `withdrawn` the node, which will rejoin at its next
-    /// start. That reply is dropped, so its caller sees that the node has stopped.
+    /// `withdrawn` is false if a shutdown overtook the leave, and the node will then rejoin at its
+    /// next start. In that case the reply to the leave is dropped, so its caller sees that the node
+    /// has stopped.
     pub(crate) fn end_leave(&mut self, withdrawn: bool) {
         for (departure, reply) in std::mem::take(&mut self.leaving) {
             match departure {

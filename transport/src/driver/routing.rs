@@ -1,7 +1,7 @@
 //! Chooses the connection for a packet, and handles the outcome of dials.
 //!
-//! A member is dialed at its advertised address. A working connection from another address carries
-//! its packets meanwhile, and for good if the dial fails.
+//! A member is dialed at its advertised address. Meanwhile, its packets use any working connection
+//! with it at another address. If the dial fails, they keep using that connection.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,7 +15,8 @@ use crate::quic::link::Link;
 
 impl Driver {
     pub(super) fn transmit(&mut self, now: Instant, to: Target, class: Class, bytes: Vec<u8>) {
-        // A seed with another name or secret ignores reset probes, and would count as silent.
+        // Send no reset probes while the node waits for its seeds. A seed with another name or
+        // secret ignores them, and would count as silent.
         self.dials.allow_reset_probes(!self.engine.awaits_seeds());
         let Target::Node(contact) = &to else {
             return self.dials.send(to, class, bytes);
@@ -29,7 +30,8 @@ impl Driver {
             }
             return;
         };
-        // Under overload, a silent connection is more likely to be slow than dead.
+        // Redial a silent connection, except under overload, when it is more likely to be slow than
+        // dead.
         if class == Class::Reliable
             && self.engine.slowdown() == 1
             && link.liveness().is_stale(now)
@@ -120,7 +122,8 @@ impl Driver {
             .is_some_and(|member| member.is_present() && member.profile.address == contact.address)
     }
 
-    /// A working connection to a live member, for packets to its advertised address.
+    /// A working connection to a live member, to use in place of a connection to its advertised
+    /// address.
     fn substitute(&self, now: Instant, to: &Contact) -> Option<Arc<Link>> {
         let cluster = self.engine.membership().cluster.tag();
         let link = self.shared.pool.working(to.id(), cluster, now);

@@ -1,7 +1,7 @@
 //! Runs the application's campaigns, each in a task that outlives its caller.
 //!
-//! The engine has one campaign per name, so those of one name take turns. The task ends the
-//! engine's campaign however the caller goes away.
+//! The engine has one campaign per name, so the application's campaigns for the same name take
+//! turns. The task ends the engine's campaign no matter how the caller goes away.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -16,11 +16,12 @@ use crate::command::{Command, Reply};
 use crate::quic::node_state::Shared;
 use crate::runtime::clock::Awake;
 
-/// The most campaigns of one node, including those that wait for another of their name.
+/// Maximum number of campaigns on one node, including those that wait behind another for the same name.
 const QUEUED_MAX: u32 = 16 * ELECTIONS_MAX as u32;
 /// How often a leader checks whether the host was suspended, which stops all timers.
 const SUSPEND_CHECK: Duration = Duration::from_millis(200);
-/// How long a recall then waits for the engine to abandon the leases.
+/// How long a recall waits for the engine to abandon the leases, if the guards were not dropped in
+/// time.
 const ABANDON_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Turn = tokio::sync::Mutex<()>;
@@ -34,9 +35,9 @@ pub(crate) struct Campaigns {
     turns: Mutex<BTreeMap<ElectionName, Weak<Turn>>>,
     /// Why the campaigns must end.
     recall: watch::Sender<Option<Loss>>,
-    /// How long a recall waits for the guards.
+    /// How long a recall waits for the guards to be dropped.
     recall_timeout: Duration,
-    /// Set when that time has passed.
+    /// Set when `recall_timeout` has passed.
     overdue: watch::Sender<bool>,
     /// The node is about to join another cluster. Leaders must hand over, and candidates wait.
     moving: watch::Sender<bool>,
@@ -92,8 +93,8 @@ impl Campaigns {
         Ok(outcome)
     }
 
-    /// Asks every leader to hand over, and waits for the guards. Refuses new campaigns until
-    /// [`Self::reopen`].
+    /// Asks every leader to hand over, and waits until the guards are dropped. Refuses new
+    /// campaigns until [`Self::reopen`].
     pub(crate) async fn recall(&self, reason: Loss) {
         self.recall.send_if_modified(|recall| {
             *recall != Some(Loss::Draining) && recall.replace(reason) != Some(reason)
@@ -116,7 +117,7 @@ impl Campaigns {
     }
 
     /// Asks every leader to hand over before a join, and holds candidates until [`Self::end_move`].
-    /// The future waits for the guards, as long as a recall does.
+    /// The future waits until the guards are dropped, for at most `recall_timeout`.
     pub(crate) fn begin_move(self: &Arc<Self>) -> impl Future<Output = ()> + use<> {
         self.moving.send_replace(true);
         let campaigns = self.clone();

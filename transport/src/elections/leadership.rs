@@ -20,7 +20,7 @@ pub struct Leadership {
     grant: Grant,
     awake: Awake,
     term: watch::Receiver<Term>,
-    /// Dropped to resign, and used to abandon.
+    /// Dropping this sender resigns. Sending on it abandons the lease.
     abandon: oneshot::Sender<()>,
 }
 
@@ -53,7 +53,7 @@ pub enum Loss {
     /// The node has moved to another cluster or was removed from its own, or its cluster has merged
     /// with one that gave a higher token.
     ClusterChanged,
-    /// The node has stopped. No other leads before [`Leadership::remaining`] has passed.
+    /// The node has stopped. No other node leads before [`Leadership::remaining`] has passed.
     Stopped,
 }
 
@@ -97,8 +97,8 @@ impl Leadership {
         self.loss().is_none()
     }
 
-    /// For how long from now no other node can lead. A renewal, every third of the lease, brings it
-    /// back to nine tenths of the lease.
+    /// For how long from now no other node can lead. The node renews the lease after each third of
+    /// its length, which resets this time to nine tenths of the lease.
     pub fn remaining(&self) -> Duration {
         let until = self.term.borrow().until;
         match self.awake.has_slept() {
@@ -142,8 +142,8 @@ impl Leadership {
         while term.changed().await.is_ok() {}
     }
 
-    /// Stops renewing without a release, for work that cannot be known to have stopped. No other
-    /// node leads before [`Leadership::remaining`] has passed.
+    /// Stops renewing the lease without releasing it. Use this if you cannot be sure that the work
+    /// has stopped. No other node leads before [`Leadership::remaining`] has passed.
     pub fn abandon(self) {
         // An error means that the lease is no longer renewed anyway.
         let _ = self.abandon.send(());

@@ -27,7 +27,7 @@ const LOCAL: [u32; 8] = [
     0x0102_1994,
     0x8584_58f6,
 ];
-/// Symbolic links that are followed for one file.
+/// Maximum number of symbolic links that are followed for one file.
 const LINKS_MAX: usize = 40;
 
 static INSTANCE: LazyLock<io::Result<Arc<File>>> = LazyLock::new(|| {
@@ -46,7 +46,8 @@ static INSTANCE: LazyLock<io::Result<Arc<File>>> = LazyLock::new(|| {
     Ok(instance)
 });
 
-/// Returns after an event or a change of the mount table. A mount over a watched path causes no event.
+/// Returns after an event or a change of the mount table. The mount table is watched too, because a
+/// mount over a watched path causes no inotify event.
 fn wait(mut events: &File, mounts: &File) -> io::Result<()> {
     let mut sources = [
         PollFd::new(events, PollFlags::IN),

@@ -108,7 +108,7 @@ fn membership(view: &View, stats: &NodeStats, out: &mut Writer<'_>) -> fmt::Resu
     out.gauges("members", "Members, including this node", "state", &members)?;
     let events: Vec<_> = stats.events.iter().collect();
     out.counters("events", "Membership events", "kind", &events)?;
-    // A sample is a 64-bit float, which holds 53 bits exactly.
+    // Keep the top 53 bits, which is as many as a sample's 64-bit float holds exactly.
     let fingerprint = view.fingerprint().0 >> 11;
     out.gauge(
         "view_fingerprint",

@@ -41,7 +41,7 @@ fn new_nodes_with_another_secret_or_wrong_seed_names_form_no_second_cluster() {
     };
     let mut new = start([4, 5], "", |launch| launch.at_home("other"));
     new.extend(start([6, 7], "wrong-", |launch| launch));
-    // Longer than a silent seed is awaited.
+    // Observe for longer than a new node waits for a silent seed.
     for _ in 0..3 {
         expect_unreached(&new);
     }

@@ -1,4 +1,5 @@
-//! A cluster forms once, a node that does not know says so, and identity mistakes are reported.
+//! A cluster forms only once, a node that has not reached its cluster says so, and identity
+//! mistakes are reported.
 
 mod answers;
 mod founding;
@@ -10,7 +11,7 @@ use convoke_tests::{Launch, Network, Node, eventually, throughout};
 
 use crate::voting::support::{short_timers, wait_until_settled};
 
-/// Many times as long as nodes that have met take to form a cluster.
+/// Much longer than it takes nodes to form a cluster once they have met.
 const OBSERVATION: Duration = Duration::from_secs(3);
 
 /// The node of host `n`, with the first `seeds` hosts as its seeds.
@@ -19,7 +20,7 @@ fn launch(network: &Network, n: u8, seeds: u8) -> Launch {
     short_timers(network.launch(n)).args(&["--seed", &seeds])
 }
 
-/// Three nodes with the key `k`, started as `change` says.
+/// Starts three nodes with `change` applied to each launch, and writes the key `k`.
 fn form(network: &Network, change: impl Fn(Launch) -> Launch) -> Vec<Node> {
     let nodes = Node::start_all((1..=3).map(|n| change(launch(network, n, 3))));
     wait_until_settled(&nodes);
@@ -38,7 +39,8 @@ fn wait_for_value(nodes: &[Node], value: &str) {
     }
 }
 
-/// Checks that no interface of these nodes answers for the cluster, now and for a while.
+/// Checks for a while that these nodes report `not_reached`, and answer 503 to requests about the
+/// cluster.
 fn expect_unreached(nodes: &[Node]) {
     throughout("the nodes do not answer", OBSERVATION, || {
         nodes.iter().try_for_each(|node| {

@@ -1,4 +1,4 @@
-//! The checks of the configuration.
+//! Health checks that are defined in the configuration file.
 
 use std::fs;
 use std::net::TcpListener;
@@ -19,7 +19,7 @@ fn each_kind_of_check_holds_its_tags_while_it_passes_and_hung_ones_delay_nothing
         .with_https(&authority.issue("web", Some(ip.into())))
         .start();
     let plain = fleet.start(3);
-    // It never accepts, so connections succeed and requests hang.
+    // This listener never calls `accept`, so connections succeed and requests hang.
     let listener = TcpListener::bind((ip, 0)).unwrap();
     let (silent, http) = (listener.local_addr().unwrap(), plain.http_address());
     let (file, ca) = (fleet.folder().join("healthy"), authority.certificate());

@@ -1,4 +1,4 @@
-//! A real HAProxy without checks of its own follows `run` commands through DNS.
+//! A real HAProxy, without health checks of its own, finds the services of `convoke run` through DNS.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read as _, Write as _};
@@ -15,7 +15,7 @@ use super::{signal, wait_for_check};
 use crate::dns_interface::{PORT, recipe, server};
 use crate::elections::Process;
 
-/// Answers every request with its number, and exits at once on SIGTERM.
+/// A web server that answers every request with the server's number, and exits at once on SIGTERM.
 const WEB_SERVER: &str = r#"
 import os, socketserver, sys
 class Handler(socketserver.StreamRequestHandler):
@@ -28,7 +28,7 @@ print("pid", os.getpid(), flush=True)
 server.serve_forever()
 "#;
 
-/// The number of the server that answers.
+/// Sends a request through the proxy, and returns the number of the server that answers.
 fn request(proxy: &str, timeout: Duration) -> io::Result<u8> {
     let (mut stream, mut response) = (TcpStream::connect(proxy)?, String::new());
     stream.set_read_timeout(Some(timeout))?;

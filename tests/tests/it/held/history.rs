@@ -1,7 +1,7 @@
 //! Seeded histories of killed and frozen commands, clients and agents.
 //!
 //! Invariant: once the faults have been noticed, every working agent sees a tag on a running member
-//! if and only if its command, its `run` process and its agent all work.
+//! if and only if the service's command, its `run` process and its agent all work.
 
 use convoke_tests::{Fleet, Node, eventually, rounds};
 use rustix::process::Signal;
@@ -24,7 +24,7 @@ struct Service {
 struct History {
     fleet: Fleet,
     agents: Vec<Node>,
-    /// At most one agent is frozen or has exited.
+    /// The agent that is frozen or has exited. There is at most one at a time.
     faulty: Option<usize>,
     services: [Option<Service>; SERVICES],
 }

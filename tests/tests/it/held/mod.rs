@@ -29,7 +29,8 @@ fn signal(process: u64, signal: Signal) {
     kill_process(pid(process), signal).expect("the test has started it");
 }
 
-/// The tags of `member` as `observer` sees them, such as `a=1 b=2`, if it is running.
+/// The tags of `member` as `observer` sees them, such as `a=1 b=2`. `None` if the member is not
+/// running.
 fn tags(observer: &Node, member: &Node) -> Result<Option<String>, String> {
     let seen = observer
         .api()

@@ -64,7 +64,8 @@ fn every_get_but_the_probes_is_guarded() {
     }
 }
 
-/// Istio connects from 127.0.0.6 to the pod's address, and Linkerd did from and to 127.0.0.1.
+/// Istio's sidecar connects from 127.0.0.6 to the pod's address. Linkerd's used to connect from
+/// 127.0.0.1 to 127.0.0.1.
 #[test]
 fn a_sidecar_does_not_make_a_remote_request_local() {
     let (network, pod) = (Network::new(1), Network::address(1).to_string());
@@ -141,7 +142,7 @@ fn only_trusted_hosts_and_origins_are_accepted() {
         api.expect(status, &leave);
         api.expect(409, &leave.header("X-Convoke-Dashboard", "1"));
     }
-    // Another origin can add that header only if this request succeeds.
+    // A page of another origin can send `X-Convoke-Dashboard` only if this CORS preflight succeeds.
     let mut preflight = Request::get("/v1/cluster/leave")
         .header("Origin", "http://other.example")
         .header("Access-Control-Request-Headers", "x-convoke-dashboard");

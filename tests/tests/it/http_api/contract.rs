@@ -28,7 +28,7 @@ impl Api {
         }
     }
 
-    /// The documented paths that have this method, given in lower case.
+    /// The documented paths that support `method`, which must be in lower case.
     pub(super) fn paths(&self, method: &str) -> Vec<String> {
         let paths = entries(&self.document["paths"]);
         paths

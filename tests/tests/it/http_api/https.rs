@@ -157,7 +157,8 @@ fn a_renewed_certificate_is_served_and_unusable_files_are_not() {
     assert_eq!(node.metric(RELOAD_FAILING), Ok(0));
     assert!(trusts(&second) && !trusts(&first));
 
-    // One file with both, as some tools write it, with a byte order mark and no line break between.
+    // Some tools write the key and the certificate to one file, with a byte order mark and no line
+    // break between them.
     let again = issue(&first, "again");
     let both = format!(
         "\u{feff}{}{}",
@@ -218,7 +219,7 @@ fn config_check_reports_what_a_start_refuses_or_warns_of() {
         (cert, &bad_key, 78, ["http.key", "unsupported type"]),
         (cert, &encrypted, 78, ["http.key", "decrypt"]),
         (fleet.folder(), key, 78, ["http.cert", "regular file"]),
-        // The file may exist where the node starts.
+        // A missing file is only a warning, because it may exist on the host that runs the node.
         (cert, missing, 0, ["http.key", "no such file"]),
     ] {
         let mut launch = fleet.launch(1);

@@ -113,7 +113,7 @@ fn idle_clients_lock_out_neither_the_operator_nor_the_probes() {
 
     api.expect(409, &Request::post("/v1/cluster/leave", "").token(&token));
     for path in ["/livez", "/readyz", "/metrics"] {
-        // A connection that is locked out fails the first attempt; only a 503 is retried.
+        // The retry only waits out a 503. A locked-out connection fails the test at once.
         wait_for(&200, || api.send(&Request::get(path)).status);
     }
     assert_eq!(events.clone().token(&token).open(api.address).0.status, 200);
@@ -135,7 +135,7 @@ fn clients_cannot_use_up_a_low_limit_on_open_files() {
     let clients = (0..150).map(|_| {
         let mut local = UnixStream::connect(&socket).unwrap();
         let mut tcp = TcpStream::connect(api.address).unwrap();
-        // Either may have been evicted already.
+        // The node may already have evicted either connection.
         let _ = (local.write_all(request), tcp.write_all(request));
         (local, tcp)
     });
@@ -163,7 +163,7 @@ fn probes_answer_while_other_clients_hold_every_descriptor() {
     let _clients = Vec::from_iter((0..100).map(|_| TcpStream::connect(dns).unwrap()));
     wait_for(&true, || node.descriptors() >= limit);
     for _ in 0..3 {
-        // A connection that is locked out fails the first attempt; only a 503 is retried.
+        // The retry only waits out a 503. A locked-out connection fails the test at once.
         wait_for(&200, || api.send(&Request::get("/livez")).status);
         api.expect(200, &Request::get("/v1/node").token(&token));
         node.convoke(&["health", "--live", "--wait", "1m"])

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::contract::{Api, list};
 use super::services::request;
 
-/// With values of 65,000 bytes, this fills the default state.
+/// With values of 65,000 bytes, this many keys almost reach the default size limit of the state.
 const KEYS: usize = 250;
 
 /// Sets `k000` and the following keys to 65,000 bytes each.

@@ -14,8 +14,8 @@ fn import(fleet: &Fleet, node: &Node, content: impl AsRef<[u8]>) -> Run {
     node.convoke(&["kv", "import", file.to_str().expect("UTF-8")])
 }
 
-/// Pipes `start`, then `repeated` until the command exits. Returns its exit code and stderr, and
-/// the number of bytes that it took.
+/// Writes `start` to the stdin of `kv import`, and then `repeated` until the command exits. Returns
+/// its exit code, its stderr, and the number of repeated bytes that were written.
 fn import_stream(fleet: &Fleet, start: &str, repeated: &str) -> (Option<i32>, String, usize) {
     let mut command = fleet.command(&["kv", "import", "-"]);
     command.stdin(Stdio::piped()).stderr(Stdio::piped());

@@ -9,7 +9,7 @@ pub(super) fn import(text: &str) -> Run {
     config(&["import"], text)
 }
 
-/// The output, which must pass `config check` without a warning.
+/// Parses the output of an import, which must pass `config check` without a warning.
 #[track_caller]
 pub(super) fn converted(imported: &Run) -> Table {
     let text = &imported.expect_code(0).stdout;

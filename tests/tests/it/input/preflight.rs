@@ -1,4 +1,4 @@
-//! `config check` reports what a start refuses or warns of, in the same words.
+//! `config check` reports the same errors and warnings as a starting node, in the same words.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

@@ -13,7 +13,7 @@ const BASE64: &str = "+/G1hPBxAPrEXDq9di/KCIggDvJgysPdgvBBnDqZUbA=";
 
 fn store(fleet: &Fleet, content: impl AsRef<[u8]>, mode: u32) {
     write(fleet, "secret", content);
-    // Whatever the umask is, the directory is not shared with the group.
+    // Set the mode explicitly, so that the directory is not group-writable whatever the umask is.
     set_permissions(fleet.folder(), Permissions::from_mode(0o755)).expect("our directory");
     set_permissions(fleet.folder().join("secret"), Permissions::from_mode(mode)).expect("our file");
 }

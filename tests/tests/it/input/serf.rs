@@ -137,7 +137,8 @@ fn keys_in_any_case_and_files_with_comments_are_taken_for_serfs() {
     }
 }
 
-/// No name resolves here. The last host's file names it by a label.
+/// No host name resolves in this network. The last host's file sets a `node_name` that is not its
+/// host name.
 #[test]
 fn one_file_without_a_name_serves_all_hosts() {
     let (network, fleet) = (Network::new(3), Fleet::new());

@@ -4,7 +4,8 @@ use std::net::Ipv4Addr;
 
 use convoke_tests::{Fleet, Launch, Node, eventually};
 
-/// Node `n` on port 4370. The host `web0N` has an unused address first, then that of node `N`.
+/// Node `n` on port 4370. The host name `web0N` resolves first to an unused address, and then to
+/// the address of node `N`.
 fn launch(fleet: &Fleet, n: u8) -> Launch {
     let entries = (1..=3).map(|host| {
         let (unused, used) = (fleet.address(host), fleet.address(10 + host));

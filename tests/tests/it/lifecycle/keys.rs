@@ -28,7 +28,7 @@ fn a_write_from_the_future_does_not_decide_later_conflicts() {
     // With two writes, a logical counter alone would favor this side.
     put(&nodes[0], "early");
     put(&nodes[0], "early");
-    // The time between the writes is the input.
+    // This sleep is part of the scenario: the next write must be later by the wall clock.
     thread::sleep(Duration::from_secs(2));
     let late = put(&nodes[1], "late");
     network.mend();

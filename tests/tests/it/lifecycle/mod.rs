@@ -25,7 +25,7 @@ enum Stop {
 }
 
 impl Stop {
-    /// Ends the node, and returns the most memory that it was seen to hold.
+    /// Ends the node, and returns its peak resident memory.
     fn apply(self, node: &mut Node) -> u64 {
         let mut peak = node.resident_peak().expect("the node is running");
         let command = match self {

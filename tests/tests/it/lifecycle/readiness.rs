@@ -42,7 +42,7 @@ fn a_rolling_replacement_that_waits_for_readiness_keeps_every_key() {
 fn keys_arrive_over_a_narrow_link_and_the_status_shows_progress() {
     let network = Network::new(2);
     let holder = form(&network, 1, |_, launch| launch);
-    // Six seconds at this rate.
+    // These keys take six seconds to transfer at 400 kbit/s.
     let keys = fill(&holder[0], 300, 1000);
     network.narrow(2, Some(400));
     let node = launch(&network, 2, 1).start();

@@ -89,7 +89,7 @@ fn a_stop_that_cannot_hand_over_ends_at_its_limit_and_logs_what_it_abandoned() {
     Stop::Sigterm.apply(&mut nodes[1]);
     nodes[1].wait_for_log(&["WARN", "abandoned"]);
 
-    // The write is still on its disk.
+    // The write is still on the stopped node's disk.
     unblock_rpc(&network, 1);
     nodes[1].restart();
     wait_for_keys(&nodes, &Keys::from([("key".into(), "1".into())]));

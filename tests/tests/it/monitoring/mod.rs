@@ -37,7 +37,7 @@ fn prometheus_discovers_a_cluster_fills_the_dashboard_and_alerts_on_a_partition(
     for query in dashboard_queries() {
         prometheus.wait_for(&query);
     }
-    // A misspelled metric or label would silence a rule.
+    // Check that each selector matches a series: a misspelled metric or label would silence a rule.
     for rule in rules() {
         let words = rule["expr"]
             .as_str()
@@ -84,7 +84,7 @@ fn prometheus_scrapes_each_member_with_its_own_scheme() {
         .iter()
         .for_each(|it| drop(it.join(&nodes[0].name)));
     Node::wait_until_one(&nodes.each_ref());
-    // The edits that the file's comment asks for.
+    // Make the edits that the comment in `prometheus.yml` describes for HTTPS.
     let config = supplied("prometheus.yml")
         .replace("# tls_config", "tls_config")
         .replace("url: http://", "url: https://");

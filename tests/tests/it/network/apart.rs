@@ -37,8 +37,11 @@ fn without_autoheal_sides_wait_for_a_join_and_one_join_merges_them() {
         })
     };
     eventually("both sides see the cut", || apart(&nodes));
-    // Otherwise packets that were sent before the failure declarations would still arrive.
-    throughout("nothing is under way any more", UNDER_WAY, || apart(&nodes));
+    // Wait before healing the network, or packets that were sent before the failure declarations
+    // would still arrive.
+    throughout("they stay apart during the cut", UNDER_WAY, || {
+        apart(&nodes)
+    });
     network.mend();
     throughout("they stay apart", HEALS, || apart(&nodes));
     // A restarted node rejoins its own side, and reports the same partition.
@@ -49,7 +52,7 @@ fn without_autoheal_sides_wait_for_a_join_and_one_join_merges_them() {
     nodes[0].join(&nodes[4].name);
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
     for node in &nodes {
-        eventually("it tells that the partition is healed", || {
+        eventually("the node reports that the partition has healed", || {
             let mut events = node.events();
             events.retain(|event| event.event == "partition_healed");
             let sides: Vec<_> = events.iter().map(|event| event.sides).collect();
@@ -76,15 +79,15 @@ fn without_autoheal_a_single_node_waits_as_well() {
                 .ok_or_else(|| format!("{seen:#?}"))
         })
     };
-    eventually("both give each other up", apart);
-    throughout("nothing is under way any more", UNDER_WAY, apart);
+    eventually("each side declares the other failed", apart);
+    throughout("they stay apart during the cut", UNDER_WAY, apart);
     network.mend();
     throughout("they stay apart", HEALS, apart);
     nodes[4].join(&nodes[0].name);
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
 }
 
-/// Discovery joins a new node to one of the sides, and does not merge them.
+/// Discovery joins a new node to one of the sides, and does not merge the sides.
 #[test]
 fn without_autoheal_a_new_node_that_discovers_both_sides_joins_only_one() {
     let by_hand = |launch: Launch| launch.env("CONVOKE_CLUSTER_AUTOHEAL", "false");
@@ -105,7 +108,7 @@ fn without_autoheal_a_new_node_that_discovers_both_sides_joins_only_one() {
             .ok_or_else(|| format!("{seen:#?}"))
     };
     eventually("both sides see the cut", || two_sides(&nodes));
-    throughout("nothing is under way any more", UNDER_WAY, || {
+    throughout("they stay apart during the cut", UNDER_WAY, || {
         two_sides(&nodes)
     });
     network.mend();
@@ -122,8 +125,8 @@ fn without_autoheal_a_new_node_that_discovers_both_sides_joins_only_one() {
     throughout("they stay apart", HEALS, || two_sides(&nodes));
 }
 
-/// A lack of quorum is no reason to refuse a join, so that a cluster can replace most of its hosts.
-/// A joiner counts the unreachable members as the rest of its side does.
+/// A side without quorum still accepts joins, so that a cluster can replace most of its hosts. A
+/// joiner counts the unreachable members as the rest of its side does.
 #[test]
 fn a_side_without_quorum_admits_joiners_that_see_the_same_partition() {
     let network = Network::new(6);
@@ -142,7 +145,7 @@ fn a_side_without_quorum_admits_joiners_that_see_the_same_partition() {
     newcomer.join(&nodes[4].name);
     nodes.push(newcomer);
     // Three of six are not a majority.
-    eventually("all of them see the same", || {
+    eventually("the small side agrees on the partition", || {
         let mut small = nodes[3..].iter();
         small.try_for_each(|node| check(&node.status()?, &(4..=6), &most, false))
     });

@@ -18,7 +18,7 @@ fn kill_until_forgotten(testbed: &mut Testbed) -> Duration {
             unknown.then_some(()).ok_or_else(|| format!("{seen:#?}"))
         })
     };
-    eventually("all have forgotten it", forgotten);
+    eventually("all have reaped the killed node", forgotten);
     let took = killed.elapsed();
     let rest = lasting(20, 60).saturating_sub(killed.elapsed());
     throughout("nothing brings it back", rest, forgotten);
@@ -52,7 +52,7 @@ fn reaped_members_return_with_any_clock() {
         &took,
     );
     let marks = testbed.mark();
-    throughout("it stays", Duration::from_secs(10), || {
+    throughout("no member is lost", Duration::from_secs(10), || {
         let seen = testbed.nodes[0].status()?;
         let all = seen.running_nodes.len() == usize::from(HOSTS);
         all.then_some(()).ok_or_else(|| format!("{seen:#?}"))
@@ -60,7 +60,7 @@ fn reaped_members_return_with_any_clock() {
     testbed.expect_none_failed_among(&(1..=HOSTS), &marks);
 }
 
-/// The others no longer contact it, so it must contact them.
+/// The other nodes no longer contact a reaped node, so that node must contact them.
 #[test]
 fn a_node_that_was_cut_off_until_it_was_reaped_returns() {
     let testbed = Testbed::start_as(|launch| launch.env("CONVOKE_CLUSTER_AUTOCLEAN", "2s"));
@@ -79,17 +79,17 @@ fn a_node_that_was_cut_off_until_it_was_reaped_returns() {
     figures::tell("cut off until forgotten: one cluster again", &healed);
 }
 
-/// Asserts from its event times that the last node's clock really has this offset.
+/// Asserts that the last node's clock really has this offset, using the timestamp of its latest event.
 fn expect_offset(testbed: &Testbed, offset_secs: i64) {
     let victim = testbed.nodes.last().expect("twelve nodes");
     // The node may be a member before its event stream has any event.
-    let event = eventually("others joined since its start", || {
+    let event = eventually("the restarted node has an event", || {
         victim.events().pop().ok_or_else(|| victim.log())
     });
     let at: jiff::Timestamp = event.at.parse().expect("RFC 3339");
     let off = at.as_second() - jiff::Timestamp::now().as_second();
     assert!(
         (off - offset_secs).abs() < 300,
-        "{off} s and not {offset_secs} s: {event:?}"
+        "the offset is {off} s, not {offset_secs} s: {event:?}"
     );
 }

@@ -45,7 +45,7 @@ fn four_killed_at_once_are_a_crash_and_no_partition() {
             })
         });
         known.push(killed.elapsed());
-        throughout("it stays a crash", lasting(5, 10), || {
+        throughout("no partition is seen", lasting(5, 10), || {
             for node in &testbed.nodes[..8] {
                 never_a_partition(&node.status()?);
             }

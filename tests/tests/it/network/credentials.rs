@@ -22,11 +22,11 @@ fn secret(node: &Node) -> String {
     read(home(node).join("config/convoke/secret"))
 }
 
-/// Changes the nodes one half after the other, and waits until each half reports the change.
+/// Applies `change` to half of the nodes at a time, and waits until that half reports the change.
 fn roll_out(testbed: &Testbed, change: impl Fn(&Node, &Path), is_done: impl Fn(&Value) -> bool) {
     for half in testbed.nodes.chunks(testbed.nodes.len() / 2) {
         half.iter().for_each(|node| change(node, &home(node)));
-        eventually("every member answers, and these have changed", || {
+        eventually("every member answers, and this half has changed", || {
             let listed = testbed.nodes[0].convoke(&["credentials", "--json"]).stdout;
             let members: Vec<Value> = serde_json::from_str(&listed).map_err(|_| listed.clone())?;
             let is_right = |member: &Value| {
@@ -56,7 +56,7 @@ fn a_secret_rotation_a_move_to_pki_and_a_ca_rotation_under_loss_fail_nobody() {
     let (marks, original) = (testbed.mark(), secret(&testbed.nodes[0]));
     testbed.network.lose(5);
 
-    // The last node leads a rotation, and is killed when the first has switched.
+    // The last node leads a rotation, and is killed once the first node has switched to the new secret.
     let leader = testbed.nodes.last_mut().unwrap();
     let request = leader.convoke_in_background(&["secret", "rotate"]);
     eventually("a member has switched", || {

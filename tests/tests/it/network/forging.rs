@@ -10,11 +10,11 @@ use super::loss::fails_nobody;
 /// Shorter than the tolerated pause of 3 s, but long enough for real refusals to fail a member.
 const PAUSE: Duration = Duration::from_secs(2);
 
-/// Zeroes the payload that the refusal quotes, as from an attacker who knows only the addresses.
+/// Zeroes the payload that the refusal quotes. This models an attacker who knows only the addresses.
 const UNREAD: &str = "@th,72,128 set 0";
 
-/// Makes every host refuse all port checks, after the `nft` statement `first`. Packets from a
-/// gossip port are not port checks, and pass.
+/// Makes every host refuse all port checks. The `nft` statement `first` is applied to each packet
+/// before it is refused. Packets from a gossip port are not port checks, and pass.
 fn forge(testbed: &Testbed, first: &str) {
     for n in 1..=HOSTS {
         testbed.network.host(n).firewall(&format!(
@@ -35,13 +35,14 @@ fn expect_forged(testbed: &Testbed) {
         let listed = host.firewall("list counters table inet forger\n");
         !listed.contains("packets 0 ")
     });
-    assert!(refused, "somebody knocked");
+    assert!(refused, "at least one port check was refused");
 }
 
 /// Packet loss causes port checks, and every one of them gets a forged refusal.
 #[test]
 fn forged_refusals_fail_nobody() {
-    // With these refusals, a process that stalls for 0.4 s cannot be told from a crashed one.
+    // Use relaxed timers: with these refusals, a process that stalls for 0.4 s looks like a crashed
+    // one.
     let testbed = Testbed::start_as(Launch::unhurried);
     forge(&testbed, "");
     fails_nobody(&testbed, 20);

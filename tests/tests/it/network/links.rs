@@ -18,7 +18,7 @@ fn suspects_nobody(testbed: &Testbed, cut: &Cut) {
     let marks = testbed.mark();
     let dropped = testbed.network.dropped();
     testbed.network.cut(cut);
-    throughout("all show all as alive", lasting(15, 60), || {
+    throughout("every member is alive", lasting(15, 60), || {
         testbed.nodes.iter().try_for_each(|node| {
             let seen = node.status()?;
             let alive = seen.members.iter().filter(|member| member.state == "alive");
@@ -36,7 +36,8 @@ fn suspects_nobody(testbed: &Testbed, cut: &Cut) {
 fn a_failed_link_between_a_single_pair_causes_no_suspicion() {
     let testbed = Testbed::start_as(Launch::unhurried);
     suspects_nobody(&testbed, &Cut::between(&(1..=1), &(2..=2)));
-    // With six pairs, some are observers of each other in any ring order.
+    // Cut six pairs, so that whatever the ring order, the nodes of some pair are observers of each
+    // other.
     let pairs = (1..HOSTS).step_by(2);
     let pairs = pairs.map(|n| Cut::between(&(n..=n), &(n + 1..=n + 1)));
     let pairs = pairs.fold(Cut::default(), |all, pair| all.and(&pair));
@@ -50,7 +51,7 @@ fn a_failed_link_between_a_single_pair_causes_no_suspicion() {
 #[test]
 fn a_partition_that_flaps_every_five_seconds_ends_in_one_cluster() {
     const PERIOD: Duration = Duration::from_secs(5);
-    /// Covers the 0.5 s of collection, even on a busy machine.
+    /// Covers the 0.5 s during which a node collects failures, even on a busy machine.
     const TOLD_OF: Duration = Duration::from_secs(5);
     let testbed = Testbed::new();
     let sides = [1..=6, 7..=12];

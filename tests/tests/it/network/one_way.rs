@@ -24,7 +24,7 @@ fn check_lost(seen: &Status, kind: &str) -> Result<(), String> {
     let unreachable = partition.map(|partition| &partition.unreachable);
     (!seen.cluster.quorum && unreachable == Some(&names(1..LAST)))
         .then_some(())
-        .ok_or_else(|| format!("the lost one shows {seen:#?}"))
+        .ok_or_else(|| format!("the cut-off node shows {seen:#?}"))
 }
 
 /// The last host is cut off in one direction. Only it is declared failed, and it reports a

@@ -56,7 +56,7 @@ fn each_rule_says_which_side_has_quorum_in_status_events_and_readiness() {
             let side = side.expect("it is on a side");
             has_quorum(rule(host), side.len(), side.contains(&8))
         };
-        eventually("each shows what its rule says", || {
+        eventually("each node's quorum follows its rule", || {
             (1..=8).try_for_each(|host| {
                 let seen = nodes[usize::from(host) - 1].status()?;
                 let cut = seen.cluster.partition.is_some();

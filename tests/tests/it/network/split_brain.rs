@@ -6,7 +6,7 @@ use convoke_tests::cluster::start_last_first;
 use convoke_tests::{Cut, Hosts, Launch, Network, Node, eventually, throughout};
 
 const SIDES: [Hosts; 2] = [1..=3, 4..=5];
-/// Longer than a side that restarts during a partition takes to detect it.
+/// Longer than a side needs to detect a partition after restarting during it.
 const UNSEEN: Duration = Duration::from_secs(20);
 /// The exit code of a downed node if `on_down` is `exit`.
 const DOWNED: i32 = 79;
@@ -75,7 +75,8 @@ fn a_downed_side_can_exit_with_its_own_code_and_rejoins_after_a_restart() {
         let log = node.log();
         assert!(log.contains("downed by cluster.split_brain"), "{log}");
     }
-    // Restart it as a service manager would. It runs, but has no quorum while it is isolated.
+    // Restart one downed node, as a service manager would. It runs, but has no quorum while it is
+    // isolated.
     nodes[3].restart();
     assert!(!nodes[3].view().cluster.quorum, "{:#?}", nodes[3].view());
     for node in &nodes[..3] {
@@ -130,13 +131,13 @@ fn each_policy_downs_the_side_that_it_says() {
         })
     };
     eventually("each has decided by its policy", right);
-    throughout("nobody else does", Duration::from_secs(3), right);
+    throughout("no decision changes", Duration::from_secs(3), right);
     network.mend();
     wait_until_up(&nodes);
 }
 
-/// The larger side lacks the oldest member, and restarts while it is down. Its majority must not
-/// bring it back up.
+/// The larger side lacks the oldest member, and restarts while it is down. Having a majority must
+/// not bring that side back up.
 #[test]
 fn a_downed_side_stays_down_after_a_restart() {
     let network = Network::new(5);
@@ -157,8 +158,8 @@ fn a_downed_side_stays_down_after_a_restart() {
         })
     };
     eventually("the larger side is down", || all_down(&nodes));
-    // They report it at once, but may store it a little later.
-    eventually("their disks know", || {
+    // The nodes report that they are down at once, but may store that state a little later.
+    eventually("the down state is stored", || {
         lost.into_iter().try_for_each(|host| {
             let file = nodes[host].data_dir().join("state.json");
             let state = std::fs::read_to_string(file).map_err(|error| error.to_string())?;
@@ -173,7 +174,7 @@ fn a_downed_side_stays_down_after_a_restart() {
         nodes[host].restart();
     }
     throughout("it stays down", UNSEEN, || all_down(&nodes));
-    eventually("it sees whom it lacks", || {
+    eventually("the downed side lists the unreachable nodes", || {
         lost.into_iter().try_for_each(|host| {
             let seen = nodes[host].status()?;
             let partition = seen.cluster.partition.as_ref();
@@ -182,7 +183,7 @@ fn a_downed_side_stays_down_after_a_restart() {
             sees.then_some(()).ok_or_else(|| format!("{seen:#?}"))
         })
     });
-    all_down(&nodes).expect("it is down still");
+    all_down(&nodes).expect("the larger side is still down");
     for host in kept {
         let seen = nodes[host].view();
         assert!(seen.cluster.down.is_none(), "{seen:#?}");

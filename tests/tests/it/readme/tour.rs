@@ -55,7 +55,7 @@ impl Shell {
             ["convoke", args @ ..] => {
                 let result = run(&mut self.host.wrap(&self.fleet.command(args)));
                 assert_eq!(result.code, Some(0), "$ {line}\n{result:#?}");
-                // The other outputs have times in them.
+                // Compare only the output of `join`, because the other commands print times.
                 if args.contains(&"join") {
                     assert_eq!(result.stdout, printed, "$ {line}");
                 }
@@ -66,7 +66,8 @@ impl Shell {
                     assert_eq!(self.job(job).terminate().0, Some(0), "$ {line}");
                 }
             }
-            // Starts and crashes have already waited for their effects.
+            // No need to sleep: the steps that start or kill a node have already waited for their
+            // effects.
             ["sleep", _] => {}
             _ => panic!("unsupported command: {line}"),
         }

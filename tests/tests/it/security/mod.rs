@@ -13,7 +13,7 @@ use std::path::Path;
 use convoke_tests::{Fleet, Launch, Node, Run, eventually, run};
 use serde_json::Value;
 
-/// What a node says that it presents and accepts.
+/// The credentials that a node reports for itself: those that it presents and those that it accepts.
 pub(crate) fn credentials(node: &Node) -> Value {
     let listed = node.convoke(&["credentials", "--json"]);
     let members: Vec<Value> = serde_json::from_str(&listed.expect_code(0).stdout).expect("JSON");
@@ -55,7 +55,8 @@ pub(crate) fn read(path: impl AsRef<Path>) -> String {
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.as_ref().display()))
 }
 
-/// Node `n` in PKI mode, with the CA in the directory `ca` and its files named as `ca issue` does.
+/// Node `n` in PKI mode, with the CA in the directory `ca`. The node's files have the names that
+/// `ca issue` gives them.
 fn in_pki_mode(fleet: &Fleet, n: u8, ca: &str) -> Launch {
     let name = fleet.name(n);
     fleet

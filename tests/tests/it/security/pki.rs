@@ -79,7 +79,7 @@ fn another_ca_another_mode_and_another_name_are_refused_with_the_reason_on_both_
     let fleet = fleet_with_certificates(1);
     convoke(&fleet, "ca init --dir other");
     convoke(&fleet, &format!("ca issue --dir other {}", fleet.name(2)));
-    // It trusts the member, so it is the member that refuses.
+    // The stranger trusts both CAs, so the refusal comes from the member.
     let bundle = ["ca", "other"].map(|ca| read(fleet.folder().join(ca).join("ca.pem")));
     replace(&fleet.folder().join("other/ca.pem"), bundle.concat());
     let member = in_pki_mode(&fleet, 1, "ca").start();

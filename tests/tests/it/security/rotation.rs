@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 
 use super::{convoke, credentials, read, replace, wait_for_credentials};
 
-/// Nodes that each have their own copy of the secret, and the paths of the copies.
+/// Starts a cluster in which each node has its own copy of the secret. Returns the nodes and the
+/// paths of the copies.
 fn cluster<const N: usize>(fleet: &Fleet, autoclean: &str) -> ([Node; N], [PathBuf; N]) {
     let secret = convoke(fleet, "secret generate");
     let files: [_; N] = std::array::from_fn(|n| fleet.folder().join(format!("secret{n}")));
@@ -168,7 +169,7 @@ fn reaped_members_are_named_across_restarts_until_they_are_removed() {
         json!([[stopped, true], [killed, true]])
     );
 
-    // A removal holds on every member, and against the node's return.
+    // A removal applies on every member, and still applies when the removed node restarts.
     nodes[2]
         .convoke(&["cluster", "force-leave", &killed])
         .expect_code(0);

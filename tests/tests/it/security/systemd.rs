@@ -1,4 +1,4 @@
-//! The drop-in `cli/deploy/pki.conf`, applied as systemd does, for a user who cannot read the key.
+//! Applies the drop-in `cli/deploy/pki.conf` as systemd would, for a user who cannot read the key.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, chown};

@@ -10,7 +10,8 @@ use serde_json::json;
 use super::handlers::script;
 use super::{output, wait_for_text};
 
-/// Appends its variables and input to the log in one write. Lamport times differ by design.
+/// A handler that appends its variables and input to the log in one write. It masks Lamport times,
+/// which differ by design.
 const RECORD: &str = r#"
 { env | grep ^SERF_ | sed 's/_LTIME=[0-9][0-9]*$/_LTIME=N/' | sort; echo input:; cat; echo :end; } > record$$
 cat record$$ >> log
@@ -22,7 +23,8 @@ enum Agent {
 }
 
 impl Agent {
-    /// Both kinds run on the same file of Serf's. Only the first agent has the handler.
+    /// Both kinds of agent are configured from the same Serf configuration file. Only the first
+    /// agent has the handler.
     fn start(fleet: &Fleet, n: u8, is_serf: bool) -> Self {
         let (name, ip) = (format!("host{n}.invalid"), fleet.address(n));
         let (rpc, file) = (format!("{ip}:7373"), format!("{n}.json"));
@@ -53,7 +55,7 @@ impl Agent {
         Self::Convoke(launch.args(&["--config", &file]).start().into())
     }
 
-    /// Runs a command, given as Convoke has it.
+    /// Runs a command that is given in Convoke's syntax, and translates it for a Serf agent.
     fn run(&self, words: &[&str]) -> String {
         let rpc = match self {
             Self::Convoke(node) => return output(node, words),
@@ -77,7 +79,8 @@ impl Drop for Agent {
     }
 }
 
-/// The finished runs in a log, with one member in each and its tags sorted.
+/// The finished handler runs in a log. A run for several members is split into one per member, and
+/// each member's tags are sorted.
 fn runs(log: &str, is_serf: bool) -> Vec<String> {
     let (mut runs, mut updates) = (Vec::new(), BTreeSet::new());
     let finished = log
@@ -103,7 +106,8 @@ fn runs(log: &str, is_serf: bool) -> Vec<String> {
     runs
 }
 
-/// What the script records of a cluster's life, without the fleet's addresses.
+/// Takes a cluster through a fixed scenario, and returns what the handler recorded, with the
+/// fleet's addresses masked.
 fn history(is_serf: bool) -> Vec<String> {
     let (fleet, mut count) = (Fleet::new(), 0);
     let block = fleet.address(0).to_string();

@@ -7,7 +7,8 @@ use convoke_tests::{Disk, Fleet, Node, eventually};
 
 use super::{cluster, json, output, wait_for_output};
 
-/// Waits until every report names the file, or none does.
+/// Waits until `health` and `cluster status` report a storage problem with `file`. With `None`,
+/// waits until the node is ready and has no such problem.
 #[track_caller]
 fn wait_for_problem(node: &Node, file: Option<&str>) {
     eventually(&format!("the problem is {file:?}"), || {
@@ -31,7 +32,7 @@ fn wait_for_problem(node: &Node, file: Option<&str>) {
     output(node, &["health", "--live"]);
 }
 
-/// Breaks the disk under a write to each file in turn.
+/// For each file in turn, breaks the disk and then causes a write to that file.
 fn each_file_shows_the_problem_until_it_ends(spoil: fn(&Disk)) {
     let (fleet, disk) = (Fleet::new(), Disk::new());
     let node = fleet.launch(1).on_disk(&disk).start();

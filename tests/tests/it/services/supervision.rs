@@ -1,4 +1,5 @@
-//! What becomes of a handler's processes when it, or whatever ran it, ends.
+//! What happens to a handler's processes when the handler ends, or when the agent or monitor that
+//! ran it ends.
 
 use std::fs;
 use std::process::{Command, Stdio};
@@ -11,7 +12,8 @@ use super::{Background, output, wait_for_text};
 
 /// Shell code that waits for the file `go`, or for the end of the test.
 const WAIT: &str = r#"while [ ! -e go ] && [ -d "$PWD" ]; do sleep 0.05; done"#;
-/// Records its own id, a child's, and that of a grandchild in another process group.
+/// A handler that records three process ids: its own, a child's, and that of a grandchild in
+/// another process group.
 const FAMILY: &str = r#"
 [ $CONVOKE_EVENT_NAME != ready ] || exec echo ready
 sleep 600 & child=$!
@@ -58,7 +60,8 @@ fn children(parent: &str) -> Vec<String> {
     pids.filter(is_child).collect()
 }
 
-/// Leaves a background job of a finished run, and a run in progress. Returns all their processes.
+/// Starts two handler runs: one finishes and leaves a background job, and one keeps running.
+/// Returns all their process ids.
 fn start_families(fleet: &Fleet, node: &Node) -> String {
     output(node, &["event", "job"]);
     output(node, &["event", "slow"]);
@@ -99,7 +102,8 @@ fn no_process_outlives_a_killed_monitor() {
 #[test]
 fn a_run_fails_and_is_killed_if_its_supervisor_is() {
     let fleet = Fleet::new();
-    // The output is read only after the supervisor has told the agent about the process.
+    // `seq` blocks until its output is read, which happens only after the supervisor has told the
+    // agent about the process.
     let node = start(
         &fleet,
         "user",
@@ -247,7 +251,7 @@ fn a_stop_reports_the_runs_and_queues_that_it_abandons() {
 fn handlers_run_after_the_binary_is_replaced() {
     let fleet = Fleet::new();
     let binary = fleet.folder().join("convoke");
-    // In another process, because a child forked by a parallel test would keep the file open.
+    // Copy in another process. Otherwise a child forked by a parallel test could keep the file open.
     let copied = Command::new("cp")
         .arg(artifact("convoke"))
         .arg(&binary)

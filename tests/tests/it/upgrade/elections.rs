@@ -20,7 +20,8 @@ fn tokens_rise_and_terms_do_not_overlap_through_an_upgrade_and_a_rollback() {
         let text = std::fs::read_to_string(fleet.folder().join("tokens")).unwrap_or_default();
         Vec::from_iter(text.lines().map(|line| line.parse::<u64>().expect(&text)))
     };
-    // Each node leads when it is stopped, so its successor is elected while the versions are mixed.
+    // Each node is the leader at the time it is stopped, so its successor is elected while the
+    // versions are mixed.
     let lead = |node: &Node| {
         let (terms, process) = (tokens().len(), Process::lead(node, "5s", JOB));
         (terms, process)

@@ -21,7 +21,7 @@ fn the_services_work_at_every_step_of_an_upgrade_and_a_rollback() {
     let steps = [None, Some(&*released)].map(|binary| (0..3).map(move |n| (n, binary)));
     for (step, (n, binary)) in steps.into_iter().flatten().enumerate() {
         assert_eq!(nodes[n].terminate().0, Some(0));
-        // The node must fetch these from a peer.
+        // Change keys while the node is down, so that it must fetch the changes from a peer.
         let peer = &nodes[(n + 1) % 3];
         if let Some((key, _)) = keys.pop_last() {
             peer.convoke(&["kv", "delete", &key]).expect_code(0);
@@ -158,7 +158,8 @@ fn wait_for_keys(node: &Node, expected: &BTreeMap<String, String>) {
     });
 }
 
-/// Sends an event, a query and a call to every node, whose handler logs each.
+/// Sends an event, a query and a call to every node, and checks that its handler logs each of them
+/// once.
 fn assert_messages_arrive(fleet: &Fleet, sender: &Node, nodes: &[Node], payload: &str) {
     sender.convoke(&["event", "log", payload]).expect_code(0);
     let query = sender.convoke(&["query", "log", payload, "--timeout", "40s"]);

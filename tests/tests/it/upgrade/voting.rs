@@ -32,7 +32,7 @@ fn no_node_loses_quorum_during_an_upgrade_and_a_rollback() {
     let (released, fleet) = (released_binary(), Fleet::new());
     let mut nodes = start_joined((1..=3).map(|n| launch(&fleet, n, Some(&released))));
     wait_until_settled(&nodes);
-    // After the second round, only the current version has written the records.
+    // After the second round, all vote records have been written by the current version.
     for binary in [None, None, Some(&*released)] {
         for n in 0..nodes.len() {
             let seen = nodes.iter().map(|node| node.events().last().unwrap().seq);

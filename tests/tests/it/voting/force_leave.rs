@@ -1,4 +1,5 @@
-//! Removing voters: by vote on a node with quorum, and by assertion after the loss of a majority.
+//! Removing voters: by a vote if the node has quorum, and by the operator's assertion after the
+//! loss of a majority.
 
 use convoke_tests::{Cut, Fleet, Network, Node};
 

@@ -1,5 +1,5 @@
-//! Quorum by dynamic voting, with real processes: at most one side has it, and a connected cluster
-//! keeps it.
+//! Quorum by dynamic voting, with real processes: at most one side of a partition has quorum, and a
+//! connected cluster keeps it.
 
 mod bootstrap;
 mod force_leave;

@@ -34,7 +34,8 @@ fn a_host_of_an_earlier_cluster_joins_a_rebuilt_one() {
         node.terminate();
     }
     let mut nodes = start(&[4, 5, 6, 7, 8]);
-    // The same data directory. With its old seeds too, the node would stay in its own cluster.
+    // Restart node 1 on its old data directory, with only a new seed. If it also had its old seeds,
+    // it would stay in its old cluster.
     drop(old);
     nodes.push(with_seeds(keep_majority(fleet.launch(1)), &fleet, &[4]).start());
     wait("all six vote", &nodes, |status| {

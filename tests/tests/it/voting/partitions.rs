@@ -39,7 +39,7 @@ fn a_partition_that_grows_slower_than_autoclean_leaves_one_quorum() {
 fn a_firewall_that_rejects_downs_the_minority() {
     let (network, nodes) = start(5, keep_majority);
     for host in 1..=5 {
-        // A rate-limited ICMP error would make the partition look silent.
+        // Turn off ICMP rate limiting, which would make the firewall seem to drop packets silently.
         let mut unlimit = std::process::Command::new("sh");
         unlimit.args(["-c", "echo 0 > /proc/sys/net/ipv4/icmp_ratemask"]);
         unlimit.envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
@@ -82,7 +82,7 @@ fn restarting_the_oldest_node_does_not_down_the_side_that_won() {
             .env("CONVOKE_CLUSTER_QUORUM", "none")
             .start()
     };
-    // The second oldest is on the losing side.
+    // Start the nodes in this order, so that the second oldest is on the losing side.
     let mut nodes = [1, 4, 2, 3, 5].map(start);
     nodes.sort_by(|a, b| a.name.cmp(&b.name));
     for node in &nodes[1..] {

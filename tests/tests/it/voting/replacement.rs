@@ -49,7 +49,8 @@ fn autoscaling_in_pairs_replaces_every_original_node() {
             (newest - 1..=newest).map(|host| seeded(network.launch(host), &seed)),
         ));
         wait_until_settled(&nodes);
-        // A host that is powered off sends no ICMP errors.
+        // Cut off the hosts before killing their nodes: a host that is powered off sends no ICMP
+        // errors.
         network.cut(&Cut::sides(&[1..=newest - 5, newest - 4..=11]));
         nodes.drain(..2);
         wait_until_whole(&nodes);

@@ -23,9 +23,9 @@ pub(super) struct Authorities {
     anchors: Vec<TrustAnchor<'static>>,
     /// In the order of `anchors`.
     pub(super) certificates: Vec<CertificateDer<'static>>,
-    /// The fields of `certificates`.
+    /// The parsed form of each of `certificates`.
     pub(super) roots: Vec<Certificate>,
-    /// The CAs whose revocation lists count besides those in a peer's chain.
+    /// The CAs that may sign a revocation list, in addition to the CAs in a peer's chain.
     pub(super) known: Vec<Certificate>,
     pub(super) crls: Vec<Crl>,
     pub(super) bindings: Vec<NameBinding>,
@@ -71,7 +71,8 @@ impl Authorities {
             };
             let anchor = webpki::anchor_from_trusted_cert(&der).map_err(invalid)?;
             let root = Certificate::parse(&der).ok_or_else(|| invalid(webpki::Error::BadDer))?;
-            // As a trust anchor, the holder of a node certificate could issue any name.
+            // Skip node certificates. If one became a trust anchor, its holder could issue a
+            // certificate for any name.
             if root.subject != root.issuer && EndEntityCert::try_from(&der).is_ok() && !is_ca(&der)
             {
                 continue;
@@ -91,7 +92,8 @@ impl Authorities {
         Ok(authorities)
     }
 
-    /// The trusted CAs and those of `offered` that descend from them, and the latter in DER.
+    /// Finds the CAs in `offered` that descend from a trusted CA. Returns the trusted CAs followed
+    /// by those found, and separately those found in DER.
     pub(super) fn issuers<'a>(&self, offered: Vec<&'a [u8]>) -> (Vec<Certificate>, Vec<&'a [u8]>) {
         let parse = |der: &'a [u8]| Some((Certificate::parse(der)?, der));
         let mut offered: Vec<_> = offered.into_iter().filter_map(parse).collect();
@@ -108,7 +110,8 @@ impl Authorities {
         (issuers, accepted)
     }
 
-    /// The lists that cannot take effect, and the number of entries in those of known `issuers`.
+    /// Returns a concern for each revocation list that cannot take effect, and the total number of
+    /// entries in the lists that one of `issuers` has signed.
     pub(super) fn review_crls(&self, issuers: &[Certificate]) -> (Vec<Concern>, u64) {
         let defects = self.crls.iter();
         let defects = defects.filter_map(|crl| crl.defect(issuers, &self.roots));
@@ -124,14 +127,16 @@ impl Authorities {
         })
     }
 
-    /// Builds a path that is valid at `now`, apart from revocation and the CA's own expiry.
+    /// Builds a certification path that is valid at `now`. Revocation and the CA's own expiry are
+    /// recorded in the result, and are not errors here.
     pub(super) fn chain(
         &self,
         leaf: &EndEntityCert<'_>,
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<Chained, webpki::Error> {
-        // Without anchors this checks only the leaf itself. Every node is both client and server.
+        // Every node is both client and server, so check the client usage too. Without anchors,
+        // this call checks only the leaf itself.
         let as_client =
             leaf.verify_for_usage(&[], &[], &[], now, KeyUsage::client_auth(), None, None);
         if let Some(error) = as_client
@@ -149,7 +154,8 @@ impl Authorities {
             None,
             None,
         )?;
-        // A renewed CA certificate has the same name and key as its predecessor.
+        // A renewed CA certificate has the same name and key as its predecessor, so use the match
+        // that expires last.
         let same = (0..self.anchors.len()).filter(|index| self.anchors[*index] == *path.anchor());
         let authority = same.max_by_key(|index| validity(&self.certificates[*index]).until);
         let authority = authority.ok_or(webpki::Error::UnknownIssuer)?;
@@ -195,7 +201,8 @@ impl Chained {
     }
 }
 
-/// webpki exposes the basic constraints only through an error.
+/// Whether this is a CA certificate. webpki exposes the basic constraints only through an error, so
+/// this runs a verification that must fail.
 fn is_ca(der: &[u8]) -> bool {
     let der = CertificateDer::from(der);
     let (issued, usage) = (at(validity(&der).from), KeyUsage::client_auth());

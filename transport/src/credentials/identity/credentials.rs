@@ -15,9 +15,10 @@ use crate::runtime::random;
 use crate::secret::{DerivedKeys, SECRETS_MAX, Secret};
 use crate::security::{CredentialError, Mode};
 
-/// Starts an entry that follows a CA's chain and identifies the process. A cloned machine has the
-/// same certificate, and must still be told apart from the node itself. Random bytes follow, and
-/// from release 0.1.2 the node's name, which counts only under a name binding.
+/// The prefix of an entry that is appended to a CA-issued chain to identify the process. A cloned
+/// machine has the same certificate, and must still be told apart from the node itself. Random
+/// bytes follow the prefix. Since release 0.1.2 they are followed by the node's name, which is used
+/// only under a name binding.
 const PROCESS_ID: &[u8] = b"convoke process ";
 const PROCESS_ID_BYTES: usize = 16;
 
@@ -35,8 +36,9 @@ pub(crate) struct Credentials {
 }
 
 impl Credentials {
-    /// `secrets` and `pki` are what is accepted, and must include the kind that `mode` presents.
-    /// A certificate that has not changed since `previous` is reused.
+    /// `secrets` and `pki` are the credentials that the node accepts. They must include the kind
+    /// that it presents, which `mode` selects. A certificate that has not changed since `previous`
+    /// is reused.
     pub(crate) fn new(
         name: &NodeName,
         mode: Mode,
@@ -84,7 +86,8 @@ impl Credentials {
         })
     }
 
-    /// Verifies a peer's chain. Returns when it expires, in seconds since 1970, if it ever does.
+    /// Verifies a peer's chain. Returns its expiry time in seconds since 1970, or `None` if it
+    /// never expires.
     pub(crate) fn verify(&self, chain: &[CertificateDer<'_>]) -> Result<Option<u64>, Rejection> {
         let (leaf, intermediates) = chain.split_first().ok_or(Rejection::Invalid)?;
         self.trust.verify(leaf, intermediates, UnixTime::now())
@@ -100,7 +103,8 @@ impl Credentials {
         Arc::ptr_eq(&self.own, &other.own)
     }
 
-    /// One key for each accepted secret and CA. Every peer that accepts this node has the first.
+    /// One key for each accepted secret and CA. Every peer that accepts this node can derive the
+    /// first key.
     pub(crate) fn shared_keys(&self, purpose: &str) -> Vec<Zeroizing<[u8; 32]>> {
         let of_secrets = self.secrets.iter().map(|keys| keys.for_purpose(purpose));
         let of_authorities = self.pki.iter().flat_map(Pki::public_keys);
@@ -138,7 +142,8 @@ fn with_process_id(own: &CertifiedKey, name: &NodeName) -> Arc<CertifiedKey> {
     Arc::new(own)
 }
 
-/// The name that the presenter of a chain states. The handshake signs it, but no CA does.
+/// The node name that a peer claims in the last entry of its chain. The peer's handshake signature
+/// covers the name, but no CA has signed it.
 pub(super) fn claimed_name(chain: &[CertificateDer<'_>]) -> Option<NodeName> {
     let name = chain
         .last()?

@@ -1,9 +1,11 @@
-//! Certificate revocation lists: whom they revoke, and why one cannot take effect.
+//! Certificate revocation lists: which certificates they revoke, and why a list may fail to take
+//! effect.
 //!
-//! A certificate is revoked if a known CA of its issuer's name has signed a list with its serial number. Distribution
-//! points, dates and key usage do not matter: they say whether a list is complete, which only a
-//! verifier that requires proof of non-revocation needs. A missing or outdated list locks nobody
-//! out, because a late CA would otherwise stop the whole cluster.
+//! A certificate is revoked if its serial number is on a list signed by a known CA that has the
+//! same name as its issuer. Distribution points, dates and key usage do not matter: they say
+//! whether a list is complete, which only a verifier that requires proof of non-revocation needs. A
+//! missing or outdated list locks nobody out, because a CA that publishes late would otherwise stop
+//! the whole cluster.
 
 use std::path::PathBuf;
 
@@ -45,21 +47,23 @@ impl Crl {
         })
     }
 
-    /// Whether the list has this serial number, which is much cheaper than [`Crl::revokes`].
+    /// Whether the list has this serial number. This check is much cheaper than [`Crl::revokes`].
     pub(super) fn lists(&self, serial: &[u8]) -> bool {
         matches!(self.list.find_serial(serial), Ok(Some(_)))
     }
 
-    /// Whether the list revokes a certificate. Any of `issuers` with its issuer's name may have
-    /// signed the list, because a CA that has a new key lists its earlier certificates too.
+    /// Whether the list revokes a certificate. The list may be signed by any of `issuers` that has
+    /// the name of the certificate's issuer, because a CA that has a new key lists its earlier
+    /// certificates too.
     pub(super) fn revokes(&self, certificate: &Certificate, issuers: &[Certificate]) -> bool {
         self.lists(&certificate.serial)
             && certificate.issuer == self.issuer
             && (issuers.iter()).any(|it| self.is_from(it))
     }
 
-    /// The signature tells apart CAs of the same name. If its algorithm is unsupported the name
-    /// decides: the file is as trusted as the CA file, and revoking is the safe side.
+    /// Whether `issuer` issued this list. The signature tells apart CAs of the same name. If the
+    /// signature algorithm is unsupported, a matching name is enough: the CRL file is as trusted as
+    /// the CA file, and it is safer to revoke.
     pub(super) fn is_from(&self, issuer: &Certificate) -> bool {
         issuer.subject == self.issuer && self.signed.is_signed_by(issuer) != Some(false)
     }
@@ -98,7 +102,7 @@ impl Crl {
     }
 }
 
-/// Why webpki refuses a list, to follow "the CRL".
+/// Why webpki refuses a list, as the rest of a sentence that starts with "the CRL".
 fn unsupported(error: &webpki::Error) -> &'static str {
     use webpki::Error as E;
     match error {

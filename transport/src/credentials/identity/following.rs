@@ -1,4 +1,4 @@
-//! A value that is computed from the current credentials, and again after they change.
+//! A value that is computed from the current credentials, and recomputed after they change.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ type Make<T> = dyn Fn(&Credentials) -> T + Send + Sync;
 pub(crate) struct Following<T> {
     identity: Identity,
     make: Arc<Make<T>>,
-    /// With the generation that it was made from.
+    /// The value, with the generation of the credentials that it was computed from.
     cached: Arc<ArcSwapOption<(u64, Arc<T>)>>,
 }
 

@@ -35,7 +35,7 @@ impl<'a> PemFile<'a> {
         error(self.purpose, self.path, problem)
     }
 
-    /// At least one block of this kind, and at most `limit`.
+    /// The blocks of this kind. Fails if there are none, or more than `limit`.
     pub(crate) fn blocks(&self, kind: Kind, limit: usize) -> Result<Vec<&Block>, CredentialError> {
         let blocks = self.pem.require(kind).map_err(|cause| self.error(cause))?;
         match blocks.get(limit) {
@@ -46,7 +46,7 @@ impl<'a> PemFile<'a> {
         }
     }
 
-    /// At least one certificate, and at most `limit`.
+    /// The certificates in the file. Fails if there are none, or more than `limit`.
     pub(crate) fn certificates(
         &self,
         limit: usize,
@@ -55,7 +55,7 @@ impl<'a> PemFile<'a> {
         Ok(blocks.map(|block| block.der.to_vec().into()).collect())
     }
 
-    /// The first private key, if other users cannot access the file.
+    /// The first private key. Fails if other users can access the file.
     pub(crate) fn key(&self) -> Result<PrivateKeyDer<'static>, CredentialError> {
         let key = self.pem.key().map_err(|cause| self.error(cause))?;
         let failed = |cause| self.error(PemError::Io(cause));

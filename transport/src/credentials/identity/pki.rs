@@ -28,18 +28,18 @@ const CERT_PURPOSE: &str = "the node certificate (security.cert)";
 pub(crate) struct Pki {
     pub(super) authorities: Arc<Authorities>,
     pub(super) own: CertifiedKey,
-    /// Derived from the private key, so that they survive a restart.
+    /// Keys derived from the node's private key, so that they stay the same after a restart.
     pub(super) private_keys: DerivedKeys,
     chained: Chained,
-    /// Those that do not depend on the time.
+    /// The concerns that do not depend on the current time.
     concerns: Vec<Concern>,
     /// The number of entries in the revocation lists of known issuers.
     revoked: u64,
 }
 
 impl Pki {
-    /// Succeeds for a certificate that is revoked, not valid now, or for another node: see
-    /// [`Pki::defect`] and [`Pki::check_name`].
+    /// Loads the files. Succeeds even if the certificate is revoked, is not valid now, or names
+    /// another node: see [`Pki::defect`] and [`Pki::check_name`].
     pub(crate) fn load(
         files: &PkiFiles,
         bindings: &[NameBinding],
@@ -185,7 +185,8 @@ impl Pki {
         )
     }
 
-    /// Keys that every node which trusts a CA can derive: for the own CA, and then for each.
+    /// Keys derived from each CA's public key, so every node that trusts the CA can derive them.
+    /// The keys of this node's CA come first, followed by those of every trusted CA.
     pub(super) fn public_keys(&self) -> impl Iterator<Item = DerivedKeys> {
         let all = &self.authorities.certificates;
         let ordered = std::iter::once(&all[self.chained.authority]).chain(all);
@@ -194,7 +195,7 @@ impl Pki {
     }
 }
 
-/// The content of the blocks that have an effect, in whichever file.
+/// The DER content of every PEM block that has an effect, whichever file it is in.
 struct Used<'a>(HashSet<&'a [u8]>);
 
 impl<'a> Used<'a> {
@@ -210,7 +211,7 @@ impl<'a> Used<'a> {
         Self(blocks.map(|it| &it.der[..]).chain(presented).collect())
     }
 
-    /// The file's first unused revocation list, or else its first unused block.
+    /// A concern about the file's first unused revocation list, or else about its first unused block.
     fn concern(&self, file: &PemFile<'_>) -> Option<Concern> {
         let is_unused =
             |it: &&Block| it.kind() != Kind::Parameters && !self.0.contains(&it.der[..]);
@@ -232,7 +233,8 @@ impl<'a> Used<'a> {
     }
 }
 
-/// The position of the key's certificate or, failing that, of the first that issued no other.
+/// The position of the certificate that matches the key. Falls back to the first certificate that
+/// is not the issuer of another in the chain.
 fn leaf_index(chain: &[CertificateDer<'_>], signer: &dyn SigningKey) -> usize {
     let key = signer.public_key();
     let has_key = |der: &CertificateDer<'_>| {
@@ -265,7 +267,8 @@ fn expiring(certificate: &CertificateStatus, now: u64) -> Option<Concern> {
     })
 }
 
-/// Verifies the chain at the current time or, failing that, when its newest certificate was issued.
+/// Verifies the chain at the current time. If a certificate is not valid now, verifies the chain as
+/// of the time when its newest certificate was issued.
 fn chain_ignoring_time(
     authorities: &Authorities,
     chain: &[CertificateDer<'_>],

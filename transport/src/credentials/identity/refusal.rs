@@ -1,7 +1,7 @@
 //! Explains why a node's own chain does not verify.
 //!
-//! A [`Rejection`] must fit the wire format and is coarse. With the files at hand, the message can
-//! name the certificate and the algorithm at fault.
+//! A [`Rejection`] must fit the wire format and is coarse. For its own chain the node has the
+//! files, so the message can name the certificate and the algorithm at fault.
 
 use rustls::pki_types::CertificateDer;
 
@@ -10,7 +10,7 @@ use super::x509::Certificate;
 
 const SUPPORTED: &str = "ECDSA P-256 or P-384 with SHA-256 or SHA-384, Ed25519, or RSA of at least 2048 bits with SHA-2";
 
-/// The cause and the remedy, to follow the name of the certificate file.
+/// The cause and the remedy, worded to follow the name of the certificate file in an error message.
 pub(super) fn explain(
     error: &webpki::Error,
     chain: &[CertificateDer<'_>],

@@ -25,7 +25,8 @@ pub(crate) enum Rejection {
     Invalid,
 }
 
-/// Each rejection with its tag, the defect to follow "the certificate", and the fix.
+/// Each rejection with its tag, its defect and its fix. The defect completes a sentence that starts
+/// with "the certificate".
 const TABLE: [(Rejection, &str, &str, &str); 12] = [
     (
         Rejection::OtherSecret,
@@ -111,7 +112,7 @@ impl Rejection {
         TABLE.iter().find(|row| row.1 == tag).map(|row| row.0)
     }
 
-    /// What is wrong, to follow "the certificate".
+    /// What is wrong, as the rest of a sentence that starts with "the certificate".
     pub(crate) fn defect(self) -> &'static str {
         TABLE[self as usize].2
     }
@@ -137,7 +138,7 @@ impl From<webpki::Error> for Rejection {
 impl From<Rejection> for rustls::Error {
     fn from(rejection: Rejection) -> Self {
         Self::InvalidCertificate(match rejection {
-            // These two keep the alerts of release 0.1.0.
+            // These two rejections use the same TLS alerts as in release 0.1.0.
             Rejection::OtherSecret => CertificateError::BadSignature,
             Rejection::BeforeEpoch => CertificateError::NotValidYet,
             other => CertificateError::Other(OtherError(Arc::new(other))),
@@ -151,7 +152,7 @@ impl fmt::Display for Rejection {
     }
 }
 
-/// rustls writes the reason phrase with `Debug`.
+/// The same as `Display`, because rustls formats the reason phrase with `Debug`.
 impl fmt::Debug for Rejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)

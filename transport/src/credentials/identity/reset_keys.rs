@@ -1,11 +1,12 @@
 //! The keys of QUIC connection ids and stateless resets, which follow the current credentials.
 //!
 //! A node has one pair of keys for each credential that it accepts, and a connection id shows which
-//! pair made it. So it answers the reset probes of every peer that it would accept in a handshake,
-//! and after a restart resets connections that began before a rotation.
+//! pair made it. So the node answers the reset probes of every peer that it would accept in a
+//! handshake. After a restart, it can also reset connections that began before a rotation.
 //!
-//! In PKI mode nodes share no secret. Connections then use keys derived from the node's private key,
-//! and probes use a public connection id key, so their tokens reset no real connection.
+//! In PKI mode nodes share no secret. Connections then use keys derived from the node's private
+//! key, and probes use a publicly known connection id key, so the token in the reply to a probe
+//! cannot reset a real connection.
 
 use std::time::Duration;
 
@@ -57,8 +58,8 @@ impl ResetKeys {
 }
 
 impl Credentials {
-    /// A connection id that the named node answers with a stateless reset, and the tag whose start
-    /// is the reset's token, if this node can know it.
+    /// Returns a connection id that `peer` answers with a stateless reset. In secret mode, also
+    /// returns an HMAC tag that starts with the expected reset token.
     pub(crate) fn probe(&self, peer: &NodeName) -> (ConnectionId, Option<hmac::Tag>) {
         let secret = self.secrets.first().filter(|_| self.mode == Mode::Secret);
         let key = secret.unwrap_or(&public()).connection_id_key(peer);

@@ -65,7 +65,8 @@ pub(super) fn certificate(
         ExtendedKeyUsagePurpose::ServerAuth,
         ExtendedKeyUsagePurpose::ClientAuth,
     ];
-    // Version 0.1.0 checks these dates against its own clock, so they cover every reading.
+    // Version 0.1.0 checks these dates against its own clock, so the period is wide enough for any
+    // clock.
     params.not_before = OffsetDateTime::UNIX_EPOCH;
     params.not_after = rcgen::date_time_ymd(9999, 12, 31);
     let certificate = params.signed_by(&key, issuer)?;

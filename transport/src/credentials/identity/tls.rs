@@ -1,8 +1,8 @@
 //! TLS settings for QUIC that follow the current credentials.
 //!
 //! Resuming a session skips certificate verification. So every generation of credentials starts
-//! with empty session caches, and while certificates from a CA are accepted, which can expire at
-//! any time, no session is resumed at all.
+//! with empty session caches. No session is resumed at all while certificates from a CA are
+//! accepted, because those can expire at any time.
 
 use std::sync::Arc;
 

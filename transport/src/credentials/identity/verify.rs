@@ -32,7 +32,7 @@ pub(super) struct Trust {
 }
 
 impl Trust {
-    /// Returns when the chain expires, in seconds since 1970, unless it derives from a secret.
+    /// Returns the chain's expiry time in seconds since 1970, or `None` if it derives from a secret.
     pub(super) fn verify(
         &self,
         certificate: &CertificateDer<'_>,

@@ -8,7 +8,7 @@ use rustls::pki_types::SubjectPublicKeyInfoDer;
 use webpki::{ALL_VERIFICATION_ALGS, RawPublicKeyEntity};
 use yasna::{parse_ber, parse_der};
 
-/// The longest name in a message, in characters.
+/// Maximum number of characters of a distinguished name that an error message shows.
 const NAME_CHARS_MAX: usize = 100;
 const RSA: &[u64] = &[1, 2, 840, 113_549, 1, 1, 1];
 const RSA_BITS_MIN: usize = 2048;
@@ -103,7 +103,7 @@ impl Certificate {
     pub(super) fn parse(der: &[u8]) -> Option<Self> {
         let signed = Signed::parse(der)?;
         let fields = elements(&signed.content)?;
-        // Version 1 omits the version, which has the tag [0].
+        // Skip the version field, which has the tag [0]. A version 1 certificate omits it.
         let fields = &fields[usize::from(fields.first()?.starts_with(&[0xa0]))..];
         let [serial, _algorithm, issuer, _validity, subject, key, ..] = fields else {
             return None;
@@ -137,10 +137,10 @@ impl Name {
     fn parse(der: &[u8]) -> Option<Self> {
         let mut values = Vec::new();
         for set in elements(der)? {
-            // Not every CA sorts a set, as DER requires.
+            // Parse as BER: DER requires a sorted set, and not every CA sorts it.
             for attribute in parse_ber(&set, |it| it.collect_set_of(|it| it.read_der())).ok()? {
                 let text = value(elements(&attribute)?.last()?)?;
-                // A BMPString has two bytes for each character.
+                // Drop zero bytes, because a BMPString has two bytes for each character.
                 values.push(String::from_utf8_lossy(&text).replace('\0', ""));
             }
         }

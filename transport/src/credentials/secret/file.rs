@@ -50,8 +50,9 @@ pub(super) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, SecretError> {
     Ok(bytes)
 }
 
-/// Only the owner may write, or the group of a shared volume. Other users may read only a mounted
-/// secret, whose mode the container runtime chooses.
+/// Whether the mode gives other users too much access. Only the owner may write the file, and on a
+/// shared volume also its group. Other users may read only a mounted secret, whose mode the
+/// container runtime chooses.
 pub(crate) fn is_exposed(mode: u32, path: &Path, file: &File) -> bool {
     let in_container_secrets = || {
         path.canonicalize()
@@ -62,8 +63,9 @@ pub(crate) fn is_exposed(mode: u32, path: &Path, file: &File) -> bool {
         || (mode & 0o004 != 0 && !is_read_only_mount(file) && !in_container_secrets())
 }
 
-/// Whether the file's directory is set-group-ID or writable for the file's group. The kubelet makes
-/// a volume and all its files so at every mount, which no `chmod` outlasts.
+/// Whether the file's directory is set-group-ID or writable for the file's group. At every mount,
+/// the kubelet shares a volume and all its files with the group in this way, which undoes any
+/// `chmod`.
 fn is_shared_with_group(path: &Path, file: &File) -> bool {
     let directory = path
         .canonicalize()
@@ -107,7 +109,8 @@ pub(crate) fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
         let mode = existing.map_or(mode, |existing| {
             let has_same_group = fchown(&file, None, Some(existing.gid())).is_ok();
             let _ = fchown(&file, Some(existing.uid()), None);
-            // A private file never inherits access for all users, or passes it to another group.
+            // A private file never inherits access for all users. It keeps group access only if it
+            // also keeps its group.
             existing.mode() & (mode | if has_same_group { 0o640 } else { 0o600 })
         });
         file.set_permissions(Permissions::from_mode(mode))?;

@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 
 use super::{Secret, SecretError, file};
 
-/// The most secrets in a [`Keyring`].
+/// The maximum number of secrets in a [`Keyring`].
 pub const SECRETS_MAX: usize = 8;
 const NEXT: &str = "next ";
 
@@ -186,7 +186,8 @@ impl Keyring {
 }
 
 impl KeyringError {
-    /// The nearest error of [`Secret::load`], whose type cannot grow.
+    /// Converts to the closest error of [`Secret::load`]. That error type is exhaustive, so it
+    /// cannot get new variants.
     pub(super) fn into_secret_error(self, path: &Path) -> SecretError {
         match self {
             Self::File(error) => error,

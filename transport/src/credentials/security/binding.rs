@@ -15,8 +15,9 @@ const DNS: &str = "dns:";
 /// replaces `{name}` and `{host}` by the parts before and after the `@`, and requires the result in
 /// the certificate. A wildcard certificate matches nothing.
 ///
-/// This is weaker than the URI: **a certificate can take every name that gives the same result.**
-/// Without a placeholder, that is any name, as with a shared secret.
+/// This is weaker than the URI: **a certificate can claim every node name for which the template
+/// gives the same result.** If the template has no placeholder, it can claim any name, as with a
+/// shared secret.
 ///
 /// ```
 /// use convoke::security::NameBinding;

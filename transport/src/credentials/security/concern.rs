@@ -32,7 +32,7 @@ pub enum ConcernKind {
 }
 
 impl ConcernKind {
-    /// Whether the files already fail to do what they say, as opposed to being due for renewal.
+    /// Whether something in the files already fails to work, as opposed to only being due for renewal.
     pub fn is_error(self) -> bool {
         !matches!(self, Self::ExpiringCertificate | Self::OutdatedCrl)
     }

@@ -40,7 +40,7 @@ pub struct Progress {
 pub struct Obstacle {
     /// The member.
     pub node: NodeName,
-    /// Why not, and what to do. May contain text from that member.
+    /// Why it cannot take part, and what to do. May contain text from that member.
     pub reason: String,
     /// Whether it is no longer in the member list, as after autoclean.
     pub reaped: bool,

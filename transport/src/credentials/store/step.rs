@@ -1,8 +1,8 @@
 //! One member's part in a secret rotation. Every step can be repeated.
 //!
 //! Only the most recently installed secret can be activated, and nothing is retired while a newer
-//! one is installed. So of two concurrent rotations at most one proceeds, and neither splits the
-//! cluster.
+//! one is installed. So if two rotations run concurrently, at most one proceeds, and neither splits
+//! the cluster.
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -17,14 +17,15 @@ pub(crate) enum Step {
     Install {
         #[serde(with = "text")]
         secret: Secret,
-        /// The secrets that are active on some member. Others give way if the keyring is full.
+        /// The secrets that are active on some member. If the keyring is full, the other secrets
+        /// are dropped.
         in_use: Vec<String>,
     },
     Switch(String),
     Retire(String),
 }
 
-/// Sent by RPC. Each message follows the member's name.
+/// Sent by RPC. Each error message is worded to follow the member's name.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub(crate) enum StepError {
     #[error("has no writable secret file: rotate by editing the file, as the manual describes")]

@@ -1,7 +1,7 @@
 //! The application beside one node, and its record of what the node acknowledged.
 //!
-//! Only this client writes its keys, so each key has one right value. After a request without a
-//! clear outcome it has two, and the client leaves that key alone.
+//! Only this client writes its keys, so each key has one correct value. After a request with an
+//! unknown outcome, the key has two possible values, and the client no longer writes it.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -14,8 +14,8 @@ use crate::lifecycle::{Keys, none_of};
 pub(super) const PREFIX: &str = "client/";
 
 pub(super) struct Client {
-    /// Like a load balancer, the history opens this once the node is ready. It stays open while the
-    /// node stops.
+    /// Whether the client sends requests. Like a load balancer, the test sets this once the node is
+    /// ready, and leaves it set while the node stops.
     pub(super) is_open: bool,
     /// The payloads of the events that the present process acknowledged, and when each was sent.
     pub(super) events: Vec<(String, Instant)>,

@@ -2,7 +2,8 @@
 //! stopped, killed, replaced on empty disks, cut off, slowed down and joined by new ones, under each
 //! quorum rule.
 //!
-//! One node is down at a time, and the next step waits until it is ready. The checks are:
+//! Only one node is down at a time, and the next step waits until that node is ready again. The
+//! checks are:
 //!
 //! 1. No acknowledged write or deletion is lost, and none that a draining node refused takes effect.
 //! 2. An event that a gracefully stopped process acknowledged is delivered once, or reported as
@@ -12,9 +13,9 @@
 //! 5. A node that has not reached the cluster is not ready and names no owner, a ready one has the
 //!    keys, and no node meets a second cluster.
 //!
-//! A node cannot save a write if it loses its disk after it was killed before replication, or after
-//! it stopped while cut off from every member. So a kill with a lost disk waits for replication
-//! first, and a stopping node can always reach one member.
+//! A write cannot survive the loss of its node's disk if the node was killed before it replicated
+//! the write, or stopped while cut off from every member. So the test waits for replication before
+//! a kill that also loses the disk, and a stopping node can always reach one member.
 //!
 //! `HISTORY_SEEDS` is the number of seeds, and `HISTORY_FIRST_SEED` the first. A seed fixes the steps
 //! but not their timing, so a failure may need several runs to repeat.
@@ -42,7 +43,7 @@ use super::{
 
 const MANIFEST: &str = include_str!("../../../../../cli/deploy/kubernetes.yaml");
 const MEMORY_MIB_MAX: u64 = 256;
-/// Histories that run side by side. They mostly wait for timers.
+/// Number of histories that run concurrently. They mostly wait for timers.
 const WORKERS: usize = 4;
 const REQUEST_INTERVAL: Duration = Duration::from_millis(50);
 const QUERY_INTERVAL: Duration = Duration::from_millis(1500);
@@ -122,7 +123,7 @@ fn run(seed: u64) {
     history.finish(&fs::read_to_string(runs).expect("queries ran"));
 }
 
-/// Repeats `act` on a thread until the result is dropped, as it also is by a panic.
+/// Repeats `act` on a thread until the returned sender is dropped, which a panic also does.
 fn repeat<'scope>(
     scope: &'scope thread::Scope<'scope, '_>,
     interval: Duration,
@@ -155,7 +156,7 @@ struct History<'a> {
 struct Listener {
     feed: Feed,
     since: Instant,
-    /// For each sender, the length of the feed after its last process was checked.
+    /// For each sender, the length of the feed when the events of its previous process were checked.
     checked: [usize; NODES],
 }
 
@@ -214,7 +215,8 @@ impl History<'_> {
         wait_until_settled(&self.nodes);
     }
 
-    /// Keeps the cut that these nodes started behind for a while, and then mends it.
+    /// Leaves these newly started nodes partitioned for `lasting`, checks that they are not ready
+    /// and name no owner, and then heals the partition.
     fn check_unreached(&self, nodes: std::ops::Range<usize>, lasting: Duration) {
         thread::sleep(lasting);
         for node in &self.nodes[nodes] {
@@ -222,7 +224,7 @@ impl History<'_> {
             let answered = answered.filter(|path| node.api().get(path).is_ok());
             let answered = answered.map(|path| format!("{path} on {}", node.name));
             self.expect(
-                "a node behind a cut cannot tell",
+                "a partitioned new node is not ready and names no owner",
                 none_of("answers", answered),
             );
         }
@@ -414,7 +416,8 @@ fn host(node: usize) -> u8 {
     node as u8 + 1
 }
 
-/// A failed check poisons the locks that it holds, and the clients must still end.
+/// Ignores poisoning: a failed check poisons the locks that it holds, and the client threads must
+/// still end.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex
         .lock()

@@ -9,12 +9,12 @@ use crate::lifecycle::Stop;
 pub(super) const NODES: usize = 3;
 /// The most nodes that a scale-out adds.
 pub(super) const ADDED_MAX: usize = 4;
-/// Steps besides the rolling replacement.
+/// Number of steps besides the rolling replacement and the scale-out.
 const OTHER_STEPS: usize = 4;
 
 #[derive(Debug)]
 pub(super) struct Schedule {
-    /// Whether the state is near its default size limit. Every fifth seed has this.
+    /// Whether the state is near its default size limit. True for every fifth seed.
     pub(super) is_full: bool,
     /// The value of `cluster.quorum`. Consecutive seeds take the rules in turn.
     pub(super) quorum: &'static str,
@@ -36,7 +36,8 @@ pub(super) enum Step {
     Isolate { node: usize, lasting: Duration },
     /// Stops a node, starts it again, and waits until it is ready.
     Restart(Restart),
-    /// Starts empty nodes that reach each other before the cluster, and removes them again.
+    /// Starts empty nodes that can reach each other before they can reach the cluster, and then
+    /// stops them.
     ScaleOut { count: usize, late: Duration },
 }
 
@@ -47,7 +48,7 @@ pub(super) struct Restart {
     pub(super) loses_disk: bool,
     /// A peer that the node cannot reach for a second before its stop, and during it.
     pub(super) cut_from: Option<usize>,
-    /// For how long the new process reaches no member.
+    /// How long the new process is cut off from all members after it starts.
     pub(super) late: Duration,
 }
 
@@ -101,7 +102,7 @@ fn restart(rng: &mut Rng, node: usize, loses_disk: bool) -> Restart {
     }
 }
 
-/// On a slow link, the whole state takes one to five seconds.
+/// Chooses a link rate at which transferring the whole state takes one to five seconds.
 fn slow(rng: &mut Rng, node: usize, is_full: bool) -> Step {
     let rate = if is_full {
         rng.u32(30_000..100_000)

@@ -1,4 +1,5 @@
-//! A revocation list takes effect, or `config check`, the log and a metric say why it cannot.
+//! Either a revocation list takes effect, or its problem is reported by `config check`, the log and
+//! a metric.
 
 use convoke_tests::{Fleet, Launch, Node, eventually};
 

@@ -53,7 +53,8 @@ fn expect_revoked([member, peer]: &[Node; 2]) {
     member.wait_for_state(&peer.name, "failed");
 }
 
-/// An empty subject, a PKCS#1 key of mode 0440, and renewal by swapping a symbolic link.
+/// Imitates cert-manager: an empty subject, a PKCS#1 key of mode 0440, and renewal by swapping a
+/// symbolic link.
 #[test]
 fn cert_manager_files_work_and_are_renewed() {
     let fleet = Fleet::new();
@@ -153,7 +154,8 @@ fn vault_issues_renews_and_revokes() {
     expect_revoked(&nodes);
 }
 
-/// A SEC1 key, the intermediate in the chain, and its CRL with a critical distribution point.
+/// Imitates step-ca: a SEC1 key, a chain that includes the intermediate, and a CRL from that
+/// intermediate with a critical distribution point.
 #[test]
 fn step_ca_files_work_and_revoke() {
     let fleet = Fleet::new();
@@ -185,7 +187,8 @@ fn step_ca_files_work_and_revoke() {
     expect_revoked(&nodes);
 }
 
-/// One URI, and a bundle of two CAs with the same name, as during a rotation.
+/// Imitates SPIRE: a certificate with a single URI, and a bundle of two CAs with the same name, as
+/// during a CA rotation.
 #[test]
 fn spire_files_work_with_a_name_binding() {
     let fleet = Fleet::new();

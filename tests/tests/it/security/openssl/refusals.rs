@@ -1,4 +1,5 @@
-//! Files are accepted, or `config check` and a start give the same, true cause.
+//! Either credential files are accepted, or `config check` and a starting node both report the real
+//! cause.
 
 use convoke_tests::{Fleet, Launch};
 
