@@ -56,8 +56,8 @@ pub struct Options {
     pub limits: Limits,
     /// The UDP address to bind for gossip. Port 0 selects a free port; a port in use is an error.
     ///
-    /// Default: the address of the host in the name, with the port from [`Options::port_map`],
-    /// which is normally 4370 plus the number that ends the part before the `@`.
+    /// Default: the address of the host in the node name, with the port from [`Options::port_map`].
+    /// That port is normally 4370 plus the number just before the name's `@`.
     pub listen: Option<SocketAddr>,
     /// The IP address to bind with the default gossip port. [`Options::listen`] overrides it.
     /// Default none.
@@ -65,15 +65,15 @@ pub struct Options {
     /// Selects the address to bind and advertise, instead of the host in the name. Configured
     /// addresses override it. Default none.
     pub interface: Option<Interface>,
-    /// The UDP address to bind for RPC and the [services](crate::services). A port that is set here
-    /// and in use is an error.
+    /// The UDP address to bind for RPC and the [services](crate::services). If the port that is set
+    /// here is in use, the start fails.
     ///
     /// Default: the gossip IP address, with port 5370 plus the number in the name. If that port is
     /// in use, the node binds a free one and adds a [warning](crate::Node::warnings).
     pub rpc_listen: Option<SocketAddr>,
     /// The gossip address that other members use (containers, NAT). Port 0 stands for the bound
     /// port. Default: the bound address, or for a wildcard the address of the interface or name.
-    /// An address that is not configured follows the machine when it changes.
+    /// The default is updated when the machine's address changes.
     pub advertise: Option<SocketAddr>,
     /// The RPC port that other members use, if a NAT changes it. Default: the bound port.
     pub rpc_advertise_port: Option<NonZeroU16>,
@@ -171,7 +171,8 @@ impl Callbacks {
     /// Sets the callback that runs before the node joins or leaves a cluster. Use it to stop work
     /// and clear data that belongs to the old cluster. The change waits for it, up to 8 s.
     ///
-    /// It also runs with [`Change::Removed`], which has already happened and does not wait.
+    /// It also runs with [`Change::Removed`]. The removal has then already happened, so nothing
+    /// waits for the callback.
     #[must_use]
     pub fn on_prepare<F, Fut>(mut self, prepare: F) -> Self
     where

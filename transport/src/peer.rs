@@ -80,7 +80,8 @@ impl Peer {
     }
 }
 
-/// The addresses of a node name's host: at least one, and first those that `listen` can reach.
+/// The addresses of a node name's host. There is at least one, and those that `listen` can reach
+/// come first.
 pub(crate) async fn resolve_host(
     name: &NodeName,
     listen: IpAddr,

@@ -67,8 +67,8 @@ pub trait PortMap: fmt::Debug + Send + Sync + 'static {
     fn is_fixed(&self) -> bool;
 }
 
-/// The default [`PortMap`]: port 4370 for gossip and 5370 for RPC, each plus the number that ends
-/// the part of the name before the `@`.
+/// The default [`PortMap`]: port 4370 for gossip and 5370 for RPC, each plus the number just before
+/// the `@` in the node name.
 ///
 /// For example, `app2@10.0.0.7` uses 4372 and 5372. The number may be up to 999, and is 0 if
 /// absent.

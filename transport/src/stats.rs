@@ -108,8 +108,8 @@ pub struct ServiceStats {
     pub messages_dropped: u64,
     /// Messages that could not be decoded.
     pub messages_malformed: u64,
-    /// Writes, events, queries and calls that the [drain](crate::Node::drain) abandoned, or 1 for a
-    /// handoff alone.
+    /// Writes, events, queries and calls that the [drain](crate::Node::drain) abandoned. A drain
+    /// that abandoned only its handoff counts as 1.
     pub abandoned: u64,
 }
 

@@ -43,7 +43,7 @@ pub struct View {
     pub(crate) down: Option<Down>,
     pub(crate) size: usize,
     pub(crate) members: Members,
-    /// How often a manual join has moved this process to another cluster.
+    /// How many times a manual join has moved this process to another cluster.
     pub(crate) manual_joins: u32,
 }
 
@@ -151,10 +151,12 @@ impl View {
         &self.quorum_status
     }
 
-    /// Why this view may not stand for the cluster, if it may not. A node that has not found the other
-    /// members lists only itself, so check this before you conclude that a member does not exist.
+    /// Why this view may not represent the cluster, or `None` if there is no such doubt. A node
+    /// that has not found the other members lists only itself, so check this before you conclude
+    /// that a member does not exist.
     ///
-    /// It does not depend on the quorum rule. A minority with several members is certain of its side.
+    /// The result does not depend on the quorum rule. On the minority side of a partition it is
+    /// `None`, provided that the side has several members.
     pub fn uncertainty(&self) -> Option<Uncertainty> {
         self.uncertainty
     }

@@ -1,9 +1,8 @@
 //! The failure detector's decision log, as [`Node::why`](crate::Node::why) collects it.
 //!
-//! Each node logs only its own probes and decisions, so several nodes are asked. They report the
-//! age of each entry instead of its time, and the local node converts that to its own clock. The
-//! order therefore does not depend on synchronized clocks, but times are late by the delay of the
-//! response.
+//! Each node logs only its own probes and decisions, so several nodes are asked. They report the age of
+//! each entry instead of its time, and the local node converts that to its own clock. The order therefore
+//! does not depend on synchronized clocks, but each time is too late by the transit time of the response.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -90,8 +89,8 @@ pub(crate) fn read(encoded: &[Vec<u8>], moment: SystemTime) -> Vec<Testimony> {
         .collect()
 }
 
-/// Chooses the running members to ask about a member, up to [`WITNESSES_MAX`] with this node. The
-/// member itself comes first, then its observers, then those that suspected it according to the
+/// Chooses the running members to ask about a member, up to [`WITNESSES_MAX`] including this node.
+/// The member itself comes first, then its observers, then those that suspected it according to the
 /// local findings.
 pub(crate) fn witnesses(
     view: &View,

@@ -1,7 +1,7 @@
 //! Copies the record of absent members from node to node, so that it outlives every single disk.
 //!
-//! A node fetches it when it meets a cluster, when it gains quorum, and once an hour. It asks the
-//! member that has run longest, which has seen the most, and a random one.
+//! A node fetches the record when it meets a cluster, when it gains quorum, and once an hour. It
+//! asks two members: a random one, and the longest-running one, which has seen the most.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,16 +21,17 @@ use crate::security::Secrets;
 use crate::view::publish::Published;
 use crate::view::{MemberView, View};
 
-/// Time before the first fetch. It doubles after each one that fails.
+/// Delay before the first fetch. It doubles after each failed fetch.
 const DELAY_MIN: Duration = Duration::from_millis(50);
 const INTERVAL: Duration = Duration::from_secs(3600);
-/// Members that start together spread their fetches over this time for each of them. Replacing a
-/// node takes longer, so the first new disk has the record before the last old one is gone.
+/// Each fetch waits a random time of up to this much per member, so that members that start
+/// together do not fetch together. Replacing a node takes longer than that wait, so when all nodes are
+/// replaced, the first new disk has the record before the last old disk is gone.
 const SPREAD_PER_MEMBER: Duration = Duration::from_millis(50);
 const OVERLOAD_POLL: Duration = Duration::from_millis(500);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const SOURCES: usize = 2;
-/// Further members are asked in place of those that give no list.
+/// Maximum number of members asked in one fetch. If a member gives no list, the next one is asked.
 const ASKED_MAX: usize = 4;
 
 impl Node {
@@ -65,14 +66,15 @@ async fn fetch_periodically(shared: &Arc<Shared>, published: &Published) {
     let mut delay = DELAY_MIN;
     loop {
         sleep(delay).await;
-        // Handshakes are scarce under overload. Waiting for its end is no failure, and adds no backoff.
+        // Handshakes are limited under overload, so wait until the overload ends. The wait does not
+        // count as a failed fetch, and adds no backoff.
         while shared.slowdown() > 1 {
             sleep(OVERLOAD_POLL).await;
         }
         let share = f64::from(u16::from_le_bytes(random())) / f64::from(u16::MAX);
         let members = published.view.load().size() as f64;
         sleep(SPREAD_PER_MEMBER.mul_f64(share * members)).await;
-        // A node without a secret file takes no part in rotations.
+        // Only rotations need the record, and a node without a secret file takes no part in them.
         let is_needed = matches!(shared.credential_store.settings().secrets, Secrets::File(_));
         let view = published.view.load_full();
         let is_done = !is_needed || Box::pin(fetch(shared, &view)).await.is_some();
@@ -83,7 +85,7 @@ async fn fetch_periodically(shared: &Arc<Shared>, published: &Published) {
     }
 }
 
-/// Returns `None` if it has to be repeated.
+/// Returns `None` if the fetch has to be repeated.
 async fn fetch(shared: &Arc<Shared>, view: &View) -> Option<()> {
     let known = ask_driver(shared, Command::ListAbsent).await?.digest();
     let (rpc, mut theirs) = (RpcClient::new(shared.clone()), Absentees::default());
@@ -106,7 +108,7 @@ async fn fetch(shared: &Arc<Shared>, view: &View) -> Option<()> {
     (failures == 0 || lists == SOURCES).then_some(())
 }
 
-/// The other running member that started first, then random ones.
+/// The running members to ask, excluding this node: the one that started first, then random ones.
 fn sources(view: &View) -> Vec<&MemberView> {
     let is_source = |it: &&MemberView| it.state.is_running() && it.name != *view.local();
     let mut members: Vec<_> = view.members().filter(is_source).collect();

@@ -73,7 +73,8 @@ impl Sockets {
         }
     }
 
-    /// The same ports on another IP address. An RPC socket with an address of its own stays.
+    /// Binds the same ports on another IP address. The RPC socket is kept if its IP address differs
+    /// from that of the gossip socket.
     pub(crate) fn moved_to(&self, network: &dyn Network, ip: IpAddr) -> Result<Self, StartError> {
         let Bound { gossip, rpc } = self.bound;
         let moved = bind(network, (ip, gossip.port()).into(), "gossip", "node.listen")?;
@@ -113,7 +114,7 @@ fn bind_rpc(
     }
     let default = options.port_map.rpc_port(&options.name)?;
     match bind(SocketAddr::new(gossip.ip(), default)) {
-        // A forwarded port must not move.
+        // No fallback with `rpc_advertise_port`, because a NAT then forwards to the default port.
         Err(StartError::PortTaken { .. }) if options.rpc_advertise_port.is_none() => {
             let (socket, address) = bind(SocketAddr::new(gossip.ip(), 0))?;
             warnings.push(format!(
@@ -126,7 +127,7 @@ fn bind_rpc(
     }
 }
 
-/// The first port of a range that is free.
+/// Binds the first free port of a range.
 fn bind_first(
     network: &dyn Network,
     host: IpAddr,

@@ -1,4 +1,4 @@
-//! The checks of a start that can run without one: they bind no socket and write no file.
+//! The startup checks that can also run without starting a node: they bind no socket and write no file.
 
 use convoke_core::codec::CLUSTER_NAME_BYTES_MAX;
 use convoke_core::member::tags_fit;
@@ -12,7 +12,7 @@ impl Options {
     /// Checks the engine and services settings, the cluster name and the tags, as a start does.
     ///
     /// # Errors
-    /// The first that is out of range.
+    /// If a setting is out of range. Only the first such setting is reported.
     pub fn validate(&self) -> Result<(), StartError> {
         self.engine.validate().map_err(StartError::Config)?;
         self.services.validate().map_err(StartError::Services)?;
@@ -29,7 +29,7 @@ impl Options {
     /// Returns the warning that a start would give.
     ///
     /// # Errors
-    /// If no host could start with them.
+    /// If a node with these settings could not start on any host.
     pub fn check_addresses(&self) -> Result<Option<String>, StartError> {
         let policy = self.address_policy();
         let choice = policy.configured().transpose()?;
@@ -49,11 +49,12 @@ impl Options {
         Ok(choice.and_then(|choice| policy.warning(choice)))
     }
 
-    /// Reads the state file of [`Options::data_dir`], which a running node may hold. Returns a
-    /// warning if a start would set it aside as damaged. Blocks.
+    /// Reads the state file of [`Options::data_dir`], even if a running node has locked the
+    /// directory. Returns a warning if a start would set the file aside as damaged. Blocks.
     ///
     /// # Errors
-    /// If it is unreadable, or belongs to another node, cluster, program or a newer release.
+    /// If the file is unreadable, belongs to another node, cluster or program, or was written by a
+    /// newer release.
     pub fn check_data_dir(&self) -> Result<Option<String>, StoreError> {
         match &self.data_dir {
             Some(dir) => Store::check(dir, &self.name, &self.cluster_name),

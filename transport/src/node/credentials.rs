@@ -1,4 +1,4 @@
-//! A running node's credentials: its API for them, and the task that keeps them current.
+//! The API for a running node's credentials, and the task that keeps them current.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::security::{
     Concern, ConcernKind, CredentialError, CredentialStatus, Mode, NotPermitted, Security,
 };
 
-/// The time over which connections begin to drain after the node's certificate has changed.
+/// After the node's certificate changes, its connections begin to drain one by one within this time.
 pub(super) const RENEW_SPREAD: Duration = Duration::from_secs(2);
 /// Time between two repetitions of a warning about the certificate files.
 const WARNING_INTERVAL: Duration = Duration::from_secs(3600);
@@ -29,13 +29,13 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(3600);
 pub(super) const ASKED_MAX: usize = 32;
 
 impl Node {
-    /// What this node presents and accepts.
+    /// The credentials that this node presents and accepts.
     pub fn credentials(&self) -> CredentialStatus {
         CredentialStatus::clone(&self.credential_store().status())
     }
 
-    /// Asks every running member for its [`Node::credentials`], this node included. Waits for each
-    /// `limit` at the most. Cancel safe.
+    /// Asks every running member for its [`Node::credentials`], this node included. Each request
+    /// times out after `limit`. Cancel safe.
     pub async fn member_credentials(
         &self,
         limit: Duration,
@@ -204,7 +204,7 @@ fn log_concerns(shared: &Shared, warned: &mut HashMap<(ConcernKind, String), Ins
     let (node, before) = (shared.name(), std::mem::take(warned));
     for Concern { kind, message } in shared.credential_store.concerns() {
         let key = match kind {
-            // This message counts down.
+            // This message includes the remaining time, so its changing text cannot be part of the key.
             ConcernKind::ExpiringCertificate => (kind, String::new()),
             _ => (kind, message.clone()),
         };

@@ -26,12 +26,12 @@ use crate::view::View;
 
 /// How long a new node that starts with discovery waits for a strategy before it may form a cluster.
 pub(super) const ATTACH_WAIT: Duration = Duration::from_secs(5);
-/// How long it then waits for the strategy's first answer. A source may fail until a first node is
-/// ready, as the DNS name of a Kubernetes Service does.
+/// How long the node then waits for the strategy's first answer. A source may fail until a first
+/// node is ready, as the DNS name of a Kubernetes Service does.
 const ANSWER_WAIT: Duration = Duration::from_secs(30);
-/// How long it then waits for seeds that do not resolve.
+/// How long the node then waits for seeds that do not resolve.
 const LOOKUP_WAIT: Duration = Duration::from_secs(10);
-/// How long it waits for further seeds after one that the application proposed without a strategy.
+/// How long a new node without a strategy waits for further seeds after the application proposes one.
 const PROPOSAL_WAIT: Duration = Duration::from_millis(100);
 
 /// A strategy that runs on a node until the node stops. Dropping this handle does not stop it.
@@ -54,9 +54,9 @@ impl Node {
     /// ```
     ///
     /// A new node forms no cluster until the strategy has answered, or has failed for 30 s, and the
-    /// seeds have said that they know of none.
+    /// seeds have reported that they know of no cluster.
     ///
-    /// After a leave or a removal it waits for [`Node::set_discovery`]. Also set
+    /// After a leave or a removal, the strategy waits for [`Node::set_discovery`]. Also set
     /// [`Options::discovery`](crate::Options::discovery) if many nodes start together: they then
     /// begin with the same cluster id, and need not merge cluster by cluster.
     ///
@@ -205,7 +205,7 @@ impl Node {
         if listed.is_empty() || matches!(name.host(), Host::Ip(_)) {
             return Ok(vec![Peer::Name(name.clone())]);
         }
-        // A running member may advertise another address than the listed one.
+        // A running member may advertise an address other than the listed one.
         if self.view().running_member(name).is_some() {
             return Ok(Vec::new());
         }

@@ -13,7 +13,7 @@ use crate::elections::{ElectionError, ElectionName, Elections, Leader, Leadershi
 use crate::health::Health;
 use crate::quic::input::Input;
 
-/// How long a member that is not a voter keeps watching one after the last request.
+/// How long a non-voter keeps polling a voter after the application last asked for the leaders.
 const OBSERVE_TIME: Duration = Duration::from_secs(30);
 /// How long [`Node::leaders`] waits for a voter's answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -24,9 +24,9 @@ impl Node {
     /// Waits until this node leads the election `name`. The [module](crate::elections) has an
     /// example and the guarantees.
     ///
-    /// `lease` is from 1 s to 60 s, and usually [`LEASE_DEFAULT`](crate::elections::LEASE_DEFAULT).
-    /// A shorter one replaces a crashed leader sooner, and survives only shorter pauses. Campaigns
-    /// for one name on one node take turns. [`Node::elections`] tells why a campaign waits.
+    /// `lease` is from 1 s to 60 s, and usually [`LEASE_DEFAULT`](crate::elections::LEASE_DEFAULT). With
+    /// a shorter lease, a crashed leader is replaced sooner, but a shorter pause also ends a leadership.
+    /// Campaigns for one name on one node take turns. [`Node::elections`] tells why a campaign waits.
     ///
     /// Cancel safe: dropping the future ends the campaign.
     ///
@@ -47,12 +47,13 @@ impl Node {
         outcome.await.unwrap_or(Err(ElectionError::Stopped))
     }
 
-    /// Releases a grant that this node got before its restart, or has lost since, so that a
+    /// Releases a grant that this node held before its restart, or that it has lost, so that a
     /// successor need not wait for it to expire. Call it only when the work has certainly stopped.
     ///
-    /// `token` and `key` are those of its [`Leadership`]. With other values, or while a guard still
-    /// holds the grant, nothing happens. The node tells each voter as soon as it reaches it, so this
-    /// may be called before the node has quorum. Dropping the future does not undo the release.
+    /// `token` and `key` are those of the grant's [`Leadership`]. With other values, or while a
+    /// guard still holds the grant, nothing happens. The node tells each voter as soon as that
+    /// voter is reachable, so this may be called before the node has quorum. Dropping the future
+    /// does not undo the release.
     ///
     /// # Errors
     /// If the node has stopped.
@@ -89,7 +90,7 @@ impl Node {
         (raised.map_err(|_| ElectionError::FloorNotRaised)?).ok_or(ElectionError::Stopped)
     }
 
-    /// The leader of an election, if it has one. Otherwise the same as [`Node::leaders`].
+    /// The leader of an election, if it has one. In all other respects this works like [`Node::leaders`].
     ///
     /// # Errors
     /// The same as for [`Node::leaders`].
@@ -99,7 +100,7 @@ impl Node {
     }
 
     /// The leaders of all elections, sorted by name. A voter answers at once, and another member
-    /// asks a voter. The answer may be out of date by a lease. Cancel safe.
+    /// asks a voter. The answer may be out of date by up to one lease duration. Cancel safe.
     ///
     /// # Errors
     /// If the node has no quorum or reaches no voter for 2 s, or has stopped.
@@ -127,13 +128,13 @@ impl Node {
         self.follow_elections(None)
     }
 
-    /// Like [`Node::election_changes`], and keeps a member that is not a voter informed while the
-    /// stream is polled, at one request a second.
+    /// Like [`Node::election_changes`], but also current on a member that is not a voter: while the
+    /// stream is polled, such a member asks a voter once a second.
     pub fn observe_elections(&self) -> impl Stream<Item = Arc<Elections>> + Send + use<> {
         self.follow_elections(Some(Instant::now()))
     }
 
-    /// `observe_at`: when to tell the engine next that someone observes.
+    /// `observe_at` is when to tell the engine next that the elections are being observed.
     fn follow_elections(
         &self,
         observe_at: Option<Instant>,

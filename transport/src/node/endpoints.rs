@@ -1,7 +1,7 @@
 //! The members with given tags, as the insertions and removals that tower's load balancers read.
 //!
-//! A balancer polls only when it has a request. The changes are therefore the difference between the
-//! latest view and what was yielded so far, and nothing is queued in between.
+//! A balancer polls only when it has a request. So nothing is queued between polls: each poll
+//! computes the difference between the latest view and the services yielded so far.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
@@ -43,7 +43,8 @@ impl Node {
         let batches = stream::unfold(
             state,
             |((published, tasks), mut tracker, seen)| async move {
-                // Not `Node::view`: its mark of a stall ends without a notification.
+                // Avoids `Node::view`, which marks the view as uncertain during a stall. No
+                // notification is sent when that mark ends.
                 let unseen = |_: &View| {
                     let view = published.view.load_full();
                     (!seen.as_ref().is_some_and(|seen| Arc::ptr_eq(seen, &view))).then_some(view)
@@ -92,7 +93,7 @@ impl<S, F: FnMut(&MemberView) -> Option<S>> Tracker<F> {
 
     fn update(&mut self, view: &View) -> Vec<Change<NodeName, S>> {
         let mut changes = Vec::new();
-        // Such a view may list only the local node, and the balancer would drop every other server.
+        // An uncertain view may list only the local node, and the balancer would drop every other server.
         if view.uncertainty().is_some() {
             return changes;
         }
@@ -116,7 +117,8 @@ impl<S, F: FnMut(&MemberView) -> Option<S>> Tracker<F> {
     }
 }
 
-/// A refutation also gives a member a new profile, and must not cost its connections.
+/// Compares fields, because a refutation also gives a member a new profile. That must not make the
+/// balancer drop its connections to the member.
 fn is_same_endpoint(old: &Arc<Profile>, new: &Arc<Profile>) -> bool {
     Arc::ptr_eq(old, new)
         || (old.instance, old.address, &old.tags) == (new.instance, new.address, &new.tags)

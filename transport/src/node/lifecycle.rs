@@ -14,7 +14,7 @@ use crate::health::Health;
 use crate::quic::link::Close;
 use crate::services::{Abandoned, Lifecycle, Phase, Unreplicated};
 
-/// How long a shutdown waits for the engine beyond its own deadline.
+/// How long a shutdown waits for the engine's leave after `leave_max` has passed.
 const LEAVE_MARGIN: Duration = Duration::from_secs(1);
 /// How long a shutdown waits for discovery to withdraw its registrations.
 const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(1);
@@ -23,7 +23,7 @@ const SENDING_TIMEOUT: Duration = Duration::from_millis(200);
 const SENDING_POLL: Duration = Duration::from_millis(2);
 /// How long a node that ends waits for its last write.
 const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long to wait for peers to receive the close of their connections.
+/// How long a shutdown waits for peers to learn that their connections are closed.
 const CLOSING_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Node {
@@ -37,14 +37,15 @@ impl Node {
         lifecycle
     }
 
-    /// Waits until the node holds the cluster's keys: [`Phase::Ready`]. Returns `false` if it drains
-    /// or stops instead. Quorum is separate: see [`View::quorum`](crate::View::quorum). Cancel safe.
+    /// Waits until the node holds the cluster's keys: [`Phase::Ready`]. Returns `false` if the node
+    /// drains or stops instead. Quorum is separate: see [`View::quorum`](crate::View::quorum).
+    /// Cancel safe.
     pub async fn ready(&self) -> bool {
         self.0.started.services.ready().await
     }
 
-    /// Has another running member confirm that it holds every key and event that this node holds
-    /// now. Succeeds at once if this node holds none. Cancel safe.
+    /// Asks another running member to confirm that it holds every key and event that this node
+    /// holds now. Succeeds at once if this node holds none. Cancel safe.
     ///
     /// # Errors
     /// If there is no such member, or none confirms it within `limit`.
@@ -54,16 +55,16 @@ impl Node {
 
     /// The first step of [`Node::shutdown`]. The node refuses new writes, events, queries and calls
     /// for good, hands its keys and events to another member, and lets queries and calls finish. It
-    /// stays a member, and still serves reads. It withdraws its [held tags](crate::HeldTags) first, and
-    /// keeps the others.
+    /// stays a member, and still serves reads. It withdraws its [held tags](crate::HeldTags) first,
+    /// and keeps its other tags.
     ///
-    /// It also ends its campaigns, and waits for each [`Leadership`](crate::elections::Leadership)
-    /// guard to be dropped. So that a leader can finish its work, the node's own writes, events,
-    /// queries and calls are accepted until then, for at most four fifths of the timeout.
+    /// It also ends its campaigns, and waits for each [`Leadership`](crate::elections::Leadership) guard
+    /// to be dropped. Until then, the node still accepts its own writes, events, queries and calls, so
+    /// that a leader can finish its work. This lasts for at most four fifths of the drain timeout.
     ///
     /// Returns what was unfinished after
-    /// [`drain_timeout`](crate::services::ServicesConfig::drain_timeout), which is also logged. Later
-    /// calls return the same result. Dropping the future does not end the phase.
+    /// [`drain_timeout`](crate::services::ServicesConfig::drain_timeout), which is also logged.
+    /// Later calls return the same result. Dropping the future does not undo the drain.
     pub async fn drain(&self) -> Abandoned {
         let campaigns = self.0.started.campaigns.clone();
         let handover = async move { campaigns.recall(Loss::Draining).await }.shared();
@@ -94,7 +95,8 @@ impl Node {
             timeout(limit, leave),
             timeout(WITHDRAW_TIMEOUT, self.end_discovery())
         );
-        // Closing discards unsent streams, and the last ones announce the new voter set.
+        // Wait for the streams before closing, which would discard them. The last streams announce
+        // the new voter set.
         let sent = async {
             while self.0.started.shared.stream_buffer_bytes() > 0 {
                 tokio::time::sleep(SENDING_POLL).await;

@@ -1,7 +1,7 @@
 //! Runs a measurement: sends the markers, then asks members when they saw them.
 //!
-//! No member is asked until all markers have been sent, so that the handshakes do not slow them
-//! down. Every sampled member ends with all its times, or with a problem.
+//! No member is asked until all markers have been sent, so that the handshakes do not slow the
+//! markers down. The result has, for every sampled member, either all arrival times or a problem.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,11 +17,12 @@ use crate::measure::{MeasureError, MeasureOptions, Measurement, MemberTimes};
 use crate::runtime::random;
 use crate::view::{MemberState, MemberView, View};
 
-/// Time after each marker.
+/// Pause after sending each marker.
 const MARKER_INTERVAL: Duration = Duration::from_millis(200);
 /// Time between two rounds of requests to the members that lack a marker.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
-/// Requests per member and round. The first includes a handshake, and the fastest counts.
+/// Requests per member and round. The first request includes a handshake. Only the fastest request
+/// is used.
 const READINGS: usize = 4;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// Members asked concurrently. More would queue behind each other's handshakes and widen the error.
@@ -30,8 +31,8 @@ const CONCURRENT_MAX: usize = 16;
 impl Node {
     /// Measures how long an update from this node takes to reach the other members.
     ///
-    /// Gossips markers along the path of a change of tags, then collects their arrival times on the
-    /// RPC port. Markers cause no event, and the members' clocks need not agree.
+    /// Gossips markers in the same way as a change of tags, then collects their arrival times on
+    /// the RPC port. Markers cause no event, and the members' clocks need not agree.
     ///
     /// The returned future does the work, and calls `progress` with the completed share from 0 to 1.
     /// Dropping it ends the measurement.
@@ -148,7 +149,7 @@ impl Run {
         }
     }
 
-    /// Updates a member's times and problem. Returns it if a later request may add times.
+    /// Updates a member's times and problem. Returns `times` again if a later request may add to it.
     async fn ask<'a>(&self, times: &'a mut MemberTimes) -> Option<&'a mut MemberTimes> {
         let mut problem = "gossip did not deliver every marker in time".to_owned();
         for _ in 0..READINGS {

@@ -15,7 +15,8 @@ use crate::quic::input::Input;
 use crate::seeds::{Target, TargetError};
 use crate::view::{MemberState, View};
 
-/// How long a join waits for the voters to confirm the member list, so that the node can answer.
+/// How long a join waits for the voters to confirm the member list. Until they do, the node's view
+/// is uncertain.
 const REACH_WAIT: Duration = Duration::from_secs(1);
 
 impl Node {
@@ -24,11 +25,12 @@ impl Node {
     /// [`join_timeout`](crate::EngineConfig::join_timeout) (default 10 s).
     ///
     /// The cluster's [key-value state](Node::kv) replaces this node's, except for the keys that
-    /// this node owns. The join waits up to 3 s more for it, and a backup of the former state goes
-    /// to the data directory.
+    /// this node owns. The join waits up to 3 s more for that state, and a backup of the former
+    /// state goes to the data directory.
     ///
-    /// Once the peer has admitted this node, its leaders hand over as in [`Node::leave`]. That adds
-    /// to the time of the join. Its candidates go on in the new cluster.
+    /// Once the peer has admitted this node, the node hands over the elections that it leads, as in
+    /// [`Node::leave`]. That adds to the time of the join. Its waiting campaigns continue in the
+    /// new cluster.
     ///
     /// This makes one attempt. To join at every start and keep retrying, use [`Node::discover`].
     ///
@@ -50,8 +52,8 @@ impl Node {
         Ok(())
     }
 
-    /// The peer to [join](Node::join) for a target: one that answers, if its host has several
-    /// addresses. Cancel safe.
+    /// Finds the peer to [join](Node::join) for a target. If the target's host has several
+    /// addresses, this picks one that answers. Cancel safe.
     ///
     /// # Errors
     /// If the host does not resolve, or the node that the target names is not there.
@@ -81,7 +83,7 @@ impl Node {
     pub async fn leave(&self) -> Result<(), LeaveError> {
         let ((reply, outcome), started) = (oneshot::channel(), &self.0.started);
         let (shared, services) = (started.shared.clone(), started.services.clone());
-        // The leave of a node that is alone is refused, and must not end its leases.
+        // The engine refuses the leave of a node that is alone, so such a node must keep its leases.
         let is_alone = self.view().size() + self.view().count(MemberState::Failed) <= 1;
         let campaigns = started.campaigns.clone();
         started.shared.tasks.spawn(async move {
@@ -107,8 +109,8 @@ impl Node {
     /// until it joins explicitly again.
     ///
     /// Returns when the removal is being gossiped and has been written to this node's disk; see
-    /// [`Node::flush`] for disk failures. If no other member is running, they learn of the removal
-    /// when they return, unless this node leaves first.
+    /// [`Node::flush`] for disk failures. If no other member is running, the others learn of the
+    /// removal when they return, unless this node leaves first.
     ///
     /// On a node without quorum, this removes a voter without a vote. Do that on only one side of a
     /// partition, or both sides can gain quorum.

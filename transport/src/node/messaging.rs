@@ -89,7 +89,8 @@ impl Node {
             .await
     }
 
-    /// Serves calls of this name, replacing any earlier handler. Without one, `ping` answers `pong`.
+    /// Serves calls of this name, replacing any earlier handler. If `ping` has no handler, the node
+    /// answers it with `pong`.
     ///
     /// The handler runs on the current runtime, for up to 64 calls at a time. It is dropped at the
     /// call's deadline or when the caller gives up. If it holds a clone of this node, the node runs

@@ -23,7 +23,8 @@ use crate::runtime::timeout::within;
 
 /// Lookups and handshakes for a lasting condition, such as NAT, run once in this many checks.
 const SLOW_EVERY: u64 = 15;
-/// Time limit of the check for a clone. Behind NAT, it can delay the start by this much.
+/// Time limit of the check for a cloned node in `is_taken`. Behind NAT, it can delay the start by
+/// this much.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(750);
 
 pub(super) struct Monitor {
@@ -70,7 +71,8 @@ impl Monitor {
             self.shared.next_check().await;
             missed = if self.has_address() { 0 } else { missed + 1 };
             if missed > 0 {
-                // A new address restarts the frequent lookups, because DNS may follow it late.
+                // A change in the machine's addresses restarts the frequent lookups, because DNS
+                // may be updated late.
                 let current = Interfaces::read().addresses();
                 if std::mem::replace(&mut assigned, current) != assigned {
                     missed = 1;

@@ -5,8 +5,8 @@
 //! nothing that stays valid.
 //!
 //! Invariant: a node that was admitted and not removed either gets the new secret or is named in
-//! the outcome, provided that a member that takes part lists it or has it in its record of
-//! [absent members](crate::absent). Every survey asks all of them.
+//! the outcome, provided that some participating member has that node in its member list or in its
+//! record of [absent members](crate::absent). Every survey asks all participating members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -30,19 +30,19 @@ use crate::view::{MemberView, View};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const REQUEST_ATTEMPTS: u32 = 4;
 const RETRY_DELAY: Duration = Duration::from_millis(250);
-/// How often a stage is repeated for members that joined during it.
+/// Maximum number of rounds in a stage. A stage is repeated for members that joined during it.
 const ROUNDS_MAX: u32 = 4;
-/// How often the members are asked until their member lists agree.
+/// Maximum number of surveys while waiting for the member lists to agree.
 const SURVEYS_MAX: u32 = 20;
 const SURVEY_DELAY: Duration = Duration::from_millis(500);
 /// How long calls in progress may delay the retirement of a secret, which may have leaked.
 const DRAIN_WAIT: Duration = Duration::from_secs(60);
-/// A reason may quote a member.
+/// Length limit of an obstacle's reason, which may include text from another member.
 const REASON_CHARS_MAX: usize = 400;
 const OLD_MEMBERS_WARNING: &str = "members that run release 0.1.1 do not report reaped members: \
     a node that only they remember is locked out without being named";
 
-/// The members that take part, as they last answered.
+/// The participating members, each with the status that it last reported.
 type Survey = Vec<(MemberView, CredentialStatus)>;
 
 struct Rotation<'a, F> {
@@ -52,7 +52,8 @@ struct Rotation<'a, F> {
     skipped: BTreeMap<NodeName, Obstacle>,
     /// The members that have taken part so far.
     surveyed: BTreeSet<NodeName>,
-    /// As of the last survey. They are named, but do not stop the rotation.
+    /// The reaped members, as of the last survey. The outcome names them, but they do not stop the
+    /// rotation.
     reaped: Vec<Obstacle>,
     /// Whether a member could not be asked for reaped members.
     has_old_members: bool,
@@ -70,8 +71,8 @@ impl Node {
     /// named in [`Rotated::skipped`] until it returns or is [removed](Node::force_leave).
     ///
     /// With `force`, members that are down, unreachable, too old or unable to store the secret are
-    /// left out, and so locked out. It also waives the quorum check. A member that drops out during
-    /// [`Stage::Retire`] is an error even then.
+    /// skipped, which locks them out. `force` also waives the quorum check. A member that drops out
+    /// during [`Stage::Retire`] is an error even then.
     ///
     /// Cancel safe: the cluster keeps working at every point, and a later call on any member
     /// completes the rotation.
@@ -109,7 +110,7 @@ impl Node {
         rotation.run().await
     }
 
-    /// Waits for the connections that still use the former secret, because retiring it cuts them.
+    /// Waits until no connection uses the former secret, because retiring the secret would close them.
     async fn wait_until_drained(&self, survey: &Survey) {
         sleep(RENEW_SPREAD + RETRY_DELAY).await;
         let view = &self.view();
@@ -142,7 +143,7 @@ impl Node {
         Ok((status, digest, absent))
     }
 
-    /// Repeats a request while it fails for a reason that may pass.
+    /// Repeats a request while it fails for a reason that may be temporary.
     async fn ask_member<T, A>(&self, member: &MemberView, ask: impl Fn() -> A) -> Result<T, String>
     where
         A: Future<Output = Result<T, RpcError>>,
@@ -150,7 +151,7 @@ impl Node {
         let mut attempts = 0;
         loop {
             attempts += 1;
-            // Checked before every attempt, so that a secret never follows a removal.
+            // Checked before every attempt, so that no secret is sent to a member after its removal.
             if !self
                 .view()
                 .member(&member.name)
@@ -327,7 +328,7 @@ impl<F: FnMut(Progress)> Rotation<'_, F> {
         let learn = |reply| Command::LearnAbsent(view.cluster_id(), theirs, reply);
         let absent = node.command(learn).await.ok_or_else(stopped)?;
         self.has_overflow |= absent.overflow.is_some();
-        // One that was reaped during the rotation has dropped out of it.
+        // A member that took part and was then reaped counts as having dropped out of the rotation.
         let (dropped_out, reaped): (Vec<_>, Vec<_>) = unlisted_absent(view, &absent)
             .into_iter()
             .partition(|it| self.surveyed.contains(&it.node));
@@ -341,7 +342,8 @@ impl<F: FnMut(Progress)> Rotation<'_, F> {
 
     fn skip(&mut self, stage: Stage, obstacles: Vec<Obstacle>) -> Result<(), RotationError> {
         let is_local = obstacles.iter().any(|it| it.node == *self.node.name());
-        // A member that has switched but not retired would stay in, and still accept the old secret.
+        // A member cannot be skipped in the retire stage: it has switched, so it would stay in the
+        // cluster and still accept the old secret.
         let is_late = |it: &Obstacle| !self.skipped.contains_key(&it.node);
         let keeps_old = stage == Stage::Retire && obstacles.iter().any(is_late);
         if !obstacles.is_empty() && (!self.force || is_local || keeps_old) {
@@ -385,7 +387,8 @@ fn unlisted_absent(view: &View, absent: &Absentees) -> Vec<Obstacle> {
 }
 
 fn unmet_voters(view: &View) -> impl Iterator<Item = &NodeName> {
-    // A removed member is a voter until the others have voted it out.
+    // With quorum, an unlisted voter is ignored: a removed member stays a voter until the others
+    // have voted it out.
     let voters = view.quorum_status().voters();
     voters.filter(|name| !view.quorum() && view.member(name).is_none())
 }

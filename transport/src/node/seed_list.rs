@@ -39,7 +39,8 @@ struct State {
     bootstraps: bool,
     /// Whether the targets have changed since the last pass.
     is_replaced: bool,
-    /// Words that turned out to be the host of a member, and so no longer name a local node.
+    /// The `Target::Word`s that turned out to be a member's host name. They no longer stand for a
+    /// node on 127.0.0.1.
     hosts: BTreeSet<NodeName>,
     /// The member for each target, if all were running when the last pass began.
     running: Option<Vec<Contact>>,
@@ -48,8 +49,8 @@ struct State {
 impl SeedList {
     /// Creates the strategy for `node`.
     ///
-    /// Set `bootstraps` if the node's [`Bootstrap::Seeds`] holds the [`Target::bootstrap_seed`] of
-    /// each target. Every pass then updates it with the addresses of the hosts.
+    /// Set `bootstraps` if the node's [`Bootstrap::Seeds`] holds the [`Target::bootstrap_seed`] of each
+    /// target. Every pass then updates that bootstrap condition with the addresses of the hosts.
     pub fn new(node: &Node, targets: Vec<Target>, bootstraps: bool) -> Self {
         Self {
             node: node.downgrade(),
@@ -83,7 +84,7 @@ impl SeedList {
 
     async fn peers(&self, node: &Node) -> Vec<Peer> {
         let (targets, is_replaced) = {
-            // The view is read under the lock, so that `changed` cannot miss a later one.
+            // The view is read under the lock, so that `changed` cannot miss a later view.
             let mut state = lock(&self.state);
             let running = state.targets.iter().map(|it| running_member(node, it));
             state.running = running.collect();
@@ -93,7 +94,7 @@ impl SeedList {
             )
         };
         if is_replaced {
-            // A stopped node has no use for the notice.
+            // The command fails only if the node has stopped, which is harmless here.
             let _ = node.command(Command::SeedsReplaced).await;
         }
         if targets.iter().all(|target| target.endpoint().is_none()) {
@@ -132,7 +133,8 @@ impl SeedList {
                 addresses.into_iter().map(Peer::Address).collect()
             }),
         };
-        // A word need not be a host, and the watch loop reports on node names.
+        // Record no lookup for a word, which need not be a host, or for a node name, whose lookups
+        // the watch loop reports.
         if target.literal().is_none() {
             node.record_lookup(target, found.as_ref().err());
         }
@@ -219,8 +221,9 @@ fn running_member(node: &Node, target: &Target) -> Option<Contact> {
 
 /// How a host counts towards the first quorum, and whether a member runs there.
 ///
-/// A host that a member is named after is one seed. Any other name may stand for several nodes,
-/// which must not each form a cluster, so every address counts, in one address family.
+/// A host that appears in a member's name counts as one seed. Any other host name may stand for
+/// several nodes, which must not each form a cluster. Each of its addresses therefore counts as a
+/// seed, but only within one address family.
 fn count(
     node: &Node,
     target: &Target,

@@ -11,8 +11,8 @@ impl Node {
     /// Publishes the address of a named service for [`Node::service_address`]; `None` withdraws it.
     /// Unlike a tag, it is not gossiped and does not count towards the tag size limit.
     ///
-    /// A wildcard IP address stands for this node's gossip IP address: `[::]` for one of either
-    /// family, `0.0.0.0` only for IPv4.
+    /// A wildcard IP address stands for this node's gossip IP address: `[::]` for an IPv4 or IPv6
+    /// address, and `0.0.0.0` only for an IPv4 address.
     pub fn advertise_service(&self, service: &str, address: Option<SocketAddr>) {
         let services = &self.0.started.published.services;
         if let Some(address) = address {

@@ -67,7 +67,8 @@ pub(crate) struct Started {
     pub(crate) services: services::Handle,
     pub(crate) campaigns: Arc<Campaigns>,
     pub(crate) tags: LocalTags,
-    /// Whether attaching a strategy turns discovery on: it is off only because none was announced.
+    /// Whether attaching a strategy turns discovery on. True if discovery is off only because
+    /// `Options::discovery` was not set.
     pub(crate) may_enable_discovery: AtomicBool,
 }
 

@@ -25,7 +25,8 @@ pub(crate) struct LocalTags {
     table: Mutex<Table>,
     /// Locked during a write, which must not delay the withdrawal of a held tag.
     stored: tokio::sync::Mutex<StoredTags>,
-    /// Locked from reading the table until the engine has it, so that the engine ends with the latest.
+    /// Locked from reading the table until the engine has received the tags, so that the engine
+    /// ends up with the latest tags.
     publishing: tokio::sync::Mutex<()>,
     draining: CancellationToken,
 }
@@ -165,8 +166,8 @@ impl Node {
     }
 }
 
-/// Writes the current tags until that succeeds. This ends the storage problem, and undoes a refused
-/// change that reached the file.
+/// Retries writing the current tags until it succeeds. This clears the storage problem, and undoes
+/// any change that reached the file although its write reported a failure.
 async fn rewrite(node: WeakNode) {
     loop {
         tokio::time::sleep(RETRY_INTERVAL).await;

@@ -99,8 +99,8 @@ pub(crate) fn establish(
     link
 }
 
-/// Tells the engine if a connection ended because the peer refused this node, declared it failed,
-/// or restarted. A client learns of a refusal only here, after its own side of the handshake.
+/// Tells the engine if a connection ended because the peer refused this node, declared it failed, or
+/// restarted. A client learns of a refusal only here, because its side of the handshake completes first.
 async fn report(shared: &Shared, link: &Link, ended: &ConnectionError) {
     if errors::is_refusal(ended) {
         shared.log_limited(link.contact().address, || errors::describe(ended));

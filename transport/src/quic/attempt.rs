@@ -1,7 +1,7 @@
 //! One attempt to open a gossip connection.
 //!
 //! The target's own address is tried first. If it fails or is slow, the other addresses of the
-//! target's host name are tried beside it, and the first handshake with the right node wins.
+//! target's host name are tried concurrently, and the first handshake with the right node wins.
 
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -27,8 +27,8 @@ use crate::reachability::reset_probe::ProbePolicy;
 use crate::reachability::route::RouteProblem;
 use crate::runtime::timeout::within;
 
-/// Time limit of a handshake with a bare address. That is a seed, which may have hundreds of
-/// joiners waiting, and a new attempt would go to the end of its queue.
+/// Time limit of a handshake with a bare address. Such an address is a seed, which may have hundreds of
+/// joiners waiting. The limit is long because a new attempt would go to the end of the seed's queue.
 const UNNAMED_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Why an attempt gave no connection.
@@ -172,7 +172,7 @@ impl Attempt {
         None
     }
 
-    /// Names a fault of the local route if there is one, and `symptom` otherwise.
+    /// An error that reports a problem with the local route if there is one, and `symptom` otherwise.
     fn unreachable(&self, address: SocketAddr, symptom: &str) -> DialError {
         let listen = self.shared.bound().gossip.ip();
         DialError::Failed(match RouteProblem::find(listen, address) {
@@ -181,7 +181,7 @@ impl Attempt {
         })
     }
 
-    /// Whether the target answers a reset probe. None is sent while all peers respond.
+    /// Whether the target answers a reset probe. Returns true without probing while all peers respond.
     async fn is_there(&self) -> bool {
         let probes = self.may_probe && self.probe_policy.is_active(self.shared.now());
         match &self.target {
@@ -284,6 +284,9 @@ mod tests {
         assert!(urgent.for_stream() && !urgent.for_stream());
         assert!(!urgent.gives_up() && !urgent.was_given_up());
         late.gives_up();
-        assert!(!late.for_stream() && late.was_given_up(), "it begins again");
+        assert!(
+            !late.for_stream() && late.was_given_up(),
+            "a new dial is needed"
+        );
     }
 }

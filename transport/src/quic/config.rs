@@ -17,7 +17,7 @@ use crate::identity::{GOSSIP_ALPN, Identity, RPC_ALPN, SERVICES_ALPN};
 const SESSIONS_MAX: usize = 256;
 /// Initial round-trip estimate, which times the first retransmission of a handshake.
 const RTT_GUESS: Duration = Duration::from_millis(100);
-/// Stream state is allocated up front for every connection.
+/// Kept small, because stream state is allocated up front for every connection.
 const UNI_STREAMS_MAX: u32 = 24;
 const BIDI_STREAMS_MAX: u32 = 16;
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
@@ -54,8 +54,8 @@ impl Identity {
         config
     }
 
-    /// Endpoint settings. Their keys survive a restart, so a new process resets the old one's
-    /// connections.
+    /// Endpoint settings. Their keys survive a restart, so a new process can reset the connections
+    /// of the previous process.
     pub fn endpoint_config(&self) -> EndpointConfig {
         self.endpoint_config_for(GOSSIP_ALPN)
     }
@@ -101,7 +101,7 @@ fn transport(alpn: &[u8]) -> TransportConfig {
     config
         .max_idle_timeout(Some(idle))
         .initial_rtt(RTT_GUESS)
-        // Gossip fits the minimum packet size, and MTU probes would outweigh it.
+        // Gossip fits the minimum packet size, and MTU probes would use more bandwidth than the gossip.
         .mtu_discovery_config(None)
         .max_concurrent_uni_streams(VarInt::from_u32(uni_streams))
         .max_concurrent_bidi_streams(VarInt::from_u32(bidi_streams))

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! No task sits between a connection and the driver. Tokio keeps a chain of four wake-ups on one
-//! thread; a fifth would wake a second thread for every probe.
+//! thread. Another task would add a fifth, which would wake a second thread for every probe.
 
 use std::sync::Arc;
 

@@ -127,8 +127,7 @@ impl Dials {
         self.open.len()
     }
 
-    /// Notes that the engine found a member unresponsive, so the next dials start with a reset
-    /// probe.
+    /// Records that the engine found a member unresponsive, so the next dials start with a reset probe.
     pub(crate) fn expect_silence(&self, now: Instant) {
         self.probe_policy.note(now);
     }
@@ -248,8 +247,8 @@ impl Dials {
 }
 
 impl Dial {
-    /// Whether it holds only expired datagrams. When many peers are down, dials to them must not
-    /// delay the others.
+    /// Whether this dial holds only expired datagrams. Such a dial is dropped, so that when many
+    /// peers are down, dials to them do not delay the other dials.
     fn is_late(&self, datagram_timeout: Duration, now: Instant) -> bool {
         now - self.since > datagram_timeout && !self.has_reliable()
     }
@@ -278,7 +277,7 @@ impl Dial {
     }
 }
 
-/// Runs a dial once fewer than [`STARTING_MAX`] others have only just begun.
+/// Runs a dial as soon as fewer than [`STARTING_MAX`] other dials are in their first `STARTING_TIME`.
 async fn paced<T>(starting: &Semaphore, dial: impl Future<Output = T>) -> T {
     let permit = starting.acquire().await;
     let mut dial = pin!(dial);

@@ -13,11 +13,13 @@ use crate::identity::credentials::Credentials;
 use crate::quic::peers::Port;
 use crate::security::Mode;
 
-/// Gossip has no hand-over and is redialed on demand, so it waits only for packets in transit.
+/// A gossip connection has no work to hand over and is redialed on demand, so its drain waits only
+/// for packets in transit.
 const GOSSIP_DRAIN_MAX: Duration = Duration::from_secs(2);
 /// Long enough for any call.
 pub(crate) const RPC_DRAIN_MAX: Duration = Duration::from_secs(600);
-/// How long a connection of the RPC port must be idle. A request may still be on its way.
+/// How long a draining connection of the RPC port must be idle before it is closed, because a
+/// request may still be in transit.
 const RPC_LINGER: Duration = Duration::from_secs(1);
 
 /// The work on one connection.
@@ -71,7 +73,7 @@ impl Drain {
 
 impl Work {
     fn count(state: &watch::Sender<State>, change: isize) {
-        // Nothing waits for the count before the drain.
+        // Notify only during a drain, because nothing waits for the count before that.
         state.send_if_modified(|state| {
             state.work = state.work.saturating_add_signed(change);
             state.has_begun

@@ -1,8 +1,9 @@
 //! Limits the inbound handshakes and connections of one port.
 //!
-//! A client that has not proved its address may have forged it, so it counts against no source, and
-//! under load it gets a QUIC Retry, which keeps no state. A failed handshake holds its place for a
-//! moment longer, which bounds the rate of failures as well as their number.
+//! An address that the client has not proved may be forged, so it counts against no per-source
+//! limit. Under load, such a client gets a QUIC Retry, for which the server keeps no state. A
+//! failed handshake keeps counting against the limits for a moment, which bounds the rate of
+//! failures as well as their number.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -150,7 +151,8 @@ impl Gate {
 }
 
 impl Arrival {
-    /// Runs the handshake, for `slowdown` times the usual limit. `on_failure` gets its error, or `None` after a timeout.
+    /// Runs the handshake, with the usual timeout multiplied by `slowdown`. `on_failure` gets the
+    /// error, or `None` after a timeout.
     pub(crate) async fn handshake(
         self,
         slowdown: u32,
@@ -177,7 +179,8 @@ impl Drop for Place {
     }
 }
 
-/// One IPv6 host commonly controls a whole /64.
+/// The source that an address counts against. For IPv6 that is the /64, because one host commonly
+/// controls all of it.
 fn source(address: SocketAddr) -> IpAddr {
     match address.ip() {
         IpAddr::V6(ip) => Ipv6Addr::from_bits(ip.to_bits() >> 64 << 64).into(),

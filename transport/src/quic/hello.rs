@@ -26,7 +26,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// Time limit for the client to answer the reset probe.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(700);
 
-/// A node's description of itself, and of the client as it sees it.
+/// A node's description of itself, and what it observes about the client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Hello {
     /// The software version.
@@ -45,7 +45,7 @@ pub(crate) struct Hello {
     pub(crate) reached_back: bool,
 }
 
-/// Follows the [`Hello`], since 0.1.3.
+/// Sent after the [`Hello`]. Since 0.1.3.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RpcHello {
     /// The node's advertised RPC port.

@@ -46,7 +46,7 @@ pub(crate) enum Input {
     HungUp(Contact),
     /// The application's `prepare` callback has finished or timed out.
     Prepared,
-    /// The connections to a departed member have stayed open long enough.
+    /// The delay before closing the connections to a departed member has ended.
     LingerEnded(NodeId),
     /// A command from the application.
     Command(Command),

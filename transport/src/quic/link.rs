@@ -64,7 +64,7 @@ pub(crate) struct Link {
     dialed: Option<Target>,
     /// The peer's advertised address, if dialing it failed and this connection is used instead.
     replaces: OnceLock<SocketAddr>,
-    /// The cluster tag of the last gossip packet; beyond `u32` before the first.
+    /// The cluster tag of the last gossip packet received, or `u64::MAX` before the first packet.
     cluster: AtomicU64,
     closed: AtomicBool,
     liveness: Liveness,
@@ -110,14 +110,16 @@ impl Link {
             || self.replaces.get() == Some(&address)
     }
 
-    /// Uses this connection for the peer's advertised address, unless it already replaces another.
+    /// Uses this connection for the peer's advertised address, unless it already stands in for
+    /// another address.
     pub(crate) fn replace(&self, advertised: SocketAddr) {
         if !self.leads_to(advertised) {
             self.replaces.get_or_init(|| advertised);
         }
     }
 
-    /// Whether the peer's last packet had this cluster tag. A joiner under a member's name has another.
+    /// Whether the peer's last packet had this cluster tag. A joiner that uses a member's name has
+    /// a different tag.
     pub(crate) fn is_in_cluster(&self, tag: ClusterTag) -> bool {
         self.cluster.load(Ordering::Relaxed) == u64::from(tag.0)
     }

@@ -1,9 +1,9 @@
 //! Tracks whether a connection works, and ranks two connections to the same peer.
 //!
-//! A connection is *proven* once a packet has arrived on it; a client's handshake completes before
-//! the server has checked its certificate. It is *stale* when a sent packet got no response, not
-//! even a QUIC acknowledgement. Both ends pick the same connection without negotiating: see
-//! [`Liveness::outranks`].
+//! A connection is *proven* once a packet has arrived on it. The handshake is no proof, because it
+//! completes on the client before the server has checked the client's certificate. A connection is
+//! *stale* when a sent packet got no response, not even a QUIC acknowledgement. Both ends pick the
+//! same connection without negotiating: see [`Liveness::outranks`].
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -108,8 +108,8 @@ impl Liveness {
         }
     }
 
-    /// Whether a packet has arrived on this connection since `other` was opened. If this one also
-    /// outranks it, `other` can be closed.
+    /// Whether a packet has arrived on this connection since `other` was opened. If this connection
+    /// also outranks `other`, then `other` can be closed.
     pub(crate) fn supersedes(&self, other: &Self) -> bool {
         self.received.load() >= Some(other.opened)
     }
@@ -164,7 +164,11 @@ mod tests {
     /// Whether `winner` outranks `loser`. Also asserts that the ranking is antisymmetric.
     fn wins(winner: &Liveness, loser: &Liveness, now: u64) -> bool {
         let way = winner.outranks(loser, ms(now));
-        assert_ne!(way, loser.outranks(winner, ms(now)), "one of two wins");
+        assert_ne!(
+            way,
+            loser.outranks(winner, ms(now)),
+            "exactly one connection wins"
+        );
         way
     }
 
@@ -199,13 +203,13 @@ mod tests {
         );
         assert!(wins(&new, &old, 1020));
         old.on_received(ms(1015));
-        assert!(wins(&old, &new, 1020), "it lives after all");
+        assert!(wins(&old, &new, 1020), "the old connection still works");
     }
 
     #[test]
     fn an_unanswered_connection_loses_unless_acknowledgements_arrive() {
         let (preferred, other) = (received(SMALL, 0, &[10]), received(LARGE, 0, &[5]));
-        assert!(preferred.on_sent(ms(100)), "the first one");
+        assert!(preferred.on_sent(ms(100)), "the first unanswered packet");
         assert!(!preferred.on_sent(ms(1000)) && preferred.may_be_stale());
         assert!(wins(&preferred, &other, 1600));
         assert!(

@@ -31,14 +31,14 @@ use crate::stats::Counters;
 use crate::storage::health::DiskHealth;
 
 /// Limit on unacknowledged stream data, with each packet rounded up to a kilobyte. Further packets
-/// are dropped and counted. It lets a seed answer 1,000 simultaneous joins.
+/// are dropped and counted. The limit lets a seed answer 1,000 simultaneous joins.
 const STREAMS_KILOBYTES_MAX: usize = 32 << 10;
 /// Concurrent hello requests. Each is brief, and further ones are refused.
 const HELLOS_MAX: usize = 16;
 /// Minimum time between two periodic checks. The driver sweeps every 1 to 2.5 s.
 const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(1500);
 
-/// Shared by reference; nothing on the path of a packet is behind a lock of ours.
+/// The state that a node's tasks share. Nothing on the path of a packet is behind a lock of this crate.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) identity: Identity,
@@ -128,8 +128,8 @@ impl Shared {
         self.clock.now()
     }
 
-    /// Waits about two seconds, until the driver is awake anyway. An idle node's cost is in its
-    /// wake-ups, so periodic checks have no timer of their own.
+    /// Waits about two seconds, until the driver is awake anyway. Wake-ups are the main cost of an
+    /// idle node, so periodic checks have no timer of their own.
     pub(crate) async fn next_check(&self) {
         let earliest = self.now() + CHECK_INTERVAL_MIN;
         while self.now() < earliest {
@@ -167,8 +167,9 @@ impl Shared {
         }
     }
 
-    /// Sends a command to the driver, and waits for its reply. Only for the node's own tasks: they
-    /// end with the driver, which may leave a command unanswered.
+    /// Sends a command to the driver, and waits for its reply. Only for the node's own tasks, which
+    /// end with the driver. Any other caller could wait forever, because a driver that ends may
+    /// leave a command unanswered.
     pub(crate) async fn command<T>(&self, command: impl FnOnce(Reply<T>) -> Command) -> Option<T> {
         let (reply, outcome) = oneshot::channel();
         self.submit(Input::Command(command(reply))).await;

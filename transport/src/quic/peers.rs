@@ -1,8 +1,9 @@
 //! Every authenticated connection of a node, on both ports and in both directions.
 //!
 //! TLS checks a certificate once. This table checks it again when the node's credentials change and
-//! when it expires, and closes the connection with the reason. When the node's own certificate changes, it
-//! drains the connections that carry the former one. It also holds each peer's message budget.
+//! when the certificate expires. If the check fails, the connection is closed with the reason. When
+//! the node's own certificate changes, the table drains the connections that carry the former
+//! certificate. The table also holds each peer's message budget.
 
 use std::ops::Deref;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -56,7 +57,7 @@ struct Entry {
     name: NodeName,
     /// When the peer's chain expires, in seconds since 1970.
     expires: AtomicU64,
-    /// When the peer's budget is whole again, in nanoseconds of the node's clock.
+    /// When the peer's message budget is fully refilled, in nanoseconds of the node's clock.
     budget: Arc<AtomicU64>,
     drain: Drain,
     _place: Option<Place>,
@@ -77,8 +78,8 @@ impl Peers {
         &self.gates[port as usize]
     }
 
-    /// Enters a connection whose handshake is done, or closes it. An error is a clause that follows
-    /// the peer's address.
+    /// Adds a connection to the table after its handshake, or refuses and closes it. An error is a
+    /// clause that follows the peer's address.
     pub(crate) fn admit(
         self: &Arc<Self>,
         connection: Connection,
@@ -112,7 +113,8 @@ impl Peers {
         });
         self.open
             .insert(entry.connection.stable_id(), Arc::downgrade(&entry));
-        // Read after the insertion: a change during the handshake is seen here or by the next review.
+        // Read the credentials after the insertion, so that a change during the handshake is seen
+        // either here or by the next review.
         let credentials = self.identity.credentials();
         if credentials.generation > 0 || credentials.pki.is_some() {
             entry
@@ -122,7 +124,8 @@ impl Peers {
         Ok(Admitted(entry))
     }
 
-    /// Verifies the connections whose certificate has expired, or all of them. Blocks.
+    /// Verifies the connections whose certificate has expired, or every connection if `all` is set.
+    /// Blocks.
     pub(crate) fn review(&self, all: bool) {
         let (credentials, now) = (self.identity.credentials(), UnixTime::now().as_secs());
         for Admitted(entry) in self.snapshot() {

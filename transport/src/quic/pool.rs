@@ -15,9 +15,9 @@ use dashmap::DashMap;
 
 use crate::quic::link::{Close, Link};
 
-/// Open connections. A further one evicts the connection that has been idle longest.
+/// Maximum number of open connections. A further one evicts the connection that has been idle longest.
 const CONNECTIONS_MAX: usize = 1024;
-/// Connections to one peer. A further one evicts the oldest.
+/// Maximum number of connections to one peer. A further one evicts the oldest.
 const CONNECTIONS_OF_PEER_MAX: usize = 4;
 /// With fewer peers than this, the pool cannot be full.
 const PEERS_FEW: usize = CONNECTIONS_MAX / CONNECTIONS_OF_PEER_MAX;
@@ -105,8 +105,8 @@ impl Pool {
     }
 
     /// Prevents the connections to a removed process from carrying packets for the next holder of
-    /// its name. The removed process would learn of its successor before its own removal, and
-    /// reclaim the name.
+    /// its name. Otherwise the removed process would learn of its successor before it learned of
+    /// its own removal, and would reclaim the name.
     pub(crate) fn on_removed(&self, id: NodeId) {
         if let Some(links) = self.peers.get(&id) {
             links.iter().for_each(|link| link.forget_cluster());

@@ -20,8 +20,8 @@ use tokio::net::UdpSocket;
 use crate::runtime::random;
 
 /// Time limit of a port check, which may outlast the probe that started it. After a burst of six,
-/// Linux sends one ICMP error per second to each source, and QUIC's retransmissions compete for it.
-/// The packet is therefore repeated for slightly more than a second.
+/// Linux sends one ICMP error per second to each source, and QUIC's retransmissions compete for
+/// that allowance. The packet is therefore repeated for slightly more than a second.
 const TIMEOUT: Duration = Duration::from_millis(1100);
 const REPEAT_EVERY: Duration = Duration::from_millis(200);
 /// ICMP errors read at a time, so that a flood of forged ones cannot block the task.
@@ -164,7 +164,10 @@ mod tests {
             assert!(!is_refused(local, at).await, "{at} is held");
             drop(held);
             assert!(is_refused(local, at).await, "{at} is free");
-            assert!(is_refused(unspecified, at).await, "{at}, from anywhere");
+            assert!(
+                is_refused(unspecified, at).await,
+                "{at}, from the wildcard address"
+            );
         }
     }
 
@@ -173,7 +176,7 @@ mod tests {
         let local = IpAddr::from(Ipv4Addr::LOCALHOST);
         let held = UdpSocket::bind((local, 0)).await.unwrap();
         let at = held.local_addr().unwrap();
-        // Without the time limit, which a busy machine could reach first.
+        // Calls `send_and_wait` directly, because a busy machine could reach the time limit of `check`.
         let asked = tokio::spawn(async move { send_and_wait(local, at, &mut None).await });
         for _ in 0..3 {
             held.recv_from(&mut [0; 8]).await.unwrap();
@@ -194,7 +197,7 @@ mod tests {
         let at = held.local_addr().unwrap();
         let asked = tokio::spawn(is_refused(local, at));
         let (bytes, from) = held.recv_from(&mut [0; 8]).await.unwrap();
-        assert_eq!(bytes, 8, "it is longer than what is read of it");
+        assert_eq!(bytes, 8, "the packet fills the 8-byte buffer");
         held.send_to(&[1, 2, 3], from).await.unwrap();
         assert!(!asked.await.unwrap());
     }

@@ -133,7 +133,7 @@ impl ProbePolicy {
     }
 
     /// Records the result of a dial that followed an unanswered reset probe. If the peer answered
-    /// it, reset probes are unreliable on this network.
+    /// the dial, reset probes are unreliable on this network.
     pub(crate) fn on_try(&self, answered: bool) {
         let every = match answered {
             true => 1,

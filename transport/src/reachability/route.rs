@@ -6,8 +6,8 @@ use thiserror::Error;
 
 use crate::address::{Interfaces, serves_family};
 
-/// A QUIC handshake packet of 1,200 bytes with its UDP and IPv4 headers. QUIC forbids
-/// fragmentation (RFC 9000 §14). Every IPv6 link is wide enough.
+/// A QUIC handshake packet of 1,200 bytes with its UDP and IPv4 headers. QUIC forbids fragmentation
+/// (RFC 9000 §14). The MTU of every IPv6 link is large enough.
 const MTU_MIN: i32 = 1228;
 
 /// Why packets from the listen address cannot reach a destination.

@@ -17,7 +17,7 @@ use crate::view::{MemberView, View};
 
 /// Room for the entries of a page.
 const PAGE_BYTES: usize = MESSAGE_BYTES_MAX - 1024;
-/// The most that an entry takes besides its name.
+/// Maximum encoded size of an entry, excluding its name.
 const ENTRY_BYTES: usize = 17;
 /// Enough for the default limit of members, with the longest names.
 const PAGES_MAX: usize = 1024;

@@ -1,4 +1,5 @@
-//! The request for the markers that a member has seen. It reports their ages, so no clock is compared.
+//! The request for the markers that a member has seen. The member reports their ages, so the two
+//! clocks need not agree.
 
 use std::time::Duration;
 

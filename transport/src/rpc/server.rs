@@ -52,7 +52,7 @@ pub(crate) async fn serve(
                 let peer = connection.peer().clone();
                 return services(connection, peer);
             }
-            // Taken after the handshake, so that clients without credentials hold no place.
+            // The permit is taken after the handshake, so that clients without credentials hold none.
             let Ok(_place) = callers.try_acquire() else {
                 return connection.close(VarInt::from_u32(0), b"too many callers");
             };
@@ -68,7 +68,8 @@ async fn serve_connection(
     calls: &Arc<Semaphore>,
 ) {
     while let Ok(Ok((mut send, receive))) = timeout(CALLER_IDLE_MAX, connection.accept_bi()).await {
-        // A client repeats a request on a new connection, unless it has just dialed this one.
+        // Reset requests on a draining connection, so that the client repeats them on a new one.
+        // The first request is still served, because a client does not retry after a fresh dial.
         if connection.is_draining() && send.id().index() > 0 {
             let _ = send.reset(VarInt::from_u32(0));
             continue;

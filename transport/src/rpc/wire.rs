@@ -23,14 +23,14 @@ pub(super) enum Request {
     Why(NodeName),
     /// The address of a named service. Since 0.1.1.
     Service(String),
-    /// What the node presents and accepts. Since 0.1.1.
+    /// The credentials that the node presents and accepts. Since 0.1.1.
     Credentials,
     /// A step of a secret rotation in this cluster. Since 0.1.1.
     Rotate { cluster: ClusterId, step: Step },
     /// Whether the node still has connections with a former certificate. Since 0.1.2.
     Draining,
-    /// The members that are not running, from the first id `after` this one. None are sent if the
-    /// digest of all equals `known`. Since 0.1.2.
+    /// The members that are not running and whose id is greater than `after`. No members are sent
+    /// if the digest of the whole list equals `known`. Since 0.1.2.
     Absent { known: u64, after: Option<NodeId> },
     /// The markers of a run that the node has seen. Since 0.1.3.
     Markers { run: u64 },
@@ -78,7 +78,8 @@ pub(super) enum Response {
         page: Option<Absentees>,
         has_more: bool,
     },
-    /// The answer to [`Request::Markers`]: the index of each, and the microseconds since it arrived.
+    /// The answer to [`Request::Markers`]: the index of each marker, and the microseconds since it
+    /// arrived.
     Markers {
         cluster: ClusterId,
         ages: Vec<(u16, u64)>,
@@ -117,7 +118,7 @@ pub(crate) fn fuzz(input: &[u8]) {
     }
 }
 
-/// Encoded messages that the recorded ones of release 0.1.0 do not cover.
+/// Encoded messages for the fuzzer, of the kinds that are missing from the recordings of release 0.1.0.
 pub(crate) fn fuzz_seeds() -> Vec<Vec<u8>> {
     let (cluster, text) = (ClusterId(7), || "0123456789abcdef".to_owned());
     let secret = "243f6a8885a308d313198a2e03707344a4093822299f31d0082efa98ec4e6c89".parse();

@@ -7,10 +7,10 @@ use std::time::{Duration, SystemTime};
 
 use convoke_core::Instant;
 
-/// How far the engine's origin lies before 1970. On a host whose clock starts at 1970 with each
-/// boot, events that peers report from before the boot still have a valid engine time.
+/// How far the engine's origin lies before 1970. Some hosts start their clock at 1970 with each
+/// boot. This offset gives a valid engine time to events that peers report from before that boot.
 const PAST: Duration = Duration::from_secs(100 * 24 * 3600);
-/// The largest difference from the system clock that displayed times ignore.
+/// Displayed times follow the system clock only if it differs from them by more than this.
 const STEP_MIN: Duration = Duration::from_millis(250);
 
 /// A node's time base.

@@ -1,6 +1,6 @@
 //! A timeout that does not count local stalls.
 //!
-//! The limit is divided into steps, and a step that ends late still counts as one. A paused or
+//! The limit is divided into steps, and a step that ends late still counts as only one step. A paused or
 //! overloaded process therefore does not give up on an answer that it had no chance to read.
 
 use std::future::Future;

@@ -1,7 +1,7 @@
 //! A resettable timer that never wakes its thread early.
 //!
-//! When a Tokio timer is postponed, the runtime still wakes at the old deadline. An idle node
-//! postpones a timer with every packet, so this timer is replaced instead of reset.
+//! When a Tokio timer is postponed, the runtime still wakes at the old deadline. An idle node postpones a
+//! timer with every packet, so this type replaces its Tokio timer instead of resetting it.
 
 use std::future::Future;
 use std::pin::Pin;

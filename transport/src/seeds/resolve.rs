@@ -12,7 +12,7 @@ use crate::diagnose::{Check, Diagnosis};
 use crate::peer::Peer;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Per family. Further addresses of a host are not dialed.
+/// Maximum number of a host's addresses to dial, per address family.
 const ADDRESSES_MAX: usize = 32;
 
 impl Target {
@@ -82,7 +82,8 @@ impl Target {
                 (Some(_), None, Some((_, reason))) => Err(format!("cannot reach {self}: {reason}")),
                 (None, Some(_), None) if !found.is_myself => return Ok(address.into()),
                 (None, Some(_), _) => Ok(address.into()),
-                // A refusal, such as of the secret, is worth reporting in full.
+                // Return a peer that refused this node, as for a wrong secret, so that the caller
+                // reports the refusal in full.
                 (None, None, _) if found.failed() > Some(Check::Udp) => Ok(address.into()),
                 (_, None, _) => fallback,
             };

@@ -9,8 +9,8 @@ use convoke_core::{Instant, NodeId, Profile};
 
 use super::Target;
 
-/// Room for the names of one pass and for their addresses. A full table is emptied, so that lasting
-/// failures are logged again and new ones are never missed.
+/// Room for the seed names of one discovery pass and for their addresses. A full table is emptied.
+/// Lasting failures are then logged again, but new failures are never missed.
 const SEEDS_MAX: usize = 2 * convoke_discovery::SEEDS_MAX;
 /// A seed that was not proposed for this long is taken to be no longer listed.
 const UNLISTED_AFTER: Duration = Duration::from_secs(30);
@@ -55,7 +55,7 @@ impl SeedTable {
         self.list(key(address), now, |it| it.node = node.or(it.node));
     }
 
-    /// Records who answered a dial, if anyone. Returns whether this is a seed that has become
+    /// Records which node answered a dial, if any. Returns whether this is a seed that has become
     /// unreachable, or reachable again.
     pub(crate) fn dialed(&self, address: SocketAddr, answered: Option<NodeId>) -> bool {
         self.lock().get_mut(&key(address)).is_some_and(|status| {
@@ -98,7 +98,8 @@ impl SeedTable {
         }
     }
 
-    /// The failures of the seeds that `select` maps to a value. It is told whether a seed has expired.
+    /// The failures of the seeds that `select` maps to a value. The second argument of `select` is
+    /// whether the seed has expired.
     pub(crate) fn failures<T: Ord>(
         &self,
         select: impl Fn(&Target, bool) -> Option<T>,

@@ -32,7 +32,7 @@ pub enum Target {
 pub struct TargetError(pub(super) String);
 
 impl Target {
-    /// The accepted forms, to follow "expected".
+    /// The accepted forms, worded to follow "expected" in an error message.
     #[doc(hidden)]
     pub const EXPECTED: &str = "a node name such as \"convoke1@10.0.0.1\", a host, or an address such as \"10.0.0.1:4370\"";
 

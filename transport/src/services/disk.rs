@@ -46,7 +46,7 @@ pub(super) struct Disk {
     /// Former states that must be stored before the log is overwritten.
     backups: Vec<Record>,
     is_awaited: bool,
-    /// Whether the machine may have changed since the last round began.
+    /// Whether the state machine may have changed since the last round began.
     is_stale: bool,
     not_before: Instant,
     started: u64,

@@ -171,7 +171,8 @@ impl Handle {
         tokio::select! {
             biased;
             outcome = outcome => outcome.or(Err(ServiceError::Stopped)),
-            // An input that was queued while the task ended is never dropped.
+            // An input that is queued just as the task ends is never dropped, so `outcome` alone
+            // could wait forever.
             () = inputs.closed() => Err(ServiceError::Stopped),
         }
     }

@@ -95,8 +95,9 @@ impl<'a> Kv<'a> {
         watch.await
     }
 
-    /// The latest values that this node saw overwritten by a concurrent write, oldest first, each with
-    /// the time it was noticed. Up to 1,024 or 16 MiB are kept, until the node stops. Cancel safe.
+    /// The most recent values that a concurrent write overwrote, oldest first, each with the time
+    /// at which this node noticed the conflict. Up to 1,024 or 16 MiB are kept, until the node
+    /// stops. Cancel safe.
     pub async fn conflicts(self) -> Result<Vec<(SystemTime, Conflict)>, ServiceError> {
         self.services.run(|task| task.conflicts.to_vec()).await
     }

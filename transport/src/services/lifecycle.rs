@@ -18,9 +18,10 @@ use crate::command::Command;
 
 /// How long a read waits for the cluster's keys.
 const READ_WAIT: Duration = Duration::from_secs(15);
-/// How long a change of cluster waits to hand off the old cluster's data, and for the new one's.
+/// Time limit of each of the two waits in a change of cluster: for the handoff of the old cluster's
+/// data, and for the new cluster's keys.
 const CHANGE_WAIT: Duration = Duration::from_secs(3);
-/// The least time that the task gets to begin a drain.
+/// Minimum time to wait for the services task to begin a drain.
 const BEGIN_WAIT: Duration = Duration::from_secs(1);
 /// The share of the drain timeout that is kept to hand off a leader's last writes: one fifth.
 const HANDOFF_SHARE: u32 = 5;
@@ -28,11 +29,11 @@ const HANDOFF_SHARE: u32 = 5;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Status {
     pub(super) lifecycle: Lifecycle,
-    /// Current only during a handoff.
+    /// The outstanding work. It is updated only during a handoff.
     pub(super) work: Outstanding,
     /// Whether the cluster has other members, reachable or not.
     pub(super) has_members: bool,
-    /// Whether it may have members that this node does not know.
+    /// Whether the cluster may have members that this node does not know.
     pub(super) is_uncertain: bool,
 }
 
@@ -50,7 +51,8 @@ pub struct Abandoned {
     pub calls: u64,
     /// Whether no member confirmed that it holds this node's copy of the other keys and events.
     pub is_copy_unconfirmed: bool,
-    /// The unreachable members that may lack them, if no member that keeps running has them.
+    /// The number of unreachable members, which may lack this node's keys and events. Zero if a
+    /// member that keeps running has confirmed that it holds them.
     pub unreachable: usize,
 }
 
@@ -84,7 +86,8 @@ impl Handle {
         status.await.lifecycle.phase == Phase::Ready
     }
 
-    /// Repeats a read until it has a result. It is told whether the node has the cluster's keys.
+    /// Repeats a read until it has a result. The second argument of `read` is whether the node has
+    /// the cluster's keys.
     pub(super) async fn read<T: Send + 'static>(
         &self,
         read: impl FnOnce(&mut Task, bool) -> Option<T> + Clone + Send + 'static,
@@ -110,7 +113,7 @@ impl Handle {
         }
     }
 
-    /// Gives the keys of a cluster that the node has just joined a moment to arrive.
+    /// After a join, waits briefly for the new cluster's keys to arrive.
     pub(crate) async fn await_keys(&self) {
         let arrived = async {
             let _ = self.run(Task::publish).await;
@@ -134,7 +137,7 @@ impl Handle {
         }
     }
 
-    /// Hands off before the node moves to another cluster.
+    /// Hands this node's keys and events to a member before the node moves to another cluster.
     pub(crate) async fn before_change(&self) {
         let error = match self.confirm_replicated(CHANGE_WAIT).await {
             Err(error @ Unreplicated::Timeout(_)) => error,
@@ -144,7 +147,7 @@ impl Handle {
         tracing::warn!(node = %self.links.shared.name(), "abandoned the handoff, so the cluster may miss the latest writes and events: {error}");
     }
 
-    /// Logs the events that may end with a node that stops without a drain.
+    /// Logs a warning if events may be lost because the node stops without a drain.
     pub(crate) async fn report_undrained(&self) {
         if self.drained.initialized() {
             return;
@@ -167,8 +170,9 @@ impl Handle {
         count.ok().flatten().unwrap_or(0)
     }
 
-    /// Accepts the node's own work until `handover` completes, or the handoff needs the remaining time.
-    /// Later and concurrent calls return the result of the first.
+    /// Drains the services. The node's own work is still accepted until `handover` completes, or
+    /// until only the time reserved for the handoff is left. Later and concurrent calls return the
+    /// result of the first.
     pub(crate) async fn drain(&self, handover: impl Future + Send + 'static) -> Abandoned {
         *self.drained.get_or_init(|| self.drain_once(handover)).await
     }
@@ -188,12 +192,14 @@ impl Handle {
         // In a task, so that new work is refused even if the caller goes away.
         let (reply, begun) = tokio::sync::oneshot::channel();
         (self.links.shared.tasks).spawn(begin.map(|begun| drop(reply.send(begun))));
-        // The task may be stuck, but a limit of zero must still begin the phase.
+        // The wait is limited because the task may be stuck. It lasts at least `BEGIN_WAIT`, so
+        // that the drain begins even with a `drain_timeout` of zero.
         let begun = timeout(self.drain_timeout.max(BEGIN_WAIT), begun).await;
         if matches!(begun, Ok(Ok(Err(ServiceError::Stopped)) | Err(_))) {
             return Abandoned::default();
         }
-        // An unreachable member may return for this node's own work, but is not awaited for the rest.
+        // The drain waits for an unreachable member to return only if this node has unreplicated
+        // writes or events of its own. It does not wait just to hand over other nodes' data.
         let is_finished = |status: &Status| {
             let left = status.abandoned(0);
             !status.work.is_handing_off && left.writes + left.events + left.queries == 0

@@ -4,8 +4,9 @@
 //! one more stream for each call. A message is framed as `length u32 | cluster id u128 | body`, little
 //! endian, where the length counts only the body. Streams of an unknown kind are ignored.
 //!
-//! A node sends on the connection that it opened or accepted last, and finishes its message stream on
-//! the others. To drain a connection it is therefore enough to dial a new one, also with release 0.1.1.
+//! A node sends on the connection that it opened or accepted last, and finishes its message stream
+//! on the others. Dialing a new connection is therefore enough to drain the old one, even if the
+//! peer runs release 0.1.1.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +31,7 @@ pub(super) const NOT_A_MEMBER: VarInt = VarInt::from_u32(1);
 /// Calls that one peer may have in progress. QUIC makes further callers wait.
 const CALLS_MAX: u32 = 64;
 /// How long both sides have to finish their messages on a draining connection. The state machine
-/// repairs the loss of the rest.
+/// repairs the loss of any later messages.
 const HAND_OVER_MAX: Duration = Duration::from_secs(10);
 /// How long a connection may stay silent after its member has restarted.
 const RESTART_SILENCE_MAX: Duration = Duration::from_secs(2);
@@ -48,14 +49,14 @@ pub(super) struct Frame {
     pub(super) _room: [OwnedSemaphorePermit; 2],
 }
 
-/// The connection's end of a link.
+/// The half of a link that the connection's task holds.
 pub(super) struct Outgoing {
     pub(super) frames: mpsc::UnboundedReceiver<Frame>,
     pub(super) connected: watch::Sender<Connected>,
     pub(super) _sending: Option<TaskTrackerToken>,
 }
 
-/// The process of a member that a connection was made for.
+/// The member process for which a connection was made.
 pub(super) struct Process {
     pub(super) instance: Instance,
     /// The member's process in the current view. `None` while it is not running.
@@ -131,7 +132,8 @@ async fn outlive(connection: &Admitted, mut process: Process) {
         let Ok(Some(successor)) = changed.await.map(|current| *current) else {
             return;
         };
-        // The successor may have connected before it appeared in the view, and then acknowledges this.
+        // This connection may already belong to the restarted process, which can connect before it
+        // appears in the view. If so, that process acknowledges the datagram sent below.
         let arrivals = || connection.stats().udp_rx.datagrams;
         let before = arrivals();
         let _ = connection.send_datagram(vec![0].into());
@@ -173,7 +175,8 @@ async fn serve_stream(
         }
         Some([CALL_STREAM]) => {
             let (peer, _work) = (connection.peer().clone(), connection.work());
-            // Closing the connection would discard a response that is not acknowledged.
+            // Keep the connection open until the response is acknowledged, because closing would
+            // discard it.
             let delivered = send.stopped();
             let call = links.begin_incoming_call();
             Box::pin(call::serve(&links, peer, call.is_none(), send, receive)).await;

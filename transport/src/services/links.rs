@@ -38,7 +38,7 @@ const CONNECTIONS_MAX: usize = 4096;
 /// Handshakes that this node starts at a time.
 const DIALS_MAX: usize = 64;
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a failed dial is remembered before the next one.
+/// Minimum time between a failed dial and the next dial to the same peer.
 const REDIAL_DELAY: Duration = Duration::from_millis(250);
 /// Bytes that may be queued for one peer, and for all of them.
 const PEER_BYTES_MAX: usize = 8 << 20;
@@ -117,7 +117,8 @@ impl Links {
         (!self.calls.is_closed()).then_some(token)
     }
 
-    /// The same for a call from a peer, which is also refused while a leader hands over.
+    /// Like `begin_call`, for a call from a peer. Such a call is also refused early in a drain,
+    /// while a leader on this node hands over.
     pub(super) fn begin_incoming_call(&self) -> Option<TaskTrackerToken> {
         let is_draining = self.status.borrow().lifecycle.phase == Phase::Draining;
         self.begin_call().filter(|_| !is_draining)
@@ -203,7 +204,8 @@ impl Links {
         lock(&self.table).retain(|id, link| running_process(&view, *id) == Some(link.instance));
     }
 
-    /// Dials a peer whose connection is draining, unless it has a newer one. The peer then switches too.
+    /// Dials a peer whose connection is draining, unless a newer connection exists. The peer then
+    /// also switches to the new connection.
     pub(super) fn replace(self: &Arc<Self>, peer: &NodeName) {
         let (view, now) = (self.view(), self.shared.now());
         let Some(member) = view.running_member(peer) else {

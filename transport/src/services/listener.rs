@@ -1,8 +1,8 @@
 //! Delivers items to subscribers, each through its own queue with a byte budget.
 //!
-//! The publisher never waits. A subscriber that exceeds its budget loses items and is told so.
-//! Queues share their items, and together have a second budget, so that many stalled subscribers
-//! cost little more than one. When that is exceeded, the one that is furthest behind loses its queue.
+//! The publisher never waits. A subscriber that exceeds its budget loses items and is told so. Queues
+//! share their items, and together have a second budget, so that many stalled subscribers cost little
+//! more than one. When that budget is exceeded, the subscriber that is furthest behind loses its queue.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -22,7 +22,7 @@ use super::lock;
 const BACKLOG_BYTES_MAX: usize = 32 << 20;
 /// Bytes in all queues of a feed. An item counts once, however many queues hold it.
 const FEED_BYTES_MAX: usize = 48 << 20;
-/// What an item's place in one queue counts for.
+/// Bytes charged to the feed for each queue that holds an item.
 const SLOT_BYTES: usize = 16;
 
 /// Items that a [`Listener`] will never yield.

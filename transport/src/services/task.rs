@@ -1,8 +1,8 @@
 //! The task that owns the services' state machine.
 //!
-//! It follows the published view, and publishes the node's phase. The membership driver never waits
-//! long behind it: it yields after every small batch, and works on a blocking thread once the state
-//! is so large that one pass over it would be noticed.
+//! It follows the published view, and publishes the node's phase. So that it never delays the
+//! membership driver for long, the task yields after every small batch. It works on a blocking
+//! thread once the state is so large that one pass over it would cause a noticeable delay.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -33,13 +33,14 @@ use crate::view::{MemberState, View};
 const BATCH_MAX: usize = 64;
 /// Entries above which the task works on a blocking thread.
 const INLINE_ENTRIES_MAX: usize = 8192;
-/// Time between two rebuilds of the peer list that no input asks for. A rebuild takes time in
-/// proportion to the members, so while the services are unused, the interval does too.
+/// Minimum time between two rebuilds of the peer list, unless an input needs one. A rebuild takes
+/// time in proportion to the number of members, so while the services are unused, the interval also
+/// grows with that number.
 const MEMBERS_INTERVAL: Duration = Duration::from_millis(50);
 const UNUSED_INTERVAL_PER_MEMBER: Duration = Duration::from_micros(200);
 /// Time between two log lines about refused data.
 const OVERFLOW_LOG_INTERVAL: Duration = Duration::from_secs(60);
-/// What a queued item counts for besides its payload.
+/// Bytes charged for a queued item in addition to its payload.
 const ITEM_BYTES: usize = 256;
 
 pub(super) enum Input {
@@ -65,10 +66,11 @@ pub(super) struct Task {
     manual_joins: u32,
     /// Whether the node has yet to belong to any cluster.
     is_new: bool,
-    /// The view that the machine's peer list was built from, and when the next one may be.
+    /// The view that the machine's peer list was built from, and the earliest time for the next rebuild.
     members_of: Weak<View>,
     members_due: Instant,
-    /// Whether that view had quorum, and other members. A change of either is followed at once.
+    /// Whether that view had quorum, and whether it had other members. If either changes, the peer
+    /// list is rebuilt at once.
     outline: (bool, bool),
     /// Held by the callers that wait for a handoff.
     handoff: Weak<()>,
@@ -103,7 +105,7 @@ impl Task {
         now(self.links.shared.now())
     }
 
-    /// Runs until the node ends. Boxed, so that the future does not hold room for it twice.
+    /// Runs until the node ends. `self` is boxed, so that the future does not reserve space for it twice.
     pub(super) async fn run(mut self: Box<Self>, mut inputs: mpsc::Receiver<Input>) {
         let (shared, published) = (self.links.shared.clone(), self.links.published.clone());
         let (mut batch, mut announced) = (Vec::new(), None);
@@ -188,7 +190,8 @@ impl Task {
         ticket
     }
 
-    /// `is_handing_over`: the node's own work is still accepted, until a call without it.
+    /// With `is_handing_over`, the node's own work is still accepted until this is called again
+    /// with `false`.
     pub(super) fn begin_drain(&mut self, is_handing_over: bool) {
         if is_handing_over {
             self.machine.drain_after_handover(self.now());
@@ -250,8 +253,8 @@ impl Task {
         usage.keys + usage.tombstones + staged > INLINE_ENTRIES_MAX
     }
 
-    /// Follows a change of cluster, and rebuilds the peer list if that `is_due` or urgent. Returns
-    /// whether the peer list is current.
+    /// Follows a change of cluster, and rebuilds the peer list if `is_due` is set or the rebuild is
+    /// urgent. Returns whether the peer list is current.
     fn follow_view(&mut self, is_due: bool) -> bool {
         let view = self.links.view();
         if Weak::as_ptr(&self.members_of) == Arc::as_ptr(&view) {
@@ -283,7 +286,8 @@ impl Task {
         true
     }
 
-    /// A new node keeps its events for the cluster that it was looking for. Any other drops them.
+    /// A new node keeps its events for the cluster that it was looking for. Any other node drops
+    /// its events.
     fn change_cluster(&mut self) {
         if self.is_new {
             return self.machine.enter_first_cluster(self.now());

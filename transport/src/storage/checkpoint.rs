@@ -14,8 +14,8 @@ use crate::storage::writer::StateWriter;
 
 /// How far the stored ceiling is above the current incarnation.
 pub(crate) const RESERVE: u64 = 1024;
-/// How long a change to the address book alone waits, per stored contact. A write costs time in
-/// proportion to them, so this keeps its share of the CPU and disk constant.
+/// Delay per stored contact before a write that changes only the address book. A write takes time
+/// in proportion to the number of contacts, so this keeps the CPU and disk load of writes constant.
 const BOOK_DELAY_PER_CONTACT: Duration = Duration::from_millis(100);
 const BOOK_DELAY_MIN: Duration = Duration::from_secs(5);
 const BOOK_DELAY_MAX: Duration = Duration::from_secs(300);
@@ -154,7 +154,8 @@ impl Checkpointer {
         let contacts = engine.acquaintances();
         let delay = BOOK_DELAY_PER_CONTACT.mul_f64(contacts.len() as f64);
         self.book_delay = delay.clamp(BOOK_DELAY_MIN, BOOK_DELAY_MAX);
-        // Without a voter set, the stored members decide quorum after a restart.
+        // Without a voter set, any growth is written soon, because the stored members then decide
+        // quorum after a restart.
         self.outgrown = match engine.quorum_status().epoch() {
             Some(_) => engine.size() + engine.size() / 2,
             None => engine.size(),

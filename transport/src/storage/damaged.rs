@@ -10,7 +10,8 @@ use super::whole_file;
 use crate::error::{StoreError, failed};
 use crate::excerpt;
 
-/// Renames a file that holds `bytes`, which needs no free space. Returns the start of a warning.
+/// Renames a damaged file whose content is `bytes`. A rename needs no free disk space. Returns the
+/// start of a warning.
 pub(super) fn set_aside(
     dir: &Path,
     name: &str,
@@ -19,7 +20,7 @@ pub(super) fn set_aside(
 ) -> Result<String, StoreError> {
     let (path, aside) = (dir.join(name), name_for(dir, name, bytes));
     fs::rename(&path, dir.join(&aside)).map_err(failed("set aside", &path))?;
-    // The start may still fail, and its warnings would then be lost.
+    // Log now: the node's start may still fail, and the returned warning would then be lost.
     tracing::warn!("renamed the damaged file {} to {aside}", path.display());
     let state = match bytes {
         [] => "empty".to_owned(),
@@ -29,7 +30,7 @@ pub(super) fn set_aside(
     Ok(format!("{path} was {state} and was renamed to {aside}"))
 }
 
-/// Copies a file of which a part stays in use. Returns the name of the copy.
+/// Copies a damaged file whose intact part stays in use. Returns the name of the copy.
 pub(super) fn copy(dir: &Path, name: &str, bytes: &[u8]) -> Result<String, StoreError> {
     let aside = name_for(dir, name, bytes);
     if !dir.join(&aside).exists() {

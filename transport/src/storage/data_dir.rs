@@ -12,9 +12,9 @@ const LOCK: &str = "lock";
 const LOCK_BYTES_MAX: u64 = 16;
 /// New files in a directory with this mode bit get its group.
 const SET_GROUP_ID: u32 = 0o2000;
-/// What a new ext4 volume holds.
+/// The only entry of a new ext4 volume.
 const LOST_AND_FOUND: &str = "lost+found";
-/// How the names of a node's other files begin.
+/// Name prefixes of a node's files, other than the lock file.
 const OWN_PREFIXES: [&str; 8] = [
     "state.json",
     "absent.json",
@@ -29,8 +29,8 @@ const OWN_PREFIXES: [&str; 8] = [
 /// Creates the directory with mode 0700. An existing one is given that mode only if it is empty or
 /// a node has used it. File names do not prove that: `/run` has an entry named `lock`.
 ///
-/// Only its owner can change the mode. Any other user takes the directory as it is, like a volume
-/// that is shared through its group, unless all users can write to it.
+/// Only the directory's owner can change the mode. A node that runs as another user, as on a volume that
+/// is shared through its group, accepts the existing mode unless the directory is world-writable.
 pub(crate) fn make_private(
     dir: &Path,
     has_state: impl FnOnce() -> Result<bool, StoreError>,
@@ -51,7 +51,8 @@ pub(crate) fn make_private(
     }
 }
 
-/// Whether other users can access an existing directory. That is an error if it is not a node's.
+/// Whether other users can access an existing directory. Returns an error if they can and the
+/// directory is not a node's.
 pub(crate) fn needs_private_mode(
     dir: &Path,
     has_state: impl FnOnce() -> Result<bool, StoreError>,
@@ -69,9 +70,10 @@ pub(crate) fn needs_private_mode(
     Ok(true)
 }
 
-/// Whether a directory without a readable state file is empty, has a lock file as [`lock`] writes it,
-/// or has only a node's files and a lock file that a full disk left empty. The lock's group
-/// permissions are ignored, because container runtimes add them to volumes.
+/// Whether a directory without a readable state file is free of other programs' files. That holds
+/// if it is empty, if it has a lock file as [`lock`] writes it, or if it has only a node's files
+/// and a lock file that a full disk left empty. The lock's group permissions are ignored, because
+/// container runtimes add them to volumes.
 fn is_unshared(dir: &Path) -> io::Result<bool> {
     let (mut entries, path) = (fs::read_dir(dir)?, dir.join(LOCK));
     if !is_pid_file(&path) {
@@ -87,7 +89,8 @@ fn is_unshared(dir: &Path) -> io::Result<bool> {
     Ok(is_written || entries.all(|entry| entry.is_ok_and(is_own)))
 }
 
-/// Whether this is a regular file that holds at most a process id, or the zeros of a power loss.
+/// Whether this is a regular file that holds at most a process id, or the zero bytes that a power
+/// loss leaves.
 fn is_pid_file(path: &Path) -> bool {
     let is_expected = |byte: &u8| byte.is_ascii_digit() || *byte == 0;
     fs::symlink_metadata(path).is_ok_and(|file| file.is_file() && file.len() <= LOCK_BYTES_MAX)

@@ -3,8 +3,8 @@
 //! The file is replaced atomically (write, fsync, rename, fsync the directory) and carries a
 //! checksum. The directory stays locked for as long as the [`Store`] exists.
 //!
-//! Nothing is salvaged from a damaged file: an outdated vote record could break the quorum guarantee,
-//! whereas voting allows for a node that has none.
+//! Nothing is salvaged from a damaged file: an outdated vote record could break the quorum
+//! guarantee, whereas voting tolerates a node that has no record.
 
 use std::borrow::Cow;
 use std::fs::File;
@@ -297,7 +297,8 @@ fn checksum(text: &str) -> String {
         .collect()
 }
 
-/// Checks that whatever is read survives being written, also behind a valid checksum.
+/// Checks that any state that is read survives being written. The input is tried both as a whole
+/// file and as the state inside a frame with a valid checksum.
 pub(crate) fn fuzz(input: &[u8]) {
     let state = String::from_utf8_lossy(input);
     let (state, sum) = (state.trim(), checksum(state.trim()));

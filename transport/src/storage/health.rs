@@ -34,7 +34,7 @@ struct Writes {
     began: Option<Instant>,
     /// Why the last write failed.
     failure: Option<String>,
-    /// Whether a problem was logged, and its end was not.
+    /// Whether a problem has been logged and the recovery has not been logged yet.
     is_logged: bool,
 }
 
@@ -59,8 +59,8 @@ impl DataFile {
 }
 
 impl DiskHealth {
-    /// Records the start of a write. Its writer must retry after a failure, which is a problem
-    /// until a write to the same file succeeds.
+    /// Records the start of a write. The writer must retry after a failure, because the failure is
+    /// reported as a problem until a write to the same file succeeds.
     pub(crate) fn begin(&self, tasks: &Tasks, file: DataFile) -> Write {
         self.lock()[file as usize].began = Some(Instant::now());
         let (health, ended) = (self.clone(), CancellationToken::new());

@@ -32,7 +32,7 @@ pub(super) fn write(dir: &Path, state: &Record) -> Result<(), StoreError> {
     whole_file::replace(dir, &new, &[to_text(state).as_bytes()])?;
     tracing::warn!(keys = state.values().count(), backup = %dir.join(new).display(), "the key-value state was replaced by that of another cluster");
     for old in numbers.iter().rev().skip(BACKUPS_MAX - 1) {
-        // One that cannot be deleted is tried again after the next backup.
+        // If a deletion fails, it is tried again after the next backup.
         let _ = fs::remove_file(dir.join(name(*old)));
     }
     Ok(())

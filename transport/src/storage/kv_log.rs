@@ -187,7 +187,7 @@ fn read_record(bytes: &[u8]) -> Option<(Record, &[u8])> {
     Some((Record::decode(is_intact.then_some(body)?).ok()?, rest))
 }
 
-/// Whether these last bytes are what a crash leaves of a write that was never acknowledged.
+/// Whether these trailing bytes are an append that a crash interrupted, and so was never acknowledged.
 fn is_unfinished_append(rest: &[u8]) -> bool {
     rest.len() < 8 || read_length(rest).is_some_and(|(length, rest)| rest.len() < length)
 }

@@ -74,7 +74,8 @@ impl StoredTags {
         next
     }
 
-    /// The same changes on top of other configured tags, and how [`Self::tags`] differ as a result.
+    /// Applies the stored changes to new configured tags. Also returns the resulting differences in
+    /// [`Self::tags`].
     pub(crate) fn reconfigured(&self, configured: Tags) -> (Self, Changes) {
         let next = Self {
             configured,

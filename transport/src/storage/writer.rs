@@ -80,7 +80,8 @@ impl StateWriter {
         self.0.is_some()
     }
 
-    /// Has a state written soon. `votes` is the revision of its vote record, if that is not stored.
+    /// Queues a state for writing. `votes` is the revision of its vote record, if that revision is
+    /// not yet stored.
     pub(crate) fn write(&self, remembered: StoredState, votes: Option<u64>) {
         if let Some(open) = &self.0 {
             open.newest.send_modify(|newest| {
@@ -236,7 +237,10 @@ mod tests {
         writer.write(remembered(1), None);
         writer.written().await.unwrap();
         let newest = &writer.0.as_ref().unwrap().newest;
-        assert!(newest.borrow().state.load().is_none(), "it is freed");
+        assert!(
+            newest.borrow().state.load().is_none(),
+            "the written state is freed"
+        );
         std::fs::rename(&dir, &away).unwrap();
         writer.write(remembered(2), Some(7));
         assert!(matches!(writer.written().await, Err(StoreError::Io { .. })));

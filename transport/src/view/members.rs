@@ -140,7 +140,7 @@ mod tests {
             heard: false,
             held: false,
         };
-        MemberView::new(&member, SystemTime::UNIX_EPOCH).expect("it is no removal")
+        MemberView::new(&member, SystemTime::UNIX_EPOCH).expect("the member is not removed")
     }
 
     fn members(count: u32) -> Members {

@@ -10,9 +10,9 @@ use super::{MemberView, View};
 impl View {
     /// The `count` running members that own a key, primary first; fewer if there are not enough.
     ///
-    /// Nodes with equal views get equal answers. When a member joins or stops, only the keys that it
-    /// gains or loses move. Owners are spread over the values of the tag `zone`. Takes time linear in
-    /// the number of members for one owner, and sorts them for more.
+    /// Nodes with equal views get equal answers. When a member joins or stops, only the keys that
+    /// it gains or loses move. Owners are spread over the values of the tag `zone`. Finding one
+    /// owner takes time linear in the number of members. Finding more sorts the members.
     ///
     /// A node that has not found the other members owns every key here. To divide work, use
     /// [`View::try_owners`].
@@ -30,7 +30,7 @@ impl View {
         rank(key.as_ref(), count, self.running_with(tags))
     }
 
-    /// Like [`View::owners_tagged`], if this view stands for the cluster.
+    /// Like [`View::owners_tagged`], but fails if this view may not represent the cluster.
     ///
     /// # Errors
     /// The view's [uncertainty](View::uncertainty).
@@ -44,9 +44,8 @@ impl View {
         Ok(self.owners_tagged(key, count, tags))
     }
 
-    /// Like [`View::owners_tagged`], with the members of the [local zone](View::local_zone) first.
-    /// Other members follow, in their usual order, if that zone has fewer than `count` that are
-    /// eligible.
+    /// Like [`View::owners_tagged`], with the members of the [local zone](View::local_zone) first. Other
+    /// members follow, in their usual order, if that zone has fewer than `count` eligible members.
     ///
     /// Each zone thus has its own primary owner of a key, and only nodes of one zone get equal
     /// answers. A node without a zone has no preference. A node that has not found the other members
@@ -67,7 +66,7 @@ impl View {
         owners
     }
 
-    /// Like [`View::owners_preferring_local_zone`], if this view stands for the cluster.
+    /// Like [`View::owners_preferring_local_zone`], but fails if this view may not represent the cluster.
     ///
     /// # Errors
     /// The view's [uncertainty](View::uncertainty).

@@ -21,7 +21,8 @@ use crate::view::{Down, MemberView, Partition, View};
 
 /// Time between two publications of counters, and two readings of the system clock.
 const STATS_INTERVAL: std::time::Duration = std::time::Duration::from_secs(1);
-/// The capacity that the event buffer keeps between publications. The excess of a burst is freed.
+/// The capacity that the event buffer keeps between publications. Any extra capacity from a burst
+/// is freed.
 const EVENTS_ROOM: usize = 16;
 
 /// The published state. Only the driver writes it, and reads never block.
@@ -168,7 +169,8 @@ impl Publisher {
 
     /// Counts a manual join if this change of membership completes one.
     pub(crate) fn on_membership(&mut self, membership: &Membership, is_joining: bool) {
-        // Nodes that start with discovery share a cluster id before they have met.
+        // A first admission also counts as a move, because nodes that start with discovery share a
+        // cluster id before they have met.
         let has_moved =
             !self.is_admitted || membership.cluster != self.published.view.load().cluster_id;
         self.manual_joins += u32::from(is_joining && has_moved && membership.admitted);

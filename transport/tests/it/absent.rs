@@ -67,7 +67,7 @@ impl World {
         options.engine.autoclean = Some(Duration::from_secs(1));
         let node = Node::start(options).await.unwrap();
         let deadline = Instant::now() + PATIENCE;
-        // A node that kept its disk may rejoin by itself, which refuses this.
+        // A node that kept its disk may rejoin by itself, and then refuses this join.
         while let Some(seed) = self.running.first().filter(|_| node.view().size() == 1) {
             let joined = node.join(&address(seed)).await;
             assert!(Instant::now() < deadline, "{joined:?}");
@@ -98,7 +98,7 @@ impl World {
         voted(&self.running).await;
     }
 
-    /// Waits until every node knows by itself who is absent.
+    /// Waits until every node's own record lists exactly the absent members.
     async fn settle(&self) {
         let deadline = Instant::now() + PATIENCE;
         for node in &self.running {
@@ -154,8 +154,8 @@ async fn history(seed: u64) {
                     fs::remove_dir_all(world.data_dir(&name)).unwrap();
                 }
                 world.start(&name).await;
-                // Until it is voted in again, a voter without its record counts as a crashed one.
-                until("the emptied voter is seated again", || {
+                // Until it is voted in again, a voter without its record counts as crashed.
+                until("the wiped voter is voted in again", || {
                     let mut nodes = world.running.iter().filter(|_| action == 3);
                     let behind = nodes.find(|node| epoch(node) <= before);
                     behind.map(|node| format!("{node:?} is at {:?}", epoch(node)))
@@ -168,7 +168,7 @@ async fn history(seed: u64) {
                 world.reap(&name).await;
             }
         }
-        // The newest process leads, before it has fetched anything or heard of every removal.
+        // The newest process leads a rotation, before it has fetched anything or heard of every removal.
         if !world.absent.is_empty() && rng.bool() {
             let named = world.named_by(world.running.last().unwrap()).await;
             assert!(named.is_superset(&world.absent), "seed {seed}: {named:?}");
@@ -252,7 +252,7 @@ async fn a_full_record_is_sent_in_pages_and_its_overflow_is_reported_once() {
     }
 
     for warnings in [1, 0] {
-        // A node that was stalled, as by a record of this size, regains quorum after a round trip.
+        // A record of this size can stall a node, which then needs a round trip to regain quorum.
         voted(&world.running).await;
         let rotated = world.running[0].rotate_secret(false, drop).await.unwrap();
         assert_eq!(rotated.skipped.len(), RECORDED_MAX);

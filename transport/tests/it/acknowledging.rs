@@ -33,7 +33,7 @@ async fn only_the_server_asks_for_immediate_acknowledgements() {
         }
     };
     let asked = timeout(Duration::from_secs(10), asked).await;
-    asked.expect("the dialed one asks");
+    asked.expect("the server asks for immediate acknowledgements");
     dialing.send_datagram("question".into()).unwrap();
     dialed.read_datagram().await.unwrap();
     assert_eq!(dialing.stats().frame_tx.ack_frequency, 0);

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 async fn a_shutdown_does_not_take_the_reply_of_a_leave() {
     let (network, faults) = FaultyNetwork::new(1);
     let nodes = fleet(2, |options| options.network = Arc::new(network.clone())).await;
-    // Unacknowledged, the leave lasts for all of `leave_linger`.
+    // The peer never acknowledges the leave, so the leave lasts for all of `leave_linger`.
     faults.silence(nodes[1].gossip_address());
     let shutdown = async {
         all_hold(&nodes[..1], nodes[0].name(), Some(MemberState::Left)).await;

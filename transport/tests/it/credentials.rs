@@ -82,7 +82,7 @@ async fn a_retired_secret_loses_its_connections_and_cannot_resume_them() {
         dial(&ports[0]).await.unwrap(),
         dial(&ports[1]).await.unwrap(),
     ];
-    // An answer follows the session tickets.
+    // Wait for a response, because the session tickets arrive before it.
     let (mut send, mut receive) = open[1].open_bi().await.unwrap();
     send.write_all(&[0]).await.unwrap();
     send.finish().unwrap();
@@ -173,14 +173,14 @@ impl HeldCalls {
 }
 
 async fn until_connections(node: &Node, wanted: impl Fn(u64) -> bool) {
-    until("the node has so many service connections", || {
+    until("the service connection count is as expected", || {
         let open = node.stats().services.connections;
         (!wanted(open)).then(|| open.to_string())
     })
     .await;
 }
 
-/// Calls and asks in both directions, for longer than an idle connection takes to drain.
+/// Makes calls and RPC requests in both directions, for longer than an idle connection takes to drain.
 async fn keep_busy(nodes: &[Node]) {
     let began = tokio::time::Instant::now();
     while began.elapsed() < Duration::from_secs(5) {

@@ -16,7 +16,8 @@ use tokio::task::JoinHandle;
 use crate::common::{address, options, until};
 use crate::voting::{restart, stored_fleet};
 
-/// Shorter than [`LEASE_MAX`], so a test that holds such a lease shows that it was released.
+/// Shorter than [`LEASE_MAX`], so a successor that leads within this time shows that a lease of
+/// that length was released.
 const TIMEOUT: Duration = Duration::from_secs(40);
 
 fn job() -> ElectionName {

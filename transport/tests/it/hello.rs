@@ -40,15 +40,15 @@ async fn hello_requests_beyond_the_limit_are_refused() {
     for _ in 0..CLIENTS {
         asking.push(ask(&endpoint, &identity, &nodes[0]).await);
     }
-    until("most were put off, or were given up", || {
+    until("most requests were refused or timed out", || {
         let open = asking.iter().filter(|of| of.close_reason().is_none());
         let open = open.count();
         (open > 16).then(|| format!("{open} are open"))
     })
     .await;
-    assert!(asking.iter().any(is_refused), "the bound was met");
+    assert!(asking.iter().any(is_refused), "the limit was reached");
 
-    until("the places are free again", || {
+    until("the slots are free again", || {
         let open = asking.iter().filter(|of| of.close_reason().is_none());
         let open = open.count();
         (open > 0).then(|| format!("{open} are open"))
@@ -62,6 +62,6 @@ async fn hello_requests_beyond_the_limit_are_refused() {
     assert_eq!(
         view.members().count(),
         2,
-        "who asked is no member: {view:?}"
+        "a hello client is not a member: {view:?}"
     );
 }

@@ -91,7 +91,7 @@ async fn a_crashed_node_is_failed_everywhere_and_rejoins_after_a_restart() {
     dead.closed().await;
     all_hold(&nodes, &victim, Some(MemberState::Failed)).await;
     // Only the victim stays failed. A member that a busy host delayed refutes its failure.
-    until("it alone is stopped", || {
+    until("only the victim is failed", || {
         nodes.iter().find_map(|node| {
             let view = node.view();
             let alone = view.stopped().eq([&victim]);
@@ -117,7 +117,7 @@ async fn a_removed_node_continues_alone_and_stays_out() {
     let removed = nodes[3].name().clone();
     nodes[1].force_leave(&removed).await.unwrap();
     all_hold(&nodes[..3], &removed, None).await;
-    until("the removed one is alone", || {
+    until("the removed node is alone", || {
         let view = nodes[3].view();
         (view.size() != 1).then(|| format!("{view:?}"))
     })
@@ -261,7 +261,7 @@ async fn two_halves_report_a_partition_and_merge_after_it() {
         for node in theirs {
             all_hold(ours, node.name(), Some(MemberState::Failed)).await;
         }
-        until("the cut is seen", || {
+        until("the partition is detected", || {
             let blind = ours.iter().find(|node| node.view().partition().is_none());
             blind.map(|node| format!("{node:?}"))
         })
@@ -297,7 +297,7 @@ async fn the_minority_side_runs_the_down_callback_and_is_restored() {
     let expect = async |said: &[bool]| {
         let smaller = nodes[3..].iter().map(|node| node.name().to_string());
         let wanted: BTreeMap<_, _> = smaller.map(|name| (name, said.to_vec())).collect();
-        until("the programs are told", || {
+        until("the down callbacks have run", || {
             let told = told.lock().unwrap();
             (*told != wanted).then(|| format!("{told:?}"))
         })
@@ -355,7 +355,7 @@ async fn a_join_storm_settles_on_one_connection_per_pair() {
     }
     converged(&nodes).await;
     // In a cluster this small, all nodes are ring neighbors.
-    until("there is one connection a pair", || {
+    until("each pair has one connection", || {
         let open: Vec<_> = nodes
             .iter()
             .map(|node| node.stats().connections as usize)

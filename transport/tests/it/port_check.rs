@@ -25,8 +25,8 @@ async fn refused(events: &mut Subscription, of: &NodeName) -> bool {
     loop {
         let left = deadline.saturating_duration_since(Instant::now());
         let next = tokio::time::timeout(left, events.next()).await;
-        let Some(Received::Notice(notice)) = next.expect("a verdict comes in time") else {
-            panic!("all events are there");
+        let Some(Received::Notice(notice)) = next.expect("the failure is declared in time") else {
+            panic!("an event was missed");
         };
         match &notice.event {
             Event::MemberFailed { member, refused } if member.name == *of => return *refused,
@@ -54,7 +54,7 @@ async fn a_closed_port_skips_the_suspicion_timeout() {
     for size in [2, 3, 6] {
         let mut nodes = fleet(size, |options| options.engine = patient()).await;
         let verdicts = abort_last(&mut nodes).await;
-        assert!(verdicts.iter().all(|refused| *refused), "of {size}");
+        assert!(verdicts.iter().all(|refused| *refused), "{size} nodes");
         assert!(nodes.iter().all(|n| n.view().partition().is_none()));
     }
 }

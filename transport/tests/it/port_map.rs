@@ -45,7 +45,7 @@ impl PortTable {
     }
 
     fn taken(&self) -> MutexGuard<'_, HashMap<NodeName, u16>> {
-        self.taken.lock().expect("no test panics with it")
+        self.taken.lock().expect("no test panics under the lock")
     }
 
     fn options(self: &Arc<Self>, text: &str, secret: &Secret) -> Options {

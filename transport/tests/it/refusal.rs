@@ -43,7 +43,7 @@ fn assert_alone(node: &Node) {
     assert_eq!(
         view.members().count(),
         1,
-        "no state of the other is seen: {view:?}"
+        "the refused peer is not listed: {view:?}"
     );
 }
 
@@ -251,7 +251,7 @@ async fn malformed_packets_are_counted_and_harm_nothing() {
     while sent < 3 << 20 && stream.write_all(&[7; 1 << 16]).await.is_ok() {
         sent += 1 << 16;
     }
-    crate::common::until("it was counted", || {
+    crate::common::until("the malformed packets are counted", || {
         let malformed = here.stats().malformed;
         (malformed < 90).then(|| format!("{malformed}"))
     })

@@ -88,7 +88,8 @@ async fn a_killed_node_returns_by_itself_with_a_higher_incarnation() {
     assert_eq!(nodes[2].view().cluster_id(), nodes[0].view().cluster_id());
 }
 
-/// A node that rejoins at once would otherwise see its peers before the application can subscribe.
+/// Without `start_subscribed`, a node that rejoins at once would see its peers before the
+/// application can subscribe.
 #[tokio::test]
 async fn a_subscription_from_the_start_sees_the_rejoined_members() {
     let hosts = Hosts::new();

@@ -117,11 +117,15 @@ async fn a_node_that_failed_during_a_stall_rejoins_by_itself() {
     tokio::time::sleep_until(resumes.into()).await;
     resume.send(()).unwrap();
     let all: Vec<_> = nodes.iter().chain([&slow.node]).cloned().collect();
-    until("it is back", || {
+    until("the stalled node has rejoined", || {
         let view = nodes.iter().find(|node| node.view().size() != all.len());
         view.map(|node| format!("{node:?}"))
     })
     .await;
     converged(&all).await;
-    assert_eq!(failures(&mut events), [], "the slow one blames nobody");
+    assert_eq!(
+        failures(&mut events),
+        [],
+        "the stalled node declares no member failed"
+    );
 }

@@ -8,7 +8,7 @@ use crate::health::Health;
 use crate::node::{Node, WeakNode};
 use crate::services::ServiceError;
 
-/// How long a drain waits for the engine to take the withdrawal.
+/// How long a drain waits for the engine to apply the withdrawal of the held tags.
 const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Holds tags of the local node. Dropping it withdraws them, and so does a [drain](Node::drain).
@@ -93,7 +93,7 @@ impl HeldTags {
         }
     }
 
-    /// Exchanges the guard's tags in one change. Never waits.
+    /// Replaces the guard's tags in a single update. Never waits.
     ///
     /// # Errors
     /// The same as for [`Node::reserve_tags`]. The guard then keeps its tags.

@@ -24,9 +24,9 @@ use crate::services::lock;
 const RUNNING_MAX: usize = 64;
 /// Bytes of the calls that are running or waiting.
 const ADMITTED_BYTES_MAX: usize = 64 << 20;
-/// What a call counts for besides its request, which allows at most 4,096 calls.
+/// Bytes that each call adds to the budget besides its request. This limits the node to 4,096 calls.
 const CALL_OVERHEAD_BYTES: usize = 16 << 10;
-/// Longer reasons for a failure are cut.
+/// A handler's failure reason is truncated to this many bytes.
 const REASON_BYTES_MAX: usize = 1024;
 
 type Run = dyn Fn(Call) -> BoxFuture<'static, Result<Payload, String>> + Send + Sync;

@@ -67,12 +67,12 @@ pub(crate) async fn until(what: &str, mut unmet: impl FnMut() -> Option<String>)
 
 /// Waits until these nodes list exactly each other as running.
 pub(crate) async fn converged(nodes: &[Node]) {
-    until("all hold the same", || {
+    until("all views are equal", || {
         let first = nodes[0].view().fingerprint();
         nodes.iter().find_map(|node| {
             let view = node.view();
             let same = view.size() == nodes.len() && view.fingerprint() == first;
-            (!same).then(|| format!("{node:?} holds {:?}", view.running().collect::<Vec<_>>()))
+            (!same).then(|| format!("{node:?} lists {:?}", view.running().collect::<Vec<_>>()))
         })
     })
     .await;
@@ -101,7 +101,7 @@ pub(crate) async fn all_hold(nodes: &[Node], member: &NodeName, wanted: Option<M
     until(&format!("{member} is {wanted:?} everywhere"), || {
         nodes.iter().find_map(|node| {
             let found = state(member, node);
-            (found != wanted).then(|| format!("{node:?} holds it as {found:?}"))
+            (found != wanted).then(|| format!("{node:?} lists it as {found:?}"))
         })
     })
     .await;
