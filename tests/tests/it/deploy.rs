@@ -74,7 +74,9 @@ fn expect_known(at: &str, written: &Value, known: &Value) {
                 expect_known(
                     &at,
                     value,
-                    known.get(key).unwrap_or_else(|| panic!("{at} is no field")),
+                    known
+                        .get(key)
+                        .unwrap_or_else(|| panic!("{at} is not a known field")),
                 );
             }
         }
@@ -138,10 +140,10 @@ fn environment_of(container: Container, pod: &str, ip: IpAddr) -> BTreeMap<Strin
 fn a_field_that_kubernetes_does_not_know_is_noticed() {
     let written = serde_json::json!({"metadata": {"name": "x"}, "spec": {"clusterIp": "None"}});
     let read: Service =
-        serde_json::from_value(written.clone()).expect("it passes over what it does not know");
+        serde_json::from_value(written.clone()).expect("unknown fields are ignored");
     let known = serde_json::to_value(&read).expect("it was read");
     let noticed = std::panic::catch_unwind(|| expect_known("Service", &written, &known));
-    noticed.expect_err("clusterIp is clusterIP");
+    noticed.expect_err("clusterIp is a misspelling of clusterIP");
 }
 
 #[test]
@@ -166,7 +168,7 @@ fn the_kubernetes_documents_are_valid_and_consistent() {
     let set: StatefulSet = read("StatefulSet");
 
     let rules = role.rules.expect("it has rules");
-    assert_eq!(rules.len(), 1, "and no more than is needed");
+    assert_eq!(rules.len(), 1, "the role needs only one rule");
     assert_eq!(
         rules[0].api_groups.as_deref(),
         Some(&["discovery.k8s.io".to_owned()][..])
@@ -305,7 +307,8 @@ fn unit_of_lead() -> String {
     rest.split_once("```").expect("the block ends").0.to_owned()
 }
 
-/// Both programs exit at once while their address or agent is missing.
+/// Both programs may need many restarts: the agent exits at once while its address is missing, and
+/// `lead` exits at once while the agent is not running.
 #[test]
 fn systemd_never_gives_up_restarting_either_unit() {
     for unit in [text("convoke.service"), unit_of_lead()] {
@@ -321,7 +324,8 @@ fn systemd_never_gives_up_restarting_either_unit() {
 #[test]
 fn systemd_accepts_the_unit() {
     let folder = tempfile::tempdir().expect("the temporary folder is writable");
-    // `systemd-analyze` checks that the program exists, and it is not installed here.
+    // Substitute `/bin/true`: `systemd-analyze` checks that the program exists, and `convoke` is not
+    // installed here.
     let unit = text("convoke.service").replace("/usr/local/bin/convoke", "/bin/true");
     let path = folder.path().join("convoke.service");
     std::fs::write(&path, unit).expect("a fresh folder is writable");
@@ -374,7 +378,7 @@ fn the_container_runs_as_an_unprivileged_user() {
         "CMD",
     ];
     for (step, _) in &steps {
-        assert!(known.contains(step), "{step} is no step of a Containerfile");
+        assert!(known.contains(step), "unknown instruction {step}");
     }
     assert_eq!(steps[0].0, "FROM");
     let all = |step: &str| -> Vec<&str> {
@@ -384,7 +388,7 @@ fn the_container_runs_as_an_unprivileged_user() {
             .map(|(_, rest)| *rest)
             .collect()
     };
-    assert_eq!(all("FROM").len(), 2, "what builds is not what runs");
+    assert_eq!(all("FROM").len(), 2, "a build stage and a runtime stage");
     for image in all("FROM") {
         assert!(
             image.contains(':') && !image.contains("latest"),
@@ -394,7 +398,7 @@ fn the_container_runs_as_an_unprivileged_user() {
     assert_eq!(all("USER"), ["65532:65532"]);
     assert_eq!(all("EXPOSE"), ["4370/udp 4370/tcp 5370/udp 18083/tcp"]);
     let list = |step: &str| -> Vec<String> {
-        serde_json::from_str(all(step)[0]).expect("the form without a shell")
+        serde_json::from_str(all(step)[0]).expect("the exec form, a JSON array")
     };
     assert_eq!(list("ENTRYPOINT"), ["/usr/local/bin/convoke"]);
     assert_eq!(list("CMD"), ["start"]);
@@ -406,6 +410,6 @@ fn the_container_runs_as_an_unprivileged_user() {
         .expect("it has one");
     assert!(
         all("FROM")[0].contains(rust.trim_matches('"')),
-        "it builds with the Rust of the workspace"
+        "the build stage uses the workspace's Rust version"
     );
 }

@@ -58,7 +58,7 @@ impl Diagnosis {
         self.expect_well_but_for(verdict, &[]);
     }
 
-    /// All steps pass, except for these, which are untested.
+    /// Asserts that the steps in `untested` were not tested, and that all other steps passed.
     #[track_caller]
     fn expect_well_but_for(&self, verdict: &str, untested: &[&str]) {
         self.run.expect_code(0);
@@ -73,7 +73,8 @@ impl Diagnosis {
         }
     }
 
-    /// Asserts that only this check failed, and that its detail and fix contain these words.
+    /// Asserts that only this check failed, that its detail contains the words in `found`, and that
+    /// its fix contains the words in `fix`.
     #[track_caller]
     fn expect_failed(&self, step: &str, found: &[&str], fix: &[&str]) {
         self.run.expect_code(1).expect_complaint(&[step]);
@@ -327,7 +328,8 @@ fn a_name_conflict_is_reported() {
     Diagnosis::by(&duplicate, &nodes[0].name).expect_failed("admission", &[&there], &["rename"]);
 }
 
-/// Tells firewalls, missing hosts and a small MTU apart, although none of them gets a response.
+/// Tells firewalls, missing hosts and a small MTU apart, although the handshake gets no response in
+/// each case.
 #[test]
 fn the_causes_of_an_unanswered_handshake_are_told_apart() {
     let network = Network::new(3);

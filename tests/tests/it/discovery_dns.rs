@@ -57,7 +57,7 @@ fn five_nodes_that_start_at_once_are_one_cluster_with_and_without_the_server() {
     let fails = nodes[0].log().matches("discovery failed").count();
     assert!(
         fails <= 2,
-        "told once, not at every try: {}",
+        "the failure is not logged at every retry: {}",
         nodes[0].log()
     );
 }
@@ -206,7 +206,7 @@ fn a_discovery_run_reports_its_seeds_or_the_unreachable_server() {
     assert!(run.stdout.contains(&found), "{run:#?}");
     dns.kill();
     let asked = dns.address().to_string();
-    eventually("what was found is used no longer", || {
+    eventually("a run reports the unreachable server", || {
         let run = node.convoke(&["cluster", "discovery", "run"]);
         let failed = run.code == Some(1);
         let told = ["no response from the DNS server", &asked]
@@ -341,7 +341,7 @@ mod answers {
     #[tokio::test]
     async fn a_server_that_refuses_and_one_that_is_silent_are_named() {
         let fleet = Fleet::new();
-        // It has no upstream server, so it refuses names outside its zone.
+        // This dnsmasq has no upstream server, so it refuses names outside its zone.
         let server = Dnsmasq::start(fleet.address(251), PORT, &zone());
         let at = server.address();
         let asked = dns("nodes.elsewhere.test", DnsRecord::A, at);

@@ -79,7 +79,10 @@ fn clusters_of_other_names_and_secrets_on_one_group_never_meet_and_say_so_once()
         let log = node.wait_for_log(&["different cluster name or secret"]);
         let told = log.matches("different cluster name or secret").count();
         assert_eq!(told, 1, "{log}");
-        assert!(!log.contains("refused"), "they did not even dial: {log}");
+        assert!(
+            !log.contains("refused"),
+            "the other clusters are never dialed: {log}"
+        );
         let status = node.convoke(&["cluster", "status"]).stdout;
         assert!(status.contains("messages from other clusters"), "{status}");
     }
@@ -171,7 +174,7 @@ fn a_node_whose_interface_was_replaced_answers_again() {
     let nodes = start_at_once((1..=2).map(of).collect());
     network.replug(1);
     let address = format!("{}:4371", Network::address(1));
-    eventually("it answers the other one's questions", || {
+    eventually("node 1 answers the queries of node 2", || {
         let run = nodes[1].convoke(&["cluster", "discovery", "run"]);
         let answers = run.stdout.contains(&address);
         answers.then_some(()).ok_or(format!("{run:#?}"))
@@ -228,7 +231,7 @@ fn noise_and_floods_on_the_port_harm_nobody() {
     let sent = std::thread::scope(|scope| {
         let noise = scope.spawn(|| flood((Ipv4Addr::new(239, 192, 0, 1), port).into(), &over));
         let stop_noise = SetOnDrop(&over);
-        throughout("they serve, and are one cluster", lasting(5, 30), || {
+        throughout("the nodes stay one cluster", lasting(5, 30), || {
             for node in &nodes {
                 let seen = node.status()?;
                 if seen.running_nodes.len() != 3 {
@@ -238,7 +241,7 @@ fn noise_and_floods_on_the_port_harm_nobody() {
             Ok(())
         });
         drop(stop_noise);
-        noise.join().expect("it sends and nothing else")
+        noise.join().expect("the flood thread does not panic")
     });
     assert!(sent >= PACKETS_MIN, "only {sent} packets were sent");
     for (node, before) in nodes.iter().zip(before) {

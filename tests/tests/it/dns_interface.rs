@@ -50,7 +50,7 @@ fn wait_for_output(fleet: &Fleet, arguments: &str, parts: &[&str]) {
     });
 }
 
-/// The members have exactly these numbers, over both protocols.
+/// Waits until the answer to `question` has exactly the records of these members, over both UDP and TCP.
 #[track_caller]
 fn wait_for_records(fleet: &Fleet, question: &str, members: &[u8], record: impl Fn(u8) -> String) {
     let expected: BTreeSet<_> = members.iter().copied().map(record).collect();
@@ -63,7 +63,7 @@ fn wait_for_records(fleet: &Fleet, question: &str, members: &[u8], record: impl 
     }
 }
 
-/// Member `n` with a service that replies with that number. The service outlives the node, so only
+/// Starts member `n` and a service that replies with `n`. The service outlives the node, so only
 /// DNS can take it out of rotation.
 fn web_server(fleet: &Fleet, n: u8) -> Node {
     let listener = TcpListener::bind((fleet.address(n), 0)).expect("a free port");
@@ -94,7 +94,7 @@ fn dig_and_haproxy_follow_a_join_a_drain_and_a_crash() {
     let fleet = Fleet::new();
     let mut node = server(&fleet).start();
     let recipe = recipe("haproxy");
-    // The manual's recipe, and the same over UDP.
+    // One proxy uses the manual's recipe, which queries over TCP, and the other queries over UDP.
     let proxies = [("tcp@", 8001), ("", 8002)].map(|(protocol, port)| {
         let (ip, listen) = (fleet.address(1), format!("{}:{port}", fleet.address(1)));
         let config = recipe

@@ -116,7 +116,7 @@ fn five_nodes_find_each_other(server: Server) {
                     .stdout
                     .contains("embedded in this node")
             });
-            let gone = serving.expect("one of them serves");
+            let gone = serving.expect("one node runs the embedded server");
             nodes[gone].kill();
             nodes.remove(gone);
             [&listed[..gone], &listed[gone + 1..]].concat()
@@ -125,7 +125,7 @@ fn five_nodes_find_each_other(server: Server) {
     setup.wait_for_names(&rest);
     let sixth = setup.launch_seeded(6).start();
     nodes.push(sixth);
-    eventually("the sixth is in", || {
+    eventually("the sixth node has joined", || {
         let running = nodes[0].status()?.running_nodes;
         let all =
             nodes.iter().all(|node| running.contains(&node.name)) && running.len() == nodes.len();
@@ -154,7 +154,7 @@ fn two_nodes_of_a_host(server: Server) {
             .env("CONVOKE_NODE_DIST_LISTEN_MAX", "6370")
     };
     let mut first = launch("first").start();
-    // This number would be an invalid port offset, but offsets do not apply in epmd mode.
+    // The number in this name would be an invalid port offset, but offsets do not apply in epmd mode.
     let mut second = launch("second65535").start();
     assert_eq!((port_of(&first), port_of(&second)), (6369, 6370));
     setup.wait_for_names(&[("first", 6369), ("second65535", 6370)]);

@@ -61,7 +61,7 @@ fn a_pause_of_two_seconds_is_no_failure() {
     let fleet = Fleet::new();
     let members = fleet.start_cluster(8);
     members[7].freeze();
-    // The length of the pause is the input; polling meanwhile would extend it.
+    // A plain sleep, because the test depends on the length of the pause, and polling would extend it.
     std::thread::sleep(Duration::from_secs(2));
     members[7].thaw();
     // Longer than the maximum timeout of any suspicion that the pause caused.
@@ -121,7 +121,7 @@ fn a_killed_process_that_restarts_is_seen_with_a_newer_version() {
         members[7].kill();
         let killed = Instant::now();
         members[7].restart();
-        eventually("all see its new life", || {
+        eventually("all members see the new incarnation", || {
             members.iter().try_for_each(|member| {
                 let seen = member.status()?;
                 let back = seen

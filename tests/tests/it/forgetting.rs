@@ -58,7 +58,7 @@ fn autoclean_never_keeps_failed_members_until_it_is_reloaded() {
     for node in &nodes {
         node.wait_for_state(&victim.name, "failed");
     }
-    throughout("it is kept", Duration::from_secs(6), || {
+    throughout("the victim stays listed", Duration::from_secs(6), || {
         nodes.iter().try_for_each(|node| {
             let seen = node.status()?;
             let kept = seen.state_of(&victim.name) == "failed";
@@ -83,7 +83,7 @@ fn a_paused_node_does_not_resurrect_a_reaped_member_after_all_others_restarted()
     let (mut victim, sleeper) = (nodes.pop(), nodes.pop());
     let victim = victim.as_mut().expect("five were started");
     let sleeper = sleeper.expect("five were started");
-    // Paused, it never learns of the failure.
+    // Pause this node first, so that it does not learn of the victim's failure.
     sleeper.freeze();
     victim.kill();
     for node in &nodes {
@@ -100,7 +100,7 @@ fn a_paused_node_does_not_resurrect_a_reaped_member_after_all_others_restarted()
         let back = seen.state_of(&sleeper.name) == "alive";
         back.then_some(()).ok_or_else(|| format!("{seen:#?}"))
     });
-    throughout("nobody takes its word", Duration::from_secs(6), || {
+    throughout("the victim stays reaped", Duration::from_secs(6), || {
         nodes.iter().try_for_each(|node| {
             let seen = node.status()?;
             let lives = seen.running_nodes.contains(&victim.name);
@@ -116,7 +116,7 @@ fn a_fleet_that_restarts_as_a_whole_does_not_wait_for_reaped_members() {
     let fleet = Fleet::new();
     let mut nodes: Vec<Node> = (1..=5).map(|n| launch(&fleet, n, "1s").start()).collect();
     one_cluster(&nodes);
-    // One at a time, so that the others keep quorum and reap it.
+    // Kill the nodes one at a time, so that the others keep quorum and reap each victim.
     while nodes.len() > 2 {
         let mut victim = nodes.pop().expect("more than two are left");
         victim.kill();

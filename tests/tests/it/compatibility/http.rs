@@ -1,5 +1,5 @@
-//! Replays the `http.json` files, sessions with the released binaries, on the control socket of a
-//! real node. In those files, `$1` to `$3` stand for node names; only the first two nodes run.
+//! Replays the `http.json` files on the control socket of a real node. They record sessions with the
+//! released binaries. In those files, `$1` to `$3` stand for node names; only the first two nodes run.
 
 use std::io::{BufRead, read_to_string};
 use std::time::Instant;
@@ -19,7 +19,7 @@ struct Exchange {
     header: Option<String>,
     /// A command that runs while the response's event stream is open.
     meanwhile: Option<String>,
-    /// A command that prints the same document.
+    /// A CLI command whose output must also match `response`.
     command: Option<String>,
     status: u16,
     content_type: String,
@@ -64,7 +64,7 @@ fn replay_session(session: &str) {
     for exchange in serde_json::from_str::<Vec<Exchange>>(&session).expect("valid JSON") {
         // Some fields, such as the round-trip time, are null at first.
         let stream = eventually(&exchange.request, || replay(&node, &exchange));
-        // A campaign ends with its stream.
+        // Keep the streams of campaigns open, because closing one ends its campaign.
         campaigns.extend(exchange.request.contains("/campaign").then_some(stream));
         if let Some(command) = &exchange.command {
             eventually(command, || {
@@ -118,7 +118,8 @@ fn replay(node: &Node, exchange: &Exchange) -> Result<impl BufRead + use<>, Stri
     shape::check(&parsed.unwrap_or_else(|| json!(body)), &exchange.response).map(|()| stream)
 }
 
-/// Reads until the expected events have arrived. Keep-alive lines would defeat a read timeout alone.
+/// Reads until the expected events have arrived or `TIMEOUT` has passed. A read timeout is not
+/// enough, because each keep-alive line resets it.
 fn check_events(stream: impl BufRead, expected: &Value) -> Result<(), String> {
     let (began, mut events) = (Instant::now(), Vec::new());
     for line in stream.lines().map_while(Result::ok) {

@@ -1,6 +1,7 @@
 //! The names, types and labels of the metrics of releases 0.1.1 and 0.1.2.
 //!
-//! Each line of `metrics.txt` has a name, a type, and labels with their values where those are fixed.
+//! Each line of `metrics.txt` has a metric's name, type and labels. A label with a fixed set of
+//! values also lists them.
 
 use convoke_tests::Fleet;
 use convoke_tests::http::Request;

@@ -1,8 +1,9 @@
-//! Starts a node on files that releases wrote. Their keys, secrets and tokens protect nothing.
+//! Starts a node on files that earlier releases wrote. The keys, secrets and tokens in them are test data.
 //!
 //! `0.1.1/stored` has the data directory of one of two voters after `kill -9`, a secret file from
 //! the middle of a rotation, and a CA that issued three certificates and revoked one.
-//! `0.1.2/stored` has that of a sole voter that had reaped a member and was killed while it led.
+//! `0.1.2/stored` has the data directory of a sole voter that had reaped a member and was killed
+//! while it led an election.
 
 use std::fs;
 use std::process::Command;
@@ -21,9 +22,9 @@ fn files(release: &str) -> String {
     format!("{root}/tests/it/compatibility/{release}/stored")
 }
 
-/// The node runs on a host of its own, because the files have its address and its peer's.
+/// The node runs on a host of its own, because the files fix its address and its peer's address.
 fn launch(fleet: &Fleet, release: &str) -> Launch {
-    // Git does not keep the modes.
+    // Restrict the permissions of the copies, because Git does not keep file modes.
     let script = r#"cp -R "$0"/. . && chmod -R u+w,go= ."#;
     let mut copy = Command::new("sh");
     run(copy

@@ -13,7 +13,8 @@ use convoke_tests::{Fleet, Host, Launch, Node, TIMEOUT, eventually, throughout};
 pub(crate) const CONNECTIONS: &str = "convoke_crash_hint_connections";
 pub(crate) const HINTS: &str = "convoke_crash_hints_total";
 
-/// A cluster in which silence alone fails nobody during a wait.
+/// Starts a cluster whose suspicion timeout exceeds the test's waits, so that a member is not
+/// declared failed merely for being silent.
 fn cluster(launches: impl Iterator<Item = Launch>) -> Vec<Node> {
     let nodes: Vec<Node> = launches
         .map(Launch::tolerating_silence)
@@ -40,7 +41,7 @@ pub(crate) fn wait_for_metric(nodes: &[Node], name: &str, expected: u64) {
     });
 }
 
-/// Checks for longer than it takes a counter to be published.
+/// Asserts that no node counts a hint. The check lasts longer than a node takes to publish a counter.
 #[track_caller]
 fn expect_no_hint(nodes: &[Node]) {
     throughout("there is no hint", Duration::from_secs(3), || {
@@ -181,7 +182,11 @@ fn strangers_use_few_descriptors_and_displace_no_observer() {
         stream.read_exact(&mut [0; 24]).unwrap();
         if n % 4 == 0 {
             std::io::Write::write_all(&mut stream, &[n; 40]).unwrap();
-            assert_eq!(stream.read(&mut [0]).unwrap(), 0, "a wrong proof gets none");
+            assert_eq!(
+                stream.read(&mut [0]).unwrap(),
+                0,
+                "a wrong proof gets no reply"
+            );
         }
         strangers.push(stream);
         assert!(nodes[1].descriptors() <= before + 16);

@@ -93,7 +93,7 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // `wait` closes stdin, on which the driver closes the browser.
+        // `wait` closes the driver's stdin, which makes the driver close the browser.
         let _ = self.0.wait();
     }
 }

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::{documents, file, text};
 
-/// Values by the name of a release.
+/// The release name and the chart values of each mode.
 fn modes() -> Vec<(&'static str, Value)> {
     let sidecar = serde_saphyr::from_str(&text("helm/examples/sidecar.yaml")).expect("it is YAML");
     let pki = json!({"enabled": true});
@@ -227,7 +227,7 @@ fn the_monitor_selects_the_headless_service_alone_and_reads_with_its_token() {
     );
 }
 
-/// Runs the cases of the supplied rules with every series doubled by another release.
+/// Runs the test cases of the supplied alert rules, with a copy of every input series for a second release.
 #[test]
 fn the_alerts_are_the_supplied_ones_and_fire_for_their_own_release_only() {
     let objects = render("shop", &monitored());
@@ -242,7 +242,7 @@ fn the_alerts_are_the_supplied_ones_and_fire_for_their_own_release_only() {
         let doubled = list(&case["input_series"]).flat_map(|input| {
             let series = input["series"].as_str().unwrap();
             let (name, labels) = series.split_once('{').unwrap_or((series, "}"));
-            // A series of a foreign job goes to the other release alone.
+            // A series with `job="other"` is assigned only to the second release.
             let is_foreign = labels.contains(r#"job="other""#);
             let labels = labels.replace("job=", "was=");
             jobs[usize::from(is_foreign)..].iter().map(move |job| {

@@ -71,7 +71,7 @@ pub(super) struct Container {
     /// `UID:GID`.
     pub(super) user: String,
     pub(super) env: BTreeMap<String, String>,
-    /// Shell commands.
+    /// The shell commands that mount the volumes.
     mounts: Vec<String>,
 }
 

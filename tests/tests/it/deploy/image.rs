@@ -1,4 +1,5 @@
-//! The image under the users and volumes that runtimes give it. Building it is slow, so one test has all cases.
+//! Runs the image with the users and volumes that container runtimes assign. Building the image is
+//! slow, so one test has all cases.
 
 use std::fs;
 use std::path::Path;
@@ -17,7 +18,7 @@ fn the_image_runs_as_any_user_with_only_its_volume_writable() {
     let (image, folder) = (Image::build(), tempfile::tempdir().unwrap());
     has_the_settings_of_the_containerfile(&image);
     let volume = |name: &str| {
-        // Docker copies the image's directory, with its owner and mode.
+        // Like Docker, fill a new volume with a copy of the image's directory, with its owner and mode.
         let volume = folder.path().join(name);
         let mut copy = Command::new("cp");
         run(copy
@@ -34,7 +35,7 @@ fn the_image_runs_as_any_user_with_only_its_volume_writable() {
     let mut without_account = image.container(&host);
     without_account.user = "1000650000:0".into();
     without_account.mount(&volume("arbitrary"), DATA, false);
-    // The socket's path would be too long in the data directory.
+    // With this name, the control socket's path would be too long in the data directory.
     let name = format!("convoke@{}localhost", "long.".repeat(20));
     without_account.env.insert("CONVOKE_NODE_NAME".into(), name);
     without_account
@@ -42,7 +43,7 @@ fn the_image_runs_as_any_user_with_only_its_volume_writable() {
         .insert("CONVOKE_NODE_LISTEN".into(), "127.0.0.1".into());
     serve(&without_account, folder.path(), &["kv put kept 1"]);
 
-    // A volume of the root user elsewhere, as the data directory itself.
+    // The data directory is the top of a volume that root owns, mounted at a non-default path.
     let (mut elsewhere, root_owned) = (image.container(&host), folder.path().join("elsewhere"));
     fs::create_dir_all(root_owned.join("lost+found")).unwrap();
     apply_fs_group(&root_owned, GROUP, false);

@@ -45,7 +45,7 @@ fn bootstrap_roll_and_isolate(ip: fn(u8) -> IpAddr) {
 
 struct Pods {
     network: Network,
-    /// Its directory stands for the ConfigMap and the Secret.
+    /// This fleet's directory holds the files of the ConfigMap and the Secret.
     volumes: Fleet,
     container: Container,
     ip: fn(u8) -> IpAddr,

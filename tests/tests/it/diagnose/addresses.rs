@@ -62,7 +62,7 @@ fn a_cloned_machine_and_a_copied_advertised_address_are_named() {
     let clone = network
         .launch_named(3, &Network::name(2))
         .at_home_with_secret("clone");
-    // A clone that finds the original running refuses to start.
+    // Start the clone first, because it refuses to start if it finds the original running.
     let mut clone = clone.args(&arguments).start();
     let original = network.launch(2).start();
     for (node, target, other) in [

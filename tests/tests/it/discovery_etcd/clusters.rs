@@ -38,7 +38,7 @@ fn five_nodes_form_one_cluster_and_need_etcd_only_to_find_a_sixth() {
     let mut nodes = start_and_tell("five with etcd", launches(&etcd, &fleet, 1..=5));
     let mut keys: Vec<String> = nodes.iter().map(|node| key(&node.name)).collect();
     keys.sort_unstable();
-    eventually("all are written down", || match etcd.keys("") {
+    eventually("all nodes are registered", || match etcd.keys("") {
         found if found == keys => Ok(()),
         found => Err(format!("{found:?}")),
     });
@@ -56,7 +56,7 @@ fn five_nodes_form_one_cluster_and_need_etcd_only_to_find_a_sixth() {
     // A node also starts while etcd is down, and waits for it.
     nodes.push(by(&etcd, fleet.launch(6)).start());
     nodes[5].expect_alone();
-    eventually("the status tells why", || {
+    eventually("the status shows the connection error", || {
         let status = nodes[5].convoke(&["cluster", "status"]);
         match status.stdout.contains("cannot connect") {
             true => Ok(()),
@@ -66,7 +66,11 @@ fn five_nodes_form_one_cluster_and_need_etcd_only_to_find_a_sixth() {
     etcd.start_again(0);
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
     let told = nodes[0].log().matches("discovery failed").count();
-    assert!(told <= 2, "told once, not at every try: {}", nodes[0].log());
+    assert!(
+        told <= 2,
+        "the failure is not logged at every retry: {}",
+        nodes[0].log()
+    );
 }
 
 #[test]
@@ -134,7 +138,7 @@ fn a_node_that_leaves_is_unregistered_until_discovery_is_enabled() {
     let patient = |n| by(&etcd, fleet.launch(n)).env("CONVOKE_CLUSTER_ETCD_NODE_TTL", "5m");
     let nodes = start_at_once((1..=3).map(patient).collect());
     let all_written = || {
-        eventually("all are written down", || {
+        eventually("all nodes are registered", || {
             let keys = etcd.keys("");
             (keys.len() == 3).then_some(()).ok_or(format!("{keys:?}"))
         });
@@ -148,7 +152,7 @@ fn a_node_that_leaves_is_unregistered_until_discovery_is_enabled() {
             });
         });
         leave_and_stay_left(&nodes, "etcd", lasting(8, 60));
-        gone.join().expect("its key went");
+        gone.join().expect("the node's key was deleted");
     });
     all_written();
 }
@@ -158,7 +162,7 @@ fn a_registration_ends_with_a_graceful_stop_or_with_the_lease_after_a_kill() {
     let fleet = Fleet::new();
     let etcd = Etcd::start(&fleet);
     let mut nodes = start_at_once(launches(&etcd, &fleet, 1..=3));
-    eventually("all are written down", || match etcd.keys("").len() {
+    eventually("all nodes are registered", || match etcd.keys("").len() {
         3 => Ok(()),
         other => Err(format!("{other}")),
     });
@@ -167,7 +171,7 @@ fn a_registration_ends_with_a_graceful_stop_or_with_the_lease_after_a_kill() {
     assert_eq!(
         etcd.keys(&key(&nodes[1].name)),
         [""; 0],
-        "gone when the process is"
+        "the key is deleted before the process exits"
     );
     etcd.expect_leases_of(TTL);
     nodes[2].kill();

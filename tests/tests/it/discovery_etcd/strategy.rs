@@ -52,19 +52,20 @@ async fn found(strategy: &Found) -> Vec<Seed> {
 }
 
 async fn register(strategy: &Found) {
-    strategy.register().await.expect("etcd takes it");
+    strategy.register().await.expect("registration succeeds");
 }
 
-/// Asserts that both discovery and registration fail with these words, and show no password.
+/// Asserts that both discovery and registration fail with errors that contain these words and not the
+/// password.
 async fn expect_complaint(options: EtcdOptions, words: &[&str]) {
     let password = options
         .credentials
         .clone()
         .map(|credentials| credentials.password);
     let strategy = Found::new(&me(1), options);
-    let asked = strategy.discover().await.expect_err("it can't be asked");
+    let asked = strategy.discover().await.expect_err("discovery fails");
     expect_words(&asked.to_string(), words);
-    let told = strategy.register().await.expect_err("it can't be told");
+    let told = strategy.register().await.expect_err("registration fails");
     expect_words(&told.to_string(), words);
     let shown = format!("{asked} {asked:?} {told} {told:?}");
     assert!(
@@ -108,10 +109,10 @@ async fn nodes_that_register_are_found_and_those_that_withdraw_are_not() {
         &[r#""address":"10.0.0.2:4370""#, r#""node":"n2@10.0.0.2""#],
     );
     assert_eq!(found(&one).await, [seed(1), seed(2)]);
-    one.withdraw().await.expect("etcd takes it back");
+    one.withdraw().await.expect("withdrawal succeeds");
     assert_eq!(etcd.keys(""), [key(2)]);
     assert_eq!(found(&two).await, [seed(2)]);
-    one.withdraw().await.expect("it is taken back already");
+    one.withdraw().await.expect("a second withdrawal succeeds");
     let leases = etcd.ctl(&["lease", "list"]);
     assert_eq!(
         leases.lines().count(),
@@ -132,7 +133,7 @@ async fn a_registration_outlives_its_time_to_live_while_its_process_lives_and_no
     sleep(TTL * 3).await;
     assert_eq!(etcd.keys(""), [key(1), key(2)]);
     etcd.expect_leases_of(TTL);
-    // Like a killed process, it neither renews nor revokes its lease.
+    // Like a killed process, a dropped strategy neither renews nor revokes its lease.
     drop(two);
     let took = until_keys(&etcd, &[key(1)]).await;
     // The last renewal was up to a third of the TTL ago, and etcd checks leases twice a second.
@@ -200,17 +201,17 @@ async fn the_watch_reports_another_node_but_not_the_own_registration() {
     found(&one).await;
     register(&one).await;
     let quiet = timeout(Duration::from_millis(500), one.changed()).await;
-    quiet.expect_err("the own registration is no news");
+    quiet.expect_err("the node's own registration is not reported");
     // A change between two calls of `changed` is reported by the second.
     register(&two).await;
     timeout(TIMEOUT, one.changed())
         .await
-        .expect("a newcomer is news");
+        .expect("another node's registration is reported");
     assert_eq!(found(&one).await, [seed(1), seed(2)]);
     let (waited, ()) = tokio::join!(timeout(TIMEOUT, one.changed()), async {
-        two.withdraw().await.expect("etcd takes it back");
+        two.withdraw().await.expect("withdrawal succeeds");
     });
-    waited.expect("who goes is news");
+    waited.expect("a withdrawal is reported");
     assert_eq!(found(&one).await, [seed(1)]);
 }
 
@@ -229,11 +230,11 @@ async fn a_compacted_revision_causes_a_new_list() {
     etcd.ctl(&["compaction", &status["header"]["revision"].to_string()]);
     timeout(TIMEOUT, one.changed())
         .await
-        .expect("a list is needed");
+        .expect("the compaction is reported as a change");
     found(&one).await;
     timeout(Duration::from_millis(500), one.changed())
         .await
-        .expect_err("nothing is new since");
+        .expect_err("nothing has changed since the last list");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -244,12 +245,14 @@ async fn a_manually_deleted_key_is_written_again() {
     register(&one).await;
     found(&one).await;
     etcd.ctl(&["del", &key(1)]);
-    timeout(TIMEOUT, one.changed()).await.expect("it is news");
+    timeout(TIMEOUT, one.changed())
+        .await
+        .expect("the deletion is reported");
     assert_eq!(found(&one).await, []);
     register(&one).await;
     assert_eq!(found(&one).await, [seed(1)]);
     // The rewritten key is still attached to the lease.
-    one.withdraw().await.expect("etcd takes it back");
+    one.withdraw().await.expect("withdrawal succeeds");
     assert_eq!(etcd.keys(""), [""; 0]);
 }
 
@@ -264,7 +267,7 @@ async fn a_lost_lease_is_reported_and_replaced() {
     etcd.ctl(&["lease", "revoke", lease]);
     timeout(TIMEOUT, one.changed())
         .await
-        .expect("the loss is news");
+        .expect("the lost lease is reported");
     register(&one).await;
     assert_eq!(etcd.keys(""), [key(1)]);
 
@@ -273,7 +276,7 @@ async fn a_lost_lease_is_reported_and_replaced() {
     etcd.start_afresh(0);
     timeout(TIMEOUT, one.changed())
         .await
-        .expect("the loss is news");
+        .expect("the lost lease is reported");
     register(&one).await;
     assert_eq!(found(&one).await, [seed(1)]);
     sleep(TTL * 2).await;
@@ -345,7 +348,7 @@ async fn several_pages_are_listed_and_an_oversized_listing_is_an_error() {
     let error = one
         .discover()
         .await
-        .expect_err("five megabytes")
+        .expect_err("the listing exceeds the size limit")
         .to_string();
     expect_words(&error, &["convokecl/fleet/nodes/", "cluster.etcd.prefix"]);
     register(&one).await;
@@ -434,7 +437,7 @@ async fn tls_files_are_read_for_every_connection_and_named_when_invalid() {
         let error = strategy
             .discover()
             .await
-            .expect_err("there is no authority")
+            .expect_err("the CA file is missing or invalid")
             .to_string();
         expect_words(&error, &["cannot read", "authority.pem"]);
     }
@@ -485,7 +488,7 @@ async fn users_authenticate_by_password_and_are_limited_by_their_role() {
     // While authentication is off, a client with credentials is served like any other.
     let right = Found::new(&me(1), with_user(&etcd, "convoke", "secret"));
     found(&right).await;
-    // Its connection, which has no token, stays open.
+    // The client's connection, which has no token, stays open when authentication is enabled.
     etcd.enable_users("convoke", "secret", "convokecl/fleet/nodes/");
     register(&right).await;
     assert_eq!(found(&right).await, [seed(1)]);
@@ -524,7 +527,7 @@ async fn users_authenticate_by_password_and_are_limited_by_their_role() {
         ],
     )
     .await;
-    right.withdraw().await.expect("etcd takes it back");
+    right.withdraw().await.expect("withdrawal succeeds");
     assert_eq!(etcd.keys(""), [""; 0]);
 }
 
@@ -541,7 +544,7 @@ async fn an_expired_token_is_renewed() {
     assert_eq!(found(&one).await, [seed(1)]);
     sleep(TTL * 2).await;
     assert_eq!(etcd.keys(""), [key(1)], "the lease is kept alive");
-    one.withdraw().await.expect("etcd takes it back");
+    one.withdraw().await.expect("withdrawal succeeds");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -31,7 +31,8 @@ fn launch(api: &Kubernetes, network: &Network, pod: u8) -> Launch {
         .env("CONVOKE_CLUSTER_DISCOVERY", "k8s")
         .env("CONVOKE_CLUSTER_K8S_ADDRESS_TYPE", "hostname")
         .env("CONVOKE_CLUSTER_K8S_SUFFIX", "svc")
-        // Nothing listens there. Only the first pod tries it.
+        // Nothing listens at this proxy address. Only the first pod tries the proxy, because the
+        // other pods have the API server in `NO_PROXY`.
         .env("HTTPS_PROXY", "http://user:hunter2@127.0.0.1:3128")
         .env(
             "NO_PROXY",

@@ -34,7 +34,7 @@ fn accept(server: &TcpListener) -> (TcpStream, String) {
     (stream, head)
 }
 
-/// Answers lists with one pod until a watch is requested.
+/// Answers each list request with this one pod. Returns the first watch request.
 fn next_watch(server: &TcpListener, pod: &str) -> (TcpStream, String) {
     loop {
         let (stream, head) = accept(server);
@@ -70,7 +70,7 @@ async fn a_watch_resumes_at_its_bookmark_and_an_unanswered_one_is_replaced() {
             return Ok(stream);
         }
         respond(&stream, &json!({"type": "BOOKMARK", "object": bookmark}));
-        // A watch that ends within a second counts as failed.
+        // Keep the connection open, because a watch that ends within a second counts as failed.
         std::thread::sleep(Duration::from_millis(1500));
         Err(head)
     });

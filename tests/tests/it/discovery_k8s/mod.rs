@@ -13,7 +13,7 @@ use convoke_discovery::{Seed, Watch, WatchOptions, watch};
 use convoke_tests::{Node, eventually};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// A polling interval under which only a watch can deliver changes.
+/// A polling interval so long that only a watch can deliver changes.
 const NEVER: Duration = Duration::from_secs(3600);
 const OFTEN: Duration = Duration::from_millis(200);
 

@@ -1,4 +1,4 @@
-//! The manual's recipes for resolvers, with their protections against rebinding and forgery on.
+//! The manual's recipes for resolvers, tested with DNS rebinding protection and DNSSEC validation enabled.
 
 use std::process::Command;
 

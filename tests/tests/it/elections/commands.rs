@@ -211,7 +211,10 @@ fn a_node_is_unready_while_its_leader_ends_and_stops_within_one_drain_timeout() 
         is_refused.then_some(()).ok_or(reply.body)
     });
     assert_eq!(nodes[0].wait_until_ended(), Some(0));
-    assert!(began.elapsed() < Duration::from_secs(20), "two timeouts");
+    assert!(
+        began.elapsed() < Duration::from_secs(20),
+        "the stop took two drain timeouts"
+    );
     nodes[0].wait_for_log(&["the drain abandoned work (calls: 1)"]);
     let saved = nodes[1].convoke(&["kv", "get", "state"]);
     assert_eq!(saved.expect_code(0).stdout.trim(), "saved");
@@ -229,7 +232,7 @@ fn sigterm_and_a_drain_send_the_command_one_sigterm() {
         steps[usize::from(drains_first)]();
         lead.wait_for("got TERM");
         steps[usize::from(!drains_first)]();
-        // A second signal would leave no other trace to wait for.
+        // Allow time for a second SIGTERM to arrive. There is no event to wait for if none is sent.
         std::thread::sleep(Duration::from_secs(1));
         lead.signal(Signal::USR1);
         assert_eq!(lead.exit_code(), Some(5));

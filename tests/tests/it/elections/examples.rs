@@ -52,7 +52,8 @@ fn the_scheduled_job_moves_to_a_successor_and_its_store_rejects_a_stale_token() 
 #[test]
 fn workers_share_the_shards_and_hand_over_shards_and_leadership() {
     let fleet = Fleet::new();
-    // If another test has the default address, a restarted node gets a different port.
+    // Give each node its own HTTP address. With the default address, which another test may hold, a
+    // restarted node could get a different port.
     let launch = |n| {
         fleet
             .launch(n)
@@ -99,7 +100,7 @@ fn shards(worker: &Process) -> Option<Vec<u8>> {
     .ok()
 }
 
-/// Waits until these workers own each shard once.
+/// Waits until each shard is owned by exactly one of these workers.
 #[track_caller]
 fn wait_until_shared(workers: &[Process]) {
     eventually("each shard has one owner", || {

@@ -33,7 +33,7 @@ fn a_restarted_agent_releases_the_lease_only_when_its_command_has_ended() {
         let (command, token) = (first.number("pid", 0), first.number("token", 0));
         let mut second = Process::lead(&nodes[1], "5s", HOLD);
         second.wait_for(&format!("{} leads", nodes[0].name));
-        // Otherwise it might win again.
+        // Tell the first `lead` to exit, because it might otherwise win the election again.
         first.signal(Signal::TERM);
         first.wait_for("got TERM");
         nodes[0].kill();
@@ -72,7 +72,8 @@ fn a_resignation_that_is_still_pending_does_not_hold_up_the_reader_of_the_output
     let (_fleet, node) = start_single();
     let details = node.api().send("GET /v1/node", "").unwrap().body;
     let agent = &details.parse::<serde_json::Value>().unwrap()["pid"];
-    // `lead` sends SIGTERM when it notices that the agent is gone, which can be before the `echo`.
+    // The script ignores SIGTERM, which `lead` sends when it notices that the agent is gone. That can
+    // happen before the `echo`.
     let script = format!("trap '' TERM; kill -KILL {agent}; echo done");
     let lead = node.command(&[
         "lead", "job", "--lease", "60s", "--wait", "0", "--", "sh", "-c", &script,
@@ -176,7 +177,7 @@ fn any_member_asks_the_leader_to_step_down() {
     assert_eq!(done.expect_code(0).stdout, expected);
     assert!(!is_running(command));
     let token = second.number("token", 0);
-    // Not the code of `--wait`, which would say that the command has not run.
+    // The exit code is not 4, the code of `--wait`, which would mean that the command has not run.
     assert_eq!(first.exit_code(), Some(1));
     first.wait_for("the command was interrupted");
 

@@ -1,6 +1,6 @@
 //! Seeded histories of faults, during which commands append their tokens to one file.
 //!
-//! A command appends all the time, so two that overlap make the token fall.
+//! Each command appends continuously, so if two commands overlap, a lower token follows a higher one.
 
 use std::fs;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use super::Process;
 const NODES: usize = 3;
 const LEASE_MS: u64 = 2000;
 
-/// Each applies to the current leader, unless it concerns all nodes.
+/// A fault applies to the current leader, except for `ReplaceAll` and `RestartAll`.
 #[derive(Clone, Copy, Debug)]
 enum Fault {
     KillAgent,
@@ -51,7 +51,7 @@ fn the_check_finds_an_overlap_and_a_shared_token() {
     }
 }
 
-/// The token and node of each line, if tokens never fall and each belongs to one node.
+/// Returns the token and node of each line. Fails if a token decreases or two nodes use the same token.
 fn check(text: &str) -> Result<Vec<(u64, usize)>, String> {
     let mut entries: Vec<(u64, usize)> = Vec::new();
     for line in text
@@ -122,7 +122,7 @@ impl History {
             self.file.display()
         );
         let script = format!("{trap} while :; do {append}; sleep 0.02; done");
-        // One writes from a daemon.
+        // One node's command writes from a daemon process.
         let script = match (self.seed as usize + n) % NODES {
             1 => format!("setsid -f sh <<'END'\n{script}\nEND\nexec sleep 600"),
             _ => script,
@@ -161,7 +161,7 @@ impl History {
             }
             Fault::KillLead => self.leads[n] = self.lead(n),
             Fault::StopLead => {
-                // A command that ignores SIGTERM keeps its lease, and SIGUSR1 ends it.
+                // A command that ignores SIGTERM would keep its lease, so SIGUSR1 follows to end the command.
                 self.leads[n].signal(Signal::TERM);
                 self.leads[n].signal(Signal::USR1);
                 self.leads[n].exit_code();

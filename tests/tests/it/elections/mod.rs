@@ -32,7 +32,7 @@ fn start_single() -> (Fleet, Node) {
     (fleet, node)
 }
 
-/// A background process whose two outputs go to one file. Dropping it kills it.
+/// A background process whose stdout and stderr go to one file. The process is killed on drop.
 pub(crate) struct Process {
     child: Child,
     output: NamedTempFile,
@@ -132,7 +132,7 @@ pub(crate) fn pid(number: u64) -> Pid {
     Pid::from_raw(number as i32).expect("a process id")
 }
 
-/// A zombie does not run.
+/// Whether the process exists and is not a zombie.
 pub(crate) fn is_running(number: u64) -> bool {
     let stat = fs::read_to_string(format!("/proc/{number}/stat")).unwrap_or_default();
     test_kill_process(pid(number)).is_ok() && !stat.contains(") Z ")

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::{Process, is_running, start_single, without_expiry};
 
-/// Dropping it closes the connection.
+/// The event stream of a campaign. Dropping it closes the connection.
 struct Campaign(BufReader<TcpStream>);
 
 impl Campaign {
@@ -61,7 +61,8 @@ fn send(node: &Node, action: &str, grant: &Grant) -> Response {
 #[test]
 fn another_client_can_only_ask_the_holder_to_step_down() {
     let (_fleet, node) = start_single();
-    // It outlasts the request, so `lead` keeps renewing for as long as the node lets it.
+    // The command survives SIGTERM, so after the request to step down, `lead` keeps renewing the
+    // lease for as long as the node allows.
     let script = r#"trap 'echo got TERM' TERM; echo "token $CONVOKE_FENCING_TOKEN"; echo "pid $$"
         while :; do sleep 0.1; done"#;
     let first = Process::lead(&node, "4s", script);

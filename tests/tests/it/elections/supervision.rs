@@ -10,7 +10,7 @@ use super::{
     HOLD, Process, is_running, pid, start_single, wait_until_gone, without_expiry, wrapped,
 };
 
-/// Only SIGKILL ends it and its background job.
+/// A script that ignores SIGTERM, as does its background job.
 const STUBBORN: &str =
     r#"trap '' TERM; sleep 600 & echo "job $!"; echo "supervisor $PPID"; echo "pid $$"; wait"#;
 
@@ -18,7 +18,8 @@ const STUBBORN: &str =
 const IN_ANOTHER_GROUP: &str = r#"echo "supervisor $PPID"; echo "pid $$"
     timeout 120 sh -c 'echo "job $$"; exec sleep 120'; echo done"#;
 
-/// Applies a fault to the leader of three nodes. Its successor must find the first command gone.
+/// Applies a fault to the leader of three nodes. Asserts that the leader's command has ended before
+/// the successor's command starts.
 fn succeeds_after(fault: impl FnOnce(&mut Node, &Process)) -> (Vec<Node>, Process, Process) {
     let mut nodes = Fleet::new().start_cluster(3);
     let first = Process::lead(&nodes[0], "4s", STUBBORN);
@@ -46,7 +47,7 @@ fn when_the_agent_restarts_at_once_and_has_another_client() {
     let (_fleet, mut node) = start_single();
     let first = Process::lead(&node, "8s", STUBBORN);
     let second = successor(&node, &first);
-    // Otherwise it might win again.
+    // Tell the first `lead` to exit, because it might otherwise win the election again.
     first.signal(Signal::TERM);
     node.kill();
     node.restart();
@@ -208,7 +209,7 @@ fn a_process_that_may_not_be_signalled_is_reported_and_keeps_the_lease() {
         return;
     }
     let (_fleet, node) = start_single();
-    // The daemon changes its user after it has started a job, which stays within reach.
+    // The daemon starts a job and then changes its user, so `lead` may signal the job but not the daemon.
     let script = r#"trap 'exit 7' USR1
         setsid sh -c 'sleep 120 & echo "job $!"; exec setpriv --reuid=65534 sh -c "
             echo pid $$; exec sleep 120"' &
@@ -229,7 +230,7 @@ fn a_process_that_may_not_be_signalled_is_reported_and_keeps_the_lease() {
     assert_eq!(second.number("running", 0), 0);
 }
 
-/// A user namespace maps only one user.
+/// Whether a process can switch to another user. It cannot in a user namespace that maps only one user.
 fn has_other_users() -> bool {
     let switched = Command::new("setpriv")
         .args(["--reuid=65534", "true"])

@@ -93,7 +93,7 @@ fn the_last_stop_on_one_side_of_a_cut_logs_that_it_abandons_the_events() {
 fn an_event_of_a_starting_node_is_delivered_or_logged_as_abandoned() {
     let network = Network::new(3);
     let rule = |launch: Launch| launch.env("CONVOKE_CLUSTER_QUORUM", "none");
-    // Without discovery, its cluster has another id than the one that new nodes expect.
+    // The seed starts without discovery, so its cluster id differs from the id that new nodes expect.
     let seed = rule(short_timers(network.launch(1))).start();
     let feed = seed.api().follow("/v1/events?filter=user");
     network.cut(&Cut::sides(&[1..=1, 2..=3]));

@@ -1,4 +1,5 @@
-//! New nodes join the cluster that exists, and say so if they could not know of it.
+//! New nodes join the existing cluster. If they could not reach it and formed their own, they report
+//! that when the two clusters merge.
 
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use convoke_tests::{Cut, Launch, Network, Node, eventually};
 use super::{expect_no_hazard, expect_unreached, form, launch, wait_for_hazard, wait_for_value};
 use crate::voting::support::{wait_for_explanation, wait_until_settled};
 
-/// Starts hosts 4 and 5 behind a cut, and waits until they have met.
+/// Starts nodes 4 and 5, partitioned from nodes 1 to 3, and waits until the two have found each other.
 fn scale_out_cut_off(network: &Network, change: impl Fn(Launch) -> Launch) -> Vec<Node> {
     network.cut(&Cut::sides(&[1..=3, 4..=5]));
     let launch = |n| change(launch(network, n, 5).env("CONVOKE_CLUSTER_EXPECT", "3"));
@@ -52,7 +53,7 @@ fn nodes_that_may_only_join_wait_through_a_complete_partition() {
         launch.env("CONVOKE_CLUSTER_FOUNDER", founder)
     });
     wait_for_explanation(&new[0], &["cluster.founder"]);
-    // Together, these outlast the wait for silent seeds.
+    // Three checks in a row take longer than a new node waits for seeds that do not answer.
     (0..3).for_each(|_| expect_unreached(&new));
     expect_no_hazard(&expect_one_cluster(&network, nodes, new));
 }

@@ -15,7 +15,7 @@ fn every_mode_installs_and_a_generated_secret_never_changes() {
         let objects = render(release, &values);
         api.create(&objects, "--dry-run=server");
         upgrade(&api, release, &values);
-        // The server checks more of a pod than of its template.
+        // Also submit a pod, because the server validates a pod more strictly than a pod template.
         api.create(&[pod(find(&objects, "StatefulSet"))], "--dry-run=server");
     }
 
@@ -37,7 +37,7 @@ fn every_mode_installs_and_a_generated_secret_never_changes() {
     upgrade(&api, "default", &json!({}));
     assert_eq!(secret("default"), rotated);
 
-    // The default of release 0.1.2 survives an upgrade, because a claim template cannot change.
+    // An upgrade keeps the default volume size of 0.1.2 (64Mi), because a claim template cannot change.
     upgrade(&api, "earlier", &json!({"persistence": {"size": "64Mi"}}));
     upgrade(&api, "earlier", &json!({"replicaCount": 5}));
     for (release, size) in [("default", "1Gi"), ("earlier", "64Mi")] {
@@ -53,7 +53,7 @@ fn every_mode_installs_and_a_generated_secret_never_changes() {
 
 pub(super) fn upgrade(api: &Kubernetes, release: &str, values: &Value) {
     api.write("values.json", &values.to_string());
-    // Helm's own validation downloads the whole schema, and the server's is stricter.
+    // Skip Helm's own validation: it downloads the whole schema, and the server validates more strictly.
     api.helm(&format!(
         "upgrade --install {release} ./chart --values=values.json --disable-openapi-validation"
     ));

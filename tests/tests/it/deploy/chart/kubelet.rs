@@ -15,14 +15,14 @@ use super::list;
 use crate::deploy::container::{Container, Image, apply_fs_group};
 use crate::deploy::environment_of;
 
-/// The host of the API server, from which probes are sent. Each pod gets one of the next.
+/// The host of the API server, from which probes are sent. Pods get the hosts with higher numbers.
 pub(super) const CONTROL_PLANE: u8 = 1;
 const NAMESPACE: &str = "/api/v1/namespaces/fleet";
 
 pub(super) struct Kubelet<'a> {
     api: &'a Kubernetes,
     network: &'a Network,
-    /// By name.
+    /// The running pods, by name.
     pub(super) pods: BTreeMap<String, Pod>,
     /// How many pods have been started.
     pub(super) started: u8,
@@ -54,7 +54,7 @@ impl<'a> Kubelet<'a> {
         }
     }
 
-    /// Starts, probes and stops pods, once. An agent that ends by itself fails the test.
+    /// Makes one pass that starts, probes and stops pods. The test fails if an agent has exited by itself.
     pub(super) fn sync(&mut self, mut before_stop: impl FnMut(&Self)) -> Result<(), String> {
         for pod in list(&self.get("pods")?["items"]) {
             let name = pod["metadata"]["name"].as_str().expect("a name");
@@ -147,7 +147,8 @@ impl<'a> Kubelet<'a> {
         })
     }
 
-    /// Returns the volume's directory. That of a claim outlasts the pod.
+    /// Writes the volume's files and returns its directory. The directory of a persistent volume
+    /// claim outlasts the pod.
     fn fill(&self, volume: &Value, spec: &Value) -> Result<PathBuf, String> {
         let text = |value: &Value| value.as_str().expect("a string").to_owned();
         let claim = volume["persistentVolumeClaim"]["claimName"].as_str();

@@ -1,4 +1,4 @@
-//! The program's verdict on the configuration, variables and volumes that the chart gives to a pod.
+//! Checks that the program accepts the configuration, variables and volumes that the chart gives to a pod.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -74,7 +74,8 @@ fn agent(objects: &[Value]) -> &Value {
     agent.expect("it runs a node")
 }
 
-/// Fills the agent's volumes under the fleet's folder, and returns the program with the pod's variables.
+/// Fills the agent's volumes under the fleet's folder, and returns a command that runs the program
+/// with the pod's variables.
 fn pod(fleet: &Fleet, objects: &[Value]) -> Command {
     let container: Container = serde_json::from_value(agent(objects).clone()).expect("a container");
     let root = fleet.folder().display();

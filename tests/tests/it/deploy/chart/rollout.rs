@@ -19,7 +19,7 @@ fn the_chart_installs_scales_up_and_rolls_without_losing_quorum_or_keys() {
     );
     let _controllers = api.start_controllers();
     let mut kubelet = Kubelet::new(&api, &network);
-    // What is left of the defaults where Kubernetes ignores minReadySeconds.
+    // Imitates the chart's defaults on a Kubernetes version that ignores `minReadySeconds`.
     let mut values = json!({"minReadySeconds": 0, "readinessProbe": {"initialDelaySeconds": 10}});
     upgrade(&api, "convoke", &values);
     settle(&api, &mut kubelet, 3);
@@ -34,7 +34,7 @@ fn the_chart_installs_scales_up_and_rolls_without_losing_quorum_or_keys() {
     settle(&api, &mut kubelet, 5);
     assert_eq!(kubelet.started, 5, "scaling restarts no pod");
 
-    // The new pods are also another user of the volumes' group.
+    // The new pods also run as a different user, who is in the group that owns the volumes.
     values["podSecurityContext"] = json!({"runAsUser": 20_002});
     values["config"] = json!({"node": {"tags": {"release": "next"}}});
     upgrade(&api, "convoke", &values);
@@ -58,7 +58,8 @@ fn the_chart_installs_scales_up_and_rolls_without_losing_quorum_or_keys() {
     }
 }
 
-/// Runs the kubelet until the StatefulSet is up to date. No pod may be stopped unless all are voters.
+/// Runs the kubelet until the StatefulSet is up to date. Panics if a pod is stopped before all pods
+/// are ready and are voters.
 fn settle(api: &Kubernetes, kubelet: &mut Kubelet<'_>, replicas: usize) {
     eventually("the StatefulSet is up to date", || {
         kubelet.sync(|kubelet| all_vote(kubelet, replicas).expect("a pod is being stopped"))?;

@@ -33,7 +33,8 @@ fn expect_seeds(watch: &Watch, count: usize, including: &Seed) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_watch_replaces_polling_and_follows_a_new_address_and_a_new_etcd() {
-    /// Less than the keys of one list.
+    /// Less than the size of the keys in one list response, so traffic below this means that no list
+    /// was fetched.
     const LIST_BYTES: usize = 30_000;
     let fleet = Fleet::new();
     let mut etcd = with_1000_keys(&fleet);
@@ -65,7 +66,10 @@ async fn the_watch_replaces_polling_and_follows_a_new_address_and_a_new_etcd() {
     });
     let before = relay.bytes();
     watch.run_once().await.expect("etcd answers");
-    assert!(relay.bytes() - before > LIST_BYTES, "an explicit run lists");
+    assert!(
+        relay.bytes() - before > LIST_BYTES,
+        "an explicit run fetches the list"
+    );
 
     watch.set_local_address(me(9).address).await;
     expect_seeds(&watch, 1001, &seed(9));
