@@ -13,6 +13,6 @@ pub struct Me {
     pub name: NodeName,
     /// The gossip address that the node advertises.
     pub address: SocketAddr,
-    /// The cluster name. Nodes that use the same source with another cluster name are not found.
+    /// The cluster name. Discovery does not find nodes with another cluster name, even in the same source.
     pub cluster: String,
 }

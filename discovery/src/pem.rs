@@ -1,9 +1,10 @@
 //! The PEM reader (RFC 7468) for every certificate, key and revocation list that Convoke loads.
 //!
-//! A block is either returned or reported: a skipped revocation list would keep a revoked node in
-//! the cluster. So a block may start anywhere in a line, as it does after a byte order mark or when
-//! it is appended to a file without a final newline. Text between blocks is ignored, unless it is
-//! binary or the remains of a block. Errors never quote the input, which may hold a key.
+//! Every block is either returned or reported as an error, because a skipped revocation list would
+//! keep a revoked node in the cluster. The reader therefore accepts a block that starts anywhere in
+//! a line, such as after a byte order mark, or after appending to a file without a final newline.
+//! Text between blocks is ignored, unless it is binary or the remains of a block. Errors never
+//! quote the input, which may hold a key.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -46,13 +47,14 @@ pub enum Kind {
     Crl,
     /// An unencrypted private key.
     Key,
-    /// The curve that `openssl ecparam` writes before a key, which repeats it.
+    /// The curve parameters that `openssl ecparam` writes before a key. The key also names its curve.
     Parameters,
     /// Anything else.
     Other,
 }
 
-/// Why a file is unusable. Each message follows the file's name, and numbers are lines.
+/// Why a file is unusable. Each message is meant to be printed after the file's name. The numbers
+/// in the variants are line numbers.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum PemError {
@@ -86,10 +88,10 @@ pub enum PemError {
 }
 
 impl Pem {
-    /// Reads and parses a regular file of at most 16 MiB. Blocks.
+    /// Reads and parses a regular file of at most 16 MiB. Uses blocking I/O.
     ///
     /// # Errors
-    /// If the file cannot be read, and as [`Pem::parse`].
+    /// If the file cannot be read, or [`Pem::parse`] fails.
     pub fn read(path: &Path) -> Result<Self, PemError> {
         // Opening a pipe would wait for a writer.
         let metadata = fs::metadata(path)?;
@@ -130,7 +132,7 @@ impl Pem {
     /// Like [`Pem::of`].
     ///
     /// # Errors
-    /// If there is none. The error names what the file has instead.
+    /// If there is no block of this kind. The error names what the file has instead.
     pub fn require(&self, kind: Kind) -> Result<Vec<&Block>, PemError> {
         let wanted = match kind {
             Kind::Crl => "X509 CRL",
@@ -187,7 +189,7 @@ impl Pem {
 }
 
 impl Block {
-    /// What the label says that it holds.
+    /// The kind of content, according to the label.
     pub fn kind(&self) -> Kind {
         match self.label.as_str() {
             "CERTIFICATE" | "X509 CERTIFICATE" => Kind::Certificate,
@@ -198,7 +200,7 @@ impl Block {
         }
     }
 
-    /// Says that this block has no effect, and what to do.
+    /// A warning that this block is not used, with advice on what to do.
     pub fn unused(&self) -> String {
         let Self { label, line, .. } = self;
         let remedy = conversion(label).unwrap_or("move it to the right file, or remove it");
@@ -230,7 +232,7 @@ impl Block {
             line,
             der: Zeroizing::new(STANDARD_NO_PAD.decode(&*data).map_err(|_| damaged())?),
         };
-        // A lost line leaves valid base64.
+        // A block with a missing line is still valid base64, so check the length that the DER declares.
         let is_whole = matches!(block.kind(), Kind::Parameters | Kind::Other)
             || sequence_length(&block.der) == Some(block.der.len());
         let length = text.len() - rest.len();
@@ -239,7 +241,7 @@ impl Block {
 }
 
 /// Drops the zero bytes of UTF-16, which Windows PowerShell writes even when it appends to a UTF-8
-/// file. A run of zeros is damage, and stays.
+/// file. A zero that precedes another zero is kept, so that a run of zeros is reported as damage.
 fn narrow(input: &[u8]) -> Zeroizing<Vec<u8>> {
     let is_kept = |at: &usize| input[*at] != 0 || input.get(at + 1) == Some(&0);
     let mut text = Zeroizing::new(Vec::with_capacity(input.len()));
@@ -267,7 +269,8 @@ fn skip_text(rest: &[u8], line: usize) -> Result<usize, PemError> {
     }
 }
 
-/// Both cases are required, so that a hash or a row of `=` is not taken for base64.
+/// Whether the line looks like base64 data. It must have both upper-case and lower-case letters, so
+/// that a hash or a row of `=` is not taken for base64.
 fn is_data(line: &[u8]) -> bool {
     let is_base64 = |byte: &u8| byte.is_ascii_alphanumeric() || b"+/".contains(byte);
     let data = line.split(|byte| !is_base64(byte)).next().unwrap_or(line);

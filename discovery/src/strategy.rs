@@ -58,14 +58,14 @@ pub trait Strategy: Send + Sync + 'static {
     /// Makes the next `discover` query the source instead of a cache. Default: does nothing.
     fn invalidate_cache(&self) {}
 
-    /// Sets the local node's gossip address. The next `register` publishes it, and its family is
-    /// preferred for dual-stack peers. Default: does nothing.
+    /// Sets the local node's gossip address. The next `register` publishes the address. For
+    /// dual-stack peers, addresses of the same IP family are preferred. Default: does nothing.
     fn set_local_address(&self, _address: SocketAddr) {}
 
     /// Registers the local node with the source. Default: does nothing.
     ///
-    /// An enabled loop calls this in every pass, concurrently with `discover`. It should be cheap
-    /// while the registration is valid, and restore one that the source has lost.
+    /// An enabled loop calls this in every pass, concurrently with `discover`. It should be cheap while the
+    /// registration is valid, and should register again if the source has lost the registration.
     ///
     /// # Errors
     /// If the source refuses or does not respond. The seeds from `discover` are still proposed, and
@@ -103,8 +103,8 @@ pub trait Strategy: Send + Sync + 'static {
         Box::pin(std::future::pending())
     }
 
-    /// Whether another pass is pointless until [`changed`](Self::changed) returns. The loop asks this
-    /// after each successful pass, and skips the interval if it is true. Default: false.
+    /// Whether another pass is pointless until [`changed`](Self::changed) returns. The loop asks this after
+    /// each successful pass, and schedules no periodic pass if the answer is true. Default: false.
     fn is_settled(&self) -> bool {
         false
     }

@@ -22,7 +22,7 @@ pub struct Api {
     socket: PathBuf,
 }
 
-/// The events that a stream has delivered so far. A thread reads it until the node closes it.
+/// The events that a stream has delivered so far. A thread reads the stream until the node closes it.
 #[derive(Clone, Debug, Default)]
 pub struct Feed(Arc<Mutex<Vec<Value>>>);
 
@@ -60,7 +60,8 @@ impl Node {
 }
 
 impl Api {
-    /// Sends a request such as `PUT /v1/kv/key`. After an error, it may or may not have taken effect.
+    /// Sends a request such as `PUT /v1/kv/key`. After an error, the request may or may not have
+    /// taken effect.
     pub fn send(&self, line: &str, body: &str) -> Result<Response, String> {
         let (mut response, mut stream) = self.open(&Request::new(line, body))?;
         let mut bytes = Vec::new();
@@ -92,13 +93,13 @@ impl Api {
         body.parse().map_err(|error| format!("GET {path}: {error}"))
     }
 
-    /// The text of the event stream from after event `seq` until now.
+    /// The text of all events so far that follow event `seq`.
     pub(crate) fn backlog(&self, seq: u64) -> Result<String, String> {
         let request = Request::get("/v1/events").header("Last-Event-ID", &seq.to_string());
         let (mut stream, mut bytes) = (self.subscribe(&request)?, Vec::new());
         loop {
             read_for(&mut stream, QUIET, &mut bytes)?;
-            // A stalled node is quiet too. A response to a second request proves that it has run.
+            // A stalled node is quiet too. A response to a second request proves that the node is running.
             let _ = self.get("/v1/node");
             if read_for(&mut stream, Duration::from_millis(1), &mut bytes)? == 0 {
                 return Ok(String::from_utf8_lossy(&bytes).into_owned());

@@ -17,8 +17,8 @@ impl Block {
         let user = rustix::process::geteuid().as_raw();
         let folder = std::env::temp_dir().join(format!("convoke-test-addresses-{user}"));
         std::fs::create_dir_all(&folder).expect("the temporary folder is writable");
-        // Vary the starting point, so that a block is not reused right away. Its sockets may still
-        // be closing, and late packets must not reach another test.
+        // Vary the starting point, so that a block is not reused right away. The sockets of a
+        // released block may still be closing, and late packets must not reach another test.
         static TAKEN: AtomicU32 = AtomicU32::new(0);
         let start = std::process::id().wrapping_add(TAKEN.fetch_add(1, Ordering::Relaxed)) % 8192;
         for n in (0..8192).map(|n| (start + n) % 8192) {

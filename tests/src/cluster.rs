@@ -55,15 +55,15 @@ impl Testbed {
         hosts.clone().map(|n| &self.nodes[usize::from(n) - 1])
     }
 
-    /// Waits until all are one cluster again, with quorum and no partition, and returns how long after
-    /// `since` that was.
+    /// Waits until all nodes are one cluster again, with quorum and no partition. Returns the time
+    /// elapsed since `since`.
     #[track_caller]
     pub fn wait_until_one(&self, since: Instant) -> Duration {
         eventually("the cluster is whole", || self.check_whole());
         since.elapsed()
     }
 
-    /// Checks that all are alive in one cluster, with quorum and no partition.
+    /// Checks that all nodes are alive in one cluster, with quorum and no partition.
     pub fn check_whole(&self) -> Result<(), String> {
         let views = Node::check_one(&Vec::from_iter(&self.nodes))?;
         let is_whole = |seen: &Status| seen.cluster.quorum && seen.cluster.partition.is_none();
@@ -73,8 +73,9 @@ impl Testbed {
         }
     }
 
-    /// Waits until no node has been slowed for `quorum_overlap_max`. Within that time a node withholds
-    /// quorum when several members fail, and a boot or a merge can overload a small machine.
+    /// Waits until `quorum_overlap_max` has passed since any node was last slowed by overload. A
+    /// boot or a merge can overload a small machine. For that long after an overload, a node
+    /// withholds quorum when several members fail.
     #[track_caller]
     pub fn wait_until_not_overloaded(&self) {
         let window = Config::lan().quorum_overlap_max();
@@ -87,14 +88,14 @@ impl Testbed {
                 (counted, since) = (began, Some(Instant::now()));
             }
             match since.map(|since| since.elapsed()) {
-                Some(calm) if calm < window => Err(format!("one was, {calm:?} ago")),
+                Some(calm) if calm < window => Err(format!("a node was overloaded {calm:?} ago")),
                 _ => Ok(()),
             }
         });
     }
 
-    /// Waits until `check` has passed for every node of each side. Returns the time from `since` to
-    /// the last node, and the largest spread between the nodes of one side.
+    /// Waits until `check` has passed for every node of each side. Returns the time from `since` until the
+    /// last node passed, and the largest gap between the first and the last node of one side.
     #[track_caller]
     pub fn wait_for_verdicts(
         &self,
@@ -103,7 +104,7 @@ impl Testbed {
         check: impl Fn(&Status, &Hosts) -> Result<(), String>,
     ) -> (Duration, Duration) {
         let mut found: BTreeMap<u8, Duration> = BTreeMap::new();
-        eventually("every node has the right verdict", || {
+        eventually("every node passes the check", || {
             let mut wrong = Ok(());
             for side in sides {
                 for (n, node) in side.clone().zip(self.on(side)) {
@@ -137,7 +138,7 @@ impl Testbed {
         check: impl Fn(&Status, &Hosts) -> Result<(), String>,
     ) {
         let span = span.max(Duration::from_secs(5));
-        throughout("the verdicts stand while the cut lasts", span, || {
+        throughout("the check holds during the partition", span, || {
             sides.iter().try_for_each(|side| {
                 let mut nodes = self.on(side);
                 nodes.try_for_each(|node| check(&node.status()?, side))
@@ -154,7 +155,8 @@ impl Testbed {
         Marks(last.collect())
     }
 
-    /// The events of each host since `marks`, read in parallel: a read waits for its stream to idle.
+    /// The events of each host since `marks`, read in parallel because each read waits until its
+    /// stream is idle.
     pub fn each_since(&self, marks: &Marks, hosts: &Hosts) -> Vec<(u8, Vec<Event>)> {
         std::thread::scope(|scope| {
             let read = |n| scope.spawn(move || (n, self.since(marks, n)));
@@ -172,12 +174,12 @@ impl Testbed {
         self.nodes[place].events_since(marks.0[place])
     }
 
-    /// Asserts that each node of one side reported a partition from all other hosts, finally as
-    /// this `kind`, and exactly one heal with this number of `sides`.
+    /// Asserts that each node of one side reported a partition from all other hosts, and that its last such
+    /// report has this `kind`. Each node must also report exactly one heal, with this number of `sides`.
     #[track_caller]
     pub fn expect_healed(&self, hosts: &Hosts, marks: &Marks, kind: &str, sides: usize) {
         let lost = usize::from(HOSTS) - hosts.len();
-        // An event gets its time when it is published, which a busy machine delays.
+        // An event is timestamped when it is published, and a busy machine delays publishing.
         let publish_ms_max = if long() { 100 } else { 2000 };
         for (n, mut events) in self.each_since(marks, hosts) {
             let node = &self.nodes[usize::from(n) - 1];
@@ -218,7 +220,7 @@ impl Testbed {
     pub fn expect_each_healed(&self, sides: &[Hosts], marks: &Marks) {
         for side in sides {
             for (n, node) in side.clone().zip(self.on(side)) {
-                let what = format!("no partition stands for {}", node.name);
+                let what = format!("{} reports no active partition", node.name);
                 let events = eventually(&what, || {
                     let mut events = self.since(marks, n);
                     events.retain(|event| event.event.starts_with("partition_"));
@@ -245,11 +247,11 @@ impl Testbed {
     }
 
     /// Waits until each of these nodes has reported one heal and no other partition event. The
-    /// isolation of a single member is recognized only when it returns.
+    /// isolation of a single member is recognized only when that member returns.
     #[track_caller]
     pub fn expect_isolation_healed(&self, hosts: &Hosts, marks: &Marks) {
         for n in hosts.clone() {
-            let what = format!("{} tells that one was cut off", Network::name(n));
+            let what = format!("{} reports a healed isolation", Network::name(n));
             eventually(&what, || {
                 let mut events = self.since(marks, n);
                 events.retain(|event| event.event.starts_with("partition_"));
@@ -260,7 +262,7 @@ impl Testbed {
         }
     }
 
-    /// Asserts that none of these nodes saw one of them as failed, left, removed or reaped.
+    /// Asserts that none of these nodes saw any node of the same group as failed, left, removed or reaped.
     #[track_caller]
     pub fn expect_none_failed_among(&self, hosts: &Hosts, marks: &Marks) {
         const ENDS: [&str; 4] = [
@@ -287,7 +289,8 @@ pub fn start_last_first(mut launches: Vec<Launch>) -> Vec<Node> {
     let oldest = launches.pop().expect("there are some").start();
     let mut nodes = Node::start_all(launches.into_iter());
     nodes.push(oldest);
-    // The oldest joins first: its policy then applies to every voter set, also with mixed policies.
+    // The oldest node joins first, so that its policy applies to every voter set even if the nodes
+    // have different policies.
     for node in nodes[1..].iter().rev() {
         node.join(&nodes[0].name);
     }
@@ -296,8 +299,8 @@ pub fn start_last_first(mut launches: Vec<Launch>) -> Vec<Node> {
     nodes
 }
 
-/// Whether each partition in these events healed before the next began. An update of a partition,
-/// after more members are lost, has the same start time.
+/// Whether each partition in these events healed before the next began. An event that updates a
+/// partition after more members are lost keeps the partition's start time.
 fn are_healed_in_turn(events: &[Event]) -> bool {
     let began = |event: &Event| event.since.as_deref().map(|since| moment(Some(since)));
     events.windows(2).all(|pair| {

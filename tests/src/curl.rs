@@ -5,7 +5,8 @@ use std::process::Command;
 use crate::host::Host;
 use crate::program::run;
 
-/// Runs `curl` on `host`, or here, and returns the body. The error holds the HTTP status, if any, and the body.
+/// Runs `curl` on `host`, or locally if `host` is `None`, and returns the body. The error holds the
+/// HTTP status, if any, and the body.
 pub fn curl<'a>(host: impl Into<Option<&'a Host>>, args: &[&str]) -> Result<String, String> {
     let mut command = Command::new("curl");
     command.env("PATH", std::env::var_os("PATH").unwrap_or_default());

@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use crate::namespace::Namespace;
 
-/// A delay line between two tap devices. Dropping it deletes them.
+/// A delay line between two tap devices. Dropping it deletes the devices.
 #[derive(Debug)]
 pub struct Delay(Child);
 
 impl Delay {
-    /// Creates the devices, each with the delay of the frames that are sent to it.
+    /// Creates the devices. Each entry of `taps` is a device's name and the delay for frames sent
+    /// to that device.
     pub(crate) fn start(namespace: &Namespace, taps: [(&str, Duration); 2]) -> Self {
         let mut command = Command::new("python3");
         command.args(["-c", include_str!("delay.py")]);
@@ -31,7 +32,7 @@ impl Delay {
 
 impl Drop for Delay {
     fn drop(&mut self) {
-        // Waiting closes its standard input, which ends it.
+        // `wait` closes the child's standard input, which makes the child exit.
         let _ = self.0.wait();
     }
 }

@@ -7,7 +7,7 @@ use crate::fleet::Launch;
 use crate::node::Node;
 use crate::wait::{eventually, throughout};
 
-/// Starts them at once and waits until they are one cluster.
+/// Starts the nodes at once and waits until they are one cluster.
 pub fn start_at_once(launches: Vec<Launch>) -> Vec<Node> {
     let nodes = Node::start_all(launches.into_iter());
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
@@ -42,7 +42,7 @@ pub fn start_in_rounds(what: &str, rounds: usize, mut launches: impl FnMut() -> 
     tell(&format!("{what}: from the start until one cluster"), &times);
 }
 
-/// Asserts for `span` that every node lists all of them as running, and none as failed.
+/// Asserts for `span` that every node lists all `nodes` as running, and none as failed.
 pub fn stay_whole(nodes: &[Node], span: Duration) {
     throughout("the cluster is whole", span, || {
         for node in nodes {
@@ -55,7 +55,7 @@ pub fn stay_whole(nodes: &[Node], span: Duration) {
     });
 }
 
-/// Kills all nodes, deletes the data of every other one, and restarts them. Waits until they are
+/// Kills all nodes, deletes the data of every second node, and restarts them. Waits until they are
 /// one cluster again.
 pub fn die_and_find_each_other_again(nodes: &mut [Node]) {
     for node in nodes.iter_mut() {
@@ -79,7 +79,7 @@ pub fn leave_and_stay_left(nodes: &[Node], strategy: &str, span: Duration) {
     let said = format!("Discovery ({strategy}) is stopped");
     assert!(run.stdout.contains(&said), "{run:#?}");
     Node::wait_until_one(&rest.iter().collect::<Vec<_>>());
-    throughout("who left stays away", span, || {
+    throughout("the node that left stays alone", span, || {
         left.expect_alone();
         for node in rest {
             let seen = node.status()?;

@@ -54,7 +54,7 @@ int fsync(int fd) { return flush(SYS_fsync, fd); }
 int fdatasync(int fd) { return flush(SYS_fdatasync, fd); }
 "#;
 
-/// Controls the flushes of every node that was launched [`Launch::on_disk`]. Clones share the disk.
+/// Controls the flushes of every node that was launched with [`Launch::on_disk`]. Clones share the disk.
 #[derive(Clone, Debug)]
 pub struct Disk {
     folder: Arc<TempDir>,
@@ -120,7 +120,7 @@ impl Disk {
 }
 
 impl Launch {
-    /// With its flushes controlled by `disk`.
+    /// Lets `disk` control the node's flushes.
     pub fn on_disk(self, disk: &Disk) -> Self {
         self.preload(&disk.file("shim.so").display().to_string())
     }

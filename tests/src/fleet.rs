@@ -28,7 +28,7 @@ struct Resources {
 }
 
 impl Fleet {
-    /// Creates a fleet without nodes. The first node to start generates its secret.
+    /// Creates a fleet without nodes. The first node to start generates the fleet's secret.
     #[expect(
         clippy::new_without_default,
         reason = "a fleet takes addresses and makes folders"
@@ -136,8 +136,8 @@ fn with_resolver(command: &Command, file: &Path) -> Command {
     after_mount(&mount, command)
 }
 
-/// Wraps a command so that it sees `file` as `/etc/hosts`, and its sibling with the extension `nss`
-/// as `/etc/nsswitch.conf`.
+/// Wraps a command so that it sees `file` as `/etc/hosts`, and the file of the same name with the
+/// extension `nss` as `/etc/nsswitch.conf`.
 fn with_hosts(command: &Command, file: &Path) -> Command {
     let mount = format!(
         "mount --bind '{}' /etc/hosts && mount --bind '{}' /etc/nsswitch.conf",
@@ -199,8 +199,8 @@ impl Launch {
         self
     }
 
-    /// Waits a second for each ack, so that a busy machine causes no suspicion. A long run, which
-    /// measures, keeps the defaults.
+    /// Waits a second for each ack, so that a busy machine causes no suspicion. Long mode keeps the
+    /// defaults, because it takes measurements.
     #[must_use]
     pub fn unhurried(self) -> Self {
         if crate::long() {
@@ -210,7 +210,8 @@ impl Launch {
             .env("CONVOKE_DETECTOR_PROBE_TIMEOUT_MAX", "1s")
     }
 
-    /// Sets the suspicion timeout above [`TIMEOUT`], so that silence alone fails no member during a wait.
+    /// Sets the suspicion timeout above [`TIMEOUT`], so that no member is declared failed during a
+    /// wait merely because it is silent.
     #[must_use]
     pub fn tolerating_silence(self) -> Self {
         let timeouts = |count| format!("{}s", (TIMEOUT * count).as_secs());
@@ -264,8 +265,8 @@ impl Launch {
         self
     }
 
-    /// With this hosts file as its only source of names, in a mount namespace of the process.
-    /// A second call changes the file of a node that is already running.
+    /// Makes this hosts file the node's only source of names, in the node's own mount namespace. A
+    /// second call changes the file of a node that is already running.
     pub fn hosts(mut self, text: &str) -> Self {
         let file = self.fleet.folder().join(format!("{}.hosts", self.name));
         for (path, text) in [
@@ -284,8 +285,8 @@ impl Launch {
         self
     }
 
-    /// Shows the node the files of `folder` at `path` under `/run`, as in a pod. In its mount
-    /// namespace, `/run` contains nothing else.
+    /// Makes the files of `folder` visible to the node at `path` under `/run`, as in a pod. In the
+    /// node's mount namespace, `/run` contains nothing else.
     pub fn with_files_at(mut self, path: &str, folder: &Path) -> Self {
         assert!(path.starts_with("/run/"), "{path}");
         self.files = Some((path.to_owned(), folder.to_owned()));

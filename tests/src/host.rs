@@ -44,7 +44,7 @@ impl Host {
         self.namespace.ip(lines);
     }
 
-    /// Connects it to another host by a link that has this interface name on both.
+    /// Connects this host to `other` by a link whose interface is named `interface` on both hosts.
     pub fn connect(&self, other: &Self, interface: &str) {
         let peer = other.namespace.name();
         self.ip(&format!(

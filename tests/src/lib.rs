@@ -6,13 +6,13 @@
 //! tests drive through the control socket and the `convoke` command.
 //!
 //! A [`Network`] connects separate hosts by a bridge that can drop or delay packets, and [`cluster`] runs
-//! twelve nodes on one. A [`Disk`] makes a node's flushes slow, hang or fail.
+//! twelve nodes on such a network. A [`Disk`] makes a node's flushes slow, hang or fail.
 //!
 //! [`server`] starts the external servers, and [`discovering`] has the steps that the tests of all
 //! discovery strategies share.
 //!
-//! Tests wait for conditions, not for fixed times. [`eventually`] waits up to [`TIMEOUT`] for one,
-//! and [`throughout`] asserts that one keeps holding.
+//! Tests wait for conditions, not for fixed times. [`eventually`] waits up to [`TIMEOUT`] for a
+//! condition, and [`throughout`] asserts that a condition keeps holding.
 
 mod api;
 mod block;

@@ -1,4 +1,4 @@
-//! Network namespaces. Each is deleted by its test, or by a later test if that one was killed.
+//! Network namespaces. Each test deletes its own namespaces. If a test is killed, a later test deletes them.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -14,7 +14,7 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 /// A namespace is named `convoke-<creator's pid>-<number>`.
 const PREFIX: &str = "convoke-";
 
-/// A network namespace with its loopback interface up. Dropping it deletes it.
+/// A network namespace with its loopback interface up. It is deleted on drop.
 #[derive(Debug)]
 pub(crate) struct Namespace {
     name: String,
@@ -63,7 +63,8 @@ impl Namespace {
     /// Binds a UDP socket in it, on any port.
     pub(crate) fn udp_socket(&self) -> io::Result<UdpSocket> {
         let namespace = File::open(format!("/run/netns/{}", self.name))?;
-        // Only the calling thread moves, and the socket stays where it was made.
+        // Bind in a temporary thread: only that thread enters the namespace, and the socket stays
+        // in the namespace after the thread ends.
         let binder = std::thread::spawn(move || {
             move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))?;
             UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))
@@ -109,8 +110,8 @@ fn sweep() {
     }
 }
 
-/// Whether the namespace's creator has exited. A name with this process's id counts too, because
-/// this process has not created any yet.
+/// Whether the namespace's creator has exited. A namespace named with this process's id is also
+/// left over, because this process has not created any namespace yet.
 fn is_left_behind(name: &str) -> bool {
     let maker = name.strip_prefix(PREFIX).and_then(|rest| {
         let (pid, _) = rest.split_once('-')?;

@@ -1,8 +1,8 @@
 //! Hosts on one bridge, which can partition them and drop packets.
 //!
 //! The bridge has its own namespace, so the machine's network is unaffected. nftables drops packets
-//! silently in its forward hook, like a failed switch. Only IPv4 is dropped, so hosts keep each
-//! other's hardware addresses. If ARP were dropped too, a one-way partition would soon become
+//! silently in the bridge's forward hook, like a failed switch. Only IPv4 is dropped, so hosts keep
+//! each other's hardware addresses. If ARP were dropped too, a one-way partition would soon become
 //! two-way, and healing would wait up to a second for the next ARP request.
 
 use std::fmt::Write;
@@ -18,7 +18,7 @@ use crate::host::Host;
 use crate::namespace::Namespace;
 use crate::node::Node;
 
-/// Time between two kilobytes of the traffic that congests the links.
+/// Interval between the 1 KB packets that congest the links.
 const FLOOD_INTERVAL: Duration = Duration::from_millis(30);
 
 /// Hosts numbered from 1, each with one IPv4 and one IPv6 address on the same network. Their nodes
@@ -79,8 +79,8 @@ impl Network {
         let mut lines = format!(
             "addr add {four}/16 dev eth0\naddr add {six}/64 dev eth0 nodad\nlink set eth0 up\n"
         );
-        // All namespaces share one limit on learned ARP entries, 1024 by default, which eight
-        // networks of twelve hosts exceed. Permanent entries do not count.
+        // Add permanent ARP entries, which do not count toward the limit on learned entries. All namespaces
+        // share that limit, 1024 by default, and eight networks of twelve hosts exceed it.
         for (peer, _) in self.numbered().filter(|(peer, _)| *peer != n) {
             let (ip, mac) = (Self::address(peer), Self::mac(peer));
             let _ = writeln!(
@@ -181,7 +181,8 @@ impl Network {
         self.bridge.nft(&lines);
     }
 
-    /// Drops what exceeds this many bytes per second, of all hosts together. Replaces [`Self::lose`].
+    /// Limits the combined traffic of all hosts to `rate` bytes per second, and drops the excess.
+    /// Replaces any loss set by [`Self::lose`].
     pub fn throttle(&self, rate: Option<u32>) {
         let rule = rate.map(|rate| format!("add rule bridge convoke loss limit rate over {rate} bytes/second burst 1500 bytes counter name lost drop\n"));
         self.bridge.nft(&format!(
@@ -209,8 +210,8 @@ impl Network {
         host.tc(&format!("qdisc replace dev eth0 root {queue}\n"));
     }
 
-    /// Delays the packets to and from host `n`, which is cut off once the guard is dropped. Call it
-    /// before the host's node starts. [`Self::cut`] does not apply to the host.
+    /// Delays the packets to and from host `n`. Dropping the returned guard disconnects the host.
+    /// Call this before the host's node starts. [`Self::cut`] does not apply to the host.
     ///
     /// # Panics
     /// Without `python3` or `/dev/net/tun`.
@@ -224,8 +225,8 @@ impl Network {
         delay
     }
 
-    /// Runs `work` while other traffic saturates the link to each host: it carries 20 KB/s, and its
-    /// queue of 0.8 s overflows.
+    /// Runs `work` while other traffic saturates the link to each host. Each link carries 20 KB/s,
+    /// and its queue of 0.8 s overflows.
     ///
     /// # Panics
     /// If the kernel has no `tbf` queue.

@@ -14,8 +14,8 @@ use crate::program::{Run, run};
 use crate::status::{Event, Status};
 use crate::wait::eventually;
 
-/// A real `convoke start` process. Dropping it kills it, and prints the end of its log if the test
-/// has failed.
+/// A real `convoke start` process. Dropping it kills the process, and prints the end of its log if
+/// the test has failed.
 #[derive(Debug)]
 pub struct Node {
     /// The node name.
@@ -133,7 +133,7 @@ impl Node {
         Some(line.trim().strip_suffix(" kB")?.parse::<u64>().ok()? * 1024)
     }
 
-    /// The name of each of its threads, and how often it has gone to sleep.
+    /// The name of each of its threads, and how often that thread has gone to sleep.
     pub fn wakeups(&self) -> Vec<(String, u64)> {
         let threads = std::fs::read_dir(format!("/proc/{}/task", self.child.id()));
         let threads = threads.expect("the child is ours and not waited for");
@@ -300,7 +300,7 @@ impl Node {
         kill_process(pid, signal).expect("the child is ours and not waited for");
     }
 
-    /// Waits until it shows `target` in this state.
+    /// Waits until this node shows `target` in this state.
     #[track_caller]
     pub fn wait_for_state(&self, target: &str, state: &str) {
         eventually(&format!("{} shows {target} as {state}", self.name), || {
@@ -337,7 +337,7 @@ impl Node {
         }
     }
 
-    /// Joins all others to the first, and waits until they are one cluster of voters.
+    /// Joins all other nodes to the first, and waits until they are one cluster of voters.
     #[track_caller]
     pub fn form_cluster(nodes: &[Self]) {
         for node in &nodes[1..] {
@@ -347,7 +347,8 @@ impl Node {
         Self::wait_until_voters(nodes);
     }
 
-    /// Waits until each of these nodes counts all of them as voters. The vote follows the joins.
+    /// Waits until each of these nodes counts all of them as voters. The vote that adds a voter
+    /// happens only after the join.
     pub fn wait_until_voters(nodes: &[Self]) {
         for node in nodes {
             eventually("all nodes are voters", || {

@@ -5,7 +5,8 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-/// Resolves the same features as `cargo test --workspace`, so the two share their build.
+/// Cargo arguments that resolve the same features as `cargo test --workspace`, so that both
+/// commands share one build.
 const BUILD: &str = "build --locked --workspace --bins --examples";
 
 /// The result of a command.
@@ -95,8 +96,8 @@ fn build(profile: &Path) {
     );
 }
 
-/// Prepares a command that runs Cargo from within a test. Build scripts track the variables that
-/// describe the test's package, so passing them on would rebuild dependencies.
+/// Prepares a command that runs Cargo from within a test. Removes the variables that describe the test's
+/// package: build scripts track these variables, so passing them on would rebuild dependencies.
 pub fn without_package_variables(command: &mut Command) -> &mut Command {
     for (name, _) in std::env::vars() {
         if name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") {
@@ -114,10 +115,10 @@ pub fn run(command: &mut Command) -> Run {
 /// Runs a command until it exits.
 ///
 /// # Panics
-/// If it takes longer than `limit`. It is killed first.
+/// If the command takes longer than `limit`. The command is killed before the panic.
 pub fn run_within(command: &mut Command, limit: Duration) -> Run {
     let folder = tempfile::tempdir().expect("the temporary folder is writable");
-    // Files, because a full pipe would block a command with much output.
+    // The output goes to files, because a full pipe would block a command with much output.
     let create =
         |name| std::fs::File::create(folder.path().join(name)).expect("a fresh folder is writable");
     let read = |name| std::fs::read(folder.path().join(name)).expect("written by the command");

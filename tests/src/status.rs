@@ -73,7 +73,7 @@ pub struct Partition {
     pub kind: String,
     /// The unreachable members, sorted.
     pub unreachable: Vec<String>,
-    /// Their fraction of all members.
+    /// The fraction of all members that is unreachable.
     pub share: f64,
     /// When the partition began.
     pub since: String,
@@ -119,7 +119,7 @@ pub struct Event {
     pub kind: Option<String>,
     /// For a partition: the unreachable members.
     pub unreachable: Option<Vec<String>>,
-    /// For a partition: their fraction of all members.
+    /// For a partition: the fraction of all members that is unreachable.
     pub share: Option<f64>,
     /// For a partition: whether this side has quorum.
     pub quorum: Option<bool>,

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use crate::long::long;
 
-/// Shortest polling interval, and the resolution of the figures of a long run.
+/// Shortest polling interval. Long mode always uses it, so it is the resolution of the measured times.
 const POLL_MIN: Duration = Duration::from_millis(20);
 /// Longest polling interval. Answering status requests costs a node more CPU time than gossip.
 const POLL_MAX: Duration = Duration::from_millis(400);
@@ -36,7 +36,7 @@ pub fn eventually<T>(what: &str, mut probe: impl FnMut() -> Result<T, String>) -
 /// Polls `probe` for `span`.
 ///
 /// # Panics
-/// As soon as it fails.
+/// As soon as `probe` fails.
 pub fn throughout(what: &str, span: Duration, mut probe: impl FnMut() -> Result<(), String>) {
     let began = Instant::now();
     while began.elapsed() < span {

@@ -2,10 +2,11 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
-/// Smaller offsets are ignored, so that reading a timestamp twice gives the same value.
+/// The smallest wall clock step that is corrected. Smaller offsets are ignored, so that reading a
+/// timestamp twice gives the same value.
 const STEP_MIN: Duration = Duration::from_secs(2);
 
-/// The wall clock at start, advanced monotonically.
+/// A clock that reads the wall time at its start plus the monotonic time since then.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clock {
     wall: SystemTime,
@@ -24,7 +25,7 @@ impl Clock {
         self.wall + self.started.elapsed()
     }
 
-    /// Converts a time of this clock to a wall clock that currently reads `wall`.
+    /// Converts `time` from this clock to the wall clock. `wall` is the wall clock's current reading.
     pub(super) fn correct(&self, time: SystemTime, wall: SystemTime) -> SystemTime {
         match wall.duration_since(self.now()) {
             Ok(ahead) if ahead >= STEP_MIN => time + ahead,

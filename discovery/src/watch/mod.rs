@@ -1,8 +1,8 @@
 //! The loop that runs a strategy periodically, in one task per node.
 //!
-//! Every pass proposes all of its seeds. The engine ignores those that are members already, and a
-//! member that was reaped is found again this way. Failures are retried with backoff, and logged
-//! only when they begin and end, so a long outage does not flood the log.
+//! Every pass proposes all of its seeds. The engine ignores seeds that are already members.
+//! Proposing all seeds lets the node find a reaped member again. Failures are retried with backoff,
+//! and logged only when they begin and end, so a long outage does not flood the log.
 
 mod clock;
 mod poller;
@@ -22,14 +22,14 @@ use crate::strategy::{BoxFuture, DiscoverError, Strategy};
 /// The maximum number of seeds that one pass proposes. If the strategy returns more, each pass
 /// takes a random subset.
 pub const SEEDS_MAX: usize = 1024;
-/// Requests queued for the loop. Further callers wait.
+/// Maximum number of requests queued for the loop. Further callers wait.
 const REQUESTS_MAX: usize = 16;
 
 /// The settings of the discovery loop that [`watch`] starts.
 #[derive(Clone, Debug)]
 pub struct WatchOptions {
-    /// The time between successful passes, varied at random by up to 25%. A shorter one finds new
-    /// nodes sooner and puts more load on the source. Default 5 s.
+    /// The time between successful passes, varied at random by up to 25%. A shorter interval finds
+    /// new nodes sooner and puts more load on the source. Default 5 s.
     ///
     /// After failures, the delay instead doubles from 1 s to 60 s, and is reduced at random by up
     /// to half.
@@ -95,7 +95,8 @@ pub struct Status {
     /// The state of the registration, or `None` while the loop is disabled and until the first
     /// attempt has ended. A strategy that does not register reports success.
     pub registration: Option<Registration>,
-    /// When the next pass is due, or `None` during a pass and while the loop is disabled.
+    /// When the next pass is due, or `None` during a pass, while the loop is disabled, and while
+    /// the strategy is settled.
     pub next: Option<SystemTime>,
 }
 
@@ -162,7 +163,7 @@ where
 }
 
 impl Watch {
-    /// Enables automatic passes. If the loop was disabled, the first runs immediately.
+    /// Enables automatic passes. If the loop was disabled, the first pass runs immediately.
     pub fn enable(&self) {
         self.enabled.send_replace(true);
     }

@@ -14,7 +14,7 @@ use crate::backoff;
 use crate::seed::Seed;
 use crate::strategy::{BoxFuture, DiscoverError, Strategy};
 
-/// Seeds proposed concurrently. Each may wait for a DNS lookup.
+/// Maximum number of seeds proposed concurrently. Each may wait for a DNS lookup.
 const PROPOSALS_AT_ONCE: usize = 32;
 /// Minimum time from one pass to a pass that a change triggers. A source that changes constantly is
 /// queried five times a second.
@@ -231,7 +231,8 @@ impl Poller {
     async fn propose_all(&mut self, seeds: &[Seed], requested: bool) {
         let mut seeds = seeds.to_vec();
         if seeds.len() > PROPOSALS_AT_ONCE {
-            // In a fixed order, the same dead seeds would use up the time and the node's join slots.
+            // Shuffle, or the same dead seeds would use up the timeout and the node's join slots in
+            // every pass.
             self.rng.shuffle(&mut seeds);
         }
         let proposing = async {
@@ -255,7 +256,7 @@ impl Poller {
         }
     }
 
-    /// Records the outcome of a pass in the status. Logs the first one, and each change between
+    /// Records the outcome of a pass in the status. Logs the first outcome, and each change between
     /// success and failure.
     fn record(&self, outcome: &Result<Found, DiscoverError>) {
         let (at, strategy) = (self.clock.now(), self.strategy.name());

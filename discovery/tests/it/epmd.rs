@@ -80,7 +80,7 @@ async fn a_node_is_found_for_as_long_as_it_is_registered() {
         .collect();
     assert_eq!(listed, [("two", 6370), ("one", 6369)], "the newest first");
     drop(one);
-    eventually("it is known no more", async || {
+    eventually("the dropped node is unknown", async || {
         matches!(
             look_up("one", at, PATIENCE).await,
             Err(EpmdError::Unknown { .. })
@@ -118,7 +118,7 @@ async fn a_node_registers_again_after_a_server_restart() {
     };
     let back = timeout(PATIENCE, node.changed())
         .await
-        .expect("it comes back");
+        .expect("it registers again");
     assert!(matches!(back, Standing::Registered { .. }), "{back:?}");
     assert!(serves(at, "one", 6369).await);
 }
@@ -152,11 +152,11 @@ async fn an_embedded_server_starts_when_needed_and_fails_over() {
     );
     let third = begin("three", 6371).await;
     drop(first);
-    eventually("another serves, and all are registered there", async || {
+    eventually("both nodes register with a new server", async || {
         serves(at, "two", 6370).await && serves(at, "three", 6371).await
     })
     .await;
-    eventually("exactly one of them knows that it serves", async || {
+    eventually("exactly one node reports an embedded server", async || {
         [second.standing(), third.standing()]
             .iter()
             .filter(|standing| **standing == mine)
@@ -176,7 +176,7 @@ async fn pretender(answer: Vec<u8>, closes: bool) -> (SocketAddr, tokio::task::J
     let task = tokio::spawn(async move {
         let mut kept = Vec::new();
         while let Ok((mut stream, _)) = listener.accept().await {
-            // Closing with unread data would reset the connection.
+            // Read the request first, because closing with unread data would reset the connection.
             let length = stream.read_u16().await.unwrap_or_default();
             let mut request = vec![0; length.into()];
             let _ = stream.read_exact(&mut request).await;
@@ -229,7 +229,7 @@ async fn a_bad_lookup_response_is_a_clear_error_in_time() {
     assert_eq!(
         look_up("one", at, PATIENCE).await,
         Ok(6369),
-        "it need not close"
+        "the server need not close the connection"
     );
     task.abort();
 }
@@ -291,7 +291,7 @@ async fn a_registration_that_is_dropped_at_once_is_retried_with_backoff() {
         }
     });
     let node = Registration::begin(registering("one", 6369, &place)).await;
-    let node = node.expect("it is taken in");
+    let node = node.expect("the registration is accepted");
     // The delay starts at 50 ms and doubles.
     let began = Instant::now();
     eventually("it tries again", async || {
@@ -339,7 +339,7 @@ async fn idle_clients_are_disconnected_while_others_are_served() {
         open += usize::from(!is_closed(stream).await);
     }
     assert!(open <= 64, "{open} are open");
-    eventually("all of them are put out", async || {
+    eventually("all idle clients are disconnected", async || {
         let mut open = false;
         for stream in &mut idle {
             open |= !is_closed(stream).await;

@@ -49,8 +49,8 @@ async fn found(strategy: &Mcast) -> BTreeSet<String> {
     seeds.iter().map(Seed::to_string).collect()
 }
 
-/// Repeats passes until exactly these nodes are found, because a reply may be too late for one
-/// pass. Finding any other node fails the test.
+/// Repeats passes until exactly these nodes are found, because a single pass may miss a late reply.
+/// Finding any other node fails the test.
 async fn expect_found(strategy: &Mcast, nodes: &[u8]) {
     let (expected, began) = (addresses(nodes), Instant::now());
     loop {
@@ -140,7 +140,7 @@ async fn only_a_share_of_many_listeners_replies() {
     }
     assert!(passes.iter().all(|found| *found >= 8), "{passes:?}");
     // Usually one listener in 16 is queried, and sometimes one in four. If the machine stalls, a
-    // pass may query all.
+    // pass may query all listeners.
     assert!(passes.iter().any(|found| *found <= 120), "{passes:?}");
 }
 
@@ -157,7 +157,7 @@ async fn other_clusters_and_other_secrets_are_neither_found_nor_answered() {
         assert_eq!(found(asker).await, addresses(&[]));
     }
     for listening in [&own, &other_name, &other_key] {
-        assert!(listening.strangers() > 0, "the others are counted");
+        assert!(listening.strangers() > 0, "foreign packets are counted");
     }
 }
 
@@ -175,7 +175,7 @@ async fn a_replayed_query_gets_no_reply_and_yields_no_seed() {
     while let Ok(bytes) = ears.recv(&mut buffer) {
         question = buffer[..bytes].to_vec();
     }
-    assert!(!question.is_empty(), "the eavesdropper hears");
+    assert!(!question.is_empty(), "the eavesdropper receives a query");
     let thief = stranger();
     for _ in 0..50 {
         thief.send_to(&question, (GROUP, port)).unwrap();
@@ -213,7 +213,7 @@ async fn noise_is_read_at_a_limited_rate_and_breaks_nothing() {
     let sent = noise.await.unwrap();
     let read = listening.strangers();
     let limit = 2_100.0 + 4_000.0 * began.elapsed().as_secs_f64();
-    assert!(read > 0, "of {sent}");
+    assert!(read > 0, "none of {sent} packets was read");
     assert!(
         read as f64 <= limit,
         "{read} of {sent} packets were read, but the limit is {limit}"
@@ -230,7 +230,7 @@ async fn a_port_that_another_program_holds_is_skipped() {
     one.register().await.unwrap();
     expect_found(&two, &[1]).await;
     let next = std::net::UdpSocket::bind((Ipv4Addr::UNSPECIFIED, port + 1));
-    assert!(next.is_err(), "the first node has it");
+    assert!(next.is_err(), "the first node holds the second port");
     drop(one);
     tokio::task::yield_now().await;
     let _next = std::net::UdpSocket::bind((Ipv4Addr::UNSPECIFIED, port + 1)).unwrap();

@@ -132,7 +132,7 @@ async fn it_asks_at_once_and_then_every_interval_and_proposes_every_time() {
     let waits = running.waits();
     assert!(
         waits.iter().all(|wait| (6.0..=10.01).contains(wait)),
-        "a quarter around 8 s: {waits:?}"
+        "within 25% of 8 s: {waits:?}"
     );
     assert!(
         waits.windows(2).any(|pair| (pair[0] - pair[1]).abs() > 0.1),
@@ -177,7 +177,7 @@ async fn the_status_shows_the_last_and_the_next_pass() {
     }
     let second = running.watch.status().last.expect("a pass has ended");
     assert_eq!(
-        second.outcome.expect("it went well").seeds,
+        second.outcome.expect("the pass succeeded").seeds,
         [seed("convoke1@10.0.0.1")]
     );
     assert_eq!(second.failures, 0);
@@ -197,7 +197,7 @@ async fn a_slow_strategy_is_given_up_and_a_panicking_one_does_not_end_the_loop()
     assert!(error.contains("an index out of bounds"), "{error}");
     assert!(
         start.elapsed() >= Duration::from_secs(10),
-        "the first pass had its 10 s"
+        "the first pass ran until its 10 s timeout"
     );
     running.next().await;
 }

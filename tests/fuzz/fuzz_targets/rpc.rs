@@ -1,4 +1,4 @@
-//! Fuzzes the messages between nodes outside gossip.
+//! Fuzzes the non-gossip messages between nodes.
 
 #![no_main]
 

@@ -4,7 +4,7 @@ use convoke_discovery::epmd::codec::{self, REQUEST_BYTES_MAX, Registered, Reques
 
 /// Decodes `input` as every kind of message.
 pub fn run(input: &[u8]) {
-    // The server refuses a longer request by its length prefix.
+    // Skip longer requests: the server refuses them as soon as it has read their length prefix.
     if input.len() <= REQUEST_BYTES_MAX
         && let Ok(request) = Request::decode(input)
     {

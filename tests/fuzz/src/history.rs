@@ -1,15 +1,15 @@
 //! Adds messages to a deterministic history of a cluster.
 //!
-//! Most messages matter only as the reply to an earlier one, whose ids and versions they must match.
-//! An input therefore names a position in the history with its first byte, and the rest is delivered
-//! before the message at that position. A seed is the original message, so mutation starts from
-//! bytes that the receiver is waiting for.
+//! Most messages have an effect only as the reply to an earlier message, whose ids and versions
+//! they must match. The first byte of an input therefore selects a position in the history, and the
+//! remaining bytes are delivered before the message at that position. Each seed holds the original
+//! message of its position, so mutation starts from bytes that the receiver is waiting for.
 
 use super::packets::SEPARATOR;
 
 const PARTS_MAX: usize = 4;
 
-/// Counts the messages of a history, and adds the fuzzer's.
+/// Counts the messages of a history, and inserts the fuzzer's messages.
 #[derive(Default)]
 pub(super) struct History {
     position: usize,
@@ -18,8 +18,8 @@ pub(super) struct History {
 }
 
 impl History {
-    /// Takes the whole input as one message, and its parts as further ones. `None` if none of them
-    /// decodes, so that the history would be unchanged.
+    /// Takes all bytes after the first as one message, and the parts between separators as further
+    /// messages. Returns `None` if no message decodes, because the history would then be unchanged.
     pub(super) fn of(input: &[u8], decodes: impl Fn(&[u8]) -> bool) -> Option<Self> {
         let (position, bytes) = input.split_first()?;
         let parts = bytes.split(|byte| *byte == SEPARATOR).take(PARTS_MAX);

@@ -1,6 +1,6 @@
 //! Gossip packets: decoding, re-encoding, and their effect on an engine in a cluster of four.
 //!
-//! The input is a sequence of packets, divided by [`SEPARATOR`], which the members send in turn.
+//! The input is a sequence of packets, divided by [`SEPARATOR`]. The members take turns to send them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,8 +30,8 @@ pub fn run(input: &[u8]) {
     node.step();
 }
 
-/// Packets that the engine sends by itself, and ones about its members. Unlike recorded packets,
-/// they carry ids that it knows.
+/// Packets that the engine sends by itself, and rumors about its members. Unlike recorded packets,
+/// these seeds carry ids that the engine knows.
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut node = Node::new();
     let mut seeds: Vec<_> = (0..12).flat_map(|_| node.step()).collect();

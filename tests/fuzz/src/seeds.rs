@@ -81,7 +81,7 @@ fn stored_files() -> Vec<Vec<u8>> {
     seeds.into_iter().map(String::into_bytes).collect()
 }
 
-/// Files as written and as joined, and their blocks in DER.
+/// Two PEM files, their concatenation, and their blocks in DER.
 fn pem() -> Vec<Vec<u8>> {
     let ca = include_str!("../../tests/it/compatibility/0.1.1/stored/ca/ca.pem");
     let crl = include_str!("../../tests/it/compatibility/0.1.1/stored/ca/crl.pem");

@@ -1,7 +1,7 @@
 //! Messages of the services, added to a [`History`] of writes, events, queries, losses and a drain.
 //!
-//! Whatever a member sends, every node must send only valid messages, store what it shows, and
-//! go on accepting writes.
+//! Whatever a member sends, every node must send only valid messages, store the values that it
+//! lists, and go on accepting writes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use super::history::History;
 const NAMES: [&str; 3] = ["a@192.0.2.1", "b@192.0.2.2", "c@192.0.2.3"];
 const RELEASES: [&str; 3] = ["0.1.2", "0.1.2", "0.1.1"];
 const STEP: Duration = Duration::from_millis(700);
-/// More rounds of replies without a timer are a message loop.
+/// Maximum number of rounds of replies within one step. More rounds indicate a message loop.
 const ROUNDS_MAX: usize = 1000;
 pub(super) const START: Now = Now {
     instant: Instant::ORIGIN,
@@ -144,7 +144,7 @@ impl Cluster {
         }
     }
 
-    /// Carries out one node's outputs, and returns their number.
+    /// Executes one node's outputs, and returns their number.
     fn send(&mut self, from: usize, lost: Option<usize>) -> usize {
         let services = &mut self.nodes[from].services;
         let outputs: Vec<_> = std::iter::from_fn(|| services.poll_output()).collect();

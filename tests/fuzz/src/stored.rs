@@ -25,7 +25,7 @@ pub fn kv_log(input: &[u8]) {
     }
 }
 
-/// The records of a node, alone and in pairs.
+/// The records that a node stores, singly and in consecutive pairs.
 pub fn record_seeds() -> Vec<Vec<u8>> {
     let records: Vec<_> = services::records().iter().map(Record::encode).collect();
     let pairs = records.windows(2).map(|pair| pair.join(&SEPARATOR));
@@ -49,7 +49,7 @@ fn start_from(mut records: Vec<Record>) {
     assert_eq!(values(&restore(0, &records, 9)), values(&node));
 }
 
-/// Reads `input` as `tags.json`. Peers must accept exactly the tags that a node starts with.
+/// Reads `input` as `tags.json`. Peers must accept the tags if and only if a node can start with them.
 pub fn tags(input: &[u8]) {
     let Some(tags) = fuzzing::tags(input) else {
         return;

@@ -18,7 +18,7 @@ use super::packets::{packet, profile, start};
 const NAMES: [&str; 3] = ["a@192.0.2.1", "b@192.0.2.2", "c@192.0.2.3"];
 const STEP: Duration = Duration::from_millis(250);
 const STEPS_PER_PHASE: usize = 6;
-/// More rounds of replies without a timer are a message loop.
+/// Maximum number of rounds of replies within one step. More rounds indicate a message loop.
 const ROUNDS_MAX: usize = 1000;
 
 /// Plays the history with the messages of `input`.
@@ -58,14 +58,14 @@ fn play(history: History) -> Cluster {
     let left = cluster.engines[2].leave(cluster.now, Departure::Shutdown);
     left.expect("a shutdown always starts");
     cluster.step();
-    // A message of the fuzzer may have given the node a reason to refuse.
+    // Ignore the result: a fuzzed message may have given the node a reason to refuse the removal.
     let _ = cluster.engines[1].remove(cluster.now, &contact(2).name);
     (0..STEPS_PER_PHASE).for_each(|_| cluster.step());
     for (index, engine) in cluster.engines.iter().enumerate() {
         let stored = serde_json::to_string(&engine.vote_record()).expect("plain data");
         let read: Option<VoteRecord> = serde_json::from_str(&stored).expect("a valid record");
         assert_eq!(read.as_ref(), engine.vote_record());
-        // A set that no vote has led to need not survive.
+        // A voter set of epoch 0 is not the result of a vote, so it need not survive the restart.
         let voted = |engine: &Engine| engine.quorum_status().epoch().filter(|epoch| *epoch > 0);
         let start = Start {
             membership: engine.membership(),

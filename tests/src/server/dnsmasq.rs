@@ -15,8 +15,7 @@ use crate::wait::eventually;
 const QUERY: [u8; 20] =
     *b"\x42\x17\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x02up\x00\x00\x01\x00\x01";
 
-/// A real dnsmasq that answers only from its configuration, without upstream servers. Dropping it
-/// kills it.
+/// A real dnsmasq that answers only from its configuration, without upstream servers. It is killed on drop.
 #[derive(Debug)]
 pub struct Dnsmasq {
     address: SocketAddr,
@@ -75,7 +74,7 @@ impl Dnsmasq {
         self.kill();
         let (ip, port) = (self.address.ip(), self.address.port());
         let user = match rustix::process::geteuid().is_root() {
-            // No change of group: a user namespace forbids it.
+            // Keep the current group, because a user namespace forbids changing it.
             true => "user=root\ngroup=\n",
             false => "",
         };

@@ -12,7 +12,7 @@ use crate::wait::eventually;
 /// The default port of `epmd`.
 pub const DEFAULT_PORT: u16 = 4369;
 
-/// A real `epmd`. Dropping it kills it.
+/// A real `epmd`. It is killed on drop.
 #[derive(Debug)]
 pub struct Epmd {
     port: u16,
@@ -33,12 +33,12 @@ pub fn free_port() -> u16 {
 }
 
 impl Epmd {
-    /// Starts one on a free local port, and waits until it serves.
+    /// Starts a server on a free local port, and waits until it serves.
     pub fn start() -> Self {
         Self::start_at(free_port(), None)
     }
 
-    /// Starts one on the default port of `host`, and waits until it serves.
+    /// Starts a server on the default port of `host`, and waits until it serves.
     pub fn start_on(host: &Host) -> Self {
         Self::start_at(DEFAULT_PORT, Some(host.clone()))
     }
@@ -84,8 +84,8 @@ impl Drop for Epmd {
     }
 }
 
-/// The names and ports that Erlang's `epmd -names` reports for the server on this port, which may
-/// be Erlang's or an embedded one.
+/// The names and ports that Erlang's `epmd -names` reports for the server on this port. The server
+/// may be Erlang's `epmd` or a node's embedded server.
 ///
 /// # Errors
 /// The command's output, if the server does not answer.

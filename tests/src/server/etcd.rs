@@ -18,7 +18,7 @@ const FIRST_ADDRESS: u8 = 251;
 const CLIENT_PORT: u16 = 2379;
 const PEER_PORT: u16 = 2380;
 
-/// An etcd cluster on a fleet's addresses. Dropping it kills it.
+/// An etcd cluster on a fleet's addresses. It is killed on drop.
 #[derive(Debug)]
 pub struct Etcd {
     members: Vec<Member>,

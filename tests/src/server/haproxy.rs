@@ -5,7 +5,7 @@ use std::process::{Child, Command, Stdio};
 
 use tempfile::TempDir;
 
-/// A real HAProxy. Dropping it kills it.
+/// A real HAProxy. It is killed on drop.
 #[derive(Debug)]
 pub struct Haproxy {
     child: Child,
@@ -13,7 +13,7 @@ pub struct Haproxy {
 }
 
 impl Haproxy {
-    /// Starts one with this configuration, and does not wait until it listens.
+    /// Starts HAProxy with this configuration, and does not wait until it listens.
     pub fn start(config: &str) -> Self {
         let folder = tempfile::tempdir().expect("the temporary folder is writable");
         std::fs::write(folder.path().join("haproxy.cfg"), config).expect("a writable folder");

@@ -1,7 +1,7 @@
 //! A real kube-apiserver with its etcd, to which `cli/deploy/kubernetes.yaml` has been applied.
 //!
-//! Unless a test starts the controllers, it writes the EndpointSlices. Starting a server takes
-//! several seconds of CPU time: put many cases in one test.
+//! A test writes the EndpointSlices itself, unless it starts the controllers. Starting a server
+//! takes several seconds of CPU time: put many cases in one test.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -20,7 +20,7 @@ const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../cli/deploy/helm");
 const ACCOUNT: &str = "system:serviceaccount:fleet:convoke";
 const TIMEOUT: Duration = Duration::from_secs(240);
 
-/// An API server with the manifest in the namespace `fleet`. Dropping it kills it.
+/// An API server with the manifest in the namespace `fleet`. It is killed on drop.
 #[derive(Debug)]
 pub struct Kubernetes {
     address: SocketAddr,
@@ -35,7 +35,7 @@ pub struct Kubernetes {
 /// An endpoint of a Service.
 #[derive(Clone, Debug)]
 pub struct Pod {
-    /// The API server refuses loopback addresses.
+    /// The pod's address. The API server refuses loopback addresses.
     pub address: IpAddr,
     /// Set for the pods of a StatefulSet.
     pub hostname: Option<String>,
@@ -44,7 +44,7 @@ pub struct Pod {
 }
 
 impl Kubernetes {
-    /// Starts one at an address of `host`, or of the test's own network.
+    /// Starts an API server at an address of `host`, or of the test's own network.
     pub fn start(ip: Ipv4Addr, host: Option<&Host>) -> Self {
         let mut cluster = Self {
             address: (ip, 6443).into(),
@@ -94,11 +94,12 @@ impl Kubernetes {
              --enable-priority-and-fairness=false"
         );
         eventually("kube-apiserver is ready", || {
-            // It exits if a startup hook times out, which can happen on a saturated machine.
+            // Start the server again if it has exited. It exits if a startup hook times out, which
+            // can happen on a saturated machine.
             if !self.server.as_mut().is_some_and(Process::is_running) {
                 self.server = Some(self.spawn("kube-apiserver", &flags));
             }
-            // Each run of kubectl takes CPU time from the server.
+            // Poll slowly, because each run of kubectl takes CPU time from the server.
             std::thread::sleep(Duration::from_secs(1));
             let ready = self.try_kubectl("get --raw /readyz");
             let failure = || ready.stderr.clone() + &self.read("kube-apiserver.log");
@@ -114,7 +115,7 @@ impl Kubernetes {
         self.spawn("kube-controller-manager", flags)
     }
 
-    /// One request as the administrator, at a fraction of kubectl's cost. A `PATCH` is a merge patch.
+    /// Sends one request as the administrator, at a fraction of kubectl's cost. A `PATCH` is a merge patch.
     pub fn request(&self, method: &str, path: &str, body: &Value) -> Result<Value, String> {
         let (url, ca) = (
             format!("https://{}{path}", self.address),
@@ -185,7 +186,8 @@ impl Kubernetes {
         self.kubectl("apply --server-side --validate=false -f slices.json");
     }
 
-    /// Requests with this verb that the service account made for a Service, from the audit log.
+    /// The number of requests with this verb that the service account made for `service`, according
+    /// to the audit log.
     pub fn requests(&self, verb: &str, service: &str) -> usize {
         let (verb, selector) = (format!(r#""verb":"{verb}""#), format!("%3D{service}"));
         let matches = |line: &&str| line.contains(&verb) && line.contains(&selector);
@@ -197,7 +199,7 @@ impl Kubernetes {
         self.kubeconfig_with("node", |_, _| {})
     }
 
-    /// The same, after `change` has adjusted its cluster and its user.
+    /// Like `kubeconfig`, after `change` has adjusted the file's cluster and user entries.
     pub fn kubeconfig_with(
         &self,
         name: &str,
@@ -239,7 +241,8 @@ impl Kubernetes {
     /// Creates objects with `kubectl create`. An unknown field or a Pod Security warning fails the test.
     #[track_caller]
     pub fn create(&self, objects: &[Value], flags: &str) {
-        // kubectl would validate a List itself, instead of leaving that to the server.
+        // Write a stream of objects, because kubectl would validate a List itself instead of
+        // leaving the validation to the server.
         let stream = String::from_iter(objects.iter().map(|object| format!("{object}\n")));
         self.write("objects.json", &stream);
         self.kubectl(&format!(

@@ -9,7 +9,7 @@ use super::Issued;
 use crate::host::Host;
 use crate::wait::eventually;
 
-/// A real nginx that serves one upstream server under `/convoke/`. Dropping it kills it.
+/// A real nginx that serves one upstream server under `/convoke/`. It is killed on drop.
 #[derive(Debug)]
 pub struct Nginx {
     /// The URL of the sub-path, without a final slash.
@@ -19,7 +19,8 @@ pub struct Nginx {
 }
 
 impl Nginx {
-    /// Starts one on `host`, or here, and waits until it listens. With `tls` it serves HTTPS.
+    /// Starts nginx on `host`, or locally if `host` is `None`, and waits until it listens. With
+    /// `tls` it serves HTTPS.
     pub fn start(
         host: Option<&Host>,
         listen: SocketAddr,
@@ -64,7 +65,7 @@ impl Nginx {
             child: child.expect("nginx is installed (package nginx-light)"),
             folder,
         };
-        // It writes this file after it has bound its port.
+        // nginx writes the `pid` file after it has bound its port.
         let file = |name| nginx.folder.path().join(name);
         eventually("nginx listens", || {
             let log = || std::fs::read_to_string(file("log")).unwrap_or_default();

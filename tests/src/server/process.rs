@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-/// A process in the background. Dropping it kills it.
+/// A process in the background. It is killed on drop.
 #[derive(Debug)]
 pub struct Process(Child);
 
@@ -27,7 +27,7 @@ impl Process {
         matches!(self.0.try_wait(), Ok(None))
     }
 
-    /// Sends SIGTERM, and returns the exit code when it has ended.
+    /// Sends SIGTERM, and returns the exit code when the process has ended.
     pub fn terminate(&mut self) -> Option<i32> {
         if self.is_running() {
             kill_process(Pid::from_child(&self.0), Signal::TERM).expect("the child is ours");

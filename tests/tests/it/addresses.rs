@@ -125,7 +125,8 @@ fn running_nodes_follow_their_name_or_interface_to_a_new_address() {
             &["--interface", "10.77.0.0/16"]
         })
     });
-    // As on a load balancer, binding does not show whether the host has an address.
+    // Allow binding to any address, as on a load balancer. A successful bind then does not show
+    // that the host has the address.
     sysctl(network.host(2), "ip_nonlocal_bind");
     renumber(&network, 2);
     wait_for_address(&nodes[0], &nodes[1], "10.77.1.2:4370");

@@ -187,7 +187,8 @@ fn a_taken_port_is_refused() {
     );
     first.expect_alone();
 
-    // A configured RPC port that is in use is an error. The default port falls back to another.
+    // A configured RPC port that is in use is an error. If the default RPC port is in use, the node
+    // falls back to another port.
     let taken =
         std::net::UdpSocket::bind((fleet.address(2), 5372)).expect("the fleet's own address");
     let configured = fleet.launch(2).env(
@@ -205,7 +206,7 @@ fn a_taken_port_is_refused() {
     let shown = gave_way.convoke(&["cluster", "status"]);
     assert!(
         shown.expect_code(0).stdout.contains("5372"),
-        "so does the status: {shown:#?}"
+        "the status mentions the taken port: {shown:#?}"
     );
     drop(taken);
 }
@@ -213,7 +214,8 @@ fn a_taken_port_is_refused() {
 #[test]
 fn a_host_that_is_not_of_this_machine_is_refused() {
     let fleet = Fleet::new();
-    // TEST-NET-1 belongs to nobody. An address or a DNS record may come later, so the code is 75.
+    // No host has an address in TEST-NET-1. The address or the DNS record could still appear later,
+    // so the exit code is 75 (temporary failure).
     for (host, named) in [
         ("192.0.2.1", "192.0.2.1:4371"),
         ("no-such-host.invalid", "no-such-host.invalid"),
@@ -283,7 +285,7 @@ fn a_corrupt_state_file_is_set_aside_and_a_newer_one_is_refused() {
         let kept = std::fs::read(node.data_dir().join(copy)).expect("the copy");
         assert_eq!(kept, *bad, "nothing was overwritten");
     }
-    // The first digit is the format.
+    // `flipped` has a different first digit, which is the format version.
     std::fs::write(&state, &flipped).expect("the state file is ours");
     let refused = fleet.launch(1).run_to_end();
     expect_refusal(&refused, &[&state.display().to_string(), "format 7"]);

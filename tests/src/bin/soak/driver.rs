@@ -1,4 +1,4 @@
-//! Applies the steps of a schedule to the cluster, and checks it afterwards.
+//! Applies the steps of a schedule to the cluster, and checks the cluster afterwards.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -10,7 +10,7 @@ use crate::schedule::Step;
 
 /// The time limit for convergence after all faults are repaired.
 const TOGETHER_WITHIN: Duration = Duration::from_secs(60);
-/// Longer than the maximum suspicion timeout of 12 s, so that earlier suspicions have ended.
+/// The time allowed for earlier suspicions to end. It exceeds the maximum suspicion timeout of 12 s.
 const AFTERMATH: Duration = Duration::from_secs(13);
 /// How long the membership must then stay unchanged.
 const QUIET: Duration = Duration::from_secs(10);
@@ -35,7 +35,7 @@ impl Driver {
         }
     }
 
-    /// Applies a step. A command may fail, as a join across a partition does.
+    /// Applies a step. A command is allowed to fail, for example a join across a partition.
     pub(crate) fn apply(&mut self, step: &Step) {
         match step {
             Step::Cut(cut) => self.testbed.network.cut(cut),

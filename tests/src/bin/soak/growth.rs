@@ -1,7 +1,7 @@
 //! Checks long-running processes for memory growth.
 //!
 //! Most processes are killed too soon for a leak to show. A few are never killed, and their final
-//! memory is compared with that after the warm-up.
+//! memory is compared with their memory after the warm-up.
 
 use std::fmt;
 use std::time::Duration;
@@ -12,8 +12,8 @@ use convoke_tests::Node;
 /// most [`WARM_UP_MAX`].
 const WARM_UP_SHARE: u32 = 3;
 const WARM_UP_MAX: Duration = Duration::from_secs(5 * 60);
-/// The growth allowed after the warm-up, in a run of any length. The journal of 4,096 events takes
-/// up to 3 MiB and hours to fill. The rest is for the allocator.
+/// The growth allowed after the warm-up, in a run of any length. The journal of 4,096 events grows
+/// for hours, to at most 3 MiB. The rest of the allowance is for the allocator.
 const GROWTH_MAX: u64 = 4 << 20;
 /// Memory counts as flat up to 1.5 times its initial size plus this many bytes.
 const ALLOWANCE: u64 = 4 << 20;

@@ -95,7 +95,7 @@ fn soak(schedule: &Schedule, length: Duration, out: &mut impl Write) -> Result<(
     Ok(())
 }
 
-/// Applies each step at its time, and returns at `until` after `began`.
+/// Applies each step at its time, and returns once `until` has elapsed since `began`.
 fn play(
     driver: &mut Driver,
     steps: &[(Duration, Step)],

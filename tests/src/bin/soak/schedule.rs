@@ -10,9 +10,9 @@ use fastrand::Rng;
 
 /// The host whose node never leaves. Nodes that left rejoin through it.
 const ANCHOR: u8 = 1;
-/// The hosts whose processes last the whole run, so that a leak has time to show. They are paused
-/// in place of a kill or a leave. In a two-way partition, the first is usually on the larger side
-/// and the second on the smaller.
+/// The hosts whose processes last the whole run, so that a leak has time to show. The schedule
+/// pauses these nodes instead of killing them or making them leave. In a partition with two sides,
+/// the first host is usually on the larger side and the second on the smaller.
 pub(crate) const STEADY: [u8; 2] = [6, 12];
 /// Time between two steps, in milliseconds.
 const PAUSE: std::ops::Range<u64> = 300..5_000;

@@ -10,7 +10,7 @@ pub(super) type Id = (usize, u64);
 
 pub(super) struct Crates {
     documents: Vec<Value>,
-    /// Items by where they are defined, which is how one crate refers to those of another.
+    /// Items by their kind and defining path, which is how one crate refers to the items of another.
     definitions: BTreeMap<String, Id>,
 }
 
@@ -80,7 +80,7 @@ impl Crates {
         format!("{} {}", summary["kind"], summary["path"])
     }
 
-    /// Every public path, with its item or else the name of the foreign item that it re-exports.
+    /// Every public path with its item. For a re-export of a foreign item, `Err` holds that item's name.
     pub(super) fn exports(&self) -> Vec<(String, Result<Id, String>)> {
         let mut exports = Vec::new();
         for (krate, document) in self.documents.iter().enumerate() {
@@ -93,7 +93,7 @@ impl Crates {
     fn export(&self, module: Id, prefix: &str, exports: &mut Vec<(String, Result<Id, String>)>) {
         let items = self.items(module, &self.item(module)["inner"]["module"]["items"]);
         for item in items.filter(|item| item["visibility"] == "public") {
-            // A re-export has the name and the ID of its target in the same fields.
+            // A re-export's `use` object has `name` and `id` fields like an item. Its `id` is the target's.
             let export = item["inner"].get("use").unwrap_or(item);
             let path = format!("{prefix}::{}", text(&export["name"]));
             let target = self.resolve(module, &export["id"]);
@@ -115,7 +115,7 @@ impl Crates {
     }
 }
 
-/// The name and the content of a value of one of rustdoc's enums.
+/// Splits a value of a rustdoc enum into its variant's name and content.
 pub(super) fn variant(value: &Value) -> (&str, &Value) {
     match value.as_object().and_then(|object| object.iter().next()) {
         Some((name, content)) => (name, content),

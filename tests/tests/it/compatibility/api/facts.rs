@@ -1,6 +1,6 @@
 //! What a program can rely on about each public item.
 //!
-//! An addition that breaks programs changes a fact too: "only" lists all variants of an exhaustive
+//! An addition that breaks programs also changes a fact. An "only" fact lists all variants of an exhaustive
 //! enum, all fields of a struct literal, or all items that an implementation of a trait must define.
 
 use std::collections::BTreeMap;
@@ -92,7 +92,7 @@ fn choose_names(
             path.clone(),
         )
     });
-    // The last path of an item stays in the map.
+    // Reverse the order, because the map keeps the last path inserted for each item.
     paths
         .into_iter()
         .rev()

@@ -20,7 +20,7 @@ use crates::Crates;
 /// Oldest first.
 const RELEASES: [&str; 3] = ["0.1.0", "0.1.1", "0.1.2"];
 const CRATES: [&str; 3] = ["convoke", "convoke_core", "convoke_discovery"];
-/// From an empty `target`, the dependencies are checked first.
+/// Time limit for building the JSON. With an empty `target`, Cargo must first check all dependencies.
 const BUILD_LIMIT: Duration = Duration::from_secs(1800);
 
 /// The facts about each public path.
