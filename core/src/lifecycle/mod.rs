@@ -141,13 +141,14 @@ impl Lifecycle {
         matches!(self.phase, Phase::Idle)
     }
 
-    /// Returns whether a command may start. Ends an automatic catch-up first, because nobody waits
-    /// for it.
-    fn make_idle(&mut self, cx: &mut Context<'_>) -> bool {
-        if matches!(&self.phase, Phase::CatchingUp(catch_up) if catch_up.deadline().is_none()) {
-            self.end_catch_up(cx, true);
+    /// Whether a command is in progress. An automatic catch-up is not one: nobody waits for it, so
+    /// an accepted command ends it.
+    fn is_busy(&self) -> bool {
+        match &self.phase {
+            Phase::Idle => false,
+            Phase::CatchingUp(catch_up) => catch_up.deadline().is_some(),
+            _ => true,
         }
-        self.is_idle()
     }
 
     /// Ends the command in progress, because the node stops being a member.
@@ -172,7 +173,7 @@ impl Lifecycle {
     // ---- joining ----
 
     pub(crate) fn join(&mut self, cx: &mut Context<'_>, target: Target) -> Result<(), JoinError> {
-        if !self.make_idle(cx) {
+        if self.is_busy() {
             return Err(JoinError::Busy);
         }
         if cx.local.is(&target) {
@@ -181,6 +182,7 @@ impl Lifecycle {
         if is_member(cx, &target) {
             return Err(JoinError::AlreadyInCluster);
         }
+        self.end_catch_up(cx, true);
         self.phase = Phase::Joining(Joining::begin(cx, target, cx.now + cx.config.join_timeout));
         Ok(())
     }
@@ -540,12 +542,13 @@ impl Lifecycle {
         cx: &mut Context<'_>,
         rejoining: bool,
     ) -> Result<(), LeaveError> {
-        if !self.make_idle(cx) {
+        if self.is_busy() {
             return Err(LeaveError::Busy);
         }
         if cx.roster.present() + cx.roster.failed() <= 1 && !rejoining {
             return Err(LeaveError::NotInCluster);
         }
+        self.end_catch_up(cx, true);
         self.phase = Phase::PreparingLeave;
         cx.signal(Signal::Prepare(Change::Leave));
         Ok(())

@@ -72,6 +72,36 @@ fn a_join_blocks_other_commands_until_it_times_out() {
 }
 
 #[test]
+fn only_an_accepted_command_ends_an_automatic_catch_up() {
+    let (mut node, mut lifecycle) = (Fixture::new(2), idle());
+    let grant = Grant {
+        message: JoinGranted {
+            seq: SeqNo(1),
+            cluster: CLUSTER,
+            admission: Admission(1),
+            floor: Incarnation(0),
+            size: 100,
+            quorum: true,
+            members: vec![profile(1)],
+        },
+        seed: contact(1),
+        latency: Duration::ZERO,
+        fingerprint: Fingerprint(1),
+        deadline: None,
+    };
+    assert!(lifecycle.begin_catch_up(&grant, false, node.now));
+    for (n, expected) in [
+        (0, Err(JoinError::Myself)),
+        (1, Err(JoinError::AlreadyInCluster)),
+        (5, Ok(())),
+    ] {
+        let result = lifecycle.join(&mut node.cx(), Target::Node(contact(n)));
+        assert_eq!(result, expected);
+        assert_eq!(lifecycle.is_catching_up(), expected.is_err());
+    }
+}
+
+#[test]
 fn a_name_is_in_use_only_if_its_holder_answers() {
     for answers in [true, false] {
         let (mut node, mut lifecycle) = (Fixture::new(2), idle());
