@@ -85,8 +85,10 @@ impl Confirmations {
 
     /// Queues the verification of another node's declaration.
     pub(super) fn enqueue(&mut self, cx: &mut Context<'_>, id: NodeId, life: Life, refused: bool) {
-        let known = self.queued.contains_key(&id) || self.running.contains_key(&id);
-        if known || self.queued.len() >= cx.config.members_max {
+        if self.queued.contains_key(&id) || self.running.contains_key(&id) {
+            return;
+        }
+        if self.queued.len() >= cx.config.members_max {
             cx.stats.over_limit += 1;
         } else {
             self.queued.insert(id, (life, refused));
