@@ -79,6 +79,16 @@ pub enum CaError {
     /// There is nothing to revoke.
     #[error("this CA has issued no certificate for {0}: check the name and the CA directory")]
     NotIssued(String),
+    /// Another CA issued some of the certificates to revoke.
+    #[error(
+        "another CA issued {foreign} of the certificates in {subject}, so nothing was revoked: revoke each certificate with its own CA"
+    )]
+    PartlyIssued {
+        /// The file that holds the certificates.
+        subject: String,
+        /// How many of them another CA issued.
+        foreign: usize,
+    },
     /// A file is unusable.
     #[error(transparent)]
     File(#[from] CredentialError),
@@ -215,30 +225,39 @@ impl Authority {
                 }
             }
         }
-        self.revoke(&certificates, node.as_str())
+        self.revoke(self.own_serials(&certificates), node.as_str())
     }
 
     /// Revokes the node certificates in a PEM file. Returns how many were not revoked before.
     ///
     /// # Errors
-    /// If another CA issued all of them, or the revocation list cannot be updated.
+    /// If another CA issued any of them, or the revocation list cannot be updated.
     pub fn revoke_file(&self, path: &Path) -> Result<usize, CaError> {
         let mut all = PemFile::read("the certificate to revoke", path)?.certificates(64)?;
         match all.iter().any(|der| certified_name(der).is_ok()) {
             true => all.retain(|der| certified_name(der).is_ok()),
             false => all.truncate(1),
         }
-        self.revoke(&all, &path.display().to_string())
+        let (serials, subject) = (self.own_serials(&all), path.display().to_string());
+        let foreign = all.len() - serials.len();
+        if foreign > 0 && !serials.is_empty() {
+            return Err(CaError::PartlyIssued { subject, foreign });
+        }
+        self.revoke(serials, &subject)
     }
 
-    fn revoke(&self, certificates: &[CertificateDer<'_>], subject: &str) -> Result<usize, CaError> {
+    /// The serial numbers of the certificates that this CA issued, except its own certificate.
+    fn own_serials(&self, certificates: &[CertificateDer<'_>]) -> Vec<Vec<u8>> {
         let name = common_name(self.issuer.key());
         let parsed = certificates
             .iter()
             .filter_map(|der| EndEntityCert::try_from(der).ok());
         let own = parsed
             .filter(|it| it.issuer().ends_with(name.as_bytes()) && it.subject() != it.issuer());
-        let serials: Vec<_> = own.map(|it| it.serial().to_vec()).collect();
+        own.map(|it| it.serial().to_vec()).collect()
+    }
+
+    fn revoke(&self, serials: Vec<Vec<u8>>, subject: &str) -> Result<usize, CaError> {
         if serials.is_empty() {
             return Err(CaError::NotIssued(subject.into()));
         }

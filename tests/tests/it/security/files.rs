@@ -45,6 +45,12 @@ fn each_unusable_file_is_named_with_its_fix_and_never_quoted() {
     assert!(!refused.stderr.contains(&key.lines().nth(1).unwrap()[..20]));
     let both = [&name, "b@h"].map(|node| read(path(&format!("{node}.pem"))));
     replace(&path("both.pem"), both.concat());
+    convoke(&fleet, "ca issue --dir other c@h");
+    replace(&path("mixed.pem"), both.concat() + &read(path("c@h.pem")));
+    fleet
+        .convoke(&["ca", "revoke", "--dir", "ca", "--cert", "mixed.pem"])
+        .expect_code(1)
+        .expect_complaint(&["another CA issued 1", "nothing was revoked"]);
     let revoked = convoke(&fleet, "ca revoke --dir ca --cert both.pem");
     assert!(revoked.contains("2 certificates"), "{revoked}");
     fleet
