@@ -18,7 +18,7 @@ impl Host {
     /// Without root privileges or `ip` (package iproute2).
     #[expect(
         clippy::new_without_default,
-        reason = "a host takes a name on the machine"
+        reason = "creating a host creates a network namespace"
     )]
     pub fn new() -> Self {
         Self {
@@ -42,6 +42,15 @@ impl Host {
     /// Runs these `ip` commands on the host, one per line.
     pub fn ip(&self, lines: &str) {
         self.namespace.ip(lines);
+    }
+
+    /// Turns on an IPv4 setting of the host's kernel, such as `ip_forward`.
+    pub fn enable(&self, setting: &str) {
+        let mut enable = Command::new("/bin/sh");
+        enable
+            .args(["-c", &format!("echo 1 > /proc/sys/net/ipv4/{setting}")])
+            .env("PATH", std::env::var_os("PATH").unwrap_or_default());
+        crate::run(&mut self.wrap(&enable)).expect_code(0);
     }
 
     /// Connects this host to `other` by a link whose interface is named `interface` on both hosts.

@@ -29,14 +29,6 @@ fn renumber(network: &Network, n: u8) {
     ));
 }
 
-fn sysctl(host: &Host, setting: &str) {
-    let mut enable = std::process::Command::new("/bin/sh");
-    enable
-        .args(["-c", &format!("echo 1 > /proc/sys/net/ipv4/{setting}")])
-        .env("PATH", std::env::var_os("PATH").unwrap_or_default());
-    convoke_tests::run(&mut host.wrap(&enable)).expect_code(0);
-}
-
 #[track_caller]
 fn wait_for<T: Debug>(what: &str, read: impl Fn() -> T, holds: impl Fn(&T) -> bool) {
     eventually(what, || {
@@ -127,7 +119,7 @@ fn running_nodes_follow_their_name_or_interface_to_a_new_address() {
     });
     // Allow binding to any address, as on a load balancer. A successful bind then does not show
     // that the host has the address.
-    sysctl(network.host(2), "ip_nonlocal_bind");
+    network.host(2).enable("ip_nonlocal_bind");
     renumber(&network, 2);
     wait_for_address(&nodes[0], &nodes[1], "10.77.1.2:4370");
     renumber(&network, 1);
@@ -218,7 +210,7 @@ fn gossip_and_rpc_pass_a_nat_that_changes_the_ports() {
     router.connect(&private, "lan");
     router.ip("addr add 192.168.0.1/24 dev lan\n");
     private.ip("addr add 192.168.0.2/24 dev lan\nroute add default via 192.168.0.1\n");
-    sysctl(router, "ip_forward");
+    router.enable("ip_forward");
     router.firewall(
         "table ip nat {
             chain inbound {

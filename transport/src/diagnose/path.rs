@@ -1,7 +1,7 @@
 //! Tests the network path to a UDP port without a handshake, to explain why QUIC got no response.
 
 use std::io::{self, ErrorKind};
-use std::net::{SocketAddr, UdpSocket};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use convoke_core::NodeName;
@@ -9,6 +9,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::Outcome;
+use crate::address::Interfaces;
 use crate::identity::Identity;
 use crate::reachability::port_check::{self, PortState};
 use crate::reachability::reset_probe::ResetProbe;
@@ -89,9 +90,7 @@ pub(super) async fn probe(
 }
 
 async fn host(to: SocketAddr) -> Host {
-    // Only a local address can be bound.
-    let is_own = !to.ip().is_multicast() && UdpSocket::bind((to.ip(), 0)).is_ok();
-    if is_own {
+    if Interfaces::is_local(to.ip()) {
         return Host::Own;
     }
     match timeout(TCP_TIMEOUT, TcpStream::connect(to)).await {
