@@ -281,12 +281,11 @@ fn partitions(plan: &mut Plan) {
                 case = case.with_model_seeds(0);
             }
             let what = format!("{name}, {length}: time to merge");
-            plan.row(
-                what,
-                case.clone(),
-                Healed,
-                &[AtMost(1000.0), AtMost(5000.0)],
-            );
+            // In a long partition the side with quorum reaps the other side, and the merge must
+            // transfer those members again.
+            let median = if *minutes > 1 { 2500.0 } else { 1000.0 };
+            let limits = [AtMost(median), AtMost(5000.0)];
+            plan.row(what, case.clone(), Healed, &limits);
             if index == 0 && cut == "cut=pairs" {
                 let what = format!("{name}, {length}: false failures");
                 plan.row(what, case, FalseFailures, ZERO);
@@ -306,7 +305,8 @@ fn storms(plan: &mut Plan) {
     let what = "all join one node, without CPU costs: convergence";
     plan.row(what, free, Known, &[Below(1000.0)]);
     let what = "all join one node: sent by the busiest node, max";
-    plan.row(what, join, BusiestBytes, &[AtMost(8e6)]);
+    // Besides its grants, the seed sends the whole list to about one joiner in seven, in anti-entropy.
+    plan.row(what, join, BusiestBytes, &[AtMost(9e6)]);
     let what = "all restart within a second: convergence after the first stop";
     plan.row(what, restart, Healed, &[AtMost(3000.0)]);
 }
