@@ -53,7 +53,7 @@ use self::commands::lead;
 
 /// Runs the command line of this process. The exit codes are: 0 success, 1 refused or failed, 2
 /// usage, 3 no node, 4 timed out, 75 a temporary failure at start, 78 a configuration error at
-/// start, 79 downed by `cluster.split_brain`.
+/// start, 79 downed by `cluster.split_brain`, 130 interrupted.
 pub fn run() -> ExitCode {
     let _flush = logging::FlushOnExit;
     // The supervisor arguments are not subcommands, so that they stay out of help, completions and

@@ -335,10 +335,10 @@ pub(crate) struct Detail {
     pub(crate) all: Option<usize>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) count: Option<u64>,
-    /// Of a user event, a query or an election.
+    /// The name of the user event, query or election.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) name: Option<String>,
-    /// The position of a user event, or of the first missed one, among those of its sender's process.
+    /// The sequence number of a user event, or of the first missed event. Each process numbers its own events.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) sequence: Option<u64>,
     #[serde(flatten)]

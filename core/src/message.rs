@@ -247,7 +247,8 @@ pub struct JoinRequest {
     pub cluster_name: Arc<str>,
     /// The joiner's current cluster.
     pub cluster: ClusterId,
-    /// Number of live members in that cluster, or 0 if it has not been formed yet.
+    /// Number of live members in that cluster. If it has not been formed yet: 0, or 1 if the joiner
+    /// has already moved to it from another cluster.
     pub size: u32,
     /// The joiner's [`Membership::admitted`](crate::Membership::admitted).
     pub admitted: bool,

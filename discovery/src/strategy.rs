@@ -124,7 +124,7 @@ pub enum DiscoverError {
     Panicked(Arc<str>),
     /// The loop has ended, after [`Watch::shutdown`](crate::Watch::shutdown) or because the runtime
     /// is shutting down.
-    #[error("discovery stopped because its runtime shut down")]
+    #[error("discovery was shut down, or its runtime shut down")]
     Ended,
 }
 

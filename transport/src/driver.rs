@@ -194,8 +194,8 @@ impl Driver {
             self.engine
                 .set_storage_failing(self.shared.now(), is_failing);
             self.shared.swept.notify_waiters();
-            // Without quorum, seed failures explain what is wrong, so they must not expire, however
-            // rarely discovery runs.
+            // Seed failures explain a lack of quorum. Keep them until quorum returns, because
+            // discovery may run too rarely to report them again before they expire.
             if self.engine.has_quorum() {
                 self.seeds.expire(now);
             }

@@ -202,7 +202,7 @@ pub enum StoreError {
         known: u32,
     },
     /// A file system operation failed.
-    #[error("cannot {action} {} ({cause}): {}", path.display(), mending(cause))]
+    #[error("cannot {action} {} ({cause}): {}", path.display(), remedy(cause))]
     Io {
         /// The operation, as a verb for the error message.
         action: &'static str,
@@ -229,7 +229,7 @@ pub(crate) fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error
 }
 
 /// What an operator can do about a failing file.
-fn mending(cause: &io::Error) -> &'static str {
+fn remedy(cause: &io::Error) -> &'static str {
     match cause.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
             "the disk is full; free some space or change node.data_dir"

@@ -126,7 +126,7 @@ fn limit_memory() {
     loop {
         let held = [Scope::Own, Scope::Others].map(|it| it.memory("VmRSS").unwrap_or_default());
         if held[0] + held[1] > MEMORY_MAX * f64::from(1 << 30) {
-            namespace::note(format!("ended for using more than {MEMORY_MAX} GB"));
+            namespace::note(format!("ended for using more than {MEMORY_MAX} GiB"));
             std::process::exit(1);
         }
         // With 16 idle nodes, this thread would otherwise account for 5% of the measured CPU time.

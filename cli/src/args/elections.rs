@@ -46,7 +46,7 @@ pub(crate) struct LeaderArgs {
     /// Ask the leader to end its command and hand over, and wait until it has
     #[arg(long, requires = "name", conflicts_with_all = ["json", "watch", "stale"])]
     pub(crate) step_down: bool,
-    /// Make every later token of all elections larger than TOKEN, for a store that has seen it; this cannot be undone
+    /// Make the future tokens of every election larger than TOKEN, the largest that your store has accepted; this cannot be undone
     #[arg(long, value_name = "TOKEN", conflicts_with_all = ["name", "watch", "stale", "step_down"],
         value_parser = clap::value_parser!(u64).range(..=TOKEN_FLOOR_MAX))]
     pub(crate) raise_floor: Option<u64>,

@@ -56,7 +56,7 @@ pub(crate) struct Convergence {
 pub(crate) struct MarkerSummary {
     pub(crate) members: usize,
     pub(crate) time_ms: Percentiles,
-    /// The true value of each percentile is within this of the one given.
+    /// The largest possible error of each percentile.
     pub(crate) error_ms: Option<f64>,
 }
 
@@ -75,7 +75,7 @@ pub(crate) struct MemberMarkers {
     /// For each marker, the time from its sending to its arrival. Null if the member did not report it.
     pub(crate) times_ms: Vec<Option<f64>>,
     pub(crate) max_ms: Option<f64>,
-    /// Each true time is within this of the one given.
+    /// The largest possible error of each time.
     pub(crate) error_ms: Option<f64>,
     /// Why some times are null.
     pub(crate) problem: Option<String>,

@@ -149,10 +149,10 @@ impl KvEvent {
 /// An accepted write or user event.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Accepted {
-    /// Of a user event: its position among those of this node's process.
+    /// For a user event: its sequence number. Each process numbers its own events.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) sequence: Option<u64>,
-    /// Of a deletion: whether the key had a value on this node.
+    /// For a deletion: whether the key had a value on this node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) existed: Option<bool>,
     /// Running members that will not receive it, because their release is too old.

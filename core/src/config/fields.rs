@@ -55,9 +55,9 @@ macro_rules! detector_settings {
             ///
             /// It resumes because it may be the last node running. Default 3 min.
             silence_max: Duration [1, 3_600_000],
-            /// Detect a crashed process in milliseconds through idle TCP connections on the gossip
-            /// port's number. If false, this node opens no such connection and leaves that TCP port
-            /// free.
+            /// Detect a crashed process in milliseconds through idle TCP connections. Their TCP port
+            /// has the same number as the UDP gossip port. If false, this node opens no such
+            /// connection and leaves that TCP port free.
             ///
             /// The driver holds the connections, which take about nine file descriptors: see
             /// [`Engine::watched`](crate::Engine::watched). Default `true`.

@@ -35,7 +35,7 @@ const WINDOW_PACKETS: u64 = 10;
 #[derive(Debug)]
 pub(super) struct Flight<P: Protocol> {
     pub(super) from: usize,
-    /// The sending process. A failure is not reported to its successors.
+    /// The sending process. If the node has restarted since, a delivery failure is not reported to it.
     pub(super) from_life: Life,
     sender: Contact,
     pub(super) to: Target,

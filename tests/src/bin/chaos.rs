@@ -41,7 +41,7 @@ struct Arguments {
 
 fn count(text: &str) -> Result<u64, String> {
     let number = text.parse().ok().filter(|count| *count > 0);
-    number.ok_or_else(|| "expected a number of seeds, 1 at least".into())
+    number.ok_or_else(|| "expected a number of seeds, at least 1".into())
 }
 
 fn seed(text: &str) -> Result<u64, String> {
@@ -55,7 +55,7 @@ fn jobs(text: &str) -> Result<usize, String> {
         .parse()
         .ok()
         .filter(|jobs| (1..=JOBS_MAX).contains(jobs));
-    number.ok_or_else(|| format!("expected how many run at a time, 1 to {JOBS_MAX}"))
+    number.ok_or_else(|| format!("expected a number of parallel jobs, from 1 to {JOBS_MAX}"))
 }
 
 impl Arguments {
@@ -97,13 +97,13 @@ fn replay(seed: u64, out: &mut impl Write) -> std::io::Result<bool> {
     let outcome = run(&schedule);
     writeln!(out, "{}\n", outcome.story)?;
     let steps = schedule.steps.len();
-    let together = match outcome.converged_after {
-        Some(time) => format!("together {time:?} after the mending"),
-        None => "not together after the mending".to_owned(),
+    let convergence = match outcome.converged_after {
+        Some(time) => format!("converged {time:?} after the last fault"),
+        None => "not converged after the last fault".to_owned(),
     };
     writeln!(
         out,
-        "{} of {steps} steps applied; {:?} of virtual time; {together}; trace {:016x}",
+        "{} of {steps} steps applied; {:?} of virtual time; {convergence}; trace {:016x}",
         outcome.applied, outcome.lasted, outcome.trace
     )?;
     let mut passed = true;
@@ -114,7 +114,7 @@ fn replay(seed: u64, out: &mut impl Write) -> std::io::Result<bool> {
     }
     if outcome.violations.is_empty() {
         if passed {
-            writeln!(out, "nothing was violated")?;
+            writeln!(out, "no invariant was violated")?;
         }
         return Ok(passed);
     }
@@ -142,13 +142,12 @@ fn quorum_trials(seed: u64) -> [(&'static str, Report); 5] {
 fn tell_smallest(schedule: &Schedule, out: &mut impl Write) -> std::io::Result<()> {
     let seed = schedule.seed;
     let Some(smallest) = minimise(schedule) else {
-        return writeln!(out, "seed {seed}: nothing was violated when it ran again");
+        return writeln!(
+            out,
+            "seed {seed}: no invariant was violated when it ran again"
+        );
     };
-    writeln!(
-        out,
-        "\nseed {seed}, made smaller in {} runs:",
-        smallest.runs
-    )?;
+    writeln!(out, "\nseed {seed}, minimized in {} runs:", smallest.runs)?;
     write!(out, "{}", smallest.schedule)?;
     for violation in &smallest.outcome.violations {
         writeln!(out, "violates {violation}")?;
@@ -289,7 +288,7 @@ impl Campaign {
         }
         writeln!(
             out,
-            "together after the mending: {:.2?} (median), {:.2?} (99 of 100), {:.2?} (most)",
+            "convergence after the last fault: {:.2?} (median), {:.2?} (P99), {:.2?} (max)",
             quantile(0.5),
             quantile(0.99),
             quantile(1.0)

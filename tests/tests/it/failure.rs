@@ -134,7 +134,7 @@ fn a_killed_process_that_restarts_is_seen_with_a_newer_version() {
         took.push(killed.elapsed());
         Node::wait_until_one(&members.iter().collect::<Vec<_>>());
     }
-    figures::tell("killed and started again: its new life seen by all", &took);
+    figures::tell("killed and restarted: restart known to all", &took);
     expect_nobody_failed(all_but_last(&members), all_but_last(&members));
 }
 

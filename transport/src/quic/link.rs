@@ -62,7 +62,8 @@ pub(crate) struct Link {
     connection: Admitted,
     contact: Contact,
     dialed: Option<Target>,
-    /// The peer's advertised address, if dialing it failed and this connection is used instead.
+    /// The peer's advertised address. Set if a dial to that address failed, so that this connection
+    /// carries the peer's traffic instead.
     replaces: OnceLock<SocketAddr>,
     /// The cluster tag of the last gossip packet received, or `u64::MAX` before the first packet.
     cluster: AtomicU64,
@@ -118,8 +119,8 @@ impl Link {
         }
     }
 
-    /// Whether the peer's last packet had this cluster tag. A joiner that uses a member's name has
-    /// a different tag.
+    /// Whether the peer's last packet had this cluster tag. This tells a member from a joiner with
+    /// the same name, whose packets have another tag.
     pub(crate) fn is_in_cluster(&self, tag: ClusterTag) -> bool {
         self.cluster.load(Ordering::Relaxed) == u64::from(tag.0)
     }

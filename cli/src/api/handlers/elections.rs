@@ -140,9 +140,10 @@ pub(in crate::api) async fn campaign(
     Ok(super::events::respond(events, permit))
 }
 
-/// Get a promise of the time that a lease has left
+/// Renew a lease, and get the time for which the client may lead
 ///
-/// Count it from before the request was sent. The node releases the lease when it has run out.
+/// Count that time from before the request was sent. The node releases the lease if the client
+/// does not renew it within that time.
 #[utoipa::path(post, path = "/v1/elections/{election}/renew",
     params(
         ("election" = String, Path),

@@ -2,9 +2,10 @@
 //!
 //! Within one history a node always adopts the greater version. A *rival* is a greater version of another
 //! history that comes from a node without quorum, or from the last voter of that history. Typically that
-//! is a host of an earlier cluster that was switched on again. A rival is not adopted. Instead, a side
-//! with quorum votes for a successor that outranks the rival, and the stale node adopts that successor. A
-//! node's version therefore never falls, and no node returns to a set whose votes it has forgotten.
+//! is a host of an earlier cluster that was switched on again. A node adopts a rival only if it lacks
+//! quorum and the rival lists it as a voter. A side with quorum instead votes for a successor that outranks
+//! the rival, and the stale node adopts that successor. A node's version therefore never falls, and no node
+//! returns to a set whose votes it has forgotten.
 
 use std::sync::Arc;
 

@@ -32,7 +32,7 @@ fn return_as(testbed: &mut Testbed, what: &str, change: impl FnOnce(Launch) -> L
     victim.restart_as(change);
     let took = testbed.wait_until_one(began);
     figures::tell(
-        &format!("back after it was forgotten, {what}: a member everywhere"),
+        &format!("return after reaping, {what}: listed by all"),
         &[took],
     );
 }
@@ -48,7 +48,7 @@ fn reaped_members_return_with_any_clock() {
         expect_offset(&testbed, offset);
     }
     figures::tell(
-        "autoclean of 10 s: forgotten everywhere, after the crash",
+        "autoclean of 10 s: time from crash until reaped by all",
         &took,
     );
     let marks = testbed.mark();
@@ -76,7 +76,7 @@ fn a_node_that_was_cut_off_until_it_was_reaped_returns() {
         testbed.network.mend();
         healed.push(testbed.wait_until_one(Instant::now()));
     }
-    figures::tell("cut off until forgotten: one cluster again", &healed);
+    figures::tell("isolated until reaped: one cluster again", &healed);
 }
 
 /// Asserts that the last node's clock really has this offset, using the timestamp of its latest event.

@@ -82,7 +82,7 @@ fn a_partition_that_flaps_every_five_seconds_ends_in_one_cluster() {
     let marks = testbed.mark();
     testbed.network.cut(&Cut::sides(&sides));
     let (last, _) = testbed.wait_for_verdicts(&sides, Instant::now(), splits::check);
-    figures::tell("after flapping: the right verdict everywhere", &[last]);
+    figures::tell("after flapping: correct verdict on all nodes", &[last]);
     testbed.watch_verdicts(&sides, TOLD_OF, splits::check);
     testbed.network.mend();
     testbed.wait_until_one(Instant::now());

@@ -54,8 +54,8 @@ fn play_single(what: &str, cut: &Cut, kind: &str) {
         testbed.expect_healed(&(LAST..=LAST), &marks, kind, 2);
         testbed.expect_isolation_healed(&others, &marks);
     }
-    figures::tell(&format!("{what}: the right verdict everywhere"), &noticed);
-    figures::tell(&format!("{what}: nodes of a side apart"), &apart);
+    figures::tell(&format!("{what}: correct verdict on all nodes"), &noticed);
+    figures::tell(&format!("{what}: spread within a side"), &apart);
     figures::tell(&format!("{what}: one cluster again"), &healed);
 }
 
@@ -115,8 +115,8 @@ fn play_sides(what: &str, sides: &[Hosts; 2]) {
             testbed.expect_healed(side, &marks, kind, 2);
         }
     }
-    figures::tell(&format!("{what}: the right verdict everywhere"), &noticed);
-    figures::tell(&format!("{what}: nodes of a side apart"), &apart);
+    figures::tell(&format!("{what}: correct verdict on all nodes"), &noticed);
+    figures::tell(&format!("{what}: spread within a side"), &apart);
     figures::tell(&format!("{what}: one cluster again"), &healed);
 }
 

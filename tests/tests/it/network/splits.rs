@@ -69,8 +69,8 @@ fn play(what: &str, sides: &[Hosts], spans: &[u64]) {
         check_events(&testbed, sides, &marks);
     }
     assert!(testbed.network.dropped() > 100, "the cut was real");
-    figures::tell(&format!("{what}: the right verdict everywhere"), &noticed);
-    figures::tell(&format!("{what}: nodes of a side apart"), &apart);
+    figures::tell(&format!("{what}: correct verdict on all nodes"), &noticed);
+    figures::tell(&format!("{what}: spread within a side"), &apart);
     figures::tell(&format!("{what}: one cluster again"), &healed);
 }
 
