@@ -50,9 +50,9 @@ fn the_chaos_campaign_prints_a_summary_and_replays_a_seed() {
     assert!(one.stdout.contains("seed 7:"), "{one:#?}");
     assert!(!one.stdout.contains("Some("), "{one:#?}");
     for (wrong, words) in [
-        (&["--seeds", "many"][..], "a number of seeds, 1 at least"),
-        (&["--seeds", "0"], "a number of seeds, 1 at least"),
-        (&["--jobs", "0"], "how many run at a time"),
+        (&["--seeds", "many"][..], "a number of seeds, at least 1"),
+        (&["--seeds", "0"], "a number of seeds, at least 1"),
+        (&["--jobs", "0"], "a number of parallel jobs"),
         (&["--replay", "-1"], "expected a seed"),
         (&["--first-seed", "18446744073709551615"], "go beyond"),
         (&["seeds"], "unexpected argument"),
