@@ -292,7 +292,7 @@ impl Engine {
         self.partitions.description()
     }
 
-    /// Whether and why this node is down, by [`Config::split_brain`].
+    /// Why the [`Config::split_brain`] strategy has taken this node down, or `None` if it has not.
     pub fn downed(&self) -> Option<&Downed> {
         self.quorum.down()
     }

@@ -47,13 +47,13 @@ pub(crate) enum Command {
     EndCampaign(ElectionName, bool, Reply<()>),
     /// Release a grant whose campaign has ended, by its token and key.
     Release(ElectionName, u64, u64, Reply<()>),
-    /// Start a vote that raises all later tokens above this one.
+    /// Start a vote that makes all later election tokens larger than the given number.
     RaiseTokenFloor(u64, Reply<Result<(), ElectionError>>),
     /// Keep this node's list of election leaders up to date for this long.
     ObserveElections(Duration),
     /// Advertise another gossip address.
     SetAddress(SocketAddr),
-    /// Announce whether this node holds keys.
+    /// Announce whether this node holds keys of the key-value state.
     AnnounceKeys(bool),
     /// Give up the name to the process that answers at the advertised address.
     ConcedeName,
@@ -66,7 +66,7 @@ pub(crate) enum Command {
     LearnAbsent(ClusterId, Absentees, Reply<Absentees>),
     /// Start to gossip a marker, and report the time.
     SendMarker(Marker, Reply<Instant>),
-    /// List the markers of a run that have arrived, with their times.
+    /// List the markers that have arrived for this measurement run, with their arrival times.
     ListMarkers(u64, Reply<Vec<(u16, Instant)>>),
     /// Write a checkpoint. The writer reports the result.
     Persist(Reply<StateWriter>),

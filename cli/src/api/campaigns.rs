@@ -1,8 +1,8 @@
 //! Campaigns on behalf of HTTP clients.
 //!
-//! The node holds the lease, and its client does the work. Each renewal promises the client the time
-//! that the lease has left. The client ends its work by then on its own clock, whatever happens to
-//! the node.
+//! The node holds the lease, and its client does the work. The reply to each renewal is a promise that
+//! the lease will last for a stated time. The client ends its work within that time, measured on its own
+//! clock, whatever happens to the node.
 //!
 //! Invariant: a lease is released only when its client has resigned or every promise has run out.
 //! Tokens are public, so the client identifies itself by a random id. The id begins with the
@@ -26,7 +26,7 @@ use crate::model::elections::CampaignEvent;
 
 /// Interval at which `waiting` is repeated, so that a client can tell a long wait from a silent node.
 const WAITING_INTERVAL: Duration = Duration::from_secs(5);
-/// The least time for a client's first renewal. The client gets a third of the lease if that is longer.
+/// Time limit for a client's first renewal. The client gets a third of the lease if that is longer.
 const ACCEPT_TIME_MIN: Duration = Duration::from_secs(1);
 /// For how long renewals succeed after another client has asked for a handover.
 const STEP_DOWN_TIME: Duration = Duration::from_secs(15);
@@ -80,7 +80,7 @@ enum Request {
 }
 
 impl Campaigns {
-    /// Also serves the requests of other members to step down.
+    /// Also registers the handler for the step-down requests that other members forward.
     pub(super) fn new(node: &Node) -> Self {
         let campaigns = Self {
             holders: watch::Sender::default(),
@@ -98,8 +98,8 @@ impl Campaigns {
         campaigns
     }
 
-    /// Starts a campaign. Dropping the receiver withdraws it, unless a renewal has already promised
-    /// the client time.
+    /// Starts a campaign. Dropping the receiver withdraws it, unless the client has already renewed
+    /// the lease.
     pub(super) fn start(
         &self,
         node: Node,

@@ -15,8 +15,9 @@
 //! the pass that sent its nonce. An eavesdropper learns node names and addresses.
 //!
 //! The number of listeners is unknown, and a thousand replies at once would flood the sender. The
-//! first query therefore addresses one listener in 256, and the share grows until there are enough
-//! replies. The next pass starts with that share. Reads and replies are also rate-limited.
+//! first query therefore addresses one listener in 256, and each further query lowers `share` by one to
+//! address four times as many, until there are enough replies. The next pass starts with the last value
+//! of `share`, or one higher if there were plenty of replies. Reads and replies are also rate-limited.
 
 mod beacon;
 mod budget;

@@ -1,4 +1,4 @@
-//! Copies the record of absent members from node to node, so that it outlives every single disk.
+//! Copies the record of absent members from node to node, so that it does not depend on any one disk.
 //!
 //! A node fetches the record when it meets a cluster, when it gains quorum, and once an hour. It
 //! asks two members: a random one, and the longest-running one, which has seen the most.
@@ -25,8 +25,8 @@ use crate::view::{MemberView, View};
 const DELAY_MIN: Duration = Duration::from_millis(50);
 const INTERVAL: Duration = Duration::from_secs(3600);
 /// Each fetch waits a random time of up to this much per member, so that members that start
-/// together do not fetch together. Replacing a node takes longer than that wait, so when all nodes are
-/// replaced, the first new disk has the record before the last old disk is gone.
+/// together do not fetch together. The wait is shorter than the time needed to replace a node. So if
+/// all nodes are replaced one by one, a new node fetches the record before the last old node is gone.
 const SPREAD_PER_MEMBER: Duration = Duration::from_millis(50);
 const OVERLOAD_POLL: Duration = Duration::from_millis(500);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -74,7 +74,7 @@ async fn fetch_periodically(shared: &Arc<Shared>, published: &Published) {
         let share = f64::from(u16::from_le_bytes(random())) / f64::from(u16::MAX);
         let members = published.view.load().size() as f64;
         sleep(SPREAD_PER_MEMBER.mul_f64(share * members)).await;
-        // Only rotations need the record, and a node without a secret file takes no part in them.
+        // Only secret rotations need the record, and a node without a secret file takes no part in them.
         let is_needed = matches!(shared.credential_store.settings().secrets, Secrets::File(_));
         let view = published.view.load_full();
         let is_done = !is_needed || Box::pin(fetch(shared, &view)).await.is_some();

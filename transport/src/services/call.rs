@@ -39,8 +39,8 @@ pub struct Call {
     pub deadline: tokio::time::Instant,
 }
 
-/// Why a call failed. The handler may have run only after `Failed`, `Timeout`, `Disconnected` and
-/// `Stopped`.
+/// Why a call failed. If the error is `Failed`, `Timeout`, `Disconnected` or `Stopped`, the handler
+/// may have run. With any other error, it did not run.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum CallError {
@@ -124,8 +124,9 @@ mod tests {
             Response::Busy,
             Response::Refused,
             Response::Timeout,
+            Response::Draining,
         ];
         let encoded = postcard::to_stdvec(&responses).unwrap();
-        assert_eq!(encoded, b"\x00\x01d\x01\x01f\x02\x03\x04\x05");
+        assert_eq!(encoded, b"\x00\x01d\x01\x01f\x02\x03\x04\x05\x06");
     }
 }

@@ -93,7 +93,7 @@ impl Authorities {
     }
 
     /// Finds the CAs in `offered` that descend from a trusted CA. Returns the trusted CAs followed
-    /// by those found, and separately those found in DER.
+    /// by those found, and a second list with the DER encodings of those found.
     pub(super) fn issuers<'a>(&self, offered: Vec<&'a [u8]>) -> (Vec<Certificate>, Vec<&'a [u8]>) {
         let parse = |der: &'a [u8]| Some((Certificate::parse(der)?, der));
         let mut offered: Vec<_> = offered.into_iter().filter_map(parse).collect();

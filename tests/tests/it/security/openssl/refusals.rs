@@ -1,5 +1,5 @@
-//! Either credential files are accepted, or `config check` and a starting node both report the real
-//! cause.
+//! Credential files are either accepted or refused. If they are refused, `config check` and a starting
+//! node both report the real cause.
 
 use convoke_tests::{Fleet, Launch};
 
