@@ -20,7 +20,7 @@ mod reaping;
 mod removal;
 mod voting;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -93,6 +93,8 @@ pub struct Engine {
     quorum: Quorum,
     ceiling: ceiling::Ceiling,
     hazards: Vec<Hazard>,
+    /// The members that this node left behind when it joined another cluster with the same ID.
+    left_behind: BTreeSet<NodeId>,
 }
 
 impl Engine {
@@ -131,6 +133,7 @@ impl Engine {
             quorum: Quorum::default(),
             ceiling,
             hazards: Vec::new(),
+            left_behind: BTreeSet::new(),
             shared,
         };
         engine.restore(now, start.tombstones, start.contacts);

@@ -127,7 +127,11 @@ impl Engine {
             leave::notify_successors(cx);
             leave::notify_lost(cx, self.partitions.reachability().lost);
         }
+        let shares_id = grant.message.cluster == self.shared.local.cluster();
+        let members = self.shared.roster.members().map(|(id, _)| id);
+        let left_behind = members.filter(|_| shares_id).collect();
         self.reset(now, !grant.is_explicit());
+        self.left_behind = left_behind;
         // Count the grant as the cluster's first packet. The silence before it would otherwise look
         // like isolation.
         self.detector.on_packet(now);
@@ -395,6 +399,7 @@ impl Engine {
     /// Forgets the current cluster. `is_discovered` is true if discovery found the next cluster.
     fn reset(&mut self, now: Instant, is_discovered: bool) {
         self.shared.reset();
+        self.left_behind.clear();
         self.detector.reset();
         self.dissemination.reset();
         self.anti_entropy.reset();

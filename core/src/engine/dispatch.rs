@@ -80,7 +80,7 @@ impl Engine {
     }
 
     /// Tells a sender if it is suspected, failed, removed or unknown here. Returns false if it was
-    /// removed, in which case its messages are ignored.
+    /// removed or belongs to a side that this node has left. Its messages are then ignored.
     fn screen_sender(&mut self, now: Instant, from: &Contact, packet: &Packet) -> bool {
         let (id, joins) = (from.id(), packet.messages.iter().any(is_about_joining));
         // Without autoheal, a leave message also goes to the other side of a partition. Do not
@@ -153,6 +153,11 @@ impl Engine {
                     [Message::Rumor(Rumor::Removed { id, admission })],
                 );
             }
+            return false;
+        }
+        // The sender's packets have this cluster's tag, and its tombstone may not have arrived yet.
+        // Its own tombstones would remove the members of this cluster.
+        if self.left_behind.contains(&id) {
             return false;
         }
         match cx.roster.acquaintance(id).map(|entry| entry.standing) {

@@ -250,9 +250,8 @@ impl Lifecycle {
         if proposal.is_some_and(|asked| !self.discovery.on_granted(cx, asked, &grant, is_idle)) {
             return None;
         }
-        // Sides that removed each other are separate clusters, although they share an id.
-        let removed = cx.roster.tombstone(from.id()).is_some() && !cx.roster.is_present(from.id());
-        if grant.message.cluster == cx.local.cluster() && !(removed && explicit) {
+        let changes_sides = explicit && is_from_removed_side(cx, &grant);
+        if grant.message.cluster == cx.local.cluster() && !changes_sides {
             return (explicit || !stays_apart(cx, from.id())).then_some(grant);
         }
         if explicit || (proposal.is_some() && cx.local.has_discovery() && is_idle) {
@@ -619,6 +618,17 @@ fn stays_apart(cx: &Context<'_>, id: NodeId) -> bool {
     let is_apart =
         cx.roster.present() > 1 && !cx.roster.is_present(id) && !cx.roster.is_awaited(id);
     !cx.config.autoheal && is_apart
+}
+
+/// Whether the seed's side and the local side have removed each other. Such sides are separate
+/// clusters, although they share an id. The seed itself may have joined its side after the removals.
+fn is_from_removed_side(cx: &Context<'_>, grant: &Grant) -> bool {
+    let (seed, granted) = (grant.seed.id(), &grant.message);
+    let was_removed_there = granted.admission > cx.local.life().admission;
+    let lists_removed_member = (granted.members.iter())
+        .any(|member| cx.roster.tombstone(member.id()) >= Some(member.life.admission));
+    !cx.roster.is_present(seed)
+        && (cx.roster.tombstone(seed).is_some() || (was_removed_there && lists_removed_member))
 }
 
 fn is_member(cx: &Context<'_>, target: &Target) -> bool {

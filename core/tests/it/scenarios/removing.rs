@@ -249,6 +249,45 @@ fn of_sides_that_removed_each_other_one_joins_the_other_and_expels_nobody() {
     }
 }
 
+/// A late sync from node 4 reaches node 3 before the tombstones of node 3's new side do. Node 4 then
+/// follows, also through node 3, which it has not removed.
+#[test]
+fn a_node_that_changes_sides_carries_no_removal_from_its_former_side() {
+    for (seed, through) in [(40, 0), (41, 3), (42, 0), (43, 3)] {
+        let mut world = seeded::cluster(seed, 5);
+        world.network.cut_into(&[vec![0, 1, 2], vec![3, 4]]);
+        world.run_for(s(14));
+        for (by, subject) in [(0, 3), (0, 4), (3, 0), (3, 1), (3, 2)] {
+            force_leave(&mut world, by, subject).expect("it is failed");
+        }
+        world.run_for(s(1));
+        world.network.mend();
+        world.run_for(s(8));
+
+        let target = Target::Node(world.nodes[0].contact());
+        let began = world.tell(3, |engine, now| engine.join(now, target));
+        assert_eq!(began, Ok(()));
+        let switched = world.run_until(s(3), |w| w.nodes[3].engine().size() > 2);
+        assert!(switched.is_some(), "{}", world.describe());
+        world.network.cut_into(&[vec![0, 1, 2], vec![3, 4]]);
+        let removal = Rumor::Removed {
+            id: world.nodes[0].id(),
+            admission: world.nodes[0].engine().profile().life.admission,
+        };
+        let alive = Rumor::Alive(world.nodes[4].engine().profile().clone());
+        world.forge(4, 3, vec![Message::Records(vec![alive, removal])]);
+        world.run_for(s(2));
+        world.network.mend();
+        world.run_for(s(20));
+
+        let is_intact = (0..4).all(|n| !was_removed(&world, n)) && world.agree(&[0, 1, 2, 3]);
+        assert!(is_intact, "seed {seed}: {}", world.describe());
+        assert_eq!(world.join(4, through), Ok(()), "seed {seed}");
+        let merged = world.run_until(s(20), World::is_converged);
+        assert!(merged.is_some(), "seed {seed}: {}", world.describe());
+    }
+}
+
 #[test]
 fn one_that_was_removed_joins_by_a_member_that_has_not_heard_of_that() {
     let mut world = seeded::cluster(33, 4);
