@@ -17,6 +17,7 @@ mod system;
 mod terminal;
 
 use std::pin::pin;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use futures_util::StreamExt as _;
@@ -34,6 +35,8 @@ use crate::checks::Reports;
 use crate::exit::{Code, Status};
 use crate::logging;
 use crate::supervision::Descendants;
+
+const NOT_RENEWED: &str = "the lease was not renewed in time";
 
 pub(super) async fn run(args: &LeadArgs, wanted: &Wanted) -> anyhow::Result<()> {
     logging::queue_errors()?;
@@ -79,8 +82,8 @@ pub(super) async fn run(args: &LeadArgs, wanted: &Wanted) -> anyhow::Result<()> 
         job.order(&Order::Start { token, deadline }).await;
         has_led = true;
         let resign = resignation.send(candidate.client());
-        if let Some(code) = lead(args, grant, job, resign, candidate.checks(), &mut signals).await?
-        {
+        let (term, checks) = ((grant, deadline), candidate.checks());
+        if let Some(code) = lead(args, term, job, resign, checks, &mut signals).await? {
             break code;
         }
     };
@@ -104,7 +107,7 @@ fn give_up(args: &LeadArgs, has_led: bool, reason: &str) -> u8 {
 /// campaign again.
 async fn lead(
     args: &LeadArgs,
-    grant: Grant,
+    (grant, mut deadline): (Grant, Duration),
     mut job: Job,
     resign: impl Future<Output = bool>,
     mut checks: Reports,
@@ -127,7 +130,10 @@ async fn lead(
             Some(update) = updates.next() => match update {
                 // A command that hangs and ignores SIGTERM must not keep the lease.
                 Update::Deadline(_) if !is_healthy => {}
-                Update::Deadline(deadline) => job.order(&Order::Extend(deadline)).await,
+                Update::Deadline(later) => {
+                    deadline = later;
+                    job.order(&Order::Extend(deadline)).await;
+                }
                 Update::Stop(why) => {
                     job.order(&Order::Stop).await;
                     reason.get_or_insert(why);
@@ -135,6 +141,9 @@ async fn lead(
             },
         }
     };
+    if system::now() >= deadline {
+        reason.get_or_insert(NOT_RENEWED.into());
+    }
     if resign.await {
         job.order(&Order::Resigned).await;
     }
@@ -144,16 +153,13 @@ async fn lead(
             report(&reason);
             return Ok(Some(code));
         }
-        Outcome::Stopped(code) => (
-            code,
-            reason
-                .as_deref()
-                .unwrap_or("the lease was not renewed in time"),
-        ),
-        Outcome::Killed => (
-            status_after(Signal::KILL),
-            "the supervisor process did not respond",
-        ),
+        Outcome::Stopped(code) => (code, reason.unwrap_or(NOT_RENEWED.into())),
+        // On a busy host, a supervisor that kills the command in time may still report it late.
+        Outcome::Killed => {
+            let cause = reason.map(|it| it + ", and ").unwrap_or_default();
+            let reason = cause + "the supervisor process did not respond";
+            (status_after(Signal::KILL), reason)
+        }
     };
     report(&format!("no longer leading {}: {reason}", args.name));
     Ok(is_exiting.then_some(code))

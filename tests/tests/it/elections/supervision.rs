@@ -102,8 +102,24 @@ fn when_the_supervisor_and_the_agent_are_frozen() {
     kill_process(supervisor, Signal::STOP).unwrap();
     node.freeze();
     wait_until_gone(command);
+    lead.wait_for("the supervisor process did not respond");
     node.thaw();
     lead.number("pid", 1);
+}
+
+#[test]
+fn a_late_supervisor_does_not_hide_why_the_term_ended() {
+    let (_fleet, node) = start_single();
+    let script =
+        r#"trap 'echo got TERM' TERM; echo "supervisor $PPID"; while :; do sleep 0.1; done"#;
+    let lead = Process::lead(&node, "8s", script);
+    let supervisor = pid(lead.number("supervisor", 0));
+    let _asking = Process::start(&mut node.command(&["leader", "job", "--step-down"]));
+    lead.wait_for("got TERM");
+    kill_process(supervisor, Signal::STOP).unwrap();
+    lead.wait_for(
+        "another client asked for a handover, and the supervisor process did not respond",
+    );
 }
 
 #[test]
