@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use convoke_core::marker::{Marker, MarkerPacket};
 use convoke_core::message::{Message, Rumor};
 use convoke_core::voting::Bootstrap;
 use convoke_core::{
@@ -19,6 +20,8 @@ const PACKETS_MAX: usize = 16;
 const STEP: Duration = Duration::from_millis(400);
 const LOCAL: &str = "alpha1@192.0.2.1";
 const PEERS: [&str; 3] = ["beta2@node.example.org", "c@192.0.2.3", "d@192.0.2.4"];
+/// Only the last of these releases is sent markers.
+const PEER_VERSIONS: [&str; 3] = ["0.1.1", "0.1.2", "0.1.3"];
 
 /// Decodes `input` as one packet, then delivers its parts to an engine.
 pub fn run(input: &[u8]) {
@@ -30,8 +33,8 @@ pub fn run(input: &[u8]) {
     node.step();
 }
 
-/// Packets that the engine sends by itself, and rumors about its members. Unlike recorded packets,
-/// these seeds carry ids that the engine knows.
+/// Packets that the engine sends by itself, rumors about its members, and a marker. Unlike recorded
+/// packets, these seeds carry ids that the engine knows.
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut node = Node::new();
     let mut seeds: Vec<_> = (0..12).flat_map(|_| node.step()).collect();
@@ -45,6 +48,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
         ];
         seeds.extend(rumors.map(|rumor| codec::encode(&packet(rumor))));
     }
+    let (cluster, marker) = (cluster().tag(), Marker { run: 7, index: 1 });
+    seeds.push(codec::encode_marker(&MarkerPacket { cluster, marker }));
     seeds
 }
 
@@ -59,7 +64,9 @@ impl Node {
         let now = Instant::ORIGIN;
         let mut engine = Engine::with_voting(Config::lan(), start, None, Bootstrap::Alone, 1, now);
         for (turn, name) in PEERS.into_iter().enumerate() {
-            let alive = Rumor::Alive(profile(name, turn as u8 + 2));
+            let mut peer = profile(name, turn as u8 + 2);
+            Arc::make_mut(&mut peer).version = PEER_VERSIONS[turn].into();
+            let alive = Rumor::Alive(peer);
             engine.handle_packet(now, &sender(turn), Class::Reliable, packet(alive));
         }
         Self { engine, now }
@@ -69,6 +76,11 @@ impl Node {
         let from = sender(turn);
         if let Ok(Some(vote)) = codec::decode_vote(bytes) {
             self.engine.handle_vote(self.now, &from, vote);
+        } else if let Ok(Some(mut packet)) = codec::decode_marker(bytes) {
+            let encoded = codec::encode_marker(&packet);
+            assert_eq!(codec::decode_marker(&encoded), Ok(Some(packet)));
+            packet.cluster = cluster().tag();
+            self.engine.handle_marker(self.now, &from, packet);
         } else if let Ok(mut packet) = codec::decode(bytes) {
             assert_eq!(codec::decode(&codec::encode(&packet)).as_ref(), Ok(&packet));
             packet.cluster = cluster().tag();
@@ -98,9 +110,13 @@ impl Node {
         while let Some((_, vote)) = self.engine.poll_vote() {
             sent.push(codec::encode_vote(&vote));
         }
+        while let Some((_, marker)) = self.engine.poll_marker() {
+            sent.push(codec::encode_marker(&marker));
+        }
         for bytes in &sent {
             codec::decode(bytes).expect("the engine sends only valid packets");
             codec::decode_vote(bytes).expect("the engine sends only valid votes");
+            codec::decode_marker(bytes).expect("the engine sends only valid markers");
         }
         sent
     }
