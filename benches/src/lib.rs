@@ -1,8 +1,8 @@
 //! Convoke's benchmarks.
 //!
 //! [`convergence`], [`fleet`], [`capacity`], [`elections`], [`http`] and [`services`] measure real
-//! nodes on one shared harness. [`proof`] measures simulated clusters. [`crowd`], [`comparison`] and [`pair`] are
-//! the fixtures of the hot paths, whose [`instructions`] are also counted.
+//! nodes on one shared harness. [`proof`] measures simulated clusters. [`crowd`], [`comparison`]
+//! and [`pair`] are the fixtures of the hot paths, whose [`instructions`] are also counted.
 
 pub mod capacity;
 #[cfg(feature = "chitchat")]

@@ -211,9 +211,9 @@ impl Agent {
         }
     }
 
-    /// Completes when this node is downed. A down state from before the start does not count,
-    /// because exiting would only cause another restart. Such a node waits for the partition to
-    /// end.
+    /// Completes when this node is downed. It does not complete for a node that was already down
+    /// when this process started, because exiting would only cause another restart. Such a node
+    /// waits for the partition to end.
     async fn downed(node: Node) {
         let goes_down = |view: &View| view.down().is_some_and(|down| !down.resumed);
         if node.wait_for(goes_down).await.is_none() {
@@ -262,8 +262,8 @@ impl Agent {
             error!("cannot apply the security settings, keeping the current ones: {error}");
         }
         self.node.set_autoclean(reloaded.cluster.autoclean.0).await;
-        // A new discovery strategy takes effect only at a restart. Until then, it must not end the
-        // node's wait for its seeds.
+        // Without `cluster.expect`, the bootstrap mode depends on the discovery strategy. A new strategy
+        // takes effect only at a restart, so until then it must not end the node's wait for its seeds.
         if reloaded.cluster.expect.is_some()
             || reloaded.cluster.discovery == running.cluster.discovery
         {
@@ -271,8 +271,8 @@ impl Agent {
         }
     }
 
-    /// A tag may move between `node.tags` and a check in either direction, so tags that fail to
-    /// apply are applied again after the checks have been reloaded.
+    /// A reload may move a tag from `node.tags` to a check, or the other way. So `node.tags` is
+    /// applied before the checks are reloaded and, if that fails, again afterwards.
     async fn reload_tags_and_checks(&mut self, reloaded: &Settings) {
         let (before, configured) = (self.node.tags(), reloaded.tags());
         let mut applied = self.node.set_configured_tags(configured.clone()).await;
@@ -325,8 +325,9 @@ impl Agent {
         }
     }
 
-    /// Drains the node, leaves the cluster and closes everything. A downed node only lets its handlers
-    /// finish: if it left, the rest of its side would count a smaller cluster.
+    /// Drains the node, leaves the cluster and closes everything. A downed node (`is_graceful` is
+    /// false) lets its handlers finish, but neither drains nor leaves: a leave would shrink the
+    /// cluster size that the rest of its side counts.
     async fn end(self, is_graceful: bool) {
         let deadline = tokio::time::Instant::now() + self.drain_timeout;
         drop(self.checks);

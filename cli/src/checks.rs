@@ -1,4 +1,5 @@
-//! Health checks: probes at an interval, whose results are damped into a state.
+//! Health checks. Each runs a probe at an interval, and derives its state from the results, with
+//! flap damping.
 //!
 //! Each check has its own task, so a probe that hangs delays nothing else. The agent runs the
 //! [`Configured`] ones, and `run` and `lead` run a [`Group`] in their own process.

@@ -14,8 +14,8 @@ use convoke_core::{
 
 /// The gossip port of every member.
 pub(super) const PORT: u16 = 4371;
-/// The length of a probe slot of `Ping::taken`, in the unit of `Ack::turn`. `FIRST_SLOT` is the
-/// earliest slot that an ack offers.
+/// The length of one probe slot (one bit of `Ping::taken`), in the 10 ms units of `Ack::turn`.
+/// `FIRST_SLOT` is the earliest slot that an ack offers.
 const SLOT_TURNS: u16 = 35;
 const FIRST_SLOT: u32 = 3;
 const CLUSTER_NAME: &str = "convoke";
@@ -128,7 +128,8 @@ impl Cluster {
         }
     }
 
-    /// The engine does not see the agent as its neighbor, so acks get their `turn` here.
+    /// Returns the engine's outgoing packets, encoded. Sets `turn` in each ack, because the engine
+    /// offers probe slots only to its own neighbors.
     fn take_packets(&mut self, turn: u16) -> Vec<(Target, Class, Vec<u8>)> {
         if let Some(revision) = self.engine.unstored_votes() {
             self.engine.votes_stored(self.now(), revision);
@@ -158,7 +159,8 @@ impl Cluster {
     }
 }
 
-/// Schedules the agent's next probe as a neighbor would: in the first free slot with a margin.
+/// Schedules the agent's next probe as a neighbor would: in the first free slot whose adjacent
+/// slots are free too.
 fn next_turn(taken: u32) -> u16 {
     let free = !(taken | taken << 1 | taken >> 1) & u32::MAX << FIRST_SLOT;
     match taken {

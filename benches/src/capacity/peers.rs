@@ -41,7 +41,8 @@ impl Peers {
         tokio::spawn(async move {
             while let Some(incoming) = accepting.accept().await {
                 let (peers, secret) = (serving.clone(), secret.clone());
-                // Every connection ends with an error, and the agent opens another if it needs one.
+                // The result is ignored: every connection ends with an error, and the agent opens
+                // another if it needs one.
                 tokio::spawn(async move { peers.accept(incoming, &secret).await });
             }
         });

@@ -24,7 +24,7 @@ const MISSED_ONE_IN: u32 = 1000;
 const CHURN_ONE_IN: u32 = 100;
 const SCRAPES: u32 = 100;
 
-/// Waits have no time limit: the watchdog ends the run.
+/// Runs all steps. No wait has a time limit, because the watchdog ends a run that hangs.
 pub(super) fn run(launcher: &Launcher, members: u32, duration: Duration) -> anyhow::Result<()> {
     let cluster = Cluster::new(members);
     let seed = format!("{}:{PORT}", cluster::address(0));

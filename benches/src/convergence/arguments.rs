@@ -147,8 +147,8 @@ impl Arguments {
         }
         times.join = self.join_within.map_or(times.join, Duration::from_secs);
         times.idle = self.idle.map_or(times.idle, Duration::from_secs);
-        // All engines idle for a whole multiple of the longest full sync interval. They first
-        // settle for at least `FULL_SYNC_INTERVAL`, so that full syncs have begun.
+        // For all engines, the idle time is rounded up to a multiple of the longest interval between full
+        // syncs. The engines first settle for at least `FULL_SYNC_INTERVAL`, so that full syncs have begun.
         let intervals = self
             .subjects()
             .filter_map(|it| it.full_sync_interval(nodes));
@@ -169,8 +169,8 @@ impl Arguments {
             } else {
                 at_once
             },
-            // Idle nodes share one thread, as a node in the agent has only one. A cluster that is
-            // too large to join at once needs all cores.
+            // Idle nodes share one thread, because the agent also runs its node on one thread. A
+            // cluster that is too large to join at once needs all cores.
             one_thread: figure == Figure::Idle && at_once >= nodes,
             seed: self.seed.wrapping_add(round),
             times,

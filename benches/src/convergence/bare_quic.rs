@@ -23,7 +23,7 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(1400);
 /// Pings are sent at multiples of this, the length of Convoke's probe slots.
 const SLOT: Duration = Duration::from_millis(350);
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
-/// From this size on, a Convoke node has 10 connections. Among 16 nodes it has 8.
+/// The cluster size from which a Convoke node has 10 connections. In a cluster of 16 it has 8.
 const LARGE: usize = 64;
 /// The fanout of a leave message. Convoke sends a little more than three leave messages per node.
 const FANOUT: usize = 3;

@@ -47,7 +47,7 @@ impl Subject for Convoke {
     async fn join(node: Node, seed: Node) -> anyhow::Result<()> {
         let joined = node.join(&Peer::Address(seed.gossip_address())).await;
         match joined {
-            // The node is a member, and goes on learning of the others.
+            // After these errors the node is a member, and learns the rest of the member list later.
             Err(JoinError::Cluster(Refused::AlreadyInCluster | Refused::Incomplete(_))) => Ok(()),
             joined => Ok(joined?),
         }

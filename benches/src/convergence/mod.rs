@@ -1,8 +1,8 @@
 //! Measures how long real nodes take to learn of a change, and what they cost.
 //!
 //! Each round applies one `Figure` to a new cluster of one `Engine`, in its own process and network
-//! namespace, so that memory is counted from zero. Times are those of the nodes' own events.
-//! `benches/README.md` describes the method.
+//! namespace, so that memory is counted from zero. Times are taken from the events that the nodes
+//! emit. `benches/README.md` describes the method.
 
 mod arguments;
 mod bare_quic;

@@ -21,7 +21,8 @@ pub(super) trait Subject: Send + Sync + 'static {
     /// A handle to a running node.
     type Node: Clone + Send + Sync + 'static;
 
-    /// Starts a node on its own, at the watcher's address. Its events go to the watcher at once.
+    /// Starts node number `watcher.observer()`, without joining a cluster. Its events go to
+    /// `watcher` without delay.
     fn start(&self, watcher: Watcher) -> impl Future<Output = anyhow::Result<Self::Node>> + Send;
 
     fn join(node: Self::Node, seed: Self::Node) -> impl Future<Output = anyhow::Result<()>> + Send;

@@ -17,7 +17,7 @@ pub(super) struct Task {
     pub(super) nodes: usize,
     /// The number of nodes that join at the same time.
     pub(super) at_once: usize,
-    /// Whether nodes that share a process share one thread, instead of one per core.
+    /// Whether the nodes of one process all run on a single thread. Otherwise there is a thread per core.
     pub(super) one_thread: bool,
     /// Selects the affected nodes.
     pub(super) seed: u64,
@@ -49,8 +49,8 @@ impl Times {
         partition: Duration::from_secs(60),
     };
 
-    /// For the largest size that has targets. At that size, work deferred during the join saturates
-    /// the host for another 20 s.
+    /// The times for the largest cluster that has targets. It settles for longer, because work
+    /// deferred during the join saturates the host for another 20 s.
     pub(super) const LARGE: Self = Self {
         join: Duration::from_secs(300),
         settle: Duration::from_secs(60),

@@ -14,7 +14,7 @@ use crate::harness::program::in_path;
 
 const POLL: Duration = Duration::from_millis(50);
 
-/// Its processes end with the namespace.
+/// A running etcd cluster. Its processes end with the benchmark's PID namespace.
 pub(super) struct Etcd {
     client: PathBuf,
     ip: PathBuf,

@@ -52,7 +52,7 @@ enum Fault {
     Crash,
     /// The same, and then the server restarts.
     Restart,
-    /// Its server is cut off from the others, without any error.
+    /// The leading client's server is cut off from the other servers. Packets are dropped silently.
     Partition,
 }
 
@@ -75,7 +75,7 @@ impl Fault {
         }
     }
 
-    /// A fixed limit for Convoke's takeover time, which must also not exceed etcd's.
+    /// A fixed limit for Convoke's takeover time. If etcd is faster than this, etcd's time is the limit.
     fn goal_ms(self) -> f64 {
         match self {
             Self::Kill => 100.0,

@@ -10,19 +10,20 @@ use rustix::process::Signal;
 use crate::harness::agent::{Agent, Launcher};
 use crate::harness::log::{Log, Status};
 
-/// All logs are read at an interval of this time multiplied by the number of agents. That interval
-/// is the resolution of measured times.
+/// Multiplied by the number of agents, this gives the interval at which all logs are read. That
+/// interval is the resolution of measured times.
 const POLL_PER_AGENT: Duration = Duration::from_micros(50);
 const POLL_MIN: Duration = Duration::from_millis(2);
 
 /// Agents are numbered from 0, which is the seed.
 pub(super) struct Agents {
     launcher: Launcher,
-    /// If set, `start` waits only for the seed, and not for other agents.
+    /// If set, `start` returns without waiting for the agent to run, unless that agent is the seed.
     burst: bool,
     members: BTreeMap<usize, Member>,
     running: HashSet<usize>,
-    /// Agents that were stopped at some time and that others may still rightly declare failed.
+    /// Agents that are stopped, or have restarted since the fleet last converged. A failure event
+    /// about one of them does not count as false.
     excused: HashSet<usize>,
     failures: u64,
     false_failures: u64,

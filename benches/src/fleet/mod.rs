@@ -1,8 +1,9 @@
 //! Measures agents as they are deployed: one process per node, with default settings and log files.
 //!
-//! Each subject and size runs through all `phases` once per round, in its own network and PID namespace and at
-//! the lowest priority. A watchdog ends the namespace, and so every agent, at the deadline. Figures
-//! are reported as they are measured, so a run that is cut short keeps its earlier ones.
+//! There is one fleet for each subject and size. It runs through all `phases` once per round, in
+//! its own network and PID namespace and at the lowest priority. A watchdog ends the namespace, and
+//! so every agent, at the deadline. Figures are reported as they are measured, so a run that is cut
+//! short keeps its earlier ones.
 
 mod agents;
 mod phases;

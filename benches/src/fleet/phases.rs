@@ -17,10 +17,10 @@ const KILLS: usize = 5;
 const WAVES: usize = 8;
 /// Time between two replacements under churn.
 const CHURN_INTERVAL: Duration = Duration::from_secs(1);
-/// Covers deferred work: the last vote on new voters, and the idle timeout of unused connections.
+/// Time for deferred work to finish: the last change of the voters, and closing unused connections.
 const SETTLE_TIME: Duration = Duration::from_secs(30);
-/// Busy threads per core during starvation. The scheduler gives each thread the weight of 68
-/// agents, which run at the lowest priority.
+/// Busy threads per core during starvation. Agents run at the lowest priority, so the scheduler
+/// gives one such thread as much CPU as 68 agents.
 const BUSY_THREADS_PER_CORE: usize = 16;
 /// The period over which traffic is measured before and after starvation.
 const TRAFFIC_WINDOW: Duration = Duration::from_secs(5);

@@ -29,7 +29,8 @@ const READY_POLL: Duration = Duration::from_millis(50);
 const CONFIG: &str = "convoke.toml";
 /// A fixed key is safe, because the agents' traffic never leaves their network namespace.
 const SERF_KEY: &str = "Y29udm9rZS1mbGVldC1iZW5jaG1hcmstb25seS1rZXk=";
-/// Joins the seed, after which `global` completes the mesh, and logs each change.
+/// The Erlang program of a node. It connects to the seed and logs each membership change. Erlang's
+/// `global` module connects it to the other nodes.
 const ERLANG_AGENT: &str = r#"
     ok = net_kernel:monitor_nodes(true),
     io:format("Erlang node running~n"),
@@ -79,7 +80,8 @@ pub(crate) struct Launcher {
     pub(crate) program: PathBuf,
     /// Holds the secret, and each agent's data directory and log file.
     pub(crate) folder: PathBuf,
-    /// Agents run at the lowest priority, and Serf encrypts and keeps a snapshot as Convoke does.
+    /// If set, agents run at the lowest priority. Serf then also encrypts its traffic and stores
+    /// its state, as Convoke does.
     pub(crate) fleet: bool,
     /// Whether Convoke's HTTP listener is on.
     pub(crate) http: bool,
@@ -243,7 +245,7 @@ impl Launcher {
                 .args(["-seed", seed.context("an Erlang node needs a seed")?])
                 .args(["-kernel", "inet_dist_use_interface"])
                 .arg(format!("{{{}}}", ip.to_string().replace('.', ",")))
-                // Otherwise a node that lags in a boot is disconnected, and never dials again.
+                // Otherwise a node that lags while the fleet boots is disconnected, and never dials again.
                 .args(["-kernel", "prevent_overlapping_partitions", "false"])
                 .args(["-eval", ERLANG_AGENT]),
         };

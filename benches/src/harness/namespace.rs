@@ -1,8 +1,8 @@
 //! Runs a measurement in its own network and PID namespace, and ends it at a deadline.
 //!
-//! The program starts itself again, with a task in its environment. That process is the first of
-//! the namespace, so the kernel kills its agents when it exits. It sends each record on stdout as
-//! soon as it is measured, so a run that is cut short keeps its earlier records.
+//! The program starts itself again, with a task in its environment. The new process is PID 1 of the
+//! namespace, so when it exits, the kernel kills the agents that it has started. It sends each record on
+//! stdout as soon as it is measured, so a run that is cut short keeps its earlier records.
 
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::os::unix::process::CommandExt as _;

@@ -22,7 +22,8 @@ pub(crate) fn in_path(name: &str, package: &str) -> anyhow::Result<PathBuf> {
     found.with_context(|| format!("cannot find {name}: install {package}"))
 }
 
-/// The `convoke` of `--program`, or else the one beside this executable, after an optional build.
+/// The path of the `convoke` program: `given` (from `--program`), or else the one beside this
+/// executable. With `build`, Cargo builds the latter first.
 pub(crate) fn convoke(given: Option<&Path>, build: bool) -> anyhow::Result<PathBuf> {
     if let Some(path) = given {
         let name = path.display();

@@ -11,7 +11,8 @@ use tokio::time::{interval, sleep};
 use crate::harness::agent::{request, response};
 
 const STALLED_CLIENTS: u32 = 1000;
-/// Clients connect over this period, and wait as long to reconnect after an eviction.
+/// The clients' first connections are spread over this period. An evicted client also waits this
+/// long before it reconnects.
 pub(super) const RAMP: Duration = Duration::from_secs(1);
 const SCRAPE_INTERVAL: Duration = Duration::from_millis(100);
 

@@ -3,8 +3,8 @@
 use super::simulate::{Outcome, Percentiles};
 use crate::harness::record::NEVER;
 
-/// Times are in milliseconds. A reading of times shows their median and maximum, unless its name
-/// says otherwise.
+/// The figure that a row takes from a simulation's result. Times are in milliseconds, and are shown
+/// as median and maximum unless the variant's name ends in `P99` or `Max`.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Reading {
     Known,
@@ -64,7 +64,7 @@ impl Reading {
         }
     }
 
-    /// A limit, without the trailing zeros of a measurement.
+    /// Formats a limit like a measurement, but without trailing zeros.
     pub(super) fn limit(self, value: f64) -> String {
         let amount = self.amount(value);
         let (number, unit) = amount.split_at(amount.find(' ').unwrap_or(amount.len()));

@@ -18,7 +18,7 @@ pub(super) const GROUPS: [Group; 9] = [
     ("Across four regions, round trips of up to 290 ms", regions),
 ];
 
-/// Nodes and seeds in the full table, then with `--quick`.
+/// Two pairs of node count and seed count: one for the full table, and one for `--quick`.
 type Scale = [(usize, u64); 2];
 
 const SMALL: Scale = [(128, 40), (32, 10)];
@@ -253,8 +253,8 @@ fn partitions(plan: &mut Plan) {
     let minutes = plan.pick([30, 5]);
     let long = (format!("{minutes} minutes"), minutes);
     let short = ("60 s".to_owned(), 1);
-    // The last number of each entry is the seed count, in the full table, for partitions whose
-    // sides find each other again by chance.
+    // In some partitions the sides find each other again by chance. The last number of each entry
+    // is the seed count that the full table uses for those.
     let series = [
         (&short, [(256, 5), (48, 2)], 5),
         (&short, [(1000, 5), (100, 1)], 5),
@@ -305,7 +305,8 @@ fn storms(plan: &mut Plan) {
     let what = "all join one node, without CPU costs: convergence";
     plan.row(what, free, Known, &[Below(1000.0)]);
     let what = "all join one node: sent by the busiest node, max";
-    // Besides its grants, the seed sends the whole list to about one joiner in seven, in anti-entropy.
+    // Besides answering each join, the seed sends the whole member list to about one joiner in
+    // seven during anti-entropy.
     plan.row(what, join, BusiestBytes, &[AtMost(9e6)]);
     let what = "all restart within a second: convergence after the first stop";
     plan.row(what, restart, Healed, &[AtMost(3000.0)]);

@@ -52,8 +52,8 @@ impl Arrivals {
     }
 
     /// Calls `send(node, name)` to send each round's message. Returns, for each round, the time
-    /// until the last node has the message. That time starts at the instant that `send` returns, or
-    /// at the first arrival if it returns `None`.
+    /// until the last node has the message. That time is measured from the `Instant` in the result
+    /// of `send`, or from the first arrival if the result is `None`.
     pub(super) async fn rounds(
         mut self,
         scale: &Scale,

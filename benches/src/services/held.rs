@@ -26,8 +26,8 @@ const RUN: [&str; 7] = [
     "echo $$; exec sleep 60",
 ];
 
-/// The time from killing the command of `convoke run` with SIGKILL until no agent lists that
-/// command's node as an owner.
+/// Kills the command under `convoke run` with SIGKILL, and measures the time until no agent lists
+/// an owner with the tag that it held.
 pub(super) async fn measure(launcher: &Launcher, scale: &Scale) -> anyhow::Result<Vec<Duration>> {
     let agents = Arc::new(launcher.cluster(0..scale.load_nodes).await?);
     let arrivals = Arrivals::new(agents.len());

@@ -1,4 +1,5 @@
-//! Measures keys, events and held tags against their targets. `benches/docs/services.md` describes the method.
+//! Measures keys, events and held tags against their targets. `benches/docs/services.md` describes
+//! the method.
 
 mod arrivals;
 #[cfg(feature = "chitchat")]

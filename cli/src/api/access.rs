@@ -44,8 +44,9 @@ pub(super) struct Caller {
 }
 
 impl Caller {
-    /// A TCP client before its first request. Both ends of a local connection are on loopback. The
-    /// source alone proves nothing: a sidecar forwards remote requests from 127.0.0.6 to the pod's address.
+    /// A TCP client before its first request. It counts as local only if both ends of the
+    /// connection are on loopback. The source alone proves nothing: a sidecar forwards remote
+    /// requests from 127.0.0.6 to the pod's address.
     pub(super) fn over_tcp(source: SocketAddr, destination: Option<SocketAddr>) -> Self {
         let is_loopback = |end: SocketAddr| end.ip().to_canonical().is_loopback();
         Self {

@@ -4,9 +4,9 @@
 //! the lease will last for a stated time. The client ends its work within that time, measured on its own
 //! clock, whatever happens to the node.
 //!
-//! Invariant: a lease is released only when its client has resigned or every promise has run out.
-//! Tokens are public, so the client identifies itself by a random id. The id begins with the
-//! grant's key, so the client can resign even after the agent has restarted.
+//! Invariant: a lease is released only when its client has resigned or every promise has run out. Fencing
+//! tokens are public, so the client identifies itself by a random id. The id begins with the key that
+//! releases the grant (`Leadership::key`), so the client can resign even after the agent has restarted.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -73,8 +73,8 @@ pub(super) enum Resignation {
 enum Request {
     /// Gets no reply if the lease is lost.
     Renew(oneshot::Sender<Duration>),
-    /// Gets no reply if the lease was lost, because the `Leadership` guard may not release a lost
-    /// lease.
+    /// Gets no reply if the lease was lost. Dropping the `Leadership` guard might not release a
+    /// lost lease, so the caller then has to release it by its key.
     Resign(oneshot::Sender<()>),
     StepDown(oneshot::Sender<()>),
 }
@@ -121,13 +121,14 @@ impl Campaigns {
         updates
     }
 
-    /// Promises the time that the lease has left. `None` if the grant has ended or has another id.
+    /// Returns the time that the lease has left, which is a promise to the client. `None` if the
+    /// grant has ended or `id` is not its holder's.
     pub(super) async fn renew(&self, grant: &GrantId, id: &str) -> Option<Duration> {
         let holder = self.holder(grant).filter(|holder| holder.id == id)?;
         holder.request(Request::Renew).await
     }
 
-    /// Releases the lease for its holder. Any other caller only asks the holder to step down.
+    /// Releases the lease if `id` is the holder's. Otherwise only asks the holder to step down.
     pub(super) async fn resign(&self, grant: &GrantId, id: Option<&str>) -> Resignation {
         let Some(holder) = self.holder(grant) else {
             return Resignation::NotHeld;
@@ -197,8 +198,9 @@ impl Campaigns {
         }
     }
 
-    /// Why a campaign waits. A reason that usually ends within a round trip is an `Err`, and is not
-    /// reported at once: a client that tries only once gives up at the first reason that it gets.
+    /// Why a campaign waits. Returns `Err` for an obstacle that usually clears within a round trip.
+    /// Such an obstacle is not reported at once, because a client that tries only once gives up at
+    /// the first `waiting` event.
     fn obstacle(&self, node: &Node, name: &ElectionName) -> Result<String, WaitReason> {
         if self.holders.borrow().keys().any(|(held, _)| held == name) {
             return Ok("another client of this node leads".into());

@@ -62,7 +62,8 @@ pub(super) struct Connections {
     open: Vec<(Server, watch::Receiver<Activity>)>,
     /// A file descriptor that is held in reserve, and closed when the process runs out of descriptors.
     spare: Option<File>,
-    /// Whether an error of the listener has been logged since it last had its spare descriptor.
+    /// Whether an `accept` error has been logged. Reset when a client is accepted without first
+    /// freeing a descriptor.
     has_warned: bool,
 }
 
@@ -233,7 +234,8 @@ async fn serve_http(
             let content_type = response.headers().get(header::CONTENT_TYPE);
             let is_stream = content_type.is_some_and(|value| value == "text/event-stream");
             let busy = is_stream.then_some(busy);
-            // The body owns this closure, so an event stream stays busy until it ends.
+            // The body owns this closure and with it `busy`, so the connection of an event stream
+            // stays busy until the stream ends.
             let hold = move |error: axum::Error| {
                 let _busy = &busy;
                 error

@@ -35,7 +35,7 @@ pub(super) struct Listener {
 
 /// Publishes the local node's listener.
 pub(super) fn advertise(node: &Node, address: SocketAddr, is_https: bool) {
-    // In this order, a member that finds the address also finds its scheme.
+    // `TLS_SERVICE` is advertised first, so that a member that finds the address also finds its scheme.
     node.advertise_service(TLS_SERVICE, is_https.then_some(address));
     node.advertise_service(SERVICE, Some(address));
 }
@@ -101,7 +101,7 @@ async fn look_up(node: &Node, member: MemberView, previous: Option<Entry>) -> (N
         .map_or(RETRY_MIN, |delay| RETRY_MAX.min(delay * 2));
     let (address, retry_after) = match listener(node, &member).await {
         Ok(Some(address)) => (Some(address), None),
-        // A starting agent joins its cluster before it opens its listener.
+        // Ask again later, because a starting agent joins its cluster before it opens its listener.
         Ok(None) => (None, Some(backoff)),
         Err(_) => (previous.and_then(|entry| entry.address), Some(backoff)),
     };

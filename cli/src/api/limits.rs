@@ -25,7 +25,7 @@ const BODY_BYTES_MAX: usize = 64 * 1024;
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Memory that the unread responses of one role may hold.
 const RESPONSES_BYTES_MAX: usize = 32 << 20;
-/// Responses up to this size are bounded by the number of connections instead.
+/// Responses up to this size are not charged to that budget. The connection limit bounds their memory.
 pub(super) const SMALL_RESPONSE_BYTES: usize = 64 << 10;
 
 /// The connections that one listener may hold: a quarter of the current limit on open files. Both
@@ -83,8 +83,8 @@ impl Default for ResponseLimits {
     }
 }
 
-/// Middleware that charges a response to the budget until it is sent. It never refuses the
-/// response to a change, which has already taken effect.
+/// Middleware that charges a response to the budget until it is sent. Only responses to reads are charged:
+/// the response to a write must not be refused, because the write has already taken effect.
 pub(super) async fn charge_response(
     State(limits): State<ResponseLimits>,
     Extension(caller): Extension<Caller>,
@@ -113,8 +113,8 @@ pub(super) async fn charge_response(
             let _permit = &permit;
             error
         })),
-        // The connection drops a buffered body at once but keeps its bytes, so the bytes own the
-        // permit.
+        // The connection drops a buffered body at once, but keeps its bytes until they are sent. So
+        // the permit is attached to the bytes.
         None => {
             let bytes = body
                 .collect()

@@ -1,4 +1,5 @@
-//! The body of `GET /metrics`: the library's metrics, and those of discovery, HTTPS, DNS, checks, logging and the process.
+//! The body of `GET /metrics`: the library's metrics, and those of discovery, HTTPS, DNS, checks,
+//! logging and the process.
 
 mod process;
 

@@ -105,9 +105,9 @@ fn guarded_routes(service: Service, extra: Router) -> Router {
         .layer(map_response(restrict_browsers))
 }
 
-/// A reverse proxy may serve the API under a sub-path, so its clients get a relative `Link`. By
-/// default nginx adds no proxy header, so it is recognized by an HTTP/1.0 request with a
-/// `Connection` header.
+/// Makes the `Link` header relative for a proxied request, because the proxy may serve the API
+/// under a sub-path. By default nginx adds no proxy header, so an HTTP/1.0 request with a
+/// `Connection` header also counts as proxied.
 async fn relative_links(request: Request, next: Next) -> Response {
     let headers = request.headers();
     let has = |name: &&str| headers.contains_key(*name);

@@ -136,7 +136,8 @@ impl Tls {
         self.state.send_modify(|state| match loaded {
             Ok(certificate) => {
                 is_new = state.failure.take().is_some();
-                // A new configuration also forgets the sessions of the former certificate.
+                // Replacing the `ServerConfig` also discards its TLS sessions, so it is replaced
+                // only if the chain has changed.
                 if certificate.chain != state.certificate.chain {
                     (state.certificate, is_new) = (certificate, true);
                 }

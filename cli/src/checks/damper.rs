@@ -12,7 +12,7 @@ use crate::model::holds::CheckState;
 
 /// The least time from the second fall to the recovery.
 const HOLD_DOWN_MIN: Duration = Duration::from_secs(2);
-/// The longest delay. A check that has passed for this long has its earlier falls forgiven.
+/// The longest delay. Once a check has passed for this long, its earlier falls no longer count.
 const HOLD_DOWN_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]

@@ -62,15 +62,15 @@ impl Reports {
         self.0.borrow_and_update().clone()
     }
 
-    /// Waits until a state differs from [`Self::latest`].
+    /// Waits until the state of a check has changed since the last call of [`Self::latest`].
     pub(crate) async fn changed(&mut self) {
         if self.0.changed().await.is_err() {
             pending::<()>().await;
         }
     }
 
-    /// Waits until all checks pass, or one is failing or damped. Returns that check's report as the
-    /// error.
+    /// Returns `Ok` once all checks pass. If a check is failing or damped first, returns its report
+    /// as the error.
     pub(crate) async fn settled(&mut self) -> Result<(), CheckReport> {
         loop {
             let mut others = self.latest();

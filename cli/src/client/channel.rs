@@ -25,7 +25,8 @@ use crate::model::problem::Problem;
 
 /// Time limit for a `GET`, or for the headers of a stream.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time limit for a `POST`. A join takes up to 10 s, after up to 8 s of preparation.
+/// Time limit for a request that changes something, or that reads keys. A join takes up to 10 s,
+/// after up to 8 s of preparation.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(25);
 /// The largest response that is read into memory, enough for 100,000 members.
 const BODY_BYTES_MAX: usize = 512 << 20;
@@ -73,7 +74,7 @@ impl Channel {
         }
     }
 
-    /// Uses the [`Self::authorization`] of another channel.
+    /// Sets the `Authorization` header. `header` comes from [`Self::authorization`] of another channel.
     pub(crate) fn authorized(mut self, header: Option<&str>) -> Self {
         if let Self::Remote(remote) = &mut self {
             remote.authorization = header.and_then(|it| it.parse().ok());
@@ -208,7 +209,7 @@ impl Channel {
         headers.insert(header::HOST, host.parse()?);
         headers.extend(authorization.map(|value| (header::AUTHORIZATION, value)));
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-        // A connection error also fails the request.
+        // The task's result is ignored, because a connection error also fails the request.
         tokio::spawn(connection);
         Ok(sender.send_request(request).await?)
     }

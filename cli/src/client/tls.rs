@@ -36,7 +36,8 @@ impl Connector {
         let trusted = match ca_file {
             Some(path) => Pem::read(path)
                 .and_then(|pem| pem.certificates())
-                // The message already includes its source, which a context would repeat.
+                // The error's message already includes its cause, so `.context()` would print the
+                // cause twice.
                 .map_err(|error| anyhow!("cannot use {}: {error}", path.display()))?,
             None => rustls_native_certs::load_native_certs().certs,
         };
@@ -107,8 +108,8 @@ fn is_ca(error: &Error) -> bool {
         if matches!(other.0.downcast_ref(), Some(webpki::Error::CaUsedAsEndEntity)))
 }
 
-/// The usual verification, except that a server may present a trusted certificate itself:
-/// `openssl req -x509` marks a self-signed certificate as a CA.
+/// The usual verification, except that the server's own certificate may be marked as a CA if it is
+/// one of the trusted certificates. `openssl req -x509` marks self-signed certificates that way.
 #[derive(Debug)]
 struct Verifier {
     chains: Arc<WebPkiServerVerifier>,

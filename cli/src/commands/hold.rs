@@ -19,7 +19,7 @@ use crate::model::holds::{CheckReport, HoldEvent, HoldRequest, HoldUpdate};
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Delay before reconnecting after a refusal, such as a conflict with another tag.
 const REFUSED_RETRY_DELAY: Duration = Duration::from_secs(1);
-/// Updates sent per TTL, so that three in a row may be late.
+/// Updates sent per TTL. An update may be late by up to three intervals before the hold expires.
 const UPDATES_PER_TTL: u32 = 4;
 /// How long the node may take to send the first event.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);

@@ -40,7 +40,7 @@ pub(super) async fn run(client: &Client, targets: &[Target]) -> anyhow::Result<D
         return outcome;
     };
     match refusal(&error).map(|exit| exit.problem.as_deref()) {
-        // The local node did not respond, or the join took effect.
+        // No diagnosis is needed: either the local node did not respond, or the join took effect.
         None | Some(Some("incomplete" | "not-persisted")) => return Err(error),
         Some(Some("unreachable" | "timeout")) => {}
         // Diagnose again, because the target may have been silent when the early diagnosis ran.

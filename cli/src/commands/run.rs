@@ -1,7 +1,8 @@
 //! `convoke run`: holds tags while a command runs and its checks pass.
 //!
 //! The command runs under the supervisor of [`lead`](super::lead), without a deadline. So the
-//! command outlives the agent, and ends with this process, whose connection holds the tags.
+//! command keeps running if the agent stops, but ends if this process ends. The tags are held by
+//! this process's connection to the agent.
 
 use std::collections::BTreeMap;
 use std::path::Path;

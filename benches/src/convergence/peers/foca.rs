@@ -22,7 +22,7 @@ use crate::harness::{self, log::Status};
 const PORT: u16 = 7946;
 /// The same as Convoke's receive buffer.
 const SOCKET_BUFFER_BYTES: usize = 4 << 20;
-/// A node gets only a join and a leave.
+/// The capacity of a node's command queue. The only commands are join and leave.
 const COMMANDS_MAX: usize = 4;
 const JOIN_TIMEOUT: Duration = Duration::from_secs(1);
 

@@ -140,7 +140,8 @@ pub(in crate::api) async fn force_leave(
         )),
         Ok(removal) => {
             persist(&service.node, "removal").await?;
-            // A running member is told directly, and does not come back.
+            // No warning is needed for a running member: it is told of its removal directly, and
+            // does not come back.
             let note = unpropagated_warning(&service.node).filter(|_| !hears);
             let warning = (removal == Removal::Asserted).then(|| ASSERTION.to_owned());
             Ok(done(true, note.into_iter().chain(warning).collect()))

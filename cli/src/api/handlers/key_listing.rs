@@ -94,7 +94,8 @@ fn weak(entries: &[Arc<Entry>]) -> vec::IntoIter<Weak<Entry>> {
 
 /// The position after which a listing continues.
 enum Cursor {
-    /// Every entry with this key, whoever owns it. No key is empty.
+    /// After every entry with this key, whoever owns it. An empty string means the start, because
+    /// no key is empty.
     Name(String),
     Entry(Key),
 }

@@ -17,9 +17,9 @@ use crate::model::problem::Problem;
 /// A chunk ends as soon as an item brings it to this size.
 const CHUNK_BYTES: usize = SMALL_RESPONSE_BYTES;
 
-/// Reduces sorted `items` to the first `limit` that are `after` the request's cursor, and returns
-/// the page's headers. `cursor` returns the query parameters that resume the listing after an item.
-/// Their names must start with `after`.
+/// Reduces the sorted `items` to one page, and returns the page's headers. The page holds the first
+/// `limit` items for which `after` is true. `cursor` returns the query parameters that resume the
+/// listing after an item; the names of those parameters must start with "after".
 pub(super) fn paginate<T>(
     uri: &Uri,
     items: &mut Vec<T>,

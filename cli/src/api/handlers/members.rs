@@ -109,7 +109,8 @@ fn describe(node: &Node, member: &MemberView) -> Member {
     Member::of(member, node.rtt(&member.name))
 }
 
-/// Suggests members that differ only in the host, since a bare name means this host.
+/// The error for an unknown name. It suggests members whose names differ only in the host part,
+/// because a name given without a host means `name@127.0.0.1`.
 pub(super) fn not_a_member(node: &Node, name: &NodeName) -> Problem {
     let view = node.view();
     let similar: Vec<&str> = view

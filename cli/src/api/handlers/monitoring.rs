@@ -75,7 +75,8 @@ fn labels(view: &View, member: &MemberView, is_https: bool) -> BTreeMap<String, 
     ]);
     let tags = member.tags().iter();
     labels.extend(tags.map(|(key, value)| label(&format!("tag_{key}"), value)));
-    // Without the label, the job's own scheme applies, as behind a TLS proxy.
+    // Plain HTTP gets no label, so that the scrape job's own scheme applies. That may be HTTPS if
+    // the member is behind a TLS proxy.
     labels.extend(is_https.then(|| ("__scheme__".into(), "https".into())));
     labels
 }

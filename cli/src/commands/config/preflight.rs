@@ -2,7 +2,8 @@
 //! files. It runs the same checks as `start`.
 //!
 //! A configuration is often checked on another host or as another user. So a file that cannot be
-//! read here is only a warning, and so is a mismatch with a node name that the file does not set.
+//! read here is only a warning. If the configuration does not set `node.name`, a certificate or
+//! data directory that does not match the default name is also only a warning.
 
 use std::io::ErrorKind::PermissionDenied;
 use std::path::Path;

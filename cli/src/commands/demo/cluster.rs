@@ -152,8 +152,8 @@ impl Cluster {
         self.faults.cut(&[sockets(left), sockets(right)]);
     }
 
-    /// The index of the last node that has all its crash hint connections. Observation is mutual,
-    /// so that node's observers have connected to it too. The first node is never chosen.
+    /// The index of the last node that has all its crash hint connections. Observation is mutual, so its
+    /// observers are connected to it too, and will notice its crash. The first node is never chosen.
     pub(super) fn observed(&self) -> Option<usize> {
         let all = PRIMARY_OBSERVERS.min(self.participants.len() as u64 - 1);
         let is_observed = |it: &Participant| it.node.stats().crash_hint_connections >= all;

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::cluster::{Cluster, Participant, ZONES, zone};
 
-/// A single unreachable member is reported as a failure, not as a partition.
+/// The fewest nodes to cut off. A single unreachable member is reported as a failure, not as a partition.
 const PARTITION_SIZE_MIN: usize = 2;
 
 /// The body of `POST /v1/demo`.
@@ -125,7 +125,7 @@ impl Controls {
         let &(number, address) = killed.with_context(|| format!("{name} was not killed"))?;
         self.cluster.start_again(number, address).await?;
         self.killed.remove(name);
-        // The node has a new RPC port.
+        // The restarted node has a new RPC port, which any partition must cover too.
         self.update_network();
         Ok(())
     }
@@ -151,7 +151,8 @@ impl Controls {
         Ok(())
     }
 
-    /// Includes killed nodes, so that one that restarts never bridges the sides.
+    /// Applies `cut_off` to the network. Killed nodes are assigned a side too, so that a restarting
+    /// node never bridges the partition.
     fn update_network(&self) {
         let side = |name: &NodeName| usize::from(self.cut_off.contains(name));
         let mut sides = [Vec::new(), Vec::new()];

@@ -281,8 +281,8 @@ impl Demo<'_> {
             size,
             all - size
         );
-        // A failure declaration from the other side may arrive before its refutation, which is not
-        // an error.
+        // Any failure is allowed in this step, because a failure declaration from the other side
+        // may arrive before its refutation.
         self.passed(what, since, known, &|_, _| true).await
     }
 

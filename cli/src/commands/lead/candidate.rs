@@ -22,7 +22,7 @@ use crate::commands::hold::Hold;
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// How long to wait for the outcome of the first claim, even if `--wait` is shorter.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long the node shows the checks of a frozen process.
+/// If this process freezes, the node keeps showing its check results for this long.
 const REPORT_TTL: Duration = Duration::from_secs(10);
 
 pub(super) struct Candidate<'a> {
@@ -75,8 +75,8 @@ impl<'a> Candidate<'a> {
         Resignation::new(grant.url("resign"), &self.wanted, &self.client)
     }
 
-    /// Returns a grant that has not been renewed yet or, when `--wait` has passed, the last reason
-    /// for waiting.
+    /// Campaigns until it wins, and returns the grant, which has not been renewed yet. If `--wait`
+    /// passes first, the inner `Err` is the last reason for waiting.
     pub(super) async fn win(&mut self) -> anyhow::Result<Result<Grant, String>> {
         let (args, last, answered) = (self.args, RefCell::new(None), Notify::new());
         let waiting = |reason: &str| {

@@ -80,7 +80,7 @@ impl Job {
         })
     }
 
-    /// Advances only while [`Self::outcome`] is awaited.
+    /// Watches the command's stage, which advances only while [`Self::outcome`] is awaited.
     pub(in crate::commands) fn stages(&self) -> watch::Receiver<Stage> {
         self.stage.subscribe()
     }
@@ -91,7 +91,8 @@ impl Job {
             Order::Run { .. } => self.deadline = Some(Duration::MAX),
             _ => {}
         }
-        // The pipe of a frozen supervisor fills up. A lost order only makes the command end sooner or by SIGKILL.
+        // The send has a timeout, because the pipe fills up if the supervisor is frozen. Losing an
+        // order is safe: the command only ends sooner, or by SIGKILL.
         let _ = tokio::time::timeout(SEND_TIMEOUT, self.link.send(order)).await;
     }
 
@@ -134,7 +135,8 @@ impl Job {
         }
     }
 
-    /// Kills the supervisor too, which makes the command's other processes children of this process.
+    /// Kills the command and the supervisor. Any remaining processes of the command then become
+    /// children of this process.
     fn kill(&mut self) {
         self.stage.send_replace(Stage::Ended);
         self.descendants.kill();

@@ -1,10 +1,10 @@
 //! `convoke lead`: runs a command on one member at a time.
 //!
-//! Three processes take part. The agent holds the lease. This process campaigns and renews through
-//! the agent (`campaign`), and passes each new deadline to a `supervisor`, which is the command's
-//! parent. Only the supervisor has to be running for the command to end in time. If it dies or
-//! stops acknowledging deadlines, this process ends the command instead. Whichever of the two has
-//! seen the command end releases the lease (`resignation`).
+//! Three processes take part. The agent holds the lease. This process campaigns and renews through the
+//! agent (`campaign`), and passes each new deadline to a `supervisor`, which is the command's parent. Only
+//! the supervisor has to be running for the command to end in time. If it dies or stops acknowledging
+//! deadlines, this process ends the command instead. Once the command has ended, this process releases the
+//! lease, or the supervisor does if this process cannot (`resignation`).
 
 mod campaign;
 mod candidate;
@@ -59,8 +59,8 @@ pub(super) async fn run(args: &LeadArgs, wanted: &Wanted) -> anyhow::Result<()> 
             Err(error) = job.outcome() => return Err(error),
             signal = signals.ending() => break status_after(signal),
         };
-        // The supervisor gets the resignation request before the first renewal. After that renewal,
-        // only a resignation releases the lease early.
+        // After the first renewal, only a resignation releases the lease early. So the supervisor
+        // is told how to resign before that renewal, in case this process dies.
         let resignation = candidate.resignation(&grant);
         job.order(&Order::Hold {
             lease: args.lease,

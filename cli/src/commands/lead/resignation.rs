@@ -52,9 +52,9 @@ impl Resignation {
         answer.is_ok_and(|answer| answer.err().is_none_or(|error| is_refusal(&error)))
     }
 
-    /// Tries until the node answers, even across a restart of the node. Voters that restart extend
-    /// the lease, so attempts continue beyond one lease for as long as `is_campaigning` returns
-    /// true.
+    /// Tries until the node answers, even across a restart of the node. After one lease it gives
+    /// up, unless `is_campaigning` returns true. Later attempts are still useful, because a voter's
+    /// restart extends the lease.
     pub(super) async fn deliver(&self, lease: Duration, is_campaigning: impl Fn() -> bool) {
         let began = Instant::now();
         loop {

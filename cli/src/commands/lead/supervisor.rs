@@ -55,7 +55,7 @@ fn inherit(number: &OsString, is_output: bool) -> io::Result<OwnedFd> {
 }
 
 async fn supervise(link: &mut Link, command: &mut Command) -> io::Result<()> {
-    // A signal for every `convoke` process must not leave the command unsupervised.
+    // Catch signals, so that one sent to every `convoke` process does not leave the command unsupervised.
     let _signals = Signals::listen()?;
     let (timer, terminal) = (Timer::new()?, Terminal::open()?);
     let lead = getppid();
@@ -96,7 +96,7 @@ async fn has_resigned(link: &mut Link) -> bool {
     false
 }
 
-/// Lets the reader of the command's output see its end. If this fails, the reader waits until this
+/// Lets the reader of the command's output see EOF. If this fails, the reader waits until this
 /// process exits.
 fn close_standard_streams() {
     if let Ok(null) = File::options().read(true).write(true).open("/dev/null") {
@@ -137,7 +137,8 @@ async fn run(
     }
 }
 
-/// Shows `lead` that this process is not frozen while it waits for processes that it cannot end.
+/// Keeps acknowledging deadlines while the supervisor waits for processes that it cannot kill.
+/// Otherwise `lead` would consider the supervisor frozen.
 async fn acknowledge<T>(link: &mut Link) -> T {
     while let Some(order) = link.receive().await {
         if let Order::Extend(deadline) = order {
@@ -173,13 +174,14 @@ impl Plan {
         }
     }
 
-    /// A quarter of the lease before the deadline. A renewal leaves at least 0.57 of the lease, so
-    /// the next renewal may be late by 0.32 of the lease.
+    /// When to send SIGTERM: a quarter of the lease before the deadline. At least 0.57 of the lease
+    /// remains when a renewal is due, so a renewal may be late by 0.32 of the lease.
     fn terminate_at(&self) -> Duration {
         self.deadline.saturating_sub(self.lease / 4)
     }
 
-    /// Leaves time for this process to be scheduled, and for the signal to take effect.
+    /// When to send SIGKILL. The margin before the deadline leaves time for this process to be
+    /// scheduled, and for the signal to take effect.
     fn kill_at(&self) -> Duration {
         self.deadline.saturating_sub(self.lease / 20)
     }

@@ -32,7 +32,7 @@ impl Terminal {
             .ok()
             .zip(group.and_then(|it| Pid::from_raw(it.as_raw())));
         if device.is_some() {
-            // Under tmux these signals are ignored. The command would inherit that, and get errors
+            // Under tmux, SIGTTIN and SIGTTOU are ignored. The command would inherit that, and get errors
             // instead of being stopped. So install handlers, which the command does not inherit.
             for signal in [Signal::TTIN, Signal::TTOU] {
                 drop(unix::signal(SignalKind::from_raw(signal.as_raw()))?);

@@ -26,8 +26,8 @@ pub(super) struct Figures {
     pub(super) first_failed: Distribution,
     pub(super) failed_everywhere: Distribution,
     pub(super) healed: Distribution,
-    /// Changes that some node never observed, or after which the cluster never healed, within the
-    /// scenario's time limit. The distributions exclude them.
+    /// The number of timeouts: by the scenario's time limit, some node had not observed a change,
+    /// or the cluster had not healed. The distributions exclude them.
     pub(super) missed: u64,
     pub(super) false_failed_events: u64,
     false_failed_events_at_healthy: u64,

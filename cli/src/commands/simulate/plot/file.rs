@@ -65,7 +65,7 @@ fn folder(path: &Path) -> &Path {
     folder.unwrap_or(Path::new("."))
 }
 
-/// Writes data too, because a full disk still allows an empty file to be created.
+/// Creates an unnamed file and fills it with zeros. An empty file could be created even on a full disk.
 fn reserve(folder: &Path) -> io::Result<File> {
     let mut file = tempfile::tempfile_in(folder)?;
     file.write_all(&vec![0; ROOM_BYTES])?;
