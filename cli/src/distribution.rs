@@ -6,7 +6,8 @@ use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// Exact to the microsecond below 131 ms, and to one part in 100,000 above.
+/// The histogram's significant digits. Times are exact to the microsecond below 131 ms, and to one
+/// part in 100,000 above.
 const DIGITS: u8 = 5;
 /// Longer samples are clamped to this, which bounds the histogram. No simulation reaches it.
 const LONGEST: Duration = Duration::from_secs(365 * 24 * 3600);

@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead, BufReader, Cursor, ErrorKind, Read};
 
-/// Bytes of UTF-8 that are converted at a time.
+/// UTF-16 input is converted in chunks of about this many bytes of UTF-8.
 const CHUNK_BYTES: usize = 8 << 10;
 
 /// Reads a UTF-16 code unit in one byte order.

@@ -20,8 +20,8 @@ use crate::environment::Environment;
 use crate::exit::{Code, Exit};
 use crate::model::EpmdState;
 
-/// How long a lookup is retried, which equals the dial timeout. Retrying lets nodes that start
-/// together find each other, even if one asks before the other has registered.
+/// How long a lookup is retried. This is the same as the dial timeout. Retrying lets nodes that
+/// start together find each other, even if one asks before the other has registered.
 const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Delay between two attempts of a lookup.
 const LOOK_UP_PAUSE: Duration = Duration::from_millis(100);

@@ -35,7 +35,7 @@ pub(crate) struct Exit {
     pub(crate) code: Code,
     /// What failed, why, and what to do.
     pub(crate) message: String,
-    /// The last part of the problem type, if a node responded with this error.
+    /// If this error is an API response, the last part of its RFC 9457 problem type, such as `malformed`.
     pub(crate) problem: Option<String>,
 }
 

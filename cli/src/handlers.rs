@@ -44,7 +44,7 @@ impl Handler {
         self.style != Style::Convoke
     }
 
-    /// As in Serf, the first `=` ends the filter.
+    /// Parses a handler in Serf's style. As in Serf, the first `=` ends the filter.
     fn of_serf(text: &str, is_detached: bool) -> Result<Self, String> {
         let (filter, script) = text.split_once('=').unwrap_or(("", text));
         let filter = Some(filter.trim())

@@ -17,13 +17,14 @@ use tracing::{info, warn};
 use crate::model::holds::{CheckReport, CheckState, CheckStatus, HoldUpdate, bounded, show_tags};
 use crate::model::rfc3339;
 
-/// Added to a time to live, so that an agent that was paused reads the pending updates before it
-/// lets a hold expire.
+/// Extra wait after a hold's time to live has run out. If the agent was paused, this lets it read
+/// the pending updates before the hold expires.
 const EXPIRY_GRACE: Duration = Duration::from_millis(250);
 
 type Tags = BTreeMap<String, String>;
 
-/// Clones share the holders. Their number is bounded by the limits on checks and on event streams.
+/// The set of holders, shared by all clones. Its size is bounded by the limits on checks and on
+/// event streams.
 #[derive(Clone)]
 pub(crate) struct Holders {
     node: Node,
@@ -31,7 +32,7 @@ pub(crate) struct Holders {
     entries: Arc<Mutex<BTreeMap<String, Entry>>>,
 }
 
-/// Dropping it withdraws its tags, and removes its checks from the status.
+/// A handle to one holder. Dropping it withdraws the holder's tags, and removes its checks from the status.
 pub(crate) struct Holder {
     pub(crate) id: String,
     holders: Holders,
@@ -126,9 +127,9 @@ impl Holders {
 }
 
 impl Holder {
-    /// Replaces the holder's tags if possible. Otherwise releases the current tags that are not in
-    /// `tags`, which makes room for other holders that change at the same time. Call
-    /// [`Self::replace`] afterwards.
+    /// The first step in changing the tags of several holders at once. Replaces this holder's tags
+    /// if possible. Otherwise releases those of its tags that are not in `tags`, to make room for
+    /// the other holders. Call [`Self::replace`] once all of them are prepared.
     pub(crate) fn prepare(&self, tags: &Tags) {
         if let Some(entry) = self.holders.lock().get(&self.id)
             && let Ok(held) = &entry.held

@@ -1,5 +1,5 @@
-//! Reads the files that `kv import` takes: a join's backup, or the output of `kv list --json` or of
-//! `consul kv export`.
+//! Reads the files that `kv import` takes: the backup of its keys that a node writes when it joins
+//! another cluster, or the output of `kv list --json` or of `consul kv export`.
 //!
 //! The whole file is checked before a key is written. It is parsed as a stream, and reading stops at
 //! the first limit that it exceeds, so memory is bounded by what the node could store.
@@ -34,7 +34,7 @@ pub(crate) struct Backup {
     pub(crate) writes: Vec<(String, Vec<u8>)>,
     /// The number of node-owned keys.
     pub(crate) owned: usize,
-    /// The number of Consul's keys with flags, which have no equivalent.
+    /// The number of keys with nonzero Consul flags. Convoke has no equivalent of these flags.
     pub(crate) flagged: usize,
     bytes: usize,
 }

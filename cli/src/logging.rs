@@ -24,7 +24,8 @@ pub(crate) enum LogFormat {
 #[derive(Clone, Debug)]
 pub(crate) struct LevelHandle(reload::Handle<Targets, Registry>);
 
-/// Keeps [`print_error`] from blocking, in a process that shares stderr with a command it supervises.
+/// Puts a queue in front of stderr, so that [`print_error`] never blocks. For processes that share
+/// stderr with a command that they supervise.
 pub(crate) fn queue_errors() -> anyhow::Result<()> {
     let queue = output::queue_stderr(LogFormat::Text);
     queue.map(drop).context("cannot start the log writer")

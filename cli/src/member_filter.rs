@@ -10,7 +10,8 @@ use wildmatch::WildMatch;
 
 use crate::config::Tag;
 
-/// A member must match any of the names, any of the states and all tags. An empty list matches all.
+/// A member must match one of the names, one of the states, and all of the tags. An empty list
+/// matches every member.
 #[derive(Debug, Default)]
 pub(crate) struct Filter {
     pub(crate) names: Vec<NamePattern>,

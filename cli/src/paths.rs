@@ -67,8 +67,8 @@ impl Places {
         }
     }
 
-    /// The directories to search for running nodes. Root in a login session also finds system
-    /// services. A user who selected another run directory sees only the nodes in it.
+    /// The directories to search for running nodes. This is the user's run directory alone, except
+    /// for root in a login session, who also searches that of system services.
     pub(crate) fn run_dirs(&self) -> Vec<PathBuf> {
         let own = self.run_dir();
         match self.root && own == Path::new(LOGIN_RUN_DIR) {

@@ -1,8 +1,9 @@
-//! The registry of this user's nodes on this machine, by which commands find a node by name.
+//! The registry of this user's nodes on this machine. Commands use it to find a node by name.
 //!
-//! A running node keeps a locked entry in the run directory with the path of its control socket.
-//! An entry is stale, and is removed by whoever finds it, if the socket refuses connections, or if
-//! the socket is missing and the entry is not locked. Release 0.1.0 does not lock its entry.
+//! A running node keeps a locked entry in the run directory with the path of its control socket. An
+//! entry is stale if its socket refuses connections, or if its socket is missing and the entry is
+//! not locked. Whoever finds a stale entry removes it. The lock alone cannot decide, because
+//! release 0.1.0 does not lock its entry.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
@@ -184,7 +185,8 @@ fn is_locked(path: &Path) -> bool {
         .is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)))
 }
 
-/// Uses the node's id, because its full name may be too long for a file name.
+/// The name of an entry's file. It has the node's id in place of the host, because the full node
+/// name may be too long for a file name.
 fn file_name(name: &NodeName) -> String {
     format!("{}-{}.json", name.local_part(), name.id())
 }

@@ -25,8 +25,8 @@ pub(crate) struct Signals {
 }
 
 impl Signals {
-    /// Installs the handlers. A second SIGINT or SIGTERM exits the process with code 128 plus the
-    /// signal's number. The handler itself exits, so this does not depend on any runtime.
+    /// Installs the handlers. A second SIGINT or SIGTERM exits the process with code 128 plus the signal's
+    /// number. That exit happens inside the signal handler, so it does not depend on any async runtime.
     ///
     /// # Errors
     /// If a handler cannot be installed.
@@ -38,7 +38,8 @@ impl Signals {
         };
         let ending = Arc::new(AtomicBool::new(false));
         for number in [SIGINT, SIGTERM] {
-            // Handlers run in the order of registration: the first signal finds the flag unset.
+            // Handlers run in the order of registration, so the first signal only sets the flag,
+            // and the second exits.
             flag::register_conditional_shutdown(number, 128 + number, ending.clone())?;
             flag::register(number, ending.clone())?;
         }

@@ -148,7 +148,8 @@ pub(crate) fn is_out_of_descriptors(error: &io::Error) -> bool {
     )
 }
 
-/// Rejects pipes, which could block and cannot be read twice, and files that others can replace.
+/// Reads a token from a regular file that is not world-writable. A pipe is rejected because it
+/// could block, and cannot be read twice.
 fn read_regular(path: &Path) -> anyhow::Result<Token> {
     ensure!(
         path.is_file() || !path.exists(),

@@ -38,7 +38,7 @@ pub(super) async fn run(
     print(out, &status, &details)
 }
 
-/// The last line of every `cluster` command. Scripts depend on its format.
+/// The `Cluster status:` line that the `cluster` commands print. Scripts depend on its format.
 pub(super) fn line(status: &Status) -> String {
     let running = join(&status.running_nodes);
     let stopped = join(&status.stopped_nodes);

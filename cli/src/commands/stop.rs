@@ -40,8 +40,9 @@ pub(super) async fn run(
     Ok(writeln!(out, "Node {name} is stopped.")?)
 }
 
-/// Checks the process if it is visible in `/proc`, so that a `start` right after the stop finds all
-/// resources released. Otherwise checks the listener, which the node closes last.
+/// Whether the node is still running. If its process is visible in `/proc`, that decides, so that a
+/// `start` right after the stop finds all resources released. Otherwise the API listener decides,
+/// because the node closes it last.
 async fn is_running(channel: &Channel, process: Option<i32>) -> bool {
     match process.and_then(|pid| fs::read_to_string(format!("/proc/{pid}/status")).ok()) {
         Some(status) => !status.contains("\nState:\tZ"),

@@ -75,7 +75,8 @@ pub(super) fn print(out: &mut dyn Write, account: &Account) -> anyhow::Result<()
     }
 }
 
-/// Whether a finding only repeats a suspicion that the suspecting node's own finding also reports.
+/// Whether a finding is a second-hand report of a suspicion, and `all` also has the suspecting
+/// node's own report of it.
 fn is_duplicate(found: &Found, all: &[Found]) -> bool {
     let accuser = found.by.as_ref().filter(|_| found.finding == "accused");
     let told = |accuser: &NodeName| {

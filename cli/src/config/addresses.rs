@@ -19,7 +19,7 @@ impl Address {
         self.or_port(0).ip()
     }
 
-    /// `None` without a port.
+    /// The socket address, or `None` if no port was given.
     pub(crate) fn socket(self) -> Option<SocketAddr> {
         match self {
             Self::Ip(_) => None,

@@ -1,4 +1,5 @@
-//! The keys of `[detector]`: the profile, two targets, and the settings that the engine declares.
+//! The keys of `[detector]`: the profile, two timing targets (`detect_within` and
+//! `tolerate_pause`), and the settings that the engine declares.
 
 use convoke_core::config::Tuning;
 

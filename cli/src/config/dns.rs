@@ -11,8 +11,8 @@ use super::value::{Parse, Raw};
 
 /// The default port of a node whose port offset is 0.
 const PORT_BASE: u16 = 8600;
-/// This limit leaves room for members' names before the domain, and keeps each label of the domain
-/// within the DNS limit.
+/// Maximum length of `dns.domain`. It leaves room for a member's name in front of the domain, and
+/// ensures that no label of the domain is too long for DNS.
 const DOMAIN_BYTES_MAX: usize = 63;
 
 #[derive(Clone, Debug)]

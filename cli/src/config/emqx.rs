@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::key::{self, Key};
 use super::value::Raw;
 
-/// The key whose value is never printed.
+/// The key of the Erlang cookie. Its value is a secret, and is never printed.
 pub(super) const COOKIE: &str = "node.cookie";
 
 /// The Convoke key with the same meaning as this EMQX key, if there is one.
@@ -90,7 +90,8 @@ pub(super) enum Unclear {
 }
 
 impl Unclear {
-    /// The reason that a parser stored in place of this value, or of one of its list entries, if any.
+    /// Why `raw`, or an entry of it if it is a list, is ambiguous. The parsers store this reason in
+    /// place of an ambiguous value.
     pub(super) fn of(raw: &Raw) -> Option<Self> {
         match raw {
             Raw::List(items) => items.iter().find_map(Self::of),

@@ -13,8 +13,8 @@ use crate::environment::Environment;
 const PREFIX: &str = "CONVOKE_";
 /// The variable that names the configuration file.
 pub(super) const CONFIG: &str = "CONVOKE_CONFIG";
-/// Variables of the commands that connect to a node, and those that event handlers and the command of
-/// `lead` inherit. They are not configuration keys.
+/// `CONVOKE_` variables that are not configuration keys. Client commands read some of them. The
+/// others are set for event handlers and for the command that `lead` runs.
 const CLIENT: [&str; 9] = [
     "CONVOKE_URL",
     "CONVOKE_TOKEN",
@@ -83,7 +83,7 @@ impl Environment {
         }
     }
 
-    /// Warns of variables that were probably meant for this node, but lack the effect that they suggest.
+    /// Warns of variables that were probably meant for this node, but do not do what the user would expect.
     pub(super) fn warnings(&self, effective: &Effective) -> Vec<Problem> {
         let warning = |name: &String| {
             Some(Problem {

@@ -77,8 +77,8 @@ impl fmt::Display for ConfigError {
 
 impl std::error::Error for ConfigError {}
 
-/// The closest candidate, if at most a third of the characters differ. A common prefix that ends in
-/// a separator is ignored, so that the keys of a table with a long name do not all look similar.
+/// The candidate closest to `text`, if at most a third of the characters differ. A common prefix that ends
+/// in `.` or `_` is ignored. Otherwise a long table name would make all its keys look similar.
 pub(crate) fn nearest<'a>(
     text: &str,
     candidates: impl Iterator<Item = &'a str>,

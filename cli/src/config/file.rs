@@ -16,7 +16,7 @@ use super::{Assignment, unknown_key, unknown_table};
 use crate::encoding;
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
-/// How often the flat form may repeat a key.
+/// Maximum number of times that a file in the flat form may set one key.
 const REPEATS_MAX: usize = 8;
 
 const SYSTEM_FILE: &str = "/etc/convoke/convoke.toml";

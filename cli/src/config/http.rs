@@ -66,7 +66,7 @@ impl Http {
     }
 }
 
-/// The value of `http.listen` or `dns.listen`. Errors show `EXAMPLE_PORT`.
+/// The value of `http.listen` or `dns.listen`. `EXAMPLE_PORT` is used only in error messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Listen<const EXAMPLE_PORT: u16 = 18083> {
     Off,

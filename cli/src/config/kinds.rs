@@ -32,7 +32,7 @@ impl Parse for ClusterName {
     }
 }
 
-/// How long a failed member is kept before it is reaped. `None` keeps it forever.
+/// How long a failed or left member is kept before it is reaped. `None` keeps it forever.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Autoclean(pub(crate) Option<Duration>);
 
@@ -293,7 +293,7 @@ pub(crate) fn cli_duration(text: &str) -> Result<Duration, String> {
         .ok_or_else(|| format!("expected {}", Duration::expects()))
 }
 
-/// The lease of an election, from a flag or a parameter.
+/// Parses the lease duration of an election, from a flag or a request parameter, and checks its range.
 pub(crate) fn cli_lease(text: &str) -> Result<Duration, String> {
     use convoke::elections::{ElectionError, LEASE_MAX, LEASE_MIN};
     match cli_duration(text)? {

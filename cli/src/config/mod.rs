@@ -265,8 +265,8 @@ impl Effective {
         Ok(())
     }
 
-    /// Marks an unset target as derived if the other settings make its effective value differ from
-    /// the default.
+    /// If `detect_within` or `tolerate_pause` is unset, its effective value follows from the other
+    /// settings. Marks its origin as derived if that value differs from the default.
     fn mark_derived_targets(&mut self) {
         let (engine, default) = (&self.settings.engine, Settings::default().engine);
         let knobs = [

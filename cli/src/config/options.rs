@@ -26,10 +26,10 @@ impl Settings {
         port_map: Option<Arc<dyn PortMap>>,
     ) -> Options {
         let node = &self.node;
-        // `security` names the credentials, so this secret is never used.
+        // This secret is only a placeholder: the node takes its credentials from `security`.
         let defaults = Options::new(node.name.clone(), Secret::generate());
         let port_map = port_map.unwrap_or_else(|| defaults.port_map.clone());
-        // If the name implies no port, validation requires explicit ports, so the fallback is unused.
+        // The fallback of 0 is never used: if the name implies no port, validation requires explicit ports.
         let rpc_port = port_map.rpc_port(&node.name).unwrap_or_default();
         let listen = node.listen.and_then(|address| address.socket());
         let gossip_ports = match listen {

@@ -61,8 +61,8 @@ fn credential(path: &str) -> Option<&str> {
     (braced.unwrap_or(variable) == CREDENTIALS).then_some(name.trim_start_matches('/'))
 }
 
-/// Expands a leading `~/`, unless the literal path exists. Release 0.1.0 did not expand it and
-/// created a directory named `~`, where a node from that release still has its secret and state.
+/// Expands a leading `~/`, unless the literal path exists. The exception is for nodes first started with
+/// release 0.1.0, which did not expand `~/`. They keep their secret and state in a directory named `~`.
 pub(super) fn expand_home(path: &Path) -> PathBuf {
     let rest = path.strip_prefix("~").ok().filter(|_| !path.exists());
     rest.and_then(|rest| Some(std::env::home_dir()?.join(rest)))

@@ -7,7 +7,8 @@ use super::error::Problem;
 use super::http::Listen;
 use super::{Effective, Origin, Settings, differing};
 
-/// A key that is set to its default value, or only by a profile, gets no warning.
+/// A warning for each key that is set but unused. Keys that have their default value, or a value
+/// derived from another key, get none.
 pub(super) fn warnings(effective: &Effective) -> Vec<Problem> {
     let changed = differing(&effective.settings, &Settings::default());
     let warning = |path| {

@@ -59,7 +59,7 @@ pub(super) fn problems(effective: &Effective) -> Vec<Problem> {
         .chain(contradictions(&effective.settings))
         .chain(seeds(effective))
         .collect();
-    // Run the library's check only if nothing was found, because it would repeat some findings.
+    // The library's check overlaps with those above, so run it only if they found nothing.
     if found.is_empty() {
         found.extend(library(&effective.settings));
     }

@@ -39,8 +39,8 @@ impl Discovery {
             ..WatchOptions::default()
         };
         if settings.cluster.discovery == config::Discovery::Exec {
-            // Extend the lookup timeout, so that the program's own timeout expires first. It gives
-            // the better error.
+            // Extend the lookup timeout, so that `cluster.exec.timeout` expires first: its error
+            // message is more useful.
             options.timeout += settings.cluster.exec.timeout;
         }
         let attached = node.discover_with(implementation.clone(), options);

@@ -16,7 +16,7 @@ use crate::model::{SeedStanding, SeedState};
 const SETTLE_WAIT: Duration = Duration::from_secs(1);
 /// How often the member list is checked during that wait.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The maximum number of seeds to diagnose among those that did not become members.
+/// Seeds that did not become members are diagnosed, up to this number.
 const DIAGNOSED_MAX: usize = 32;
 /// The timeout of each diagnosis. They run concurrently.
 const DIAGNOSIS_LIMIT: Duration = Duration::from_secs(6);

@@ -20,7 +20,7 @@ pub(super) enum Transport {
 
 /// A message that gets a response, even if that response is only an error.
 pub(super) struct Request {
-    /// Only the header, if the rest is malformed.
+    /// The decoded message. Holds only the header if the rest is malformed or has several questions.
     message: Message,
     transport: Transport,
 }

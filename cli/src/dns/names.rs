@@ -8,7 +8,8 @@ use convoke_core::NodeName;
 use hickory_proto::rr::Name;
 
 const LABEL_BYTES_MAX: usize = 63;
-/// The branch that repeats `members`, `tag` and `_tcp` with a preference for the local zone.
+/// The label under which the names in `members`, `tag` and `_tcp` exist a second time. Their
+/// answers there prefer members in the local zone.
 pub(super) const PREFERRING: &str = "prefer-local-zone";
 /// The names directly under the domain, which exist even if there is nothing below them.
 pub(super) const BRANCHES: [&str; 6] = ["leader", "members", "node", PREFERRING, "tag", "_tcp"];
@@ -95,8 +96,8 @@ pub(super) fn records(member: &Profile, domain: &Name) -> Vec<(Key, Data)> {
 }
 
 /// The member's own DNS name: `app.10.0.0.1.node.DOMAIN` for `app@10.0.0.1`. The member's id is
-/// used instead if its node name is too long, or has capitals. DNS ignores case, so such a name
-/// could collide with another.
+/// used instead if its node name is too long, or has capitals. DNS ignores case, so a name with
+/// capitals could collide with another.
 pub(super) fn host(member: &NodeName, domain: &Name) -> Name {
     let is_exact = !member.as_str().contains(|c: char| c.is_ascii_uppercase());
     let labels: Option<Vec<_>> = member.as_str().split(['@', '.']).map(label).collect();
@@ -105,7 +106,7 @@ pub(super) fn host(member: &NodeName, domain: &Name) -> Name {
         .expect("the configuration limits the length of the domain")
 }
 
-/// `None` if the name is outside the domain.
+/// The key of a name, or `None` if the name is outside the domain.
 pub(super) fn key(name: &Name, domain: &Name) -> Option<Key> {
     let depth = name.iter().len().checked_sub(domain.iter().len())?;
     (domain.zone_of(name)).then(|| Key::new(name.iter().take(depth)))
@@ -117,7 +118,7 @@ fn under_node(labels: impl IntoIterator<Item = String>, domain: &Name) -> Option
     name.append_domain(domain).ok()
 }
 
-/// `_http` and 80 for the tag `http_port=80`.
+/// The service label and the port that a tag declares: `http_port=80` gives `_http` and 80.
 pub(super) fn service((key, value): (&String, &String)) -> Option<(String, u16)> {
     let key = key.to_ascii_lowercase();
     let name = key.strip_suffix("_port").filter(|name| !name.is_empty())?;

@@ -87,8 +87,9 @@ impl Responder {
         }
     }
 
-    /// The state with an updated zone, or `None` while the view cannot be trusted. A node that is out of
-    /// contact lists only itself, and that answer would make a load balancer drop every other server.
+    /// The state with an updated zone, or `None` while the view cannot be trusted. A node that is
+    /// cut off from its cluster lists only itself as running, and answering with that list would
+    /// make a load balancer drop every other server.
     fn current(&self) -> Option<MutexGuard<'_, State>> {
         let (view, mut state, began) = (self.node.view(), self.state(), Instant::now());
         if view.uncertainty().is_some() {

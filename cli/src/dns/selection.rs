@@ -48,7 +48,7 @@ impl<'a> Selection<'a> {
         Some(Self { tags, wanted })
     }
 
-    /// Whether [`names::records`] covers the name.
+    /// Whether the zone's index, which is built from [`names::records`], can answer for this name.
     pub(super) fn is_indexed(&self) -> bool {
         self.tags.len() <= 1 && !matches!(self.wanted, Wanted::Parent(label) if label != b"_tcp")
     }

@@ -25,7 +25,7 @@ const CONNECTIONS_MAX: usize = 64;
 /// Time limit for a TCP client to send its next query and read the response.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Bound, and not yet serving.
+/// The UDP and TCP sockets, bound but not yet serving.
 pub(crate) struct Sockets {
     pub(crate) address: SocketAddr,
     udp: UdpSocket,
@@ -92,7 +92,7 @@ async fn serve_tcp(mut listener: TcpListener, responder: Arc<Responder>) {
     let mut open = VecDeque::<AbortOnDropHandle<()>>::new();
     loop {
         let (mut stream, _) = Listener::accept(&mut listener).await;
-        // An error is ignored, because it would only delay responses.
+        // A failure is ignored: without `TCP_NODELAY`, responses are only slower.
         let _ = stream.set_nodelay(true);
         open.retain(|connection| !connection.is_finished());
         if open.len() >= CONNECTIONS_MAX {

@@ -168,9 +168,9 @@ impl Zone {
         answer
     }
 
-    /// Makes sure that `selections` has an entry for `key`, and returns true. Returns false instead
-    /// if the index can answer for the name. `plain` is the name without `prefer-local-zone`, if it
-    /// has that label.
+    /// Returns whether the name needs a scan, because the index cannot answer for it. If so,
+    /// ensures that `selections` holds the scan's result for `key`. `plain` is the name without
+    /// `prefer-local-zone`, if it has that label.
     fn select(&mut self, key: &Key, plain: Option<&Key>) -> bool {
         if self.selections.contains_key(key) {
             return true;
@@ -195,8 +195,8 @@ impl Zone {
         true
     }
 
-    /// Collects the selected members' records, preferring those in `zone`. Each record type falls
-    /// back to the other zones separately, so a preference never empties an answer.
+    /// Collects the selected members' records, preferring those in `zone`. If `zone` has no records
+    /// of a type, those of the other zones are used, so a preference never empties an answer.
     fn scan(&self, selection: &Selection<'_>, zone: Option<&String>) -> Option<[Set; 3]> {
         let (mut local, mut others): ([Set; 3], [Set; 3]) = Default::default();
         let mut exists = false;
@@ -259,7 +259,8 @@ impl Zone {
             || (BRANCHES.iter()).any(|branch| key.covers(&Key::new([branch].into_iter())))
     }
 
-    /// There are no secondaries, so only the last field matters: the TTL of negative answers.
+    /// The SOA record. There are no secondary servers, so only its last field matters: the TTL of
+    /// negative answers.
     fn soa(&self) -> RData {
         let (server, mailbox) = (self.server.clone(), self.domain.prepend_label("hostmaster"));
         let mailbox = mailbox.expect("the configuration limits the length of the domain");

@@ -24,7 +24,8 @@ const HELD_MAX: usize = 256;
 
 pub(crate) struct Item {
     pub(crate) event: EventObject,
-    /// The sender waits for a reply until this is dropped.
+    /// The query to reply to, if the event is one. Its sender keeps waiting until this is answered
+    /// or dropped.
     pub(crate) query: Option<IncomingQuery>,
 }
 
@@ -96,7 +97,8 @@ fn incoming(received: Result<IncomingQuery, Missed>) -> Item {
     }
 }
 
-/// The queries that match. A task selects them, whether or not the stream is read.
+/// The queries that match `filter`. A separate task drops the others at once, so a stalled reader
+/// does not keep their senders waiting.
 fn forwarded(node: &Node, filter: EventFilter) -> BoxStream<'static, Item> {
     let (mut queries, (sender, mut selected)) = (node.queries(), mpsc::channel(HELD_MAX));
     let task = AbortOnDropHandle::new(tokio::spawn(async move {

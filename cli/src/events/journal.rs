@@ -16,7 +16,7 @@ use crate::model::{EventObject, Forgotten, rfc3339};
 
 /// Events kept for readers that reconnect.
 const EVENTS_MAX: usize = 4096;
-/// Reaped members that are remembered. The one that was reaped first is dropped first.
+/// Maximum number of reaped members to remember. The earliest reaped is dropped first.
 const FORGOTTEN_MAX: usize = 1024;
 
 /// The log, shared by the writer and its readers. It is not on the packet path, so a lock is
@@ -69,8 +69,8 @@ impl Journal {
         )
     }
 
-    /// A reader that starts after event `last`, or by default after the latest one. A number beyond
-    /// the latest comes from before a restart, so that reader gets every event.
+    /// A reader that starts after event `last`, or by default after the latest one. If `last` is
+    /// beyond the latest event, it dates from before a restart, and the reader gets every event.
     pub(crate) fn read_after(&self, last: Option<u64>) -> Reader {
         let latest = *self.latest.borrow();
         let last = last.map_or(latest, |last| if last > latest { 0 } else { last });

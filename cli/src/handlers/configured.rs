@@ -31,8 +31,8 @@ struct Running {
     is_stopping: Arc<AtomicBool>,
     /// The names of the calls that are served.
     calls: BTreeSet<String>,
-    /// Observes the elections if a filter names leader events, so that a node that is not a voter
-    /// gets those events too.
+    /// A task that observes the elections while some filter names leader events. Without it, only
+    /// voters would be sure to get those events.
     leaders: Option<AbortOnDropHandle<()>>,
     _reader: AbortOnDropHandle<()>,
 }
@@ -61,7 +61,7 @@ impl Handlers {
             // Membership events pass through the journal's task, which runs on this thread.
             tokio::task::yield_now().await;
             let (sender, caught_up) = oneshot::channel();
-            // Errors mean that the node has stopped and everything has been read.
+            // Both steps fail only if the node has stopped and the reader task has read everything.
             let _ = running.catch_up.send(sender).await;
             let _ = caught_up.await;
             if running.dispatcher.is_idle() {
@@ -155,7 +155,8 @@ pub(crate) fn start(
 }
 
 impl Running {
-    /// Serves the calls and observes the leaders that these handlers name, and no others.
+    /// Serves exactly the calls that these handlers name, and observes the elections if any of them
+    /// names leader events.
     fn subscribe(&mut self, node: &Node, handlers: &[Handler]) {
         let names = handlers.iter().flat_map(|handler| handler.filter.calls());
         let calls = BTreeSet::from_iter(names.map(str::to_owned));

@@ -31,7 +31,8 @@ pub(crate) type Report = Box<dyn Fn(&Handler, &EventObject, Result<&[u8], &str>)
 /// A reply to a query or call: the output, which may be empty, or the reason for a failure.
 type Reply = Result<Vec<u8>, String>;
 
-/// Call [`Dispatcher::abandon`] before dropping it, so that unfinished runs are reported.
+/// Queues events for the handlers and runs them. Call [`Dispatcher::abandon`] before dropping it,
+/// so that unfinished runs are reported.
 pub(crate) struct Dispatcher {
     runner: Arc<Runner>,
     /// Never locked by the protocol task.
@@ -216,7 +217,7 @@ impl Dispatcher {
 }
 
 impl Runner {
-    /// Starts a worker, which ends when the senders are gone and its backlog is done.
+    /// Starts a worker task and returns its queue. The task ends once the queue is closed and empty.
     fn queue(self: &Arc<Self>) -> mpsc::Sender<Ticket> {
         let ((backlog, mut tickets), runner) = (mpsc::channel(BACKLOG_MAX), self.clone());
         tokio::spawn(async move {
@@ -268,7 +269,7 @@ impl Runner {
             (before(deadline.filter(|_| !handler.is_detached), run).await)
                 .ok_or("killed at the sender's deadline")?
         };
-        // An abandoned run returns early, because `abandon` has already reported it.
+        // An abandoned run returns here without a report, because `abandon` has already made one.
         let result = (abandoned.run_until_cancelled(run).await)
             .ok_or("abandoned, because the node is stopping")?;
         (self.report)(handler, event, result.as_deref().map_err(String::as_str));

@@ -123,8 +123,9 @@ struct Member {
 }
 
 impl Members {
-    /// The events that Serf-style handlers get for `event`. The local node's own departure is not
-    /// reported. Instead, each former peer is reported as having left, unless the agent is stopping.
+    /// The events that Serf-style handlers get for `event`. When the local node itself leaves or is
+    /// removed, handlers instead get a leave event for each former peer, or nothing if the agent is
+    /// stopping.
     pub(super) fn translate(
         &mut self,
         event: &EventObject,
@@ -183,7 +184,8 @@ impl Members {
     }
 }
 
-/// The local node's own join and updates, which Serf reports and the node does not.
+/// Events for the local node's own join and tag changes. Serf reports these, but Convoke's event
+/// stream does not.
 pub(super) fn own_events(node: &Node) -> impl Stream<Item = EventObject> + use<> {
     let events = stream::unfold((node.clone(), None), |(node, reported)| async move {
         let differs = |own: &MemberView| reported.as_ref() != Some(own.tags());

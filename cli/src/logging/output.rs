@@ -1,5 +1,5 @@
-//! The standard streams of a running node. Logs, panic messages, the banner and the final error all
-//! pass through a [`Queue`], so a stream that nobody reads can stop neither the node nor its exit.
+//! The standard streams of a running node. Logs, panic messages, the banner and the final error all pass
+//! through a [`Queue`], so the node keeps running, and can exit, even if nobody reads a stream.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::fs::File;
@@ -69,7 +69,8 @@ pub(crate) fn dropped_lines() -> u64 {
     STDERR.get().map_or(0, Queue::dropped)
 }
 
-/// A handle that bypasses the standard library's lock, which a blocked write would hold forever.
+/// A second handle to the stream. It bypasses the standard library's lock, which a blocked write
+/// would hold forever.
 fn duplicate(stream: impl AsFd) -> io::Result<File> {
     stream.as_fd().try_clone_to_owned().map(File::from)
 }
@@ -83,7 +84,8 @@ fn describe(panic: &PanicHookInfo<'_>) -> String {
     }
 }
 
-/// Formats a line without the subscriber, which might filter it out or be the code that panicked.
+/// Formats a log line without the `tracing` subscriber. The subscriber might filter the line out,
+/// or might itself have panicked.
 fn log_line(format: LogFormat, level: &str, message: &str) -> String {
     let (timestamp, target) = (format!("{:.6}", jiff::Timestamp::now()), module_path!());
     match format {

@@ -68,7 +68,7 @@ impl Queue {
     }
 }
 
-/// `tracing-subscriber` writes each event in one call.
+/// Each write is queued as one line, because `tracing-subscriber` writes each event in one call.
 impl Write for &Queue {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         self.push(line);

@@ -152,7 +152,7 @@ pub(crate) fn is_check_name_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || "-_".contains(c)
 }
 
-/// A valid name needs no escaping in a metric's label or a TOML key.
+/// Validates the name of a check. A valid name needs no escaping in a metric's label or a TOML key.
 pub(crate) fn check_name(name: &str) -> Result<String, String> {
     match (1..=CHECK_NAME_BYTES_MAX).contains(&name.len()) && name.chars().all(is_check_name_char) {
         true => Ok(name.to_owned()),

@@ -1,4 +1,4 @@
-//! What quorum is counted against, and why it is missing: `cluster.voting` in the status document.
+//! The voter set, and the reason if the node has no quorum: `cluster.voting` in the status document.
 
 use std::fmt;
 

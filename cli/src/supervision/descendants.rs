@@ -1,6 +1,5 @@
-//! A supervisor's view of the process of a handler or of `lead`'s command, and of everything that
-//! this process starts. `lead` tracks its own supervisor in the same way, so that it can take over
-//! if the supervisor dies.
+//! Tracks the process that a supervisor runs (a handler, or `lead`'s command) and all its descendants.
+//! `lead` tracks its own supervisor in the same way, so that it can take over if the supervisor dies.
 //!
 //! On Linux the supervisor is a subreaper: a descendant whose parent ends becomes the supervisor's child.
 //! So all descendants have ended once the supervisor has no children. The process id and group id of a
@@ -21,8 +20,8 @@ use tokio::signal::unix::{self, SignalKind};
 
 use self::process::Process;
 
-/// Interval at which the kill is repeated while a process survives it, because the survivor may
-/// start new processes.
+/// Interval between repeated kills while some process cannot be killed. Such a process may keep
+/// starting new ones.
 const KILL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) struct Descendants {
@@ -41,7 +40,8 @@ pub(crate) struct Descendants {
 }
 
 impl Descendants {
-    /// Starts a command that leads its own process group. Do not wait on the child.
+    /// Starts a command, which must be set to lead its own process group. Do not wait on the
+    /// returned child, because this type reaps it.
     pub(crate) fn spawn(command: &mut Command) -> io::Result<(Self, Child)> {
         adopt_orphans();
         let exits = unix::signal(SignalKind::child())?;
@@ -114,7 +114,8 @@ impl Descendants {
     }
 
     pub(crate) fn signal_group(&self, signal: Signal) {
-        // Without a subreaper, the group may have members that are not children.
+        // On Linux, signal the group only while a child is in it, so that its id cannot have been reused.
+        // Other systems have no subreaper, so the group may be in use without containing a child.
         if !cfg!(target_os = "linux") || has_child(WaitId::Pgid(Some(self.leader))) {
             // An error means that the group has ended, or belongs to another user.
             let _ = kill_process_group(self.leader, signal);
@@ -138,14 +139,14 @@ impl Descendants {
         }
     }
 
-    /// Kills all descendants except daemons, and daemons too if they are
-    /// [included](Self::including_daemons). Await [`Self::ended`] or [`Self::jobs_ended`] to also
-    /// kill the processes that are adopted later.
+    /// Kills all descendants. Daemons are spared unless they are [included](Self::including_daemons). Await
+    /// [`Self::ended`] or [`Self::jobs_ended`] to also kill the processes that are adopted later.
     pub(crate) fn kill(&mut self) {
         self.is_killed = true;
         self.signal_group(Signal::KILL);
         let jobs = Vec::from_iter(self.jobs());
-        // A parent that is slow to exit, or belongs to another user, must not shield its children.
+        // Also kill the deeper descendants directly. They are not adopted while their parent lives,
+        // and it may be slow to exit or belong to another user.
         let below = self.includes_daemons.then(|| process::below(&jobs));
         let jobs = jobs.iter().map(|id| (*id, kill_process(*id, Signal::KILL)));
         let below = below.into_iter().flatten().map(|it| (it.id, it.kill()));
@@ -176,7 +177,7 @@ impl Descendants {
         })
     }
 
-    /// Returns whether any child is still running.
+    /// Reaps the children that have ended. Returns whether any child is still running.
     fn reap(&mut self) -> bool {
         loop {
             match wait(WaitOptions::NOHANG) {

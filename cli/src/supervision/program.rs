@@ -51,8 +51,9 @@ impl Program {
         &self.words[0]
     }
 
-    /// Returns the standard output, or why the run failed. The program and its descendants are killed
-    /// at the time limit and, unless it is detached, when the future is dropped or this process ends.
+    /// Runs the program, and returns its standard output or why it failed. The program and its
+    /// descendants are killed at the time limit. Unless the run is detached, they are also killed
+    /// when the future is dropped or this process ends.
     pub(crate) async fn run(&self, input: Input, started: impl Fn()) -> Result<Vec<u8>, String> {
         let mut socket = start_supervisor(&input)
             .map_err(|error| format!("cannot start its supervisor process: {error}"))?;

@@ -73,8 +73,8 @@ impl Drop for Relay {
     }
 }
 
-/// A process that has ended counts as a descendant, because `/bin/kill` and many handlers exit
-/// right after sending a signal.
+/// Whether a signal's sender may be a descendant of this process. A sender that has ended counts as
+/// one, because `/bin/kill` and many handlers exit right after sending a signal.
 fn may_be_descendant(mut process: i32) -> bool {
     for _ in 0..GENERATIONS_MAX {
         // PID 0 stands for the parent of process 1, or for a sender outside this PID namespace.

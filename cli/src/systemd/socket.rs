@@ -16,7 +16,8 @@ impl NotifySocket {
         (!name.is_empty()).then_some(Self(name))
     }
 
-    /// Waits for room in the manager's queue, for messages that are sent only once.
+    /// Sends a message, waiting if the manager's queue is full. Use it for messages that are sent
+    /// only once.
     pub(super) fn send(&self, message: &str) -> io::Result<()> {
         self.connect()?.send(message.as_bytes()).map(drop)
     }

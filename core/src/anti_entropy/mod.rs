@@ -21,11 +21,11 @@ use crate::name::NodeId;
 use crate::time::Instant;
 use trigger::Trigger;
 
-/// The shortest time that a sync waits for local rumors that have not been sent yet.
+/// Minimum time by which a sync is postponed while local rumors are still unsent.
 const FRESH_WAIT: Duration = Duration::from_millis(50);
 
-/// Decides when to sync. In its methods, `lag` is the extra time that gossip currently needs, and
-/// delays the sync.
+/// Decides when to sync. In its methods, `lag` is how much longer than usual gossip takes because
+/// rumors are being batched. The sync is delayed by that much.
 #[derive(Debug, Default)]
 pub(crate) struct AntiEntropy {
     trigger: Trigger,
@@ -60,8 +60,8 @@ impl AntiEntropy {
         schedule(cx, due, lag);
     }
 
-    /// Handles the digest of absent nodes in an ack. The peer that sent it has the same live
-    /// members as this node.
+    /// Handles an ack's digest of absent (failed, left and removed) nodes. The peer that sent it
+    /// has the same live members as this node.
     pub(crate) fn on_absent_digest(
         &mut self,
         cx: &mut Context<'_>,

@@ -15,7 +15,8 @@
 //! A range is a prefix of the id's bits. A node answers a range that differs in one of three ways:
 //!
 //! - If it has at most [`LISTED_MAX`] members in the range, it lists them.
-//! - Otherwise, if the peer has at most that many, the node returns its hash so that the peer lists them.
+//! - Otherwise, if the peer has at most that many, the node sends back its own hash of the range, which
+//!   makes the peer list its members.
 //! - Otherwise it splits the range into 16. That can happen at most 16 times.
 //!
 //! The functions are stateless, so either node may change or restart during an exchange. Answers

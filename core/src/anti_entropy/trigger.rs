@@ -17,7 +17,7 @@ use crate::time::Instant;
 const PEERS_MAX: usize = 256;
 /// How long the local digest of absent nodes must be stable before a difference counts.
 const ABSENT_STABLE_MIN: Duration = Duration::from_secs(2);
-/// Age at which a fingerprint no longer says what a peer has.
+/// `do_most_agree` counts only fingerprints that arrived within this time.
 const RECENT: Duration = Duration::from_millis(500);
 
 /// A scheduled sync.

@@ -1,8 +1,8 @@
 //! `--set key=value`: overrides of scenario parameters and engine settings.
 //!
 //! Detector keys go through the configuration parser, so they have the same syntax, limits and
-//! errors as in a file. A key without a table name is a scenario parameter, or else a key of
-//! `[detector]`.
+//! errors as in a file. A key without a table name is looked up among the scenario parameters
+//! first, and then in `[detector]`.
 
 use std::time::Duration;
 

@@ -46,7 +46,8 @@ pub(super) async fn follow_events(client: Client, updates: Sender<Update>) {
     }
 }
 
-/// Replays from the start, because sequence numbers begin again when the node restarts.
+/// Forwards the node's events. Each connection replays them from the start, because sequence
+/// numbers begin again when the node restarts.
 async fn stream_events(client: &Client, updates: &Sender<Update>) -> anyhow::Result<()> {
     let mut events = Events::new(client.events_after(Some(0)).await?);
     updates.send(Update::Replay).await?;

@@ -1,6 +1,7 @@
 //! `convoke top`: a live view of the cluster in the terminal.
 //!
-//! `feed` reads the node, `state` applies its updates and the keys, and `screen` draws the state.
+//! `feed` fetches updates from the node, `state` applies those updates and key presses, and
+//! `screen` draws the state.
 
 mod feed;
 mod screen;
@@ -41,7 +42,7 @@ pub(super) async fn run(wanted: &Wanted) -> anyhow::Result<()> {
     };
     let restored = ratatui::try_restore().and_then(|()| terminal.show_cursor());
     if restored.is_err() {
-        // After a hangup, the destructor would panic while printing this error.
+        // Skip the terminal's destructor: after a hangup, it would panic while printing this error.
         std::mem::forget(terminal);
     }
     outcome.and(restored.context("cannot restore the terminal"))

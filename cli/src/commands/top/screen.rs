@@ -141,7 +141,7 @@ fn alerts(state: &State, now: Timestamp) -> Vec<String> {
     alerts.into_iter().flatten().collect()
 }
 
-/// Builds only the rows of the page that holds the cursor.
+/// Draws the member table. Only the rows on the cursor's page are built.
 fn draw_members(frame: &mut Frame<'_>, area: Rect, state: &mut State, now: Timestamp) {
     state.page = usize::from(area.height.saturating_sub(2)).max(1);
     let first = state.cursor - state.cursor % state.page;

@@ -16,7 +16,7 @@ const SEARCH_BYTES_MAX: usize = 256;
 
 pub(super) struct State {
     pub(super) status: Status,
-    /// Why `status` is stale.
+    /// Why the last status request failed. While this is set, `status` is stale.
     pub(super) disconnected: Option<String>,
     /// Newest first.
     pub(super) events: VecDeque<EventObject>,
@@ -76,7 +76,8 @@ impl State {
     pub(super) fn apply(&mut self, update: Update) {
         match update {
             Update::Status(status) => {
-                // On the first row the cursor stays put, so that new failures come into view.
+                // The cursor follows the selected member, except on the first row. It stays there,
+                // so that new failures come into view.
                 let selected = self.selected().filter(|_| self.cursor > 0);
                 (self.status, self.disconnected) = (*status, None);
                 self.arrange(selected.as_ref());

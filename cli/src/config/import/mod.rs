@@ -125,7 +125,7 @@ impl Conversion {
         Ok(())
     }
 
-    /// Sets the names that the file leaves to EMQX's defaults, where Convoke's defaults differ.
+    /// Fills in EMQX's default for each name that the file does not set, because Convoke's default differs.
     fn add_emqx_defaults(&mut self) {
         let app = match self.values.contains_key("node.name") {
             true => self.settings.node.name.local_part().to_owned(),
@@ -147,7 +147,7 @@ impl Conversion {
         }
     }
 
-    /// Adds a note for each port or etcd prefix that would conflict with an EMQX that keeps running.
+    /// Adds a note for each port or etcd prefix that would conflict if EMQX keeps running beside Convoke.
     fn note_emqx_conflicts(&mut self) {
         let offset = self.settings.node.name.port_offset().unwrap_or_default();
         let beside = "if EMQX keeps running on this host";

@@ -1,4 +1,4 @@
-//! Converts Serf's JSON configuration: one file, or a directory such as Serf's `-config-dir` takes.
+//! Converts Serf's JSON configuration: one file, or a directory of files as for Serf's `-config-dir`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv6Addr;
@@ -24,8 +24,8 @@ const VALUES_MAX: usize = 10_000;
 const SERF_PORT: u16 = 7946;
 const CONVOKE_PORT: u16 = 4370;
 const SEEDS: &str = "cluster.static.seeds";
-/// The lists that several keys and files add to, each with the maximum number of entries that a
-/// node accepts. A tag takes at least three bytes.
+/// Convoke's list settings, which collect entries from several Serf keys and files. Each is paired with the
+/// maximum number of entries that a node accepts. Tags are limited in bytes, and each takes at least three.
 const LISTS: [(&str, usize); 3] = [
     (key::TAGS, TAGS_BYTES_MAX / 3),
     (SEEDS, LIST_MAX),
@@ -215,7 +215,7 @@ fn entries(name: &str, value: Value) -> Vec<Value> {
 #[derive(Default)]
 struct Serf {
     conversion: Conversion,
-    /// The lists that several keys and files add to, by Convoke's key.
+    /// The entries collected so far for each of the `LISTS`, by Convoke's key.
     lists: BTreeMap<&'static str, (Vec<String>, Origin)>,
     /// The [`ESSENTIAL`] keys whose last value was refused.
     refused: BTreeMap<String, Origin>,

@@ -13,7 +13,7 @@ use crate::config::{Origin, Raw};
 
 /// Maximum number of files to read. The limit also ends an include cycle.
 const FILES_MAX: usize = 32;
-/// Limit on `node` and `cluster` settings and includes together.
+/// Maximum number of `node` and `cluster` settings. Includes of missing files count toward it.
 const SETTINGS_MAX: usize = 1000;
 
 /// A `node` or `cluster` setting.
@@ -32,7 +32,7 @@ pub(in crate::config) type Open = fn(&Path) -> Option<Result<Document, ConfigErr
 pub(super) struct Source {
     /// In the order of the files.
     pub(super) settings: Vec<Setting>,
-    /// The number of settings in every other section.
+    /// The number of settings in each section other than `node` and `cluster`.
     pub(super) other_sections: BTreeMap<String, usize>,
     pub(super) missing_includes: Vec<Problem>,
     files: usize,
@@ -65,8 +65,8 @@ impl Source {
             if path != INCLUDE && !emqx::is_clustering(&path) {
                 let section = match path.split_once('.') {
                     Some((section, _)) => section,
-                    // A comma or a line break may have split the cookie. This key could then be
-                    // part of the cookie, so its name is not reported.
+                    // If the cookie contains a comma or a line break, this key may really be the
+                    // rest of the cookie, so its name is not reported.
                     None if follows_cookie => {
                         was_cookie = true;
                         "other"
@@ -150,8 +150,8 @@ fn doubt(raw: &Raw) -> Option<&'static str> {
     unclear.or_else(|| has_cookie(raw, false).then_some(cookie))
 }
 
-/// Whether the value contains the key of the cookie setting among other words, which happens when a
-/// quote or bracket is misplaced.
+/// Whether the value seems to have swallowed the cookie setting, as happens when a quote or bracket
+/// is misplaced. The sign is the cookie's key in a list, or among other words.
 fn has_cookie(raw: &Raw, in_list: bool) -> bool {
     if let Raw::List(items) = raw {
         return items.iter().any(|item| has_cookie(item, true));

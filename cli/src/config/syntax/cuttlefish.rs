@@ -1,7 +1,7 @@
 //! The value syntax of EMQX 4, where a value is the rest of the line up to `#`.
 //!
-//! A file is read this way only if it is not valid HOCON, so it may also be an EMQX 5 file with a
-//! mistake. A line that looks like HOCON is therefore an error, and never one long value.
+//! A file is read this way only if it is not valid HOCON, so it may also be an EMQX 5 file with a mistake.
+//! A line that looks like HOCON is therefore reported as an error instead of being read as one long value.
 
 use super::{Entry, SyntaxError, flat, is_key_char, lookalike, toml};
 use crate::config::emqx::{self, COOKIE, Unclear};

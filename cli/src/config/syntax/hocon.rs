@@ -1,7 +1,7 @@
 //! HOCON as EMQX 5 reads it, flattened to dotted keys.
 //!
-//! EMQX's grammar differs from that of HOCON libraries: a line break separates nothing, and a value
-//! ends where the next key begins. A key is a word or string before `=`, `:` or `{`.
+//! EMQX's grammar differs from that of HOCON libraries: a line break is not a separator, and a
+//! value ends where the next key begins. A key is a word or string before `=`, `:` or `{`.
 //!
 //! This parser also accepts paths, addresses and URLs without quotes, and one list entry per line.
 //! It keeps the position of every key, and leaves `${...}` and `include` to the caller.

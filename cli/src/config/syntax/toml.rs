@@ -6,7 +6,7 @@ use super::{Entry, SyntaxError};
 use crate::config::key::{self, CHECK_PREFIX, TAG_PREFIX};
 use crate::config::value::Raw;
 
-/// The value of an entry that is a table of unknown keys.
+/// Stands for a table that is not flattened, such as an unknown table or an empty check.
 pub(in crate::config) const TABLE: Raw = Raw::Other("a table");
 
 pub(in crate::config) fn parse(text: &str) -> Result<Vec<Entry>, SyntaxError> {
@@ -39,13 +39,13 @@ fn flatten(text: &str, prefix: &str, table: &DeTable<'_>, entries: &mut Vec<Entr
             name => format!("{prefix}{name}"),
         };
         let raw = match value.get_ref() {
-            // An empty check stays an entry, so that it is reported.
+            // Keep an entry for an empty check table. Flattening would drop it without an error.
             DeValue::Table(inner) if inner.is_empty() && is_in_checks(&path) => TABLE,
             DeValue::Table(inner) if is_tag || is_in_checks(&path) || is_table(&path) => {
                 flatten(text, &format!("{path}."), inner, entries);
                 continue;
             }
-            // The tag `version = 1.10` keeps its spelling.
+            // Take a tag's value as it is written, so that `version = 1.10` does not become 1.1.
             DeValue::Integer(_)
             | DeValue::Float(_)
             | DeValue::Boolean(_)

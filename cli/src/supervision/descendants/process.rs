@@ -35,8 +35,8 @@ impl Process {
         })
     }
 
-    /// Sends SIGKILL, unless the id has been reused. That can happen because the process need not
-    /// be a child.
+    /// Sends SIGKILL, unless the id now belongs to another process. Reuse is possible because the
+    /// process may not be our child, so its parent can reap it at any time.
     pub(super) fn kill(self) -> Result<()> {
         kill_if(self.id, || {
             Self::read(self.id).is_some_and(|now| now.start_ticks == self.start_ticks)

@@ -55,7 +55,7 @@ fn row(subject: u32, notes: &[Note], clock: &Clock) -> Row {
     let (mut held, mut column) = (Held::default(), 0);
     for note in notes {
         let next = clock.part(note.at, COLUMNS);
-        // The previous counts apply to every interval up to this one.
+        // The previous counts hold from the previous note's interval through this note's.
         for cell in &mut cells[column..=next.max(column)] {
             *cell = most(*cell, held);
         }

@@ -68,7 +68,7 @@ impl<'a> Subject<'a> {
     }
 }
 
-/// Explains why there is no curve.
+/// Draws a message that explains why there is no curve.
 pub(super) fn nothing(area: &Area<'_>, never: Never) -> anyhow::Result<()> {
     match never {
         Never { healed: 1.., .. } => warn(area, "The cluster did not heal."),

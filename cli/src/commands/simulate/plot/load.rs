@@ -85,7 +85,7 @@ fn unmeasured(
     Ok(())
 }
 
-/// Bytes per second sent by a surviving node, for each group of `together` bins.
+/// Mean bytes per second sent by a running node, for each group of `together` bins.
 fn rates(run: &Run, together: usize) -> Vec<f64> {
     let seconds = run.load.width.as_secs_f64();
     if seconds <= 0.0 {

@@ -21,7 +21,7 @@ const FRAME_PIXELS: u32 = 44 + 8 + 46;
 
 /// Maximum height of all rows together.
 const ROWS_PIXELS_MAX: u32 = 360;
-/// With more rows, separator lines would hide the rows themselves.
+/// Maximum number of rows that get separator lines. With more, the lines would hide the rows.
 const LINED_ROWS_MAX: usize = 40;
 
 /// The panel's height for this number of rows.

@@ -41,7 +41,7 @@ pub(in crate::commands) const HEADING: f64 = 15.0;
 pub(in crate::commands) const BODY: f64 = 12.5;
 pub(super) const SMALL: f64 = 11.0;
 
-/// plotters takes a font's line height as its size.
+/// Line height relative to the font size. `plotters` expects a line height where it asks for a size.
 const HEIGHT_PER_SIZE: f64 = 1.24;
 /// A generous estimate of the average character width, relative to the font size.
 const WIDTH_PER_SIZE: f64 = 0.58;

@@ -79,7 +79,8 @@ impl<'a> Scanner<'a> {
         self.is_at_key() && !(ahead.key().is_ok() && ahead.is_at_address_colon())
     }
 
-    /// Whether the separator before this position is followed by the next field or by nothing.
+    /// Whether the value is missing after the separator that was just read: either the next field
+    /// follows, or the file ends.
     pub(super) fn is_without_value(&self) -> bool {
         let mut ahead = self.clone();
         let is_next_line = ahead.skip_blanks().contains(LINE_ENDS);
